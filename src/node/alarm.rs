@@ -1,11 +1,10 @@
-//! What wakes a node's thread when something is due.
+//! The timer that wakes a node's thread for its actors' next timeout.
 //!
-//! On Linux that is a timer of the system. With one of tokio's, an idle node wakes up for nothing
-//! between two things that are due:
+//! On Linux it is a `timerfd`. A tokio timer would wake an idle node needlessly in two ways:
 //!
-//! - to set it after it has rung wakes the thread that waits for it, which is the one that sets it;
-//! - where it is due beyond the next multiple of 64 ms, the thread wakes up there, too, to sort it
-//!   in.
+//! - resetting it after it has fired wakes the waiting thread, which is the one that resets it;
+//! - a deadline beyond the next multiple of 64 ms also wakes the thread at that multiple, to move
+//!   the entry within the timer wheel.
 
 pub(super) use system::Alarm;
 
@@ -22,25 +21,24 @@ mod system {
     use tokio::io::Interest;
     use tokio::io::unix::AsyncFd;
 
-    /// How much earlier or later than it was asked to an alarm may ring, so that it is not set
-    /// anew for the same thing.
+    /// A new deadline this close to the current one does not reset the timer.
     const SLACK: Duration = Duration::from_micros(100);
 
-    /// For so long after it was set, an alarm is not moved to a later time. So it may ring early.
-    /// Under load what is due next changes with each turn, and each move is a system call.
+    /// Time after a reset during which the timer is not postponed, so it may fire early. Under load
+    /// the next deadline changes in each iteration, and each reset is a system call.
     const PUT_OFF: Duration = Duration::from_millis(4);
 
-    /// An alarm, which rings once each time that it is set.
+    /// A one-shot timer that can be set again.
     pub struct Alarm {
         timer: AsyncFd<OwnedFd>,
-        /// When it rings, or has rung. Invariant: it has not rung before.
+        /// The current or last deadline. Invariant: the timer does not fire before it.
         at: Instant,
-        /// When it was set.
+        /// When the timer was last set.
         since: Instant,
     }
 
     impl Alarm {
-        /// One that is not set.
+        /// Creates a timer that is not set.
         ///
         /// # Errors
         /// When there are too many open files.
@@ -52,10 +50,10 @@ mod system {
             Ok(Alarm { timer, at: Instant::now(), since: Instant::now() })
         }
 
-        /// Lets it ring after this pause. It may ring earlier: see [`PUT_OFF`].
+        /// Sets the timer to fire after `pause`. It may fire earlier: see [`PUT_OFF`].
         ///
         /// # Errors
-        /// When the system does not take the time.
+        /// When the system rejects the duration.
         pub fn set(&mut self, pause: Duration) -> io::Result<()> {
             let now = Instant::now();
             let at = now + pause;
@@ -64,7 +62,7 @@ mod system {
             if self.at > now && stays {
                 return Ok(());
             }
-            // None at all would mean never.
+            // A duration of zero would disarm the timer.
             let pause = pause.max(Duration::from_nanos(1));
             let it_value = Timespec::try_from(pause).map_err(io::Error::other)?;
             let time = Itimerspec { it_interval: Timespec::default(), it_value };
@@ -73,12 +71,11 @@ mod system {
             Ok(())
         }
 
-        /// Whether it has rung since it was last asked. Where it has not, the task is woken when it
-        /// does.
+        /// Polls whether the timer has fired since the last poll.
         pub fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
             let rung = self.timer.poll_read_ready(cx);
             rung.map(|rung| {
-                // It is not read: to set it anew makes it forget that it has rung.
+                // The descriptor need not be read: setting the timer clears its expirations.
                 if let Ok(mut rung) = rung {
                     rung.clear_ready();
                 }
@@ -96,22 +93,22 @@ mod system {
     use std::time::Duration;
     use tokio::time::{Instant, Sleep, sleep};
 
-    /// An alarm, which rings each time that it is set.
+    /// A one-shot timer that can be set again.
     pub struct Alarm(Pin<Box<Sleep>>);
 
     impl Alarm {
-        /// One that has rung.
+        /// Creates a timer that has already fired.
         pub fn new() -> io::Result<Self> {
             Ok(Alarm(Box::pin(sleep(Duration::ZERO))))
         }
 
-        /// Lets it ring after this pause, and at no other time.
+        /// Sets the timer to fire after `pause`, replacing its deadline.
         pub fn set(&mut self, pause: Duration) -> io::Result<()> {
             self.0.as_mut().reset(Instant::now() + pause);
             Ok(())
         }
 
-        /// Whether it has rung. Where it has not, the task is woken when it does.
+        /// Polls whether the timer has fired.
         pub fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
             self.0.as_mut().poll(cx)
         }
@@ -125,7 +122,7 @@ mod tests {
     use std::time::{Duration, Instant};
     use tokio::time::timeout;
 
-    /// Also where it is set for nearly the moment in which it has just rung, or sooner than before.
+    /// Includes deadlines right after the last one, and deadlines that move earlier.
     #[tokio::test]
     async fn an_alarm_rings_each_time_that_it_is_set() {
         let mut alarm = Alarm::new().unwrap();

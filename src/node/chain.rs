@@ -49,7 +49,7 @@ impl Protocol for ChainProtocol {
         let chain = of.chain;
         let actors = ChainActors::new(timeouts, cluster.copies(chain), cluster.retains(), has());
         match of.role {
-            // A chain has no members: its file is refused if it names one.
+            // `Role::Member` never occurs: a chain's cluster file is rejected if it has one.
             Role::Replica | Role::Member => {
                 let door = node.doors().zip(cluster.chains()).find(|(_, its)| *its == chain);
                 let replica = actors.executing(&Redis).replica();
@@ -112,7 +112,7 @@ impl Protocol for ChainProtocol {
     }
 
     fn digest(state: &Self::State, step: u64) -> u64 {
-        /// How often everything is in it.
+        /// The whole state is hashed once in this many steps.
         const WHOLE: u64 = 256;
         match state {
             ChainState::Replica(ReplicaState {
@@ -186,7 +186,7 @@ mod tests {
     use super::*;
     use chainring_runtime::codec::{decode, encode};
 
-    /// A view is written as it was before an operator could allow fewer copies, where none has.
+    /// A view without `allowed` keeps the encoding that it had before that field existed.
     #[test]
     fn views_are_written_as_before() {
         let old = |learner: Option<(Id, u64)>| {

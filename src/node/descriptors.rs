@@ -6,23 +6,23 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// How many descriptors are kept from clients, and for each actor more.
+/// File descriptors reserved for the node itself: a fixed number, plus some per actor.
 const RESERVE: u64 = 128;
 const FOR_EACH_ACTOR: u64 = 4;
 
-/// Raises the number of descriptors that this process may have as far as it is allowed to, and says
-/// what it is then; `None` if there is no limit.
+/// Raises the soft limit on file descriptors to the hard limit. Returns the resulting limit, or
+/// `None` if there is none.
 pub fn raise() -> Option<u64> {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     if current != maximum {
-        // It is allowed to any process. If it fails all the same, the limit is what it was.
+        // This needs no privilege. If it fails anyway, the old limit stays.
         let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
     }
     getrlimit(Resource::Nofile).current
 }
 
-/// How many of `wanted` connections fit beside the reserve of a node with so many actors, where the
-/// process may have so many descriptors. At least one.
+/// Returns how many of `wanted` connections fit within the descriptor `limit` after the node's
+/// reserve, but at least one.
 pub fn connections(wanted: usize, actors: usize, limit: Option<u64>) -> usize {
     let reserve = RESERVE + FOR_EACH_ACTOR * actors as u64;
     let room = limit.map_or(u64::MAX, |limit| limit.saturating_sub(reserve));

@@ -27,7 +27,7 @@ use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
-/// The longest that a request waits because of the one before it.
+/// Maximum delay that throttling adds between two requests.
 const LONGEST_REST: Duration = Duration::from_millis(100);
 
 /// A node's HTTP port. Dropping it closes the port and its connections.
@@ -38,12 +38,12 @@ pub(super) struct Port {
     tasks: JoinSet<()>,
 }
 
-/// What the requests share.
+/// State shared by all HTTP requests.
 #[derive(Default)]
 struct Site {
-    /// There once the node serves clients.
+    /// Set once the node serves clients.
     running: OnceLock<Arc<Running>>,
-    /// From when on the next metrics or state may be put together.
+    /// Earliest time at which the next `/metrics` or `/state.json` may be rendered.
     next_turn: tokio::sync::Mutex<Option<Instant>>,
 }
 
@@ -68,17 +68,18 @@ impl Port {
         Ok(Port { address, syncs: Arc::default(), site, tasks })
     }
 
-    /// Where it listens, unless it is off.
+    /// Returns the listening address, or `None` if the port is disabled.
     pub fn address(&self) -> Option<SocketAddr> {
         self.address
     }
 
-    /// Where the durations of the node's syncs are to be counted.
+    /// Returns the histogram of the node's sync durations.
     pub fn syncs(&self) -> Arc<Histogram> {
         Arc::clone(&self.syncs)
     }
 
-    /// The node has started. It answers the pages of other nodes even if its own port is off.
+    /// Connects the port to the started node. The node answers other nodes' requests for figures
+    /// even if its own port is disabled.
     pub fn attach<P: Operate>(&mut self, node: Arc<Context<P>>, server: Monitor, heard: Heard) {
         let source = Arc::new(Source::new(node, server, self.syncs()));
         let peers = Peers::new(Arc::clone(&source));
@@ -159,7 +160,7 @@ impl Site {
         }
         let began = Instant::now();
         let response = work();
-        // A pause of the process is not multiplied.
+        // The cap keeps a pause of the whole process from causing a delay nine times as long.
         *next_turn = Some(Instant::now() + (began.elapsed() * 9).min(LONGEST_REST));
         response
     }

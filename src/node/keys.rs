@@ -1,4 +1,4 @@
-//! Notices another key in the key file while the node runs.
+//! Reloads the cluster's key file while the node runs.
 
 use crate::config::{Cluster, KeysError};
 use chainring_runtime::transport::{Key, Transport};
@@ -7,11 +7,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// How often the file is looked at.
+/// Interval between reads of the key file.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// Looks at the key file again and again, and seals links with what is in it. A file that is wrong
-/// is said once, and the node goes on with the keys that it has.
+/// Polls the key file and gives its keys to the transport. An invalid file is logged once, and the
+/// current keys stay in use.
 pub(super) async fn follow(cluster: Cluster, base: PathBuf, transport: Arc<OnceLock<Transport>>) {
     if !cluster.sealed {
         return;

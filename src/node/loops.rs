@@ -1,8 +1,8 @@
-//! A node's loops beyond the first: threads for the connections of its clients.
+//! Optional extra threads for client connections, each with its own event loop.
 //!
-//! A node has one replica, and a replica takes one step at a time. So its actors stay on the first
-//! loop, with the socket and the journal that they share. What can go on side by side is the rest:
-//! to read commands, and to write replies. That is most of the work of a read.
+//! A replica takes one step at a time, so the actors stay on the first thread, with the socket and
+//! the journal that they share. Parsing commands and writing replies can run in parallel, and they
+//! are most of the work of a read.
 //!
 //! An operation then passes from one thread to another and back. That pays where the first loop is
 //! always busy, and there are processors to spare.
@@ -12,15 +12,15 @@ use std::{io, thread};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::watch;
 
-/// The threads, if there are any. They end when this is dropped, and their connections with them.
+/// The extra threads. Dropping this stops them and closes their connections.
 pub(super) struct Loops {
-    /// The ways to them.
+    /// The runtime handle of each thread.
     pub handles: Vec<Handle>,
     _alive: watch::Sender<()>,
 }
 
 impl Loops {
-    /// Starts all but the first of so many loops.
+    /// Starts `loops - 1` threads, since the node's own thread counts as one.
     ///
     /// # Errors
     /// When the system gives no more threads, or no more descriptors.
@@ -34,7 +34,7 @@ impl Loops {
 /// Starts a loop that runs until the sender of `alive` is dropped.
 fn start(mut alive: watch::Receiver<()>) -> io::Result<Handle> {
     let (tell, told) = mpsc::channel();
-    // Its runtime is made on its own thread, because it cannot be dropped inside another one.
+    // The runtime is built on the new thread, because it cannot be dropped inside another runtime.
     let run = move || match Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => {
             let _ = tell.send(Ok(runtime.handle().clone())); // the caller waits for this

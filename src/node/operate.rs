@@ -1,8 +1,8 @@
-//! What a node answers to operators, and to questions about all keys.
+//! Answers operators' commands, and queries about all keys.
 //!
-//! An operation on a key passes the node by its door, and is the same for every protocol. The rest
-//! of what clients and operators ask is answered from what the actors show on the [`Board`], or by
-//! asking actors: [`Operate`] says how, protocol by protocol.
+//! An operation on one key goes through a gateway, in the same way for every protocol. Other
+//! requests are answered from the status that actors publish in the [`Board`], or by asking the
+//! actors. Each protocol implements [`Operate`] for those.
 
 mod access;
 mod clocks;
@@ -39,45 +39,45 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-/// What the comparison of a replica with those of other nodes needs.
+/// The channels of the audit, which compares a replica's data with that of other members.
 pub(crate) struct AuditLink<Msg> {
     pub replica: Inbox<Msg>,
-    /// What other replicas' nodes say, as bytes.
+    /// Encoded audit messages from other nodes, each with its sender.
     pub heard: mpsc::Receiver<(Id, Vec<u8>)>,
 }
 
-/// How a protocol's nodes are operated.
+/// The protocol-specific part of a node's status, operator commands and background tasks.
 pub(crate) trait Operate: Observe<View: Replicated> {
-    /// See [`Service::chains`](crate::resp::Service::chains). Starts the tasks that they need.
+    /// Creates the node's [`Chains`], and starts the tasks that it needs.
     fn chains(_node: &Arc<Context<Self>>, _tasks: &mut JoinSet<()>) -> Option<Chains> {
         None
     }
 
-    /// The replicas that this node's actors suspect, or hold to be gone.
+    /// Returns the replicas that this node's actors suspect or consider failed.
     fn gone(node: &Context<Self>) -> BTreeSet<Id>;
 
-    /// Of a ring: the first replica at each of so many evenly spaced positions.
+    /// Returns a ring's first replica at each of `positions` evenly spaced positions.
     fn owners(_node: &Context<Self>, _positions: u64) -> Vec<Id> {
         Vec::new()
     }
 
-    /// What an operator wants of the node, beyond its status.
+    /// Carries out an operator's request to change the membership.
     ///
     /// # Errors
-    /// Why that cannot be: a sentence.
+    /// When the request is refused, with the reason for the operator.
     fn order(node: &Context<Self>, order: Order) -> Result<(), String>;
 
-    /// What `INFO` says of the actors.
+    /// Returns the `INFO` fields about the actors.
     fn info(node: &Context<Self>) -> Lines;
 
-    /// The reply to `CHAINRING STATUS`.
+    /// Returns the reply to `CHAINRING STATUS`.
     fn status(node: &Context<Self>) -> String;
 
     /// Adds the problems and warnings that only this protocol has.
     fn health(_node: &Context<Self>, _health: &mut NodeHealth) {}
 
-    /// Compares the replica with those of other nodes. Ends only if one of these shows that this
-    /// node's disk went back in time, with the number of that node.
+    /// Compares the replica with those of other nodes. Returns only if another node shows that this
+    /// node's disk was rolled back, with that node's id.
     fn audit(
         node: Arc<Context<Self>>,
         link: AuditLink<Self::Msg>,
@@ -94,6 +94,6 @@ pub(crate) trait Operate: Observe<View: Replicated> {
         async {}
     }
 
-    /// The protocol's work beside its actors, for as long as the node runs.
+    /// Runs the protocol's background work until the node stops.
     fn attend(node: Arc<Context<Self>>) -> impl Future<Output = ()> + Send + 'static;
 }

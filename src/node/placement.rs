@@ -5,8 +5,8 @@ use super::{NodeError, stores};
 use crate::config::{Cluster, NodeConfig, Tuning};
 use std::path::Path;
 
-/// The rule of the node's stores. They decide where the file does not say it, because a program
-/// that writes the file from a [`Cluster`] alone leaves the key out.
+/// Returns whether keys are placed by hash tags. The stores decide if the file has no `hash-tags`,
+/// because a program that writes the file from a [`Cluster`] alone omits it.
 pub(super) fn hash_tags(
     cluster: &Cluster,
     tuning: &Tuning,

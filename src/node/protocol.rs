@@ -1,10 +1,9 @@
-//! What a node has to know of a protocol in order to run it.
+//! The interface through which a node runs a protocol.
 //!
-//! Driver, transport, stores, traces and front doors are the same for every protocol; a
-//! [`Protocol`] says what differs: its types, the actors as values, what their stores hold at
-//! first, and how an operation of a client becomes a message. All of it is pure, and it decides
-//! nothing. What a node *tells* of a protocol's actors is said elsewhere: see
-//! [`Observe`](crate::node::board::Observe) and [`Operate`](crate::node::operate::Operate).
+//! The driver, transport, stores, traces and Redis server are the same for every protocol. A
+//! [`Protocol`] supplies the rest: its types, its actors, their initial stores, and the message for
+//! a client's operation. Its functions are pure and make no protocol decision. Status reporting is
+//! in [`Observe`](crate::node::board::Observe) and [`Operate`](crate::node::operate::Operate).
 
 mod actors;
 mod has;
@@ -39,7 +38,7 @@ pub(crate) type StoreOf<P> = LmdbStore<<P as Protocol>::Key, <P as Protocol>::Ro
 
 /// A protocol: types, and pure functions of them.
 pub(crate) trait Protocol: Sized + Send + Sync + 'static {
-    /// What people call what it runs.
+    /// The protocol's name in the cluster file: `chain` or `ring`.
     const NAME: &'static str;
 
     /// The longest key, in bytes.
@@ -52,11 +51,11 @@ pub(crate) trait Protocol: Sized + Send + Sync + 'static {
     type Key: OrderedKey + Send + Sync + 'static;
     /// The rows of its actors' stores.
     type Row: Serialize + DeserializeOwned + Send + Sync + 'static;
-    /// What its actors say to each other.
+    /// The messages between the actors.
     type Msg: Clone + Debug + Eq + Hash + Serialize + DeserializeOwned + Send + 'static;
-    /// Their timers.
+    /// The actors' timers.
     type Timer: Copy + Debug + Eq + Hash + Serialize + DeserializeOwned + Send + 'static;
-    /// Their states.
+    /// The state of an actor.
     type State: Clone + Debug + Hash + PartialEq + Send + Sync + 'static;
     /// The actors. They choose nothing at random.
     type Actor: Release<
@@ -67,61 +66,62 @@ pub(crate) trait Protocol: Sized + Send + Sync + 'static {
             Random = (),
         > + Send
         + 'static;
-    /// What its coordinators decide.
+    /// The membership view that the coordinators agree on.
     type View: coordinator::View + Send + 'static;
-    /// An answer to a question for keys.
+    /// A replica's reply to a request to list keys.
     type Page: Send + 'static;
 
-    /// An actor of a node.
+    /// Builds one of a node's actors.
     fn actor(of: &ActorConfig, cluster: &Cluster, node: &NodeConfig) -> Self::Actor;
 
-    /// The state of an actor that does not run.
+    /// Returns the state of an actor that is not running.
     fn stopped() -> Self::State;
 
-    /// The view that a chain's new stores begin with.
+    /// Returns the view that a chain's new stores start with.
     fn first_view(cluster: &Cluster, chain: u32) -> Self::View;
 
     /// Fills the new store of an actor with this role.
     fn init(role: Role, first: Self::View, store: &mut StoreOf<Self>);
 
-    /// The view that the store of an actor with this role holds, if any.
+    /// Reads the view from the store of an actor with this role, if it has one.
     fn stored_view(role: Role, store: &StoreOf<Self>) -> Option<Self::View>;
 
-    /// Whether a later view can have followed the first one: what never changes is the same, and
-    /// its members are known.
+    /// Returns whether `view` can descend from `first`: the fixed parameters match, and all its
+    /// members are known.
     fn can_follow(view: &Self::View, first: &Self::View, known: &dyn Fn(Id) -> bool) -> bool;
 
-    /// The view in a state.
+    /// Returns the view that an actor's state holds, if any.
     fn view(state: &Self::State) -> Option<&Self::View>;
 
-    /// Of the state after an actor's step number `step`, counted from its start; see
-    /// [`trace`](crate::node::trace).
+    /// Hashes an actor's state for a [`trace`](crate::node::trace). `step` counts the actor's steps
+    /// since its start.
     fn digest(state: &Self::State, step: u64) -> u64;
 
-    /// An operation of a client, for its gateway.
+    /// Builds the message that submits a client's operation to its gateway.
     fn invoke(id: OpId, key: kv::Key, op: Op, reads: Reads) -> Self::Msg;
 
-    /// The operation that a message invokes, and what a gateway in this state keeps of sessions.
+    /// Returns the gateway's sessions and the operation's id, if `msg` submits an operation to a
+    /// gateway.
     fn invoked<'a>(state: &'a Self::State, msg: &Self::Msg) -> Option<(&'a dyn Sessions, OpId)>;
 
-    /// A message for coordinators or from one, as a message of this protocol.
+    /// Wraps a coordinator message in this protocol's message type.
     fn of_views(msg: coordinator::MsgOf<Self::View>) -> Self::Msg;
 
-    /// Whether a message asks for a newer view.
+    /// Returns whether a message asks for a newer view.
     fn asks_for_view(msg: &Self::Msg) -> bool;
 
-    /// What a message to a door means.
+    /// Decodes a message addressed to a gateway's client.
     fn heard(msg: Self::Msg) -> Option<Heard<Self::Page>>;
 }
 
-/// What is said to a door.
+/// A message to a gateway's client, in a form common to both protocols.
 pub(crate) enum Heard<Page> {
-    /// When its gateway has started.
+    /// The gateway has started, with this incarnation number.
     Opened(u32),
-    /// When an operation has ended.
+    /// An operation has finished.
     Returned(OpId, Outcome),
-    /// When the node's replica has committed a batch at this index.
+    /// The node's replica has committed a batch at this index.
     Committed(u64, Op),
-    /// When an actor answers a question for keys, which had this ticket.
+    /// A ring's replica has answered the request to list keys that had this ticket.
     Listed(u64, Page),
 }

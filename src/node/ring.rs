@@ -49,7 +49,7 @@ impl Protocol for RingProtocol {
         timeouts.deadline = Some(of.deadline);
         let actors = RingActors::new(timeouts, cluster.ring.recent, has());
         match of.role {
-            // A node of a ring has one client, which writes keys again for it.
+            // A ring node has one gateway client, which rewrites keys for the replica.
             Role::Replica => RingActor::Node(actors.node(node.doors().last())),
             Role::Member => {
                 let seeds = cluster.nodes.iter();
@@ -120,7 +120,7 @@ impl Protocol for RingProtocol {
     }
 
     fn digest(state: &Self::State, step: u64) -> u64 {
-        /// How often everything is in it.
+        /// The whole state is hashed once in this many steps.
         const WHOLE: u64 = 256;
         match state {
             RingState::Node(NodeState {
@@ -151,7 +151,7 @@ impl Protocol for RingProtocol {
         }
     }
 
-    /// Every read is a quorum's, whatever the client's policy.
+    /// Ignores the client's read policy, because a ring always reads from a quorum.
     fn invoke(id: OpId, key: kv::Key, op: Op, _: Reads) -> Msg {
         Msg::Invoke(Invoke { id, key, op })
     }
@@ -202,7 +202,7 @@ mod tests {
         assert!(!again(&View::joint(2, ring(0..10), ring(1..10))));
     }
 
-    /// The largest that nodes send.
+    /// A joint view of 100 nodes is the largest message that nodes send.
     #[test]
     fn honest_messages_are_light_enough() {
         let tokens = |from: u64| {

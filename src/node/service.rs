@@ -1,7 +1,7 @@
-//! The front door of a node: what Redis clients talk to, wherever their keys are.
+//! Implements [`Service`] for a node, which connects the Redis server to the gateways.
 //!
-//! Every node has a gateway to each chain, or one to the ring, so any node serves any key.
-//! Operations go to the door of their key's chain ([`Context::place`]).
+//! Every node has a gateway to each chain, or one to the ring, so any node serves any key. An
+//! operation goes to the gateway of its key's chain ([`Context::place`]).
 
 use crate::address::Address;
 use crate::node::operate::{Context, Operate};
@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A node's front door. Clones are the same one.
+/// The [`Service`] of a node. Clones share the node.
 pub(crate) struct Front<P: Operate>(Arc<Context<P>>, Option<Chains>);
 
 impl<P: Operate> Clone for Front<P> {
@@ -24,7 +24,6 @@ impl<P: Operate> Clone for Front<P> {
 }
 
 impl<P: Operate> Front<P> {
-    /// The front door of this node.
     pub fn of(node: Arc<Context<P>>, chains: Option<Chains>) -> Self {
         Front(node, chains)
     }
@@ -61,13 +60,13 @@ impl<P: Operate> Service for Front<P> {
         self.0.full(key)
     }
 
-    /// Only a ring is asked: the server lists the keys of a chain by runs.
+    /// Lists a ring's keys. For a chain, the server sends `SCAN` in a batch instead.
     async fn scan(&self, from: Position, limit: usize) -> Option<ScanPage> {
         let Stored { keys, next } = self.1.as_ref()?.node().registers()?.list(from, limit).await?;
         Some(ScanPage { keys: keys.into_iter().map(|(key, _)| key).collect(), next })
     }
 
-    /// The server counts the keys of a node by its [`Chains`].
+    /// Returns `None`, since the server counts a node's keys through its [`Chains`].
     async fn size(&self) -> Option<u64> {
         None
     }
@@ -99,7 +98,7 @@ impl<P: Operate> Service for Front<P> {
             }
         }
         let mut there: BTreeSet<_> = newest.values().flat_map(|view| view.members()).collect();
-        // A node that is cut off suspects all that are better off than itself.
+        // The suspicions of a node that is cut off are ignored: it suspects the healthy majority.
         let minority = self.0.minority().clone();
         if minority.is_none() {
             for replica in P::gone(&self.0) {

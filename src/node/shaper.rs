@@ -21,7 +21,7 @@ impl Heartbeats {
         Heartbeats(Arc::new(Mutex::new(Sent { last: Instant::now(), is_muted: false })))
     }
 
-    /// Lets no more of them pass. Returns when the last one did.
+    /// Drops all further heartbeats. Returns the time at which the last one was sent.
     pub fn mute(&self) -> Instant {
         let mut sent = self.sent();
         sent.is_muted = true;
@@ -37,12 +37,12 @@ impl Heartbeats {
     }
 
     fn sent(&self) -> MutexGuard<'_, Sent> {
-        // Each change is one assignment.
+        // Poisoning is harmless, since each change is one assignment.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The shaper of a node that runs a protocol.
+/// Drops and delays messages according to the protocol's [`Traffic`] rules.
 pub(crate) struct NodeShaper<P>(Heartbeats, PhantomData<P>);
 
 impl<P> NodeShaper<P> {

@@ -14,7 +14,7 @@
 use chainring_model::kv::Key;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// The place, from 0, of a key's chain among so many. In a cluster with hash tags, pass the tag.
+/// Returns the zero-based index of a key's chain. In a cluster with hash tags, pass the tag.
 pub fn place(key: &Key, chains: usize) -> usize {
     let chains = chains.max(1) as u64; // no more than a list can have
     (xxh3_64(key) % chains) as usize
@@ -24,7 +24,7 @@ pub fn place(key: &Key, chains: usize) -> usize {
 mod tests {
     use super::*;
 
-    /// These must never change: they say where the data of every cluster is.
+    /// These indices must never change: existing clusters have placed their keys by them.
     #[test]
     fn the_documented_places() {
         let places = |chains| {
@@ -33,7 +33,7 @@ mod tests {
         assert_eq!(places(1), [0, 0, 0, 0]);
         assert_eq!(places(2), [0, 1, 1, 1]);
         assert_eq!(places(1000), [138, 719, 425, 39]);
-        // The published value for no bytes.
+        // The published XXH3 hash of the empty input.
         assert_eq!(place(&Key::from(""), 1 << 62), 0x2d06_8005_38d3_94c2);
     }
 

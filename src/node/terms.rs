@@ -1,4 +1,4 @@
-//! On which terms a node serves clients, and how these change while it runs.
+//! Builds the Redis server's options from the cluster file, and reloads users and certificates.
 
 use super::{NodeError, descriptors};
 use crate::config::{Cluster, DoorConfig, NodeConfig, Tuning};
@@ -9,13 +9,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::{MissedTickBehavior, interval};
 
-/// How often certificates are looked at.
+/// Interval between checks of the TLS files.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// How often the log repeats that a certificate ends soon, or has ended.
+/// Interval between repeated warnings that a certificate expires soon, or has expired.
 const REMIND: Duration = Duration::from_secs(6 * 60 * 60);
 
-/// What the cluster file says of the front door of a node with so many stores.
+/// Builds the server's limits, users and TLS settings for a node with `stores` stores.
 pub(super) fn of(
     cluster: &Cluster,
     tuning: &Tuning,
@@ -33,7 +33,7 @@ pub(super) fn of(
     Ok(Terms { limits: limits(cluster, stores), guard: Guard::of(users), tls })
 }
 
-/// Fewer connections than the cluster file allows where there are too few open files.
+/// Returns the configured limits, with fewer connections if file descriptors are short.
 fn limits(cluster: &Cluster, stores: usize) -> Limits {
     let mut limits = cluster.door.limits();
     let files = descriptors::raise();
@@ -50,7 +50,7 @@ fn limits(cluster: &Cluster, stores: usize) -> Limits {
     limits
 }
 
-/// Applies what a newer cluster file says of a node's clients, and reports what it cannot apply.
+/// Applies the client settings of a changed cluster file, and reports those that it cannot apply.
 pub(super) struct Follower {
     /// The file that the node was started with.
     started: Cluster,
@@ -64,7 +64,7 @@ pub(super) struct Follower {
 }
 
 impl Follower {
-    /// Of a node that starts on these terms.
+    /// Remembers the cluster file and server options that the node starts with.
     pub fn new(
         started: &Cluster,
         node: &NodeConfig,
@@ -83,7 +83,7 @@ impl Follower {
         }
     }
 
-    /// Takes the users of a newer file.
+    /// Applies the users of a changed file, and reports settings that need a restart.
     pub fn follow(&mut self, newer: &Cluster, tuning: &Tuning) {
         let is_locked = self.follow_users(newer, tuning);
         self.access.set_users(newer.users_fingerprint_with(tuning));
@@ -100,11 +100,11 @@ impl Follower {
         self.access.set_unapplied(Unapplied::Settings, why);
     }
 
-    /// Whether no client is let in from now on. A file that loses its last user revokes that user,
-    /// and does not open the node to all: it may be one that an editor has half written.
+    /// Replaces the users, and returns whether all clients are now locked out. A file that loses
+    /// its last user does not open the node to everyone, since it may be half written.
     fn follow_users(&mut self, newer: &Cluster, tuning: &Tuning) -> bool {
         self.had_users |= !newer.users.is_empty();
-        // Users were checked when the file was parsed, so an error says that there have to be some.
+        // Parsing has validated the users, so an error means that users are required and missing.
         let users = newer.users_with(&self.node, tuning).ok();
         let Some(users) = users.filter(|users| !users.is_empty() || !self.had_users) else {
             self.guard.revoke_all();
@@ -116,7 +116,7 @@ impl Follower {
         false
     }
 
-    /// That a newer file has other settings than the node's start took, if so.
+    /// Returns a warning if the file has changed in settings that are read only at startup.
     fn needs_restart(&self, newer: &Cluster) -> Option<String> {
         let started = &self.started;
         let files = |cluster: &Cluster| -> Option<TlsFiles> {
@@ -138,8 +138,8 @@ impl Follower {
     }
 }
 
-/// Looks at the certificates again and again, shows newer ones to clients that come from then on,
-/// and logs that the one that is shown ends soon, or is not valid.
+/// Polls the TLS files, uses changed ones for new connections, and warns if the certificate is
+/// invalid or expires soon.
 pub(super) async fn renew(tls: Tls, access: Arc<Access>) {
     let mut look = interval(LOOK);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -152,7 +152,8 @@ pub(super) async fn renew(tls: Tls, access: Arc<Access>) {
             tracing::info!("reloaded the TLS files; they apply to new connections");
         }
         let wrong = renewed.err();
-        // Certificate and key may be written one after the other: what is wrong twice is.
+        // Certificate and key may be written one after the other, so only an error seen twice in a
+        // row is reported.
         if wrong.is_none() || wrong == wrong_before {
             let said = |why| format!("this node keeps its previous TLS files: {why}");
             access.set_unapplied(Unapplied::Certificate, wrong.as_ref().map(said));
@@ -162,7 +163,7 @@ pub(super) async fn renew(tls: Tls, access: Arc<Access>) {
     }
 }
 
-/// Logs what there is to say of the certificate's dates, unless that was logged lately.
+/// Logs that the certificate is invalid or expires soon, unless that was logged recently.
 fn remind(access: &Access, last: &mut Option<(String, Instant)>) {
     let invalid = access.invalid_certificate();
     let is_invalid = invalid.is_some();

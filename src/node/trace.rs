@@ -1,11 +1,10 @@
-//! The traces of nodes: their actors are those of a cluster file, which stands in each trace's
-//! header.
+//! Replays nodes' traces. The actors are rebuilt from the cluster file in each trace's header.
 //!
-//! What a trace is, and what a replay holds it to, is said in [`chainring_runtime::trace`]. Tables
-//! that grow with the load (a replica's window, a gateway's lanes) are in the digest of every 256th
-//! step whole, and in the others by their bounds: see `Protocol::digest`.
+//! [`chainring_runtime::trace`] describes traces and the checks of a replay. Tables that grow with
+//! the load (a replica's window, a gateway's request slots) are hashed whole in every 256th step,
+//! and only by their bounds in the others: see `Protocol::digest`.
 //!
-//! The front doors of nodes have no traces. A replay judges them by what their gateways hear.
+//! Gateways' clients are not traced. A replay checks the calls that the gateways received.
 
 use crate::config::{self, Cluster};
 use crate::node::chain::ChainProtocol;
@@ -29,7 +28,7 @@ pub type RingNode = RingActor<LmdbStore<ring::Key, ring::Row>, Has>;
 /// Executes the steps of these nodes' traces again.
 ///
 /// # Errors
-/// At the first step that does not agree, call that a front door may not make, or message that was
+/// At the first step that differs from its record, invalid call to a gateway, or message that was
 /// never sent.
 pub fn replay(paths: &[PathBuf]) -> Result<Replayed, ReplayError> {
     match protocol(paths)? {
@@ -38,10 +37,10 @@ pub fn replay(paths: &[PathBuf]) -> Result<Replayed, ReplayError> {
     }
 }
 
-/// The same, while a watcher looks on.
+/// Replays traces like [`replay`], and shows each step to `watcher`.
 ///
 /// # Errors
-/// As of [`replay`].
+/// See [`replay`].
 pub fn watch<W>(paths: &[PathBuf], watcher: &mut W) -> Result<Replayed, ReplayError>
 where
     W: Watcher<ChainNode> + Watcher<RingNode>,
@@ -69,7 +68,7 @@ fn watch_ring(
     trace::replay::<Trace<RingProtocol>>(paths, Some(watcher))
 }
 
-/// When the first of these steps was taken, by the clock of the machine.
+/// Returns the machine's clock reading at the earliest step in these traces.
 ///
 /// # Errors
 /// When a file cannot be read, or has no step.
@@ -89,17 +88,17 @@ pub fn began(paths: &[PathBuf]) -> Result<Duration, ReplayError> {
     })
 }
 
-/// The cluster whose nodes these traces are of, as the first one says.
+/// Parses the cluster file in the first trace's header.
 ///
 /// # Errors
-/// When that file is no trace.
+/// When the first file is not a trace.
 pub fn cluster(paths: &[PathBuf]) -> Result<Cluster, ReplayError> {
     let path = paths.first().cloned().unwrap_or_default();
     let cluster = Cluster::parse(&trace::about(&path)?);
     cluster.map_err(|error| ReplayError::NoTrace { path, what: error.to_string() })
 }
 
-/// What the nodes of these traces ran, as the first one says.
+/// Returns the protocol named in the first trace's header.
 fn protocol(paths: &[PathBuf]) -> Result<config::Protocol, ReplayError> {
     if paths.is_empty() {
         return Ok(config::Protocol::Chain);
@@ -117,7 +116,8 @@ mod tests {
     use stateright::actor::{Actor, Command, Out};
     use std::borrow::Cow;
 
-    /// A gateway hears calls, and no answers to them; then the deadline of lane 0 passes.
+    /// Checks which calls a replay accepts while none is answered, after the deadline of request
+    /// slot 0, and after a restart.
     fn judges<P: Protocol>(deadline: P::Timer) {
         let node = "[[node]]\nid = 1\nudp = \"127.0.0.1:1\"\nresp = \"127.0.0.1:2\"\nreplica = 0\n\
                     gateway = 1\ndoor = 2\n";

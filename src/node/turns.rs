@@ -1,4 +1,4 @@
-//! The thread of a node: its actors take turns with the connections of its clients.
+//! A node's event loop, which shares its thread with client connections.
 
 use super::alarm::Alarm;
 use chainring_runtime::driver::{DriverError, Loop, Next, Outbox};
@@ -13,11 +13,11 @@ use std::time::{Duration, Instant};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-/// Turns a node's actors until they have ended, and receives for them. Nothing in here waits for
-/// another thread, but where a turn waits for the disk, or for a moment at the lock of the inbox.
+/// Receives datagrams and runs the actors until they stop. It blocks the thread only where an
+/// iteration waits for the disk, or briefly for the inbox's lock.
 ///
 /// # Errors
-/// When the actors ended by themselves: why.
+/// When an actor, the socket or the timer fails.
 pub(super) async fn turn<A, O>(
     mut actors: Loop<A, O>,
     mut receiver: Receiver<A::Msg>,
@@ -43,7 +43,7 @@ where
             Next::Wait(_) => None,
         };
         let Some(pause) = pause.filter(|pause| !pause.is_zero()) else {
-            // Connections have the thread before the next turn.
+            // Let connections run before the next iteration.
             tokio::task::yield_now().await;
             arrived = true;
             continue;
@@ -51,14 +51,16 @@ where
         alarm.set(pause).map_err(DriverError::Socket)?;
         let began = Instant::now();
         let mut woken = poll_fn(|cx| {
-            // What arrives from here on is seen by the next wait: the receiver takes all there is.
+            // Clearing readiness loses nothing: the receiver drains the socket, and later datagrams
+            // wake the next wait.
             let readable = socket.poll_read_ready(cx);
             let arrived = readable.is_ready();
             if let Poll::Ready(Ok(mut readable)) = readable {
                 readable.clear_ready();
             }
             let due = alarm.poll(cx).is_ready();
-            // If the next turn begins now, what is delivered in it need not call for another one.
+            // If an iteration starts now, messages delivered during it need not wake the task
+            // again.
             let waker = if arrived || due { Waker::noop() } else { cx.waker() };
             let called = actors.poll_ready(waker).is_ready();
             if arrived || due || called { Poll::Ready(arrived || due) } else { Poll::Pending }
@@ -72,18 +74,18 @@ where
     }
 }
 
-/// How long the thread stays awake for a client that asks briskly: about what it costs to fall
-/// asleep and to be woken in a virtual machine.
+/// How long the thread spins for a fast client's next command: about the cost of sleeping and
+/// waking in a virtual machine.
 const AWAKE: Duration = Duration::from_micros(100);
 
-/// How many waits in a row have to be that short before it does.
+/// Number of consecutive waits shorter than [`AWAKE`] after which the thread spins.
 const BRISK: u8 = 8;
 
-/// How many waits in a row were short, and ended by the inbox: under reads, by a client.
+/// Counts consecutive short waits that the inbox ended, as a client's reads do.
 ///
-/// A client that reads again as soon as it is answered spends half of its time waiting for the
-/// node to wake up. So the node looks for the next command for a moment before it sleeps. That
-/// gives nothing where other nodes have a part in each operation: they may need the processor.
+/// A client that reads again as soon as it is answered spends half of its time waiting for the node
+/// to wake up. So the node spins briefly before it sleeps. Spinning does not help when other nodes
+/// take part in each operation: they may need the processor.
 #[derive(Default)]
 struct Pace(u8);
 
@@ -106,11 +108,10 @@ async fn stay_awake(since: Instant) {
     }
 }
 
-/// The receiver's socket, as something that can be waited for: until something arrives, and not
-/// each time that a datagram has left it.
+/// Registers the receiver's socket for readability only, so that sending wakes no task.
 fn socket<Msg>(receiver: &Receiver<Msg>) -> io::Result<AsyncFd<UdpSocket>> {
     let socket = receiver.socket()?;
-    // A sender waits for nothing either: this is the same socket.
+    // This makes sending nonblocking too, since it uses the same socket.
     socket.set_nonblocking(true)?;
     #[expect(deprecated, reason = "it is sound for a socket, which keeps its descriptor open")]
     AsyncFd::with_interest(socket, Interest::READABLE)

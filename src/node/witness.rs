@@ -1,8 +1,9 @@
-//! The witness of a node: whether other nodes have seen more of its disk than there is.
+//! Runs a node's rollback detector, which finds out whether other nodes have seen a newer state of
+//! its disk.
 //!
-//! [`witness`](chainring_model::witness) has the protocol. Here it gets what a process has: the
-//! journal, whose length says how far the disk is; a small file for what it remembers of others; a
-//! thread of its own. The node's other actors start when it says that they may.
+//! The protocol is in [`witness`](chainring_model::witness). This module supplies the journal's
+//! length as the disk's position, a small file for other nodes' positions, and a thread. The node's
+//! other actors start only after the detector's verdict.
 
 mod farewell;
 mod gate;
@@ -32,31 +33,31 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
-/// How often the witness is told how far the disk is.
+/// Interval between reports of the journal's length to the rollback detector.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// How soon it is told of the first records of a start: others name what they have seen by the last
-/// start that had any.
+/// Polling interval until the first records after a start are reported. Other nodes identify a disk
+/// position by the last start that wrote any records.
 const FIRST_LOOK: Duration = Duration::from_millis(20);
 
-/// How long the node's thread sleeps between two looks at its socket, before its actors start.
+/// Interval between polls of the socket before the node's actors start.
 const NAP: Duration = Duration::from_millis(1);
 
-/// The file, in the node's directory, with what its witness remembers.
+/// Name of the rollback detector's file in the node's directory.
 const FILE: &str = "past";
 
-/// What a witness remembers, in a file. The rest of its [`Memory`] the journal knows.
+/// The contents of the detector's file. The rest of its [`Memory`] comes from the journal.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Kept {
     /// The last starts of the node.
     starts: Vec<Start>,
-    /// How far it has seen the disks of others.
+    /// The latest known disk position of each other node.
     seen: BTreeMap<Id, Mark>,
 }
 
-/// The disk of a witness. How far the node's own disk is, the journal says.
+/// The rollback detector's storage: its file, and the journal for this node's own position.
 struct Remembered {
-    /// The number of this start, which no other start of the node has.
+    /// A random id that distinguishes this start of the node from all others.
     start: u64,
     file: WholeDisk<Kept>,
     saved: Kept,
@@ -76,9 +77,9 @@ impl Disk for Remembered {
         Ok(Some(Memory { own, seen: self.saved.seen.clone() }))
     }
 
-    /// Stores and journal have their room already, so a node outlives a disk that is full for a
-    /// while. What its witness has seen needs room anew each time: the witness waits, and says
-    /// nothing meanwhile.
+    /// Saves other nodes' positions. Stores and journal are preallocated, so a node survives a full
+    /// disk for a while, but this file needs new space for each save. The detector waits for that
+    /// space, and sends nothing meanwhile.
     fn commit(&mut self, save: Memory) -> Result<(), DiskError> {
         if save.seen != self.saved.seen {
             self.saved.seen = save.seen;
@@ -89,8 +90,8 @@ impl Disk for Remembered {
     }
 }
 
-/// Saves, and does so again as long as there is no room for it. A save writes all of its file anew,
-/// so nothing rests on one that has failed.
+/// Retries `save` while the disk is full. Each save rewrites the whole file, so a failed one does
+/// no harm.
 fn when_there_is_room(
     mut save: impl FnMut() -> Result<(), DiskError>,
     mut wait: impl FnMut(),
@@ -113,7 +114,7 @@ fn when_there_is_room(
     }
 }
 
-/// Shows what a witness has found out.
+/// Publishes the rollback detector's verdict and progress after each step.
 struct Shown {
     witness: Witness,
     gate: Arc<Gate>,
@@ -133,12 +134,12 @@ impl Observer<Witness> for Shown {
     }
 }
 
-/// Whether an actor is the witness of some node.
+/// Returns whether `id` belongs to some node's rollback detector.
 fn is_witness(id: Id) -> bool {
     usize::from(id) > u32::MAX as usize
 }
 
-/// The witness of a node, before it starts.
+/// A rollback detector that has not started yet.
 pub(super) struct Prepared {
     driver: Driver<Witness, Vec<Remembered>>,
     witness: Witness,
@@ -147,19 +148,19 @@ pub(super) struct Prepared {
     id: Id,
 }
 
-/// The witness of a node, which runs.
+/// A running rollback detector.
 pub(super) struct Running {
     witness: Handle<Msg>,
     verdict: watch::Receiver<Verdict>,
     told: watch::Receiver<Told>,
     journal: Length,
-    /// How many records there were before the node's other actors started.
+    /// Number of journal records before the node's other actors started.
     begun: u64,
     id: Id,
 }
 
 impl Prepared {
-    /// Opens the file of a node's witness, and makes it where the node never had one.
+    /// Opens the rollback detector's file, or creates it if it is missing.
     pub fn new(
         cluster: &Cluster,
         node: &NodeConfig,
@@ -180,10 +181,10 @@ impl Prepared {
         Ok(Prepared { driver: Driver::new(id, witness.clone(), disk), witness, gate, journal, id })
     }
 
-    /// Takes what comes for it from the wire.
+    /// Returns a callback that decodes network messages and delivers them to the detector.
     pub fn listener(&self) -> impl Fn(Id, &[u8]) + Send + Sync + use<> {
         let (inbox, admits): (Inbox<Msg>, _) = (self.driver.inbox(), self.filter());
-        // What cannot be taken is lost, as any other message may be.
+        // A malformed message or a full inbox counts as message loss, which the protocol tolerates.
         move |src, bytes| {
             if is_witness(src)
                 && let Ok((msg, _)) = codec::decode_message(bytes)
@@ -196,14 +197,14 @@ impl Prepared {
         }
     }
 
-    /// Says whether the node's other actors get a message of this actor.
+    /// Returns a predicate for the senders whose messages may reach the node's other actors.
     pub fn filter(&self) -> impl Fn(Id) -> bool + Send + Sync + use<> {
         let (inbox, gate, id) = (self.driver.inbox(), Arc::clone(&self.gate), self.id);
-        // A disk that has not grown makes the witness ask again.
+        // Reporting no growth makes the detector repeat its questions.
         move |src| gate.admits(src, || _ = inbox.try_deliver(id, Msg::Grown(0)))
     }
 
-    /// Starts it.
+    /// Starts the detector on its own thread.
     pub fn start(self, post: Post<Msg>) -> Result<Running, NodeError> {
         let Prepared { driver, witness, gate, journal, id } = self;
         let (verdict, told) = (watch::Sender::new(Verdict::Open), watch::Sender::default());
@@ -216,16 +217,16 @@ impl Prepared {
 }
 
 impl Running {
-    /// What the node needs of its witness when it stops.
+    /// Returns the handle that announces the final disk position at shutdown.
     pub fn farewell(&self) -> Farewell {
         let (journal, told) = (self.journal.clone(), self.told.clone());
         Farewell { witness: self.witness.inbox(), id: self.id, journal, told }
     }
 
-    /// Waits until the witness says that the node may serve; receives for it meanwhile.
+    /// Receives datagrams until the detector decides that the node may serve.
     ///
     /// # Errors
-    /// When the disk went back in time, or the witness ended.
+    /// When the disk was rolled back, or the detector has stopped.
     pub async fn judge<M>(&self, receiver: &mut Receiver<M>) -> Result<(), NodeError>
     where
         M: DeserializeOwned,
@@ -242,15 +243,15 @@ impl Running {
         }
     }
 
-    /// Tells the witness how far the disk is, for as long as the node lives.
+    /// Reports the journal's length to the detector while the node runs.
     ///
     /// # Errors
-    /// When another node has seen more of the disk after all, or the witness ended.
+    /// When another node reveals a rollback later, or the detector has stopped.
     pub async fn attend(mut self) -> NodeError {
         let began = Instant::now();
         let mut look = interval(FIRST_LOOK);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        // To tell the same again would wake the witness for nothing.
+        // Reporting an unchanged length would wake the detector needlessly.
         let mut told = None;
         loop {
             tokio::select! {

@@ -1,8 +1,7 @@
-//! For the log: how long an actor has not heard the actors that it watches.
+//! Logs when an actor starts and stops suspecting other nodes.
 //!
-//! An actor's state says which others it suspects, and not since when it has not heard them: time
-//! is no part of a state. An observer sees every message with the reading of the clock, so it can
-//! tell.
+//! An actor's state holds no time, so it cannot show how long a suspect has been silent. An
+//! observer can, because it sees each message with a clock reading.
 
 use super::{ActorStatus, Observe};
 use chainring_runtime::driver::{Event, Step};
@@ -10,18 +9,17 @@ use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// What an observer remembers of the nodes that its actor watches.
+/// The message times and suspicions of the nodes that an actor monitors.
 #[derive(Debug, Default)]
 pub(crate) struct Hearing {
-    /// When each node was heard last.
+    /// When each node's last message arrived.
     heard: BTreeMap<u32, Duration>,
     /// The nodes that are suspected, and since when.
     suspected: BTreeMap<u32, Duration>,
 }
 
 impl Hearing {
-    /// Looks at a step of the actor, which suspects these replicas after it, and logs what has
-    /// changed.
+    /// Records a step after which the actor suspects `suspects`, and logs the changes.
     pub fn look<'a, P: Observe>(
         &mut self,
         of: &ActorStatus<P>,
@@ -57,7 +55,7 @@ impl Hearing {
         }
     }
 
-    /// What has changed now that these are suspected.
+    /// Replaces the set of suspects, and returns the changes.
     fn changes(&mut self, now: Duration, suspects: BTreeSet<u32>) -> Vec<Change> {
         let mut changes = Vec::new();
         for node in suspects.iter().filter(|node| !self.suspected.contains_key(node)) {
@@ -65,7 +63,7 @@ impl Hearing {
             changes.push(Change::Suspected { node: *node, silence });
         }
         for (node, since) in &self.suspected {
-            // One that is suspected no more because it was left out has not been heard.
+            // A suspicion also ends when the node is removed from the view, without any message.
             if !suspects.contains(node) && self.heard.get(node).is_some_and(|heard| heard > since) {
                 changes.push(Change::Back { node: *node });
             }
@@ -78,12 +76,12 @@ impl Hearing {
     }
 }
 
-/// What has changed in an actor's suspicions.
+/// A change in an actor's suspicions.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Change {
-    /// When a node is suspected, after such a silence.
+    /// The node became suspected. `silence` is the time since its last message, if any.
     Suspected { node: u32, silence: Option<Duration> },
-    /// When one was heard again.
+    /// A suspected node has sent a message and is no longer suspected.
     Back { node: u32 },
 }
 

@@ -11,17 +11,17 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-/// How long one snapshot of the store is read. What is written meanwhile stays in memory.
+/// How long one snapshot of the store is read. Writes stay in memory while it is held.
 const SLICE: Duration = Duration::from_millis(50);
 
 /// How many rows are read at a time.
 const ROWS: usize = 8;
 
-/// Looks at the steps of a node's actors for large values.
+/// Finds large values in the replica's messages and store.
 pub(super) struct Survey<P: Traffic> {
     sizes: Arc<Sizes>,
     is_begun: bool,
-    /// The thread that reads a slice of the store. It says where it stopped, if rows are left.
+    /// The thread that scans a slice of the store. It returns its last key if rows remain.
     reading: Option<JoinHandle<Option<P::Key>>>,
 }
 
@@ -30,21 +30,21 @@ impl<P: Traffic> Survey<P> {
         Survey { sizes, is_begun: false, reading: None }
     }
 
-    /// Whether a message brings a large value.
+    /// Returns whether a message carries a large value.
     pub fn wants(msg: &P::Msg) -> bool {
         let mut is_large = false;
         P::values(msg, |_, bytes| is_large |= bytes > LARGE);
         is_large
     }
 
-    /// Notes the large values of a step's message, and reads on in the store.
+    /// Records the large values in a step's message, and continues the scan of the store.
     pub fn look(&mut self, step: &Step<'_, P::Actor>) {
         let Some(store) = P::replica_store(step.state) else { return };
         if let Event::Deliver { msg, .. } = step.event {
             P::values(msg, |key, bytes| note(&self.sizes, key, bytes));
         }
         let from = if std::mem::replace(&mut self.is_begun, true) {
-            // A thread that met damage has ended by it. The replica finds that out for itself.
+            // A damaged page panics the thread. The replica detects such damage by itself.
             let ended = self.reading.take_if(|reading| reading.is_finished());
             let Some(Ok(Some(last))) = ended.map(JoinHandle::join) else { return };
             Bound::Excluded(last)
@@ -53,26 +53,27 @@ impl<P: Traffic> Survey<P> {
         };
         let (store, sizes) = (store.clone(), Arc::clone(&self.sizes));
         let thread = thread::Builder::new().name("sizes".to_string());
-        // Without a thread there are fewer hints.
+        // If the thread cannot start, only size hints are lost.
         self.reading = thread.spawn(move || read::<P>(&store, from, &sizes)).ok();
     }
 }
 
 impl<P: Traffic> Drop for Survey<P> {
-    /// The store is closed when its node has ended.
+    /// Joins the scanning thread, so that the store is closed once the node has stopped.
     fn drop(&mut self) {
         let _ = self.reading.take().map(JoinHandle::join);
     }
 }
 
-/// Small values are left out: a message of a read has none, and a row may be out of date.
+/// Records a value's size if it is large. A small size proves nothing: a read's message has no
+/// value, and a scanned row may be out of date.
 fn note(sizes: &Sizes, key: &chainring_model::kv::Key, bytes: usize) {
     if bytes > LARGE {
         sizes.note(key, bytes);
     }
 }
 
-/// Reads rows for a [`SLICE`]; the last one's key, unless the store has ended.
+/// Scans rows for one [`SLICE`]. Returns the last key read, or `None` at the end of the store.
 fn read<P: Traffic>(store: &StoreOf<P>, mut from: Bound<P::Key>, sizes: &Sizes) -> Option<P::Key> {
     let end = Instant::now() + SLICE;
     loop {

@@ -30,9 +30,9 @@ pub(crate) struct Rules<P: Observe> {
 pub(crate) struct Span {
     operation: OpId,
     name: String,
-    /// Whether it is the gateway's.
+    /// Whether this is the gateway's span, the root of the trace.
     is_root: bool,
-    /// The index of the log entry that it waits for.
+    /// The index of the log entry that the span waits for.
     index: Option<u64>,
     start: SystemTime,
     error: Option<&'static str>,
@@ -44,11 +44,11 @@ pub(crate) struct Spans {
     one_in: u32,
     open: Vec<Span>,
     exporter: Exporter,
-    /// The driver's reading of the clock before the step that is looked at.
+    /// The driver's clock reading before the current step.
     now: Duration,
 }
 
-/// An observer, and beside it the spans if they are wanted.
+/// An observer that also records spans, if tracing is configured.
 pub(crate) struct WithSpans<P: Observe> {
     observer: Watches<P>,
     spans: Option<Spans>,
@@ -83,17 +83,17 @@ impl<P: Observe> Observer<P::Actor> for WithSpans<P> {
 }
 
 impl Spans {
-    /// Whether an operation is traced. All nodes with the same rate agree on that.
+    /// Returns whether an operation is sampled. All nodes with the same rate agree on that.
     pub fn samples(&self, operation: OpId) -> bool {
         ((self.trace_id(operation) >> 64) as u64).is_multiple_of(self.one_in.into())
     }
 
-    /// The gateway has taken an operation from a client.
+    /// Starts the root span when the gateway receives an operation from its client.
     pub fn invoke(&mut self, operation: OpId, name: &str) {
         self.begin(Span { is_root: true, ..self.span(operation, name) });
     }
 
-    /// The gateway has given an operation's outcome to its client.
+    /// Ends the root span when the gateway returns the operation's outcome.
     pub fn give_back(&mut self, operation: OpId, outcome: &Outcome) {
         let is_its = |span: &Span| span.is_root && span.operation == operation;
         let Some(place) = self.open.iter().position(is_its) else { return };
@@ -106,13 +106,13 @@ impl Spans {
         self.end(Span { error, ..span });
     }
 
-    /// The replica has done something for an operation in this step.
+    /// Emits a span that covers only the replica's current step.
     pub fn step(&mut self, operation: OpId, name: &str) {
         self.end(self.span(operation, name));
     }
 
-    /// The replica has logged an operation at `index`. Each name is a span that ends when it is
-    /// [reached](Self::reach). An entry that arrives again begins no further span.
+    /// Starts one span per name for an operation logged at `index`; [`Self::reach`] ends them. A
+    /// retransmitted entry starts no further span.
     pub fn wait(&mut self, operation: OpId, index: u64, names: &[&str]) {
         if !self.open.iter().any(|span| span.operation == operation && span.index == Some(index)) {
             for name in names {
@@ -131,7 +131,7 @@ impl Spans {
         }
     }
 
-    /// A span that began with this step. An observer is called when the handler has run.
+    /// Creates a span backdated to the start of this step, since observers run after the handler.
     fn span(&self, operation: OpId, name: &str) -> Span {
         let start = SystemTime::now() - BootClock.now().saturating_sub(self.now);
         Span { operation, name: name.to_string(), is_root: false, index: None, start, error: None }

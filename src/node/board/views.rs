@@ -30,7 +30,7 @@ struct Seen {
 }
 
 impl Views {
-    /// Keeps a view, unless another actor has known this one or a newer one.
+    /// Records a view, unless its epoch or a later one is already recorded.
     pub(super) fn note(&self, chain: u32, epoch: u64, words: impl FnOnce() -> String) {
         let mut seen = self.lock();
         if seen.epochs.get(&chain).is_some_and(|newest| *newest >= epoch) {
@@ -47,13 +47,13 @@ impl Views {
         seen.views.truncate(KEPT);
     }
 
-    /// All that are kept, the newest first.
+    /// Returns the recorded views, newest first.
     pub fn all(&self) -> Vec<SeenView> {
         self.lock().views.iter().cloned().collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, Seen> {
-        // At worst a view is missing.
+        // After a panic under the lock, at worst one view is missing.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,4 +1,4 @@
-//! How a node of a chain answers.
+//! The chain's implementation of [`Operate`].
 
 mod aloud;
 mod audit;

@@ -9,7 +9,7 @@ use chainring_model::coordinator::{self, msg::Ask};
 use chainring_model::kv::{Key, Table};
 use stateright::actor::Id;
 
-/// With so many bytes under way, syncs and datagrams are well used, and the head paces nothing.
+/// Bytes in flight at which the head stops pacing, since syncs and datagrams are then well filled.
 const PACED_BYTES: usize = 32 << 10;
 
 impl Traffic for ChainProtocol {
@@ -46,7 +46,7 @@ impl Traffic for ChainProtocol {
         }
     }
 
-    /// A coordinator tells its view to whoever knows an older one.
+    /// Asks with epoch 0, because a coordinator sends its view to anyone who has an older one.
     fn probe(node: &NodeConfig, _: u64) -> Option<(Id, chain::Msg)> {
         let ask = coordinator::Msg::Ask(Ask { epoch: 0 });
         Some((node.coordinator_actor(), chain::Msg::Views(ask)))
@@ -57,7 +57,8 @@ impl Traffic for ChainProtocol {
         matches!(msg, chain::Msg::Views(Heartbeat(_) | Reported(Report::Join)))
     }
 
-    /// A learner asks again every 50 ms, and a busy tail may need longer for each answer.
+    /// Detects a learner's repeated request. It retries every 50 ms, and a busy tail may need
+    /// longer for each answer.
     fn repeats(earlier: &chain::Msg, later: &chain::Msg) -> bool {
         use chain::Msg::{Caught, Fetch};
         match (earlier, later) {
@@ -73,8 +74,9 @@ impl Traffic for ChainProtocol {
         matches!(msg, chain::Msg::Request(it) if it.op.is_read() && it.reads != Reads::Eventual)
     }
 
-    /// For a moment after a change of view, a new member has no lease and a new tail is in doubt.
-    /// It would ignore a read, and the gateway asks again only after 200 ms.
+    /// Returns false just after a view change, while a member has no lease or a new tail is unsure
+    /// of the commit index. The replica would ignore a read, and the gateway retries only after 200
+    /// ms.
     fn is_ready(id: Id, state: &Self::State) -> bool {
         let ChainState::Replica(replica) = state else { return true };
         let ReplicaState { view, lease, committed, doubt, .. } = replica;
@@ -83,9 +85,9 @@ impl Traffic for ChainProtocol {
         !(lacks_lease && view.chain.contains(&id) || doubts)
     }
 
-    /// The head paces writes, so that its successors get them in a few large groups. The unit is a
-    /// run, which stands for a client that waits: once as many wait as are being served, there are
-    /// few others to wait for.
+    /// Counts the runs in a write batch; each stands for one waiting client. The head paces writes
+    /// so that its successors get a few large groups. Once as many runs are queued as are in
+    /// flight, few other clients are left to wait for.
     fn work(msg: &chain::Msg) -> usize {
         let chain::Msg::Request(request) = msg else { return 0 };
         request.op.batch().filter(|batch| !batch.is_read).map_or(0, |batch| batch.runs.len())

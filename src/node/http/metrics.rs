@@ -18,7 +18,7 @@ const BUCKETS: [u64; 16] = [
     1_000_000, 2_500_000, 5_000_000, 10_000_000,
 ];
 
-/// The metrics that are put together.
+/// The metric families collected for one response.
 #[derive(Default)]
 struct Families(Vec<MetricFamily>);
 
@@ -41,7 +41,7 @@ pub(super) fn render(source: &Source) -> Response {
 }
 
 impl Families {
-    /// Adds what is not simply a field of `INFO`.
+    /// Adds the node's metrics that do not map directly to one field of `INFO`.
     fn add_node(&mut self, source: &Source, fields: &Fields) {
         let text = |name: &str| fields.get(name).map_or("", String::as_str);
         let number = |name: &str| Value::Number.of(text(name));

@@ -9,10 +9,10 @@ use std::time::Duration;
 /// How long a request for the state waits for the other nodes' answers.
 const PATIENCE: Duration = Duration::from_millis(60);
 
-/// At how many positions the page is told who owns a ring.
+/// Number of evenly spaced ring positions whose owner the page draws.
 const POSITIONS: u64 = 720;
 
-/// A file of the page.
+/// Returns the static file at `path`, if there is one.
 pub(super) fn file(path: &str) -> Option<Response> {
     let (content_type, body) = match path {
         "/" => ("text/html; charset=utf-8", include_str!("page/index.html")),
@@ -30,7 +30,7 @@ pub(super) async fn refresh(peers: &Peers) {
     peers.ask(PATIENCE, |others| others.values().all(|peer| peer.silent_since.is_none())).await;
 }
 
-/// `/state.json`. Only the page reads it, so it may change with the page.
+/// Renders `/state.json`. Only the page reads it, so it may change with the page.
 pub(super) fn state(source: &Source, peers: &Peers) -> Response {
     let (own, mut others) = (source.node.config().id, peers.others());
     let nodes = source.node.nodes().into_iter().map(|(id, chain)| {

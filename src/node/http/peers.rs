@@ -22,11 +22,11 @@ const MESSAGE_BYTES: usize = 8 << 10;
 /// How many characters of a field are sent.
 const FIELD_CHARS: usize = 400;
 
-/// However many pages are open, the others are asked at most so often, and a node puts its answer
-/// together at most so often.
+/// Minimum interval between requests to the other nodes, and between rebuilds of this node's
+/// answer, however many pages are open.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Over how long rates and percentiles are taken, at least and at most.
+/// Bounds of the window over which rates and percentiles are computed.
 const SHORTEST_WINDOW: Duration = Duration::from_secs(1);
 const LONGEST_WINDOW: Duration = Duration::from_secs(5);
 
@@ -59,7 +59,7 @@ const SHOWN: [&str; 22] = [
 /// The messages of other nodes, each with its sender.
 pub(in crate::node) struct Heard(mpsc::Receiver<(u32, Vec<u8>)>);
 
-/// What this node knows of the others, and tells them.
+/// Exchanges figures with the other nodes, and caches their answers.
 pub(super) struct Peers {
     source: Arc<Source>,
     others: watch::Sender<BTreeMap<u32, Peer>>,
@@ -67,16 +67,16 @@ pub(super) struct Peers {
     own: Mutex<Own>,
 }
 
-/// Another node.
+/// The latest figures from another node.
 #[derive(Clone, Default)]
 pub(super) struct Peer {
-    /// Its last answer.
+    /// The fields of the peer's last answer.
     pub fields: Fields,
-    /// When it was first asked since that answer.
+    /// When the oldest unanswered request to the peer was sent.
     pub silent_since: Option<Instant>,
 }
 
-/// This node's last answer, and what its rates are taken from.
+/// This node's cached answer, and the totals from which its rates are computed.
 #[derive(Default)]
 struct Own {
     answer: Option<(Instant, Fields)>,
@@ -126,8 +126,8 @@ impl Peers {
         }
     }
 
-    /// Asks the others, unless that has just been done. Waits until `is_enough` holds for them, or
-    /// until `patience` has passed, and says whether it holds.
+    /// Requests the other nodes' figures, unless that was just done. Returns whether `is_enough`
+    /// came to hold within `patience`.
     pub async fn ask(
         &self,
         patience: Duration,
@@ -138,14 +138,14 @@ impl Peers {
         tokio::time::timeout(patience, others.wait_for(is_enough)).await.is_ok()
     }
 
-    /// The other nodes, as of their last answers.
+    /// Returns the latest figures of the other nodes.
     pub fn others(&self) -> BTreeMap<u32, Peer> {
         self.others.borrow().clone()
     }
 
-    /// What this node answers.
+    /// Returns this node's figures, cached for [`PAUSE`].
     pub fn own(&self) -> Fields {
-        // At worst a rate is wrong once.
+        // After a panic under the lock, at worst one rate is wrong.
         let mut own = self.own.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, answer)) = own.answer.as_ref().filter(|(at, _)| at.elapsed() < PAUSE) {
             return answer.clone();
@@ -180,7 +180,7 @@ impl Peers {
 }
 
 impl Own {
-    /// Takes the rates again if a window has passed. There are none if nobody has asked lately.
+    /// Recomputes the rates once a window has passed. Clears them if the last totals are too old.
     fn follow_rates(&mut self, source: &Source) {
         if self.totals.as_ref().is_some_and(|totals| totals.at.elapsed() < SHORTEST_WINDOW) {
             return;

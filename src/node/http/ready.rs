@@ -15,7 +15,7 @@ const PATIENCE: Duration = Duration::from_millis(800);
 /// For how long the result of a check is given to later probes too.
 const FRESH: Duration = Duration::from_millis(100);
 
-/// Why a node is not ready.
+/// The result of a readiness check, with the reason if the node is not ready.
 type Checked = Result<(), &'static str>;
 
 /// The last check, and when it ended.

@@ -11,21 +11,21 @@ use std::sync::Arc;
 /// Fields of `INFO`, by name.
 pub(super) type Fields = BTreeMap<String, String>;
 
-/// A node, its Redis server and its disk.
+/// The sources of figures: the node, its Redis server and its sync durations.
 pub(super) struct Source {
     pub node: Arc<dyn Watched>,
     pub server: Monitor,
     pub syncs: Arc<Histogram>,
 }
 
-/// A node of either protocol.
+/// The HTTP port's interface to a node of either protocol.
 pub(super) trait Watched: Send + Sync {
     fn config(&self) -> &NodeConfig;
-    /// The fields of `INFO` that are not Redis's.
+    /// Returns the fields of `INFO` that Redis does not have.
     fn fields(&self) -> Fields;
-    /// The id and the chain of each node of the cluster.
+    /// Returns the id and the chain of each node of the cluster.
     fn nodes(&self) -> Vec<(u32, u32)>;
-    /// The last views, the newest first.
+    /// Returns the latest views, newest first.
     fn views(&self) -> Vec<SeenView>;
     /// See [`Operate::owners`].
     fn owners(&self, positions: u64) -> Vec<u32>;
@@ -38,7 +38,7 @@ impl Source {
         Source { node, server, syncs }
     }
 
-    /// The fields of the node and of its server.
+    /// Returns the `INFO` fields of the node and of its server.
     pub fn fields(&self) -> Fields {
         let mut fields = self.node.fields();
         fields.extend(self.server.fields());

@@ -1,5 +1,4 @@
-//! What a node reports of its users, its certificate, and changes of its files that it has not
-//! applied.
+//! Reports a node's users, its certificate, and changes to its files that are not in effect.
 
 use crate::resp::{Lines, Tls};
 use crate::status::NodeHealth;
@@ -7,11 +6,11 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// How long before its end a certificate is warned of. Tools that renew one of 90 days do so 30
-/// days before.
+/// Remaining validity below which a certificate causes a warning. Renewal tools replace a 90-day
+/// certificate 30 days before it expires.
 const EXPIRES_SOON: Duration = Duration::from_secs(28 * 24 * 60 * 60);
 
-/// The state of a node's client listener, as the tasks that follow its files keep it.
+/// The state of a node's client listener, updated by the tasks that reload its files.
 pub(crate) struct Access {
     tls: Option<Tls>,
     /// The fingerprint of the users that are in effect.
@@ -19,29 +18,29 @@ pub(crate) struct Access {
     unapplied: Mutex<BTreeMap<Unapplied, String>>,
 }
 
-/// What can be in a file and not in effect.
+/// A kind of change to a file that has not taken effect.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) enum Unapplied {
-    /// When the cluster file cannot be read, or has a change that is refused.
+    /// The cluster file cannot be read, or has a change that is refused.
     File,
-    /// When it has settings that a node takes only when it starts.
+    /// The cluster file has settings that need a restart.
     Settings,
-    /// When the certificate's files cannot be used.
+    /// The certificate's files cannot be used.
     Certificate,
 }
 
 impl Access {
-    /// Of a node that starts with this certificate, and with the users of this fingerprint.
+    /// Creates the initial state. `users` is the fingerprint of the users.
     pub fn new(tls: Option<Tls>, users: String) -> Self {
         Access { tls, users: Mutex::new(users), unapplied: Mutex::default() }
     }
 
-    /// The users of this fingerprint are in effect from now on.
+    /// Records the fingerprint of the users now in effect.
     pub fn set_users(&self, fingerprint: String) {
         *lock(&self.users) = fingerprint;
     }
 
-    /// Keeps why something is not in effect, and logs that if it is new; `None` when it is.
+    /// Records why a change is not in effect, and logs a new reason. `None` clears the record.
     pub fn set_unapplied(&self, what: Unapplied, why: Option<String>) {
         let mut unapplied = lock(&self.unapplied);
         let before = unapplied.remove(&what);
@@ -52,7 +51,7 @@ impl Access {
         unapplied.insert(what, why);
     }
 
-    /// Adds all of it to what the node reports.
+    /// Adds the users' fingerprint, unapplied changes and certificate trouble to `health`.
     pub fn report(&self, health: &mut NodeHealth) {
         health.users = Some(lock(&self.users).clone());
         health.warnings.extend(lock(&self.unapplied).values().cloned());
@@ -60,13 +59,13 @@ impl Access {
         health.warnings.extend(self.expiring_certificate());
     }
 
-    /// That the certificate which clients are shown is not valid, if so.
+    /// Returns a message if the certificate has expired or is not valid yet.
     pub fn invalid_certificate(&self) -> Option<String> {
         let fault = self.tls.as_ref()?.validity().fault(SystemTime::now())?;
         Some(format!("the TLS certificate {fault}, so clients refuse it: replace it"))
     }
 
-    /// That it ends soon, if so.
+    /// Returns a warning if the certificate expires soon.
     pub fn expiring_certificate(&self) -> Option<String> {
         let until = self.tls.as_ref()?.validity().until;
         let left = until.duration_since(SystemTime::now()).ok()?;
@@ -74,7 +73,7 @@ impl Access {
         (left < EXPIRES_SOON).then(|| format!("the TLS certificate expires at {date}: renew it"))
     }
 
-    /// What `INFO` says of the certificate: when it ends, in seconds since 1970 and from now.
+    /// Returns the `INFO` fields for the certificate's expiry: Unix time, and seconds from now.
     pub fn lines(&self) -> Lines {
         let Some(tls) = &self.tls else { return Lines::new() };
         let since = |time| tls.validity().until.duration_since(time).unwrap_or_default().as_secs();
@@ -84,7 +83,7 @@ impl Access {
     }
 }
 
-/// Each value is replaced as a whole, so a poisoned lock is sound.
+/// Locks a mutex and ignores poisoning, which is sound because each value is replaced whole.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

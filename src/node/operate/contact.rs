@@ -1,11 +1,11 @@
-//! Whether a node is cut off from the others.
+//! Detects that a node is cut off from the others.
 //!
-//! Twice a second each door asks other nodes a question that changes nothing. An answer shows that
-//! datagrams pass both ways. A door is in contact with its chain, or the ring, while a majority of
-//! the coordinators' nodes answers, or a majority of a ring's members, or while its writes succeed.
-//! A node is *cut off* when no door has been in contact for some seconds.
+//! Twice a second, each gateway's client probes other nodes. An answer shows that datagrams pass
+//! both ways. The node is in contact with a chain or ring while a majority of its coordinators
+//! answers, or a majority of a ring's members, or while writes succeed. A node is *cut off* when it
+//! has been in contact with none for some seconds.
 //!
-//! That changes what clients are told about where to go, and no operation: see
+//! This only changes which nodes clients are directed to, and affects no operation: see
 //! [`Service::is_cut_off`](crate::resp::Service::is_cut_off).
 
 use super::{Context, Operate};
@@ -22,22 +22,22 @@ use tokio::time::{MissedTickBehavior, interval};
 /// that was paused does not take its own pause for the silence of others.
 const ROUND: Duration = Duration::from_millis(500);
 
-/// After how much silence a node is cut off, unless `suspect` is longer than half of it.
+/// Silence after which a node is cut off. Twice the `suspect` timeout applies if that is longer.
 const SILENCE: Duration = Duration::from_secs(3);
 
-/// What a node says of itself while it is cut off.
+/// The problem that a node reports while it is cut off.
 pub(super) const CUT_OFF: &str = "it cannot reach a majority of the nodes, and sends its clients \
     elsewhere. If the others are running, check the network (UDP)";
 
 impl<P: Operate> Context<P> {
-    /// While the node is cut off: the nodes that it still hears, which are no better off.
+    /// Locks the set of nodes on this node's side of a partition: `None` unless it is cut off.
     pub fn minority(&self) -> MutexGuard<'_, Option<BTreeSet<u32>>> {
-        // It is replaced, never changed half.
+        // Poisoning is harmless, since the value is only replaced whole.
         self.cut_off.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Asks other nodes again and again whether they hear this one; ends with the node.
+/// Probes other nodes periodically and updates the cut-off state, until the node stops.
 pub(crate) async fn watch_contact<P: Operate>(node: Arc<Context<P>>) {
     let suspect = node.with_roster(|cluster| cluster.timeouts.views().suspect.start);
     let silence = SILENCE.max(suspect * 2);
@@ -63,20 +63,21 @@ pub(crate) async fn watch_contact<P: Operate>(node: Arc<Context<P>>) {
     }
 }
 
-/// In which round what happened last.
+/// The probe rounds in which signs of contact were last seen.
 #[derive(Default)]
 struct Hearing {
     round: u64,
-    /// When each node answered.
+    /// The round of each node's last answer.
     answered: BTreeMap<u32, u64>,
-    /// When a write succeeded, or the coordinators changed.
+    /// The last round in which a write succeeded or the coordinators changed.
     written: u64,
     /// The coordinators of each chain in the last round.
     coordinators: BTreeMap<u32, Vec<Id>>,
 }
 
 impl Hearing {
-    /// Takes the answers and asks again. If the node is cut off, the nodes that it hears.
+    /// Collects answers and sends new probes. If this node is cut off, returns the nodes that still
+    /// answer.
     fn round<P: Operate>(&mut self, node: &Context<P>, rounds: u64) -> Option<BTreeSet<u32>> {
         self.round += 1;
         self.answered.insert(node.node.id, self.round);
@@ -122,7 +123,7 @@ impl Hearing {
                 door.send(actor, probe);
             }
         }
-        // `written` begins at 0, so a node that has just started has its time, too.
+        // `written` starts at 0, which gives a node that has just started the same grace period.
         if is_in_contact || self.round - self.written <= rounds {
             return None;
         }
@@ -138,8 +139,9 @@ impl Hearing {
     }
 }
 
-/// The groups of nodes of which a majority is enough: those with coordinators, and the members of a
-/// ring. A chain without coordinators has none: it needs every member, so no node is better off.
+/// Returns the groups in which reaching a majority counts as contact: the coordinators' nodes, and
+/// a ring's members. A chain without coordinators has none: it needs every member, so no other node
+/// could serve clients better.
 fn groups<'a, P: Operate>(
     cluster: &'a Cluster,
     chain: u32,

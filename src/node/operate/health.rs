@@ -1,4 +1,4 @@
-//! Collects what a node reports of itself beside the state of its actors.
+//! Collects a node's problems and warnings.
 
 use super::contact::CUT_OFF;
 use super::{Context, Operate};
@@ -8,7 +8,7 @@ use chainring_runtime::transport::WIRE_VERSION;
 use serde::Serialize;
 
 impl<P: Operate> Context<P> {
-    /// The node's problems and warnings at this moment.
+    /// Returns the node's current problems and warnings.
     pub fn health(&self) -> NodeHealth {
         let mut health = NodeHealth {
             wire_version: Some(WIRE_VERSION.into()),
@@ -26,7 +26,7 @@ impl<P: Operate> Context<P> {
         health
     }
 
-    /// The reply to `CHAINRING STATUS`: the fields of `status`, and `health`.
+    /// Builds the reply to `CHAINRING STATUS`: the fields of `status`, and `health`.
     pub(crate) fn status_reply(&self, status: &impl Serialize) -> String {
         #[derive(Serialize)]
         struct Reply<'a, S> {
@@ -34,7 +34,7 @@ impl<P: Operate> Context<P> {
             status: &'a S,
             health: NodeHealth,
         }
-        // Numbers, words and lists of them: all have a JSON form.
+        // Serializing numbers, strings and lists cannot fail.
         serde_json::to_string(&Reply { status, health: self.health() }).unwrap_or_default()
     }
 }

@@ -1,7 +1,6 @@
-//! What a node knows of its links to others: which peers' datagrams do not come through, and whose
-//! file says other things.
+//! Diagnoses a node's links: peers whose datagrams are dropped, and peers whose settings differ.
 //!
-//! It tells, in the log, in `INFO` and in `CHAINRING STATUS`, and changes nothing.
+//! The results appear in the log, `INFO` and `CHAINRING STATUS`. They change no behaviour.
 
 use super::{Context, Operate};
 use crate::config::Settings;
@@ -14,22 +13,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-/// How long the same of a peer is not said again.
+/// Minimum time before the same warning about a peer is logged again.
 const AGAIN: Duration = Duration::from_secs(600);
 
-/// At how many looks a member is in a view and not in the cluster file before that is said. A copy
-/// that arrives with the member is read within a second; a member that this node does not hear is
-/// left out after about three.
+/// Number of checks that must find a member missing from the cluster file before a warning. An
+/// updated file is read within a second; a member that this node cannot hear is removed after about
+/// three.
 const LOOKS: u32 = 2;
 
-/// As much of a setting's value as is shown.
+/// Maximum number of characters shown of a peer's setting.
 const LONGEST_VALUE: usize = 64;
 
-/// What a node greets others with: its settings, as far as they fit.
+/// Encodes the greeting that a node sends its peers: as many of its settings as fit.
 pub(crate) fn greeting(settings: &Settings) -> Vec<u8> {
     let mut settings = settings.clone();
     loop {
-        // Short words: they can be written.
+        // Encoding a map of short strings cannot fail.
         let bytes = codec::encode(&settings).unwrap_or_default();
         if bytes.len() <= LONGEST_GREETING || settings.pop_last().is_none() {
             return bytes;
@@ -37,8 +36,8 @@ pub(crate) fn greeting(settings: &Settings) -> Vec<u8> {
     }
 }
 
-/// What a greeting says of these settings otherwise than this node's file. Others, and what is no
-/// greeting, are ignored.
+/// Returns the settings in a peer's greeting that differ from `here`. Ignores unknown settings and
+/// malformed greetings.
 fn differences(node: u32, here: &Settings, greeting: &[u8]) -> Vec<DifferenceStatus> {
     let Ok((mut there, _)) = codec::decode_message::<Settings>(greeting) else {
         return Vec::new();
@@ -52,7 +51,7 @@ fn differences(node: u32, here: &Settings, greeting: &[u8]) -> Vec<DifferenceSta
     differing.collect()
 }
 
-/// What to do about it, in the words of the cluster file.
+/// Returns the advice to an operator for a kind of link trouble.
 fn remedy(of: Trouble) -> &'static str {
     match of {
         Trouble::Foreign => {
@@ -99,7 +98,7 @@ fn remedy(of: Trouble) -> &'static str {
 }
 
 impl<P: Operate> Context<P> {
-    /// The peers whose datagrams do not come through; none in a healthy cluster.
+    /// Returns the peers whose datagrams are dropped; none in a healthy cluster.
     pub fn links(&self) -> Vec<LinkStatus> {
         let troubles = self.transport.get().map(Transport::troubles).unwrap_or_default();
         troubles.iter().map(|troubled| self.link(troubled)).collect()
@@ -125,7 +124,7 @@ impl<P: Operate> Context<P> {
         }
     }
 
-    /// What other nodes' files say otherwise than this node's, as far as they have greeted it.
+    /// Returns the settings in which other nodes' greetings differ from this node.
     pub fn differences(&self) -> Vec<DifferenceStatus> {
         let greetings = self.transport.get().map(Transport::greetings).unwrap_or_default();
         let here = self.settings();
@@ -137,7 +136,8 @@ impl<P: Operate> Context<P> {
         said
     }
 
-    /// What all files have to say alike, and this node's say; of the keys, their names.
+    /// Returns this node's values of the settings that must match on all nodes. Encryption keys
+    /// appear by name only.
     pub fn settings(&self) -> Settings {
         let mut settings = self.with_roster(|cluster| cluster.settings_with(self.hash_tags));
         let keys = self.transport.get().map(Transport::keys).unwrap_or_default();
@@ -146,7 +146,7 @@ impl<P: Operate> Context<P> {
         settings
     }
 
-    /// The members of the views that this node knows, as far as its cluster file lacks them.
+    /// Returns the members of known views that are missing from this node's cluster file.
     fn strangers(&self) -> BTreeSet<Id> {
         let views = self.board.actors().iter();
         let views = views.filter_map(|actor| Some((actor.config.chain, actor.view()?)));
@@ -159,7 +159,7 @@ impl<P: Operate> Context<P> {
         })
     }
 
-    /// The number of the node with this UDP address.
+    /// Returns the id of the node with this UDP address.
     pub(super) fn node_at(&self, at: SocketAddr) -> Option<u32> {
         self.with_roster(|cluster| {
             let is_there = |udp: SocketAddr| (udp.ip(), udp.port()) == (at.ip(), at.port());
@@ -168,19 +168,19 @@ impl<P: Operate> Context<P> {
     }
 }
 
-/// What was said.
+/// The link warnings already logged, so that they are not repeated.
 #[derive(Default)]
 pub(crate) struct Notes {
-    /// Of each peer and kind: how many there were, and when that was said.
+    /// For each peer and kind of trouble: the last count, and when it was last logged.
     troubles: BTreeMap<(Option<SocketAddr>, Trouble), (u64, Option<Instant>)>,
     differences: BTreeSet<DifferenceStatus>,
-    /// Members that the cluster file lacks, and at how many looks they were seen.
+    /// Members that the cluster file lacks, with the number of checks that found each.
     strangers: BTreeMap<Id, u32>,
 }
 
 impl Notes {
-    /// Says in the log, once a peer and kind, what goes on not to come through, and which files
-    /// differ, or lack a node. A single datagram is no reason for a word.
+    /// Logs persistent link trouble, differing settings and members missing from the file, each
+    /// once. A single dropped datagram is not logged.
     pub fn look<P: Operate>(&mut self, node: &Context<P>) {
         let troubles = node.transport.get().map(Transport::troubles).unwrap_or_default();
         for troubled in self.news(&troubles) {
@@ -202,7 +202,7 @@ impl Notes {
         }
     }
 
-    /// Which of the members that the cluster file lacks are to be named now: each once.
+    /// Counts the members missing from the cluster file, and returns those to warn of now.
     fn lacking(&mut self, strangers: impl IntoIterator<Item = Id>) -> Vec<Id> {
         let mut news = Vec::new();
         for member in strangers {
@@ -213,7 +213,7 @@ impl Notes {
         news
     }
 
-    /// What there is more of than at the last look, and was not said lately.
+    /// Returns the troubles whose count has grown since the last check, unless recently logged.
     fn news<'a>(&mut self, troubles: &'a [Troubled]) -> Vec<&'a Troubled> {
         let mut news = Vec::new();
         for troubled in troubles {
@@ -230,7 +230,7 @@ impl Notes {
         news
     }
 
-    /// The differences that are new; those that are over are said to be.
+    /// Returns the new differences in settings, and logs those that are resolved.
     fn differ(&mut self, now: BTreeSet<DifferenceStatus>) -> Vec<DifferenceStatus> {
         for over in self.differences.difference(&now) {
             let is_other =
@@ -272,7 +272,7 @@ mod tests {
         assert!((500..=LONGEST_GREETING).contains(&greeting(&huge).len()));
     }
 
-    /// It may be left out and come in again and again, since this node does not hear it.
+    /// The member may be removed and rejoin repeatedly, since this node does not hear it.
     #[test]
     fn a_member_that_the_file_lacks_is_named_once() {
         let mut notes = Notes::default();

@@ -1,10 +1,10 @@
-//! What a node does when a disk is nearly full: its own, or another member's.
+//! Refuses writes that add data while any member's disk is nearly full.
 //!
-//! A node whose store has to grow ends where there is no room. All members of a chain hold the
-//! same, so equal disks would end all of them, and then no key could be deleted. So each node adds
-//! to its greeting that its disk is nearly full, and every front door refuses what adds as long as
-//! a member says so. Reads and deletes go on: the room for them is kept. No actor knows of it, as
-//! with other bounds of a front door: what is refused there never was an operation.
+//! A node stops if its store cannot grow. All members of a chain hold the same data, so disks of
+//! equal size would stop them all, and then no key could be deleted. Each node therefore announces
+//! a nearly full disk in its greeting, and all Redis servers refuse to add data while a member
+//! does. Reads and deletes continue in the reserved space. The actors are not involved: a command
+//! that the server refuses never becomes an operation.
 
 use super::greeting::DISK;
 use super::{Context, Operate};
@@ -19,15 +19,15 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// How often it looks.
+/// Interval between checks of the free space.
 const LOOK: Duration = Duration::from_millis(250);
 
-/// A disk with less room than this is nearly full. Stores follow what is acknowledged within four
-/// seconds, and every node knows of it within another. What clients add until then has to fit, and
-/// afterwards what deletes need.
+/// Free bytes below which a disk is nearly full. Acknowledged writes reach the stores within four
+/// seconds, and all nodes learn of a full disk within another. The reserve must hold the writes of
+/// that time, and the deletes that follow.
 const LEAST: u64 = 256 << 20;
 
-/// Looks at the disks again and again; ends with the node.
+/// Checks and announces the free space periodically, until the node stops.
 pub(crate) async fn watch_disks<P: Operate>(node: Arc<Context<P>>) {
     let mut look = interval(LOOK);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -40,33 +40,34 @@ pub(crate) async fn watch_disks<P: Operate>(node: Arc<Context<P>>) {
     }
 }
 
-/// More than [`LEAST`] has to be there before a disk is not nearly full any more: what is added and
-/// deleted in turns is not to be refused in turns.
+/// Returns whether a disk is nearly full, with hysteresis, so that alternating writes and deletes
+/// do not make the state flap.
 fn is_nearly_full(room: u64, was: bool) -> bool {
     room < if was { ENOUGH_ROOM } else { LEAST }
 }
 
-/// Whether a node says that its disk is nearly full.
+/// Returns whether a greeting announces a nearly full disk.
 fn says_so(greeting: &[u8]) -> bool {
     let said = codec::decode_message::<Settings>(greeting);
     said.is_ok_and(|(said, _)| said.get(DISK.0).is_some_and(|disk| disk == DISK.1))
 }
 
 impl<P: Operate> Context<P> {
-    /// Why nothing can be added under this key: see [`Service::full`](crate::resp::Service::full).
+    /// Returns why no data may be added under `key`, if a disk is nearly full: see
+    /// [`Service::full`](crate::resp::Service::full).
     pub fn full(&self, key: &[u8]) -> Option<String> {
         let full = self.lock_full();
-        // Mostly none is, and then no key has to be hashed.
+        // Usually no disk is full, and then the key need not be hashed.
         let nodes = if full.is_empty() { None } else { full.get(self.place(key)) };
         nodes.filter(|nodes| !nodes.is_empty()).map(nearly_full)
     }
 
-    /// The nodes whose disks are nearly full, so that this node refuses what adds.
+    /// Returns the nodes whose nearly full disks make this node refuse writes.
     pub fn full_disks(&self) -> BTreeSet<u32> {
         self.lock_full().iter().flatten().copied().collect()
     }
 
-    /// Keeps which disks are nearly full, and says in the log when others are than before.
+    /// Updates the set of nearly full disks, and logs any change.
     fn look_at_disks(&self, is_own: bool) {
         let greetings = self.transport.get().map(Transport::greetings).unwrap_or_default();
         let others = greetings.iter().filter(|(_, greeting)| says_so(greeting));
@@ -87,8 +88,8 @@ impl<P: Operate> Context<P> {
         }
     }
 
-    /// Those of these nodes that hold what is added through a door. One that is gone does not, and
-    /// neither does a learner.
+    /// Returns those of `nodes` that store the writes of the gateway with this index. Failed nodes
+    /// and learners do not count.
     fn members_among(&self, nodes: &BTreeSet<u32>, door: usize) -> BTreeSet<u32> {
         let Some(view) = self.gateway(door).and_then(ActorStatus::view) else {
             return BTreeSet::new();
@@ -109,7 +110,7 @@ impl<P: Operate> Context<P> {
     }
 
     fn lock_full(&self) -> MutexGuard<'_, Vec<BTreeSet<u32>>> {
-        // It is replaced, never changed half.
+        // Poisoning is harmless, since the value is only replaced whole.
         self.full.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

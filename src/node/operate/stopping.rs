@@ -1,8 +1,8 @@
-//! Whether a node stops alone, as in a rolling restart, or together with others.
+//! Detects whether a node stops alone, as in a rolling restart, or together with others.
 //!
-//! One that stops alone hands its work over first. Nodes that stop together must not: they would
-//! remove each other from the view, and have to join again. So a node that stops says so to all
-//! others, again and again.
+//! A node that stops alone hands its work over first. Nodes that stop together must not: they would
+//! remove each other from the view, and have to join again. So a stopping node keeps announcing its
+//! shutdown to the others.
 
 use super::{Context, Operate};
 use crate::config::NodeConfig;
@@ -14,21 +14,21 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-/// How often a node says that it stops.
+/// Interval between announcements of a shutdown.
 const AGAIN: Duration = Duration::from_millis(20);
 
-/// Signals that are at most this far apart stop nodes together.
+/// Nodes whose shutdowns begin within this time count as stopping together.
 const TOGETHER: Duration = Duration::from_millis(100);
 
-/// What a node needs when it stops.
+/// State for the handover at shutdown.
 pub(crate) struct Stopping {
     heartbeats: Heartbeats,
-    /// When another node last said that it stops.
+    /// When another node last announced its shutdown.
     heard: watch::Receiver<Option<Instant>>,
 }
 
 impl Stopping {
-    /// Listens for other nodes that stop. The topic is their whole message.
+    /// Creates a listener for other nodes' shutdown announcements, which have no payload.
     pub fn hear(heartbeats: Heartbeats) -> (Listener, Self) {
         let (tell, heard) = watch::channel(None);
         let listener = move |_, _: &[u8]| _ = tell.send_replace(Some(Instant::now()));

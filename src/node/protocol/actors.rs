@@ -1,4 +1,4 @@
-//! The actors of a node, and what each is there for.
+//! Lists a node's actors and their roles.
 
 use super::Protocol;
 use crate::config::{Cluster, NodeConfig};
@@ -6,19 +6,19 @@ use crate::resp::DEADLINE;
 use stateright::actor::Id;
 use std::time::Duration;
 
-/// How the [kind](ActorConfig::kind) of a store ends in a cluster with hash tags.
+/// Suffix of a store's [kind](ActorConfig::kind) in a cluster with hash tags.
 pub(crate) const WITH_HASH_TAGS: &str = " with hash tags";
 
-/// What an actor of a node is there for.
+/// The job of an actor within its node.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Role {
-    /// It holds data.
+    /// Stores data.
     Replica,
-    /// It takes part in deciding views.
+    /// Takes part in deciding views.
     Coordinator,
-    /// It takes part in detecting failures.
+    /// Takes part in detecting failures.
     Member,
-    /// Operations come in through it.
+    /// Submits clients' operations to the replicas.
     Gateway,
 }
 
@@ -27,15 +27,15 @@ pub(crate) enum Role {
 pub(crate) struct ActorConfig {
     pub id: Id,
     pub role: Role,
-    /// Of which chain.
+    /// The number of the actor's chain, from 1.
     pub chain: u32,
-    /// Of a gateway: its client.
+    /// The id of the gateway's client. `None` for other roles.
     pub door: Option<Id>,
-    /// Of a gateway: how long an operation may take.
+    /// The time that a gateway allows for an operation.
     pub deadline: Duration,
 }
 
-/// The actors of a node, for what does not run them.
+/// Builds a node's actors with the default deadline, for callers that only inspect them.
 pub(crate) fn actors<P: Protocol>(
     cluster: &Cluster,
     node: &NodeConfig,
@@ -43,8 +43,7 @@ pub(crate) fn actors<P: Protocol>(
     actors_with::<P>(cluster, node, DEADLINE)
 }
 
-/// The actors of a node, in the order of their stores in the journal: what the driver runs, and
-/// what a replay runs again.
+/// Builds a node's actors for the driver or a replay, in the order of their stores in the journal.
 pub(crate) fn actors_with<P: Protocol>(
     cluster: &Cluster,
     node: &NodeConfig,
@@ -63,14 +62,14 @@ pub(crate) fn actors_with<P: Protocol>(
         door: Some(door),
         deadline,
     }));
-    // Last, because the journals of earlier releases lack its store.
+    // The standby coordinator comes last, because the journals of earlier releases lack its store.
     if node.coordinator.is_none() && cluster.has_coordinators(chain) {
         configs.push(config(node.coordinator_actor(), Role::Coordinator));
     }
     configs.into_iter().map(|config| (config, P::actor(&config, cluster, node))).collect()
 }
 
-/// The gateways of a chain: its coordinators tell them of views.
+/// Returns a chain's gateways, which its coordinators notify of new views.
 pub(crate) fn followers(cluster: &Cluster, chain: u32) -> Vec<Id> {
     let place = |chain: u32| (chain as usize).checked_sub(1);
     let gateway = |node: &NodeConfig| node.gateways().nth(place(chain)?);
@@ -78,7 +77,7 @@ pub(crate) fn followers(cluster: &Cluster, chain: u32) -> Vec<Id> {
 }
 
 impl ActorConfig {
-    /// The directory of its store, in the node's.
+    /// Returns the name of the actor's store directory within the node's directory.
     pub fn directory(&self, cluster: &Cluster) -> String {
         match self.role {
             Role::Gateway if cluster.chains().count() > 1 => format!("gateway-{}", self.chain),
@@ -86,9 +85,9 @@ impl ActorConfig {
         }
     }
 
-    /// What its store is for, as the store says itself: no other actor's store is taken for its
-    /// own. It names the number of chains and whether there are hash tags, since the place of every
-    /// key follows from these.
+    /// Returns the label recorded in the actor's store, so that no other store is mistaken for it.
+    /// The label includes the number of chains and the use of hash tags, which determine where each
+    /// key lives.
     pub fn kind(&self, cluster: &Cluster, hash_tags: bool) -> String {
         let tags = if hash_tags { WITH_HASH_TAGS } else { "" };
         let (role, id) = (self.role.name(), usize::from(self.id));
@@ -99,8 +98,8 @@ impl ActorConfig {
     }
 }
 
-/// What the [kind](ActorConfig::kind) of a store says: the `Id` of its actor, and of several chains
-/// which one that is of, and how many there are.
+/// Parses a store's [kind](ActorConfig::kind) into the actor's id and, if there are several chains,
+/// its chain and their count.
 pub(crate) fn read_kind(kind: &str) -> Option<(Id, Option<(u32, u32)>)> {
     let mut numbers = kind.split(' ').filter_map(|word| word.parse::<u32>().ok());
     let id = numbers.next()? as usize;
@@ -108,7 +107,7 @@ pub(crate) fn read_kind(kind: &str) -> Option<(Id, Option<(u32, u32)>)> {
 }
 
 impl Role {
-    /// As its store and the directory of that are called.
+    /// Returns the name used in the label and directory of this role's store.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Role::Replica => "replica",

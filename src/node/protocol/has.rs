@@ -1,5 +1,5 @@
-//! Which mechanisms the actors of a node have: all, unless this is a build that can be tortured
-//! without one (`--features mutants`).
+//! Selects the safety mechanisms of a node's actors. All are on, except that a build with
+//! `--features mutants` can disable one for torture tests.
 
 #[cfg(not(feature = "mutants"))]
 pub(crate) use whole::{Has, has};
@@ -13,10 +13,9 @@ pub(crate) use lacking::{Has, has};
 mod whole {
     use chainring_model::Intact;
 
-    /// All of them.
+    /// The enabled mechanisms: always all.
     pub(crate) type Has = Intact;
 
-    /// All of them.
     pub(crate) fn has() -> Has {
         Intact
     }
@@ -29,16 +28,16 @@ mod lacking {
 
     static LACKING: OnceLock<Mechanism> = OnceLock::new();
 
-    /// All of them, or all but one.
+    /// The enabled mechanisms: all, or all but one.
     pub(crate) type Has = Without;
 
-    /// What this process has.
+    /// Returns the mechanisms enabled in this process.
     pub(crate) fn has() -> Has {
         Without(LACKING.get().copied())
     }
 
-    /// Takes a mechanism away from all nodes that this process starts from now on. The first one
-    /// counts.
+    /// Disables a mechanism in all nodes that this process starts from now on. Only the first call
+    /// has an effect.
     pub fn lack(mechanism: Mechanism) {
         let _ = LACKING.set(mechanism);
     }

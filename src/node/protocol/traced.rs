@@ -10,7 +10,7 @@ use std::time::Duration;
 /// The deadline in a trace whose header has none: version 0.1.0 wrote it.
 const UNSAID_DEADLINE: Duration = Duration::from_secs(5);
 
-/// The actors of a protocol, as a trace knows them.
+/// Adapts a protocol's actors to trace recording and replay.
 pub(crate) struct Trace<P>(PhantomData<P>);
 
 impl<P: Protocol> Traced for Trace<P> {
@@ -28,7 +28,8 @@ impl<P: Protocol> Traced for Trace<P> {
         P::stopped()
     }
 
-    /// A node asks standbys for views in the name of its actors. That changes no state.
+    /// Allows requests for views, which a node sends to standby coordinators on behalf of its
+    /// actors. They change no state.
     fn may_be_proxied(msg: &P::Msg) -> bool {
         P::asks_for_view(msg)
     }
@@ -45,11 +46,12 @@ impl<P: Protocol> Traced for Trace<P> {
         Ok(actors.map(|(config, actor)| (config.id, actor, config.door)).collect())
     }
 
-    /// A door calls in its gateway's newest start, in a free lane, with a greater number than
-    /// before. The gateway drops any other call without a word. Its state says what it allows: a
-    /// start begins without lanes, and the step that returns an operation, at its deadline too,
-    /// frees the lane. Numbers may have gaps: a gateway does not hear a call that finds its inbox
-    /// full.
+    /// Checks a client's call against the gateway's state. Returns false if `msg` is no call.
+    ///
+    /// A call must use the gateway's current incarnation, a free request slot and a higher sequence
+    /// number; the gateway silently drops any other. An incarnation starts with all slots free, and
+    /// returning an operation frees its slot, also at the deadline. Sequence numbers may have gaps,
+    /// because a full inbox drops calls.
     fn judge(gateway: Id, state: &P::State, msg: &P::Msg) -> Result<bool, String> {
         let Some((sessions, id)) = P::invoked(state, msg) else { return Ok(false) };
         let start = sessions.incarnation();

@@ -1,5 +1,5 @@
-//! What a node has to know of a protocol to look after its clients: where values travel and lie,
-//! how to ask other nodes for a sign of life, and which messages may be dropped or delayed.
+//! Describes a protocol's traffic to the node: which messages and rows hold values, how to probe
+//! other nodes, and which messages may be dropped or delayed.
 
 use super::{Protocol, StoreOf};
 use crate::config::NodeConfig;
@@ -14,20 +14,20 @@ pub(crate) trait Traffic: Protocol {
     /// Whether a majority of the members serves without the coordinators.
     const SERVES_BY_QUORUM: bool;
 
-    /// Tells the key and the length of each value that a message brings to a replica.
+    /// Calls `each` with the key and length of every value that a message carries to a replica.
     fn values(msg: &Self::Msg, each: impl FnMut(&Key, usize));
 
-    /// The store in a replica's state.
+    /// Returns the store, if `state` is a replica's.
     fn replica_store(state: &Self::State) -> Option<&StoreOf<Self>>;
 
-    /// The key and the length of the value in a row, if it has one.
+    /// Returns the key and the length of the value in a row, if it has one.
     fn value<'a>(key: &'a Self::Key, row: &Self::Row) -> Option<(&'a Key, usize)>;
 
-    /// A question that changes nothing, and which actor of a node answers it in a few bytes.
-    /// The asker knows the view of this epoch.
+    /// Returns a request without side effects, and the actor of `node` that answers it in a few
+    /// bytes. `epoch` is that of the sender's view.
     fn probe(node: &NodeConfig, epoch: u64) -> Option<(Id, Self::Msg)>;
 
-    /// Whether a replica says with this message that it is, or wants to be, in the view.
+    /// Returns whether a message is a replica's heartbeat or request to join.
     fn is_heartbeat(_msg: &Self::Msg) -> bool {
         false
     }

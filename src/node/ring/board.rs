@@ -1,4 +1,4 @@
-//! What is seen of the actors of a ring.
+//! Derives the published status of a ring's actors from their steps.
 
 mod deadlines;
 mod log;
@@ -24,50 +24,50 @@ use rewrites::Rewrites;
 use stateright::actor::{Command, Id};
 use std::collections::BTreeSet;
 
-/// A step of any of them.
+/// A step of any ring actor.
 type StepOf<'a> = Step<'a, <RingProtocol as Protocol>::Actor>;
 
-/// What is shown of an actor of a ring.
+/// The published status of a ring actor. Each role fills in only its own fields.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Status {
-    /// Of a node: how many ranges it has still to fetch.
+    /// Number of ranges that the replica has yet to fetch.
     pub left: u64,
-    /// Of a node: what comparing with its other replicas has found.
+    /// The replica's anti-entropy results.
     pub repairs: Repairs,
-    /// Of a node: how many tombstones it held when they were last counted.
+    /// Number of the replica's tombstones at the last count.
     pub tombstones: usize,
-    /// Of a node: the keys that it has asked to have written again.
+    /// The keys that the replica has asked to have rewritten.
     pub rewrites: Rewrites,
-    /// Of a node: when its keys are due.
+    /// The expiry times of the replica's keys.
     pub deadlines: Deadlines,
-    /// Of a coordinator or a member: the replicas that are gone, as far as it was told, or knows.
+    /// The replicas that the coordinator or failure detector considers failed.
     pub gone: BTreeSet<Id>,
-    /// Of a member: how many it holds to be there.
+    /// Number of members that the failure detector considers alive.
     pub alive: usize,
-    /// Of a coordinator: the replicas that want to be members.
+    /// The replicas that have asked the coordinator to join.
     pub joining: BTreeSet<Id>,
-    /// Of a coordinator: the replicas that want to be none.
+    /// The replicas that have asked the coordinator to leave.
     pub leaving: BTreeSet<Id>,
-    /// Of a coordinator: whether it takes part in a decision that has not been made.
+    /// Whether the coordinator has proposed or accepted a view that is not yet decided.
     pub deciding: bool,
 }
 
-/// What is remembered of an actor's steps.
+/// The observer's private state between an actor's steps.
 #[derive(Default)]
 pub(crate) struct Notes {
-    /// Of a member: the nodes that it has heard.
+    /// Logs changes in the failure detector's suspicions.
     hearing: Hearing,
     operations: log::Notes,
     round: repairs::Round,
     tombstones: tombstones::Count,
-    /// Of a node: those of its status.
+    /// A cached handle to the replica's [`Status::deadlines`].
     deadlines: Option<Deadlines>,
-    /// Of a coordinator: in which epoch it has said which nodes it would give up.
+    /// The last epoch for which the coordinator's vote to force-remove nodes was logged.
     gave_up_in: Option<u64>,
 }
 
 impl Notes {
-    /// A coordinator may have said which nodes it would give up: the log has it once an epoch.
+    /// Logs, once per epoch, that the coordinator votes to force-remove failed nodes.
     fn tell_of_giving_up(&mut self, step: &StepOf<'_>, view: &View, gone: &BTreeSet<Id>) {
         let epoch = view.epoch;
         let is_due = matches!(
@@ -163,8 +163,8 @@ impl Observe for RingProtocol {
         }
     }
 
-    /// What is said for each operation changes no status, unless it brings a deadline. Only the
-    /// log of operations needs it.
+    /// Skips the messages of single operations, which change no status, unless they carry an expiry
+    /// time or the operation log is on.
     fn tells(msg: &Msg) -> bool {
         match msg {
             Msg::Accept(_) if deadlines::brought(msg).next().is_some() => true,
@@ -174,7 +174,7 @@ impl Observe for RingProtocol {
         }
     }
 
-    /// A write can bring a key that a node has missed.
+    /// Asks to see writes while the replica is behind, since one may bring a missing key.
     fn awaits(notes: &Notes, msg: &Msg) -> bool {
         matches!(msg, Msg::Accept(_)) && notes.round.misses_keys()
     }

@@ -1,4 +1,4 @@
-//! How a node of a ring answers.
+//! The ring's implementation of [`Operate`].
 
 mod batches;
 mod lists;
@@ -52,7 +52,7 @@ impl Operate for RingProtocol {
                     me()
                 ));
             }
-            // One that is leaving already may be told again.
+            // The request may be repeated for a node that is already leaving.
             Order::Belong(false)
                 if [&view.old, &view.new].iter().all(|ring| ring.has(node.node.replica()))
                     && !view.can_spare_one() =>
@@ -100,7 +100,7 @@ impl Operate for RingProtocol {
     }
 }
 
-/// Why no node can leave.
+/// Explains to the operator why the ring is too small for a node to leave.
 fn cannot_spare(view: &View) -> String {
     let (members, replicas) = (view.old.members().len(), view.old.replicas);
     if members == 1 {

@@ -38,7 +38,7 @@ impl Traffic for RingProtocol {
         }
     }
 
-    /// A ring's view may be large, so this does not ask for it.
+    /// Pings the replica instead of asking for its view, which may be large in a ring.
     fn probe(node: &NodeConfig, epoch: u64) -> Option<(Id, ring::Msg)> {
         Some((node.replica(), Message::Ping { epoch }.encode()))
     }

@@ -1,4 +1,4 @@
-//! A node that stops tells the others how far its disk is, so that they refuse any older copy.
+//! Announces a stopping node's final disk position, so that other nodes refuse any older copy.
 
 use chainring_model::witness::Msg;
 use chainring_runtime::driver::Inbox;
@@ -11,22 +11,22 @@ use tokio::time::{sleep, timeout};
 /// How long a node stays at least, to answer other nodes that stop at the same time.
 const SHORTEST: Duration = Duration::from_millis(100);
 
-/// How long it waits at the most: another node may be down.
+/// Maximum wait for acknowledgements, since another node may be down.
 const LONGEST: Duration = Duration::from_millis(400);
 
-/// How long the witness's thread is given to send what it has put out.
+/// Time allowed for the detector's thread to send its last messages.
 const SENDING: Duration = Duration::from_millis(10);
 
-/// How far a witness is in telling the others.
+/// The rollback detector's progress in announcing this node's disk position.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(super) struct Told {
-    /// How many records it knows its disk to have.
+    /// The number of journal records that the detector knows of.
     pub records: u64,
-    /// Whether all others have saved that, but for those that it has never heard.
+    /// Whether all other nodes have saved that position, except those that never answered.
     pub is_seen: bool,
 }
 
-/// The way to a node's witness, for the node's stop.
+/// A handle to the rollback detector, for use at shutdown.
 pub(in crate::node) struct Farewell {
     pub(super) witness: Inbox<Msg>,
     pub(super) id: Id,
@@ -35,12 +35,12 @@ pub(in crate::node) struct Farewell {
 }
 
 impl Farewell {
-    /// Tells the others, and waits for their answers. The node has to receive meanwhile.
+    /// Announces the disk position and waits for answers. The node must keep receiving meanwhile.
     pub async fn tell_and_wait(&mut self) {
         tokio::join!(self.tell_until(|told| told.is_seen), sleep(SHORTEST));
     }
 
-    /// Tells the others of the last records, when the actors have ended and nothing is received.
+    /// Announces the final position after the actors have stopped, when no answer can be received.
     pub async fn tell(&mut self) {
         self.tell_until(|_| true).await;
         sleep(SENDING).await;
@@ -50,7 +50,7 @@ impl Farewell {
         let records = self.journal.records();
         self.witness.try_deliver(self.id, Msg::Grown(records));
         let done = self.told.wait_for(|told| told.records >= records && is_done(told));
-        // Otherwise the others know what they were told a second ago, as after a crash.
+        // After a timeout the other nodes keep a position about a second old, as after a crash.
         let _ = timeout(LONGEST, done).await;
     }
 }

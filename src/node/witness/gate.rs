@@ -1,5 +1,5 @@
-//! Drops the messages of the nodes that the witness [ignores]: those that have not said yet that
-//! this node's disk is the newest that they have seen.
+//! Drops messages from the nodes that the rollback detector [ignores]: those that have not yet
+//! confirmed that they have seen no newer state of this node's disk.
 //!
 //! [ignores]: chainring_model::witness::Witness::ignored
 
@@ -10,18 +10,18 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// How often a node that is heard, and ignored, is asked again.
+/// Minimum interval between requests for confirmation to an ignored node that sends messages.
 const AGAIN: Duration = Duration::from_millis(50);
 
-/// For how long a node that is heard again and again is ignored at the most. Its witness cannot
-/// answer while its disk is full, and the cluster may need the node.
+/// Maximum time for which a node that keeps sending is ignored. Its detector cannot answer while
+/// its disk is full, and the cluster may need the node.
 const LONGEST: Duration = Duration::from_secs(3);
 
-/// Another node.
+/// The filter's state for one other node.
 #[derive(Default)]
 struct Peer {
     is_ignored: AtomicBool,
-    /// Since when it is heard without a long pause, and when it was asked last.
+    /// When the peer's current stream of messages began, and when it was last asked to confirm.
     heard: Mutex<Option<(Instant, Instant)>>,
 }
 
@@ -29,7 +29,8 @@ struct Peer {
 pub(super) struct Gate(BTreeMap<Id, Arc<Peer>>);
 
 impl Gate {
-    /// Ignores none of these nodes yet: messages wait in the inboxes until the actors start.
+    /// Creates a filter that ignores no node yet: messages wait in the inboxes until the actors
+    /// start.
     pub fn new<'a>(others: impl Iterator<Item = &'a NodeConfig>) -> Self {
         let actors = others.flat_map(|node| {
             let peer = Arc::<Peer>::default();
@@ -38,14 +39,15 @@ impl Gate {
         Gate(actors.collect())
     }
 
-    /// From now on it ignores the nodes of these witnesses, and no others.
+    /// Ignores exactly the nodes of these rollback detectors from now on.
     pub fn ignore(&self, witnesses: &BTreeSet<Id>) {
         for (id, peer) in self.0.iter().filter(|(id, _)| super::is_witness(**id)) {
             peer.is_ignored.store(witnesses.contains(id), Relaxed);
         }
     }
 
-    /// Whether a message of this actor is delivered. Calls `ask` if its node should be asked again.
+    /// Returns whether to deliver a message from `src`. Calls `ask` if its node should be asked
+    /// again for confirmation.
     pub fn admits(&self, src: Id, ask: impl FnOnce()) -> bool {
         let ignored = self.0.get(&src).filter(|peer| peer.is_ignored.load(Relaxed));
         ignored.is_none_or(|peer| peer.has_waited(Instant::now(), ask))

@@ -14,7 +14,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// How many spans may wait. One request has at most as many.
+/// Capacity of the span queue, which also bounds the spans in one request.
 const QUEUE: usize = 4096;
 
 /// For how long spans are gathered for a request.
@@ -23,7 +23,7 @@ const GATHERING: Duration = Duration::from_millis(250);
 /// How long the collector may take to accept, to read, and to answer.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// How much of its response is read at the most.
+/// Maximum number of bytes read from the collector's response.
 const RESPONSE_BYTES: usize = 16 << 10;
 
 /// How often a request is repeated while the collector reports that it is overloaded.

@@ -1,5 +1,5 @@
-//! What a node of a chain says aloud in its log: that there are few copies, that no coordinator
-//! decides, that timeouts are too short. It tells, and changes nothing.
+//! Logs a chain's warnings: too few copies, no majority of coordinators, stalled writes, and
+//! timeouts that are too short.
 
 use crate::node::chain::ChainProtocol;
 use crate::node::operate::Context;
@@ -9,35 +9,33 @@ use stateright::actor::Id;
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-/// How often it looks: as often as all else that looks at something, so that a node wakes up for
-/// all of it at once.
+/// Interval of the checks. It equals that of the node's other checks, so one wakeup serves all.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// For how long a member is without a lease before that is said: longer than any change of a view
-/// takes.
+/// Time without a lease before a member warns. It is longer than any view change.
 const LEASELESS: Duration = Duration::from_secs(5);
 
-/// How long the same is not said again.
+/// Minimum time between two warnings about a missing lease.
 const AGAIN: Duration = Duration::from_secs(60);
 
-/// How many false suspicions in a row are worth a word.
+/// Number of new false suspicions that triggers a warning.
 const WRONG: u64 = 3;
 
-/// At how many looks in a row writes wait and none is committed before that is said.
+/// Number of consecutive checks with pending writes and no commit that triggers a warning.
 const STALLED: u32 = 4;
 
-/// What was said, and what was seen.
+/// State kept between checks, so that warnings are not repeated.
 #[derive(Default)]
 struct Notes {
     leaseless: Option<Instant>,
     said_leaseless: Option<Instant>,
     few: Option<u64>,
     wrong: u64,
-    /// The committed index, and at how many looks in a row writes have waited behind it.
+    /// The commit index, and the number of consecutive checks that found writes pending at it.
     waiting: (u64, u32),
 }
 
-/// Looks again and again; ends with the node.
+/// Runs the checks periodically until the node stops.
 pub(super) async fn tell(node: &Context<ChainProtocol>) {
     let chain = node.node.chain;
     let copies = node.with_roster(|cluster| cluster.copies(chain));
@@ -55,7 +53,7 @@ pub(super) async fn tell(node: &Context<ChainProtocol>) {
         look.tick().await;
         notes.leases(node);
         notes.copies(node, copies);
-        // Where a chain stands still, suspicions are a result of that.
+        // A stalled chain causes suspicions, so they do not show that timeouts are too short.
         if !notes.stalls(node) {
             notes.suspicions(node);
         }
@@ -63,7 +61,7 @@ pub(super) async fn tell(node: &Context<ChainProtocol>) {
 }
 
 impl Notes {
-    /// A member that lives and has no lease for long hears no majority of the coordinators.
+    /// Warns if this member has long had no lease, and so reaches no majority of coordinators.
     fn leases(&mut self, node: &Context<ChainProtocol>) {
         let Some(actor) = node.board.with_role(Role::Replica).next() else { return };
         let Some(view) = actor.view() else { return };
@@ -90,8 +88,7 @@ impl Notes {
         );
     }
 
-    /// A chain of fewer members than copies are to be kept takes no writes, or does by an
-    /// operator's word.
+    /// Warns once per epoch if the chain has fewer members than `min-copies`.
     fn copies(&mut self, node: &Context<ChainProtocol>, copies: usize) {
         let Some(actor) = node.board.with_role(Role::Replica).next() else { return };
         let Some(view) = actor.view() else { return };
@@ -117,7 +114,7 @@ impl Notes {
         self.few = few;
     }
 
-    /// Whether this member has had writes since the last look, and committed none.
+    /// Returns whether writes are pending with no commit since the last check. Warns if that lasts.
     fn stalls(&mut self, node: &Context<ChainProtocol>) -> bool {
         let Some(actor) = node.board.with_role(Role::Replica).next() else { return false };
         let is_member = actor.view().is_some_and(|view| view.chain.contains(&actor.config.id));
@@ -131,8 +128,8 @@ impl Notes {
         waits
     }
 
-    /// A coordinator whose suspicions are false again and again has timeouts that are too short for
-    /// the machine.
+    /// Warns if this node's coordinator keeps suspecting live members, which means that its
+    /// timeouts are too short for the machines.
     fn suspicions(&mut self, node: &Context<ChainProtocol>) {
         let Some(actor) = node.coordinator() else { return };
         let (wrong, doubt) = {
@@ -154,7 +151,7 @@ impl Notes {
     }
 }
 
-/// The nodes of a view's coordinators, as people number them.
+/// Formats a view's coordinators as `node 1, node 2`.
 fn coordinators(node: &Context<ChainProtocol>, view: &View) -> String {
     let node_of = |id: &Id| {
         node.with_roster(|cluster| {

@@ -25,8 +25,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 /// How long a round lasts at least.
 const ROUND: Duration = Duration::from_secs(1);
 
-/// A round lasts at least so many times the processor time of its read, up to [`LONGEST`]. A range
-/// costs most to read where much is being written, and clients need the processor most then.
+/// A round lasts at least this multiple of its read's CPU time, up to [`LONGEST`]. Reading a range
+/// costs most under heavy writes, which is when clients need the CPU most.
 const THRIFT: u32 = 2000;
 const LONGEST: Duration = Duration::from_secs(10);
 
@@ -42,11 +42,11 @@ struct Audit<'a> {
     replica: &'a ActorStatus<ChainProtocol>,
     link: AuditLink<Msg>,
     state: AuditorState,
-    /// Of the round under way.
+    /// The view and key range of the current round.
     round: Option<(View, Range)>,
-    /// How many more rounds have to agree before it goes on to the next range.
+    /// Agreeing rounds still needed before the audit moves on from a disputed range.
     disputed: u8,
-    /// The members whose first question it has answered in this round, and whose second.
+    /// The members answered at least once in this round, and those answered twice.
     answered: [BTreeSet<Id>; 2],
 }
 
@@ -80,8 +80,8 @@ pub(super) async fn run(
 }
 
 impl Audit<'_> {
-    /// Ends the round under way, and begins another one if there are other members. Returns the
-    /// processor time of its read.
+    /// Ends the current round, and starts another if there are other members. Returns the CPU time
+    /// spent reading the new range.
     async fn next_round(&mut self) -> Option<Duration> {
         let after = self.end_round();
         let snapshot = self.snapshot().await?;
@@ -96,7 +96,7 @@ impl Audit<'_> {
             let read = Range::next(&snapshot.store, number, snapshot.committed, after);
             (read, processor_time().saturating_sub(began))
         };
-        // A damaged page unwinds that thread. The store's own checks end the node for it.
+        // A damaged page panics the reading thread. The store's own checks then stop the node.
         let ((range, digests), took) = spawn_blocking(read).await.ok()?;
         for other in &others {
             let (epoch, Range { seed: round, committed, after, upto }) =
@@ -108,7 +108,7 @@ impl Audit<'_> {
         Some(took)
     }
 
-    /// Shows what the round has found, and returns the key after which the next one begins.
+    /// Publishes the round's result, and returns the key after which the next round starts.
     fn end_round(&mut self) -> Option<Key> {
         let (round, finding) = (self.round.take(), self.state.finding());
         let was_disputed = self.disputed > 0;
@@ -135,7 +135,7 @@ impl Audit<'_> {
             }
             Extension::AuditAnswer { round: number, digests } if digests.len() == BUCKETS => {
                 self.tell_auditor(src, audit::Msg::Answer { number, digests });
-                // Without coordinators it could not leave the chain and join again.
+                // A resync needs coordinators, because the replica must leave the chain and rejoin.
                 let resyncs = |(view, _): &mut (View, Range)| {
                     self.state.finding() == Finding::Outvoted && !view.coordinators.is_empty()
                 };
@@ -148,7 +148,8 @@ impl Audit<'_> {
         }
     }
 
-    /// Answers a member at most twice a round: its rounds are as long, but not in step.
+    /// Sends a member the digests of a range, at most twice per round: the member's rounds have the
+    /// same length but another phase.
     async fn answer(&mut self, src: Id, epoch: u64, range: Range) -> Option<()> {
         self.answered.iter_mut().find(|answered| !answered.contains(&src))?.insert(src);
         let snapshot = self.snapshot().await?;
@@ -162,7 +163,8 @@ impl Audit<'_> {
         Some(())
     }
 
-    /// A replica of an idle chain without coordinators takes no step, and gives none.
+    /// Waits for a snapshot from the replica's next step. Times out in an idle chain without
+    /// coordinators, whose replicas take no steps.
     async fn snapshot(&mut self) -> Option<Box<Snapshot>> {
         let lookout = self.replica.status().lookout;
         timeout(ROUND / 2, lookout.snapshot()).await.ok()?
@@ -189,7 +191,7 @@ impl Audit<'_> {
     }
 }
 
-/// How long this thread has computed.
+/// Returns the CPU time that this thread has used.
 fn processor_time() -> Duration {
     clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }
@@ -203,7 +205,7 @@ fn dispute() -> String {
     )
 }
 
-/// Adds what the audit has found.
+/// Adds the audit's problems and warnings to `health`.
 pub(super) fn health(node: &Context<ChainProtocol>, health: &mut NodeHealth) {
     let Some(replica) = node.board.with_role(Role::Replica).next() else { return };
     let status = replica.status();

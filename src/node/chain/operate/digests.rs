@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 /// and a batch has many writes. This many digests still fit into one datagram.
 pub(super) const BUCKETS: usize = 128;
 
-/// How many rows a range has at the most.
+/// Maximum number of rows in a range.
 const ROWS: usize = 4096;
 
 /// After how many bytes of keys and values a range ends.
@@ -22,10 +22,10 @@ const BYTES: usize = 1 << 20;
 /// How many rows are read at a time: values may be long.
 const PAGE: usize = 16;
 
-/// By how many entries a member may be ahead of a question, and still answer it.
+/// Maximum number of log entries by which a member may be ahead of the asker and still answer.
 const AHEAD: u64 = 16_384;
 
-/// How many rows those entries may have written together.
+/// Maximum number of rows written since the asker's commit index for a member to answer.
 const WRITTEN: usize = 1 << 17;
 
 /// A range of data rows as of one commit index. Its bounds are [`Key::Data`].
@@ -34,14 +34,15 @@ pub(super) struct Range {
     /// Decides which key goes into which bucket.
     pub seed: u64,
     pub committed: u64,
-    /// It begins after this key; with the first key where there is none.
+    /// Exclusive lower bound, or `None` to start at the first key.
     pub after: Option<Key>,
-    /// It ends with this key; with the last key where there is none.
+    /// Inclusive upper bound, or `None` to end at the last key.
     pub upto: Option<Key>,
 }
 
 impl Range {
-    /// The next range after a key, and its digests, in a store that has committed so far.
+    /// Returns the range that starts after `after`, and its digests. `committed` is the store's
+    /// commit index.
     pub fn next(
         store: &impl Store<Key, Row>,
         seed: u64,
@@ -54,9 +55,10 @@ impl Range {
         (Range { upto, ..range }, digests.into_iter().flatten().collect())
     }
 
-    /// The digests of this range in a store that has committed as far, or further; none of a bucket
-    /// that has been written since. `None` if the store cannot tell which those are, or if that is
-    /// all of them.
+    /// Computes this range's digests in a store whose commit index is at least the range's.
+    ///
+    /// A bucket written since then has no digest. Returns `None` if the log cannot show which
+    /// buckets were written, or if all were.
     pub fn digests(
         &self,
         store: &impl Store<Key, Row>,
@@ -93,13 +95,14 @@ impl Range {
         self.after.as_ref() < Some(key) && self.upto.as_ref().is_none_or(|upto| key <= upto)
     }
 
-    /// The bucket of a key, and the hash of the key and its table.
+    /// Returns a key's bucket, and the hash of the key and its table.
     fn bucket(&self, key: &kv::Key) -> (usize, u64) {
         let hash = xxh3_64_with_seed(key, self.seed.wrapping_add(key.table() as u64));
         ((hash % BUCKETS as u64) as usize, hash)
     }
 
-    /// Adds rows to the buckets that have a digest. Returns the last key if a bound has ended that.
+    /// Hashes rows into the buckets that have a digest. Returns the last key if it stopped at
+    /// [`ROWS`] or [`BYTES`].
     fn add_rows(&self, store: &impl Store<Key, Row>, digests: &mut [Option<u64>]) -> Option<Key> {
         let (mut rows, mut bytes) = (0, 0);
         let all = rows_after(store, self.after.clone());
@@ -118,8 +121,8 @@ impl Range {
     }
 }
 
-/// The data rows after a key: clients' plain keys, and then the machine's tables. Other rows stand
-/// between the two, and behind them.
+/// Iterates over the data rows after a key: plain keys, then the state machine's tables. Skips the
+/// other rows that sort between and after them.
 fn rows_after(
     store: &impl Store<Key, Row>,
     after: Option<Key>,
@@ -163,7 +166,7 @@ mod tests {
         store
     }
 
-    /// How many buckets differ, and how many are left out.
+    /// Counts the buckets that differ, and those without a digest.
     fn compare(own: &[u64], theirs: &[Option<u64>]) -> (usize, usize) {
         let differ = own.iter().zip(theirs).filter(|(own, it)| it.is_some_and(|it| it != **own));
         (differ.count(), theirs.iter().filter(|it| it.is_none()).count())
@@ -228,7 +231,7 @@ mod tests {
         let mut other = sound;
         other.put(Key::Data(at(Table::Parts, "a")), row(b"2"));
         assert_eq!(compare(&own, &range.digests(&other, 7).unwrap()), (1, 0));
-        // A batch has written it, and a row before the range.
+        // Log a batch that wrote the differing row and a row before the range.
         let id = OpId { gateway: 4.into(), incarnation: 1, lane: 0, seq: 1 };
         let writes = [Table::Keys, Table::Parts].map(|table| (at(table, "a"), None));
         let op = kv::Op::of_effects(kv::Effects::new(writes.into(), 0, Vec::new()));

@@ -7,8 +7,8 @@ use chainring_model::store::Store;
 use chainring_model::{coordinator, kv};
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
-/// The rows as of an index that covers every write acknowledged before this call. A member with a
-/// lease has received all of these, but may not know yet that they are committed.
+/// Takes a snapshot that covers every write acknowledged before this call. A member with a lease
+/// has received all of these, but may not know yet that they are committed.
 pub(super) async fn take(lookout: &Lookout, has_lease: impl Fn() -> bool) -> Option<Box<Snapshot>> {
     let mut snapshot = lookout.snapshot().await.filter(|_| has_lease())?;
     let received = snapshot.last;

@@ -14,26 +14,26 @@ use chainring_model::coordinator;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// How much later than it was sent a heartbeat may have been granted. A request that comes before
-/// the grant has ended waits for the next ballot.
+/// Allowance for the delay between sending a heartbeat and the start of its lease grant. A request
+/// to leave that arrives before the grant has expired must wait for the next ballot.
 const MARGIN: Duration = Duration::from_millis(10);
 
 /// With grants longer than this, the service manager might kill the node before it has left.
 const LONGEST_GRANT: Duration = Duration::from_secs(5);
 
-/// How long it waits for the new view. The coordinators may have no majority.
+/// Maximum wait for the new view. The coordinators may have no majority.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// How often it asks.
+/// Interval between requests for the new view.
 const AGAIN: Duration = Duration::from_millis(10);
 
-/// Returns when the node's replica is no member, or cannot leave.
+/// Removes the node's replica from its chain. Returns once it has left, or if it cannot leave.
 pub(super) async fn run(node: &Context<ChainProtocol>, heartbeats: &Heartbeats) {
     let (replica, chain) = (node.node.replica(), node.node.chain);
     let (copies, grant) = node.with_roster(|it| (it.copies(chain), it.timeouts.views().grant));
     let view = || node.board.with_role(Role::Replica).next()?.view();
-    // Where `min-copies` needs it, the report would lower that number. It names its epoch, so it
-    // counts only for the view that was looked at here.
+    // If `min-copies` needs this member, the report would lower that minimum. The report names its
+    // epoch, so it applies only to the view checked here.
     let can_leave = |view: &View| {
         view.chain.contains(&replica)
             && view.chain.len() > view.enough(copies).max(1)

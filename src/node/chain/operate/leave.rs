@@ -1,4 +1,4 @@
-//! A node that an operator takes out of its chain, or brings back.
+//! Handles an operator's request that a node leave or rejoin its chain.
 
 use crate::node::chain::ChainProtocol;
 use crate::node::operate::Context;
@@ -9,7 +9,7 @@ use chainring_model::chain;
 /// Tells the node's replica to be in its chain, or to leave it.
 ///
 /// # Errors
-/// When that cannot be: a sentence.
+/// When the chain's members are fixed, or too few would remain.
 pub(super) fn order(node: &Context<ChainProtocol>, wanted: bool) -> Result<(), String> {
     let door = node.doors.first().ok_or("the node has no gateway")?; // every node has one
     let view = node.board.with_role(Role::Replica).next().and_then(|actor| actor.view());
@@ -27,7 +27,7 @@ pub(super) fn order(node: &Context<ChainProtocol>, wanted: bool) -> Result<(), S
     Ok(())
 }
 
-/// Says that the node was told to leave.
+/// Adds a warning to `health` if the node was told to leave.
 pub(super) fn health(node: &Context<ChainProtocol>, health: &mut NodeHealth) {
     health.is_leaving = node.board.with_role(Role::Replica).any(|it| it.status().is_leaving);
     if health.is_leaving {

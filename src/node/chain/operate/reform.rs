@@ -1,4 +1,4 @@
-//! What is said to a chain's coordinators on an operator's behalf.
+//! Handles an operator's requests to force-remove members and to re-bootstrap a chain.
 
 use crate::node::board::ActorStatus;
 use crate::node::chain::ChainProtocol;
@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 /// Tells the coordinators of this node's chain that these members will never come back.
 ///
 /// # Errors
-/// When that cannot be: a sentence.
+/// When the epoch is not current, or the named replicas cannot be removed.
 pub(super) fn order(
     node: &Context<ChainProtocol>,
     epoch: u64,
@@ -55,11 +55,11 @@ pub(super) fn order(
     Ok(())
 }
 
-/// Tells this node's replica that the chain is to begin anew from what it holds. It decides whether
-/// that can be, and tells the coordinators, which decide in turn.
+/// Asks this node's replica to re-bootstrap the chain from its data. The replica checks the request
+/// and forwards it to the coordinators, which check it again.
 ///
 /// # Errors
-/// When that cannot be: a sentence.
+/// When the epoch is not current, or the chain cannot be re-bootstrapped from this node.
 pub(super) fn begin_anew(node: &Context<ChainProtocol>, epoch: u64) -> Result<(), String> {
     let place = (node.node.chain as usize).saturating_sub(1);
     let door = node.doors.get(place).ok_or("the node has no gateway")?; // every node has one

@@ -13,13 +13,13 @@ pub(super) struct Field {
 /// How the text of a field becomes a number.
 #[derive(Clone, Copy)]
 pub(super) enum Value {
-    /// It is one.
+    /// The text is parsed as a number.
     Number,
     /// 1 for `yes`, and 0 for `no`.
     Yes,
-    /// 1 unless it is empty.
+    /// 1 for any text, and 0 for an empty field.
     Any,
-    /// The number of its words.
+    /// The number of words in the text.
     Words,
 }
 

@@ -1,13 +1,12 @@
-//! What became of operations, for the log: under the target `chainring::operations`.
+//! Logs the outcomes of operations under the target `chainring::operations`.
 //!
-//! At level *info* the proposer, which is the gateway that an operation came in through, says what
-//! a quorum has made of it. At level *debug* each replica says what it has done for it. A replica
-//! is not told what the client wants, only what the register is to hold, so it says what that
-//! changes: it has *created*, *updated* or *deleted*, or accepted the register unchanged because
-//! the operation was refused (or was a read that had to complete a write).
+//! At level *info*, the gateway that proposed an operation logs its outcome. At level *debug*, each
+//! replica logs its own part. A replica sees only the register's new content and not the client's
+//! request, so it logs the change: *create*, *update*, *delete*, or unchanged because the operation
+//! was refused or was a read that had to complete a write.
 //!
-//! This is what observers see of steps. Nothing in the actors knows of it, and where the target is
-//! off it costs a look at a flag.
+//! The log is derived from observed steps, so the actors are not involved. While the target is off,
+//! it costs one check of a flag.
 
 use super::StepOf;
 use chainring_commands::{Answer, Answers, register};
@@ -19,23 +18,22 @@ use stateright::actor::Command;
 use std::collections::HashMap;
 use tracing::Level;
 
-/// The target.
 const TARGET: &str = "chainring::operations";
 
-/// How many operations are remembered, and then forgotten.
+/// Number of remembered ballots at which all of them are dropped.
 const REMEMBERED: usize = 8192;
 
-/// What is remembered of operations under way.
+/// Details of operations in flight, kept until their outcome is logged.
 #[derive(Default)]
 pub(crate) struct Notes {
-    /// Of a gateway: what each lane is about.
+    /// The sequence number, key and operation in each of the gateway's request slots.
     invoked: HashMap<u32, (u64, Key, Op)>,
-    /// Of a node: whether the key was there when it promised a ballot.
+    /// Whether the key existed when the replica promised each ballot.
     was_there: HashMap<Ballot, bool>,
 }
 
 impl Notes {
-    /// A gateway has made a step.
+    /// Logs the operations that a gateway returns in this step.
     pub(super) fn gateway(&mut self, step: &StepOf<'_>) {
         if !is_on() {
             return;
@@ -58,7 +56,7 @@ impl Notes {
         }
     }
 
-    /// A node has made a step.
+    /// Logs how a replica answers a read, prepare or accept in this step.
     pub(super) fn node(&mut self, step: &StepOf<'_>) {
         if !is_on_for_nodes() {
             return;
@@ -108,7 +106,7 @@ impl Notes {
         }
     }
 
-    /// A node that holds this content has promised a ballot.
+    /// Records whether the key existed when the replica promised `ballot`.
     fn promised(&mut self, ballot: Ballot, content: &Content) {
         if self.was_there.len() >= REMEMBERED {
             self.was_there.clear();
@@ -117,17 +115,17 @@ impl Notes {
     }
 }
 
-/// Whether gateways say what became of operations.
+/// Returns whether gateways log the outcomes of operations.
 pub(super) fn is_on() -> bool {
     tracing::enabled!(target: TARGET, Level::INFO)
 }
 
-/// Whether nodes say what they have done for them.
+/// Returns whether replicas log their part in operations.
 pub(super) fn is_on_for_nodes() -> bool {
     tracing::enabled!(target: TARGET, Level::DEBUG)
 }
 
-/// What an operation, or each executed command of a batch, is called, and why it failed.
+/// Returns the log name and failure reason of an operation, or of each executed command of a batch.
 fn results(op: &Op, outcome: &Outcome) -> Vec<(&'static str, Option<&'static str>)> {
     let Some(batch) = op.batch() else { return vec![(word(op), reason(outcome))] };
     let mut results = Vec::new();
@@ -150,7 +148,7 @@ fn results(op: &Op, outcome: &Outcome) -> Vec<(&'static str, Option<&'static str
     results
 }
 
-/// What a command is called, and why it has failed if its reply is nil or 0.
+/// Returns a command's log name, and the failure that a reply of nil or 0 stands for.
 fn command(words: &[&[u8]]) -> (&'static str, Option<&'static str>) {
     let name = chainring_commands::lookup(words[0]).map_or("transaction", |spec| spec.name());
     let has = |option: &[u8]| words.iter().skip(3).any(|word| word.eq_ignore_ascii_case(option));
@@ -168,7 +166,7 @@ fn command(words: &[&[u8]]) -> (&'static str, Option<&'static str>) {
     }
 }
 
-/// What an operation is called.
+/// Returns an operation's name for logs and spans.
 pub(super) fn word(op: &Op) -> &'static str {
     match op {
         Op::Get => "read",
@@ -182,7 +180,7 @@ pub(super) fn word(op: &Op) -> &'static str {
     }
 }
 
-/// Why it failed, if it did.
+/// Returns the reason for a failed outcome, or `None` for success.
 fn reason(outcome: &Outcome) -> Option<&'static str> {
     Some(match outcome {
         Outcome::Value(_) | Outcome::Done | Outcome::Number(_) => return None,

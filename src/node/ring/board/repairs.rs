@@ -1,8 +1,7 @@
-//! How far a node's comparing with its other replicas is: what `chainring status` and `INFO` say of
-//! missing copies.
+//! Tracks a replica's anti-entropy progress, for `chainring status` and `INFO`.
 //!
-//! The actor remembers nothing of a round (see the model's `node/repair.rs`); this is what an
-//! observer sees of its steps.
+//! The actor keeps no record of a round (see the model's `node/repair.rs`), so the figures are
+//! derived from its steps.
 
 use super::StepOf;
 use crate::node::protocol::StoreOf;
@@ -16,37 +15,37 @@ use stateright::actor::{Command, Id};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::{Duration, Instant};
 
-/// How many missing keys are told apart; beyond that the count stays.
+/// Number of missing keys at which tracking stops and the count saturates.
 const COUNTED: usize = 100_000;
 
-/// What comparing has found.
+/// The results of a replica's anti-entropy rounds.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Repairs {
     /// When the newest round ended.
     pub ended: Option<Instant>,
-    /// How long it had taken.
+    /// Duration of the last round.
     pub took: Duration,
-    /// The nodes that did not answer all of it.
+    /// The replicas that left a request of the last round unanswered.
     pub unheard: BTreeSet<Id>,
-    /// How many keys this node is behind with, as far as it knows now.
+    /// Number of keys for which this replica is known to be out of date.
     pub behind: usize,
-    /// How many registers it was given, since it started.
+    /// Number of registers received as repairs since the node started.
     pub copied: u64,
 }
 
-/// What is remembered of a round.
+/// The progress of the current anti-entropy round.
 #[derive(Default)]
 pub(super) struct Round {
     began: Option<Instant>,
     /// How many questions each other replica has not answered.
     asked: BTreeMap<Id, i64>,
-    /// What others have newer, and this node has not got yet.
+    /// Keys of which another replica has a newer version that has not arrived yet.
     missing: HashSet<Key>,
     is_told: bool,
 }
 
 impl Round {
-    /// A node has made a step: what is to be shown, if that has changed.
+    /// Updates the round and the published results from a replica's step.
     pub(super) fn look(
         &mut self,
         step: &StepOf<'_>,
@@ -63,7 +62,7 @@ impl Round {
             }
             Event::Deliver { src, msg: Msg::Compared(Compared { rows, .. }) } => {
                 *self.asked.entry(*src).or_default() -= 1;
-                // What only other keys' purges keep out is not asked for, and missing all the same.
+                // A key at or below the purge floor is not requested, but still counts as missing.
                 for row in rows.iter().flatten().filter(|row| row.is_live) {
                     let is_kept_out = row.accepted <= node.floors.ballot && {
                         let held = node.register(position(&row.key), &row.key);
@@ -105,12 +104,12 @@ impl Round {
         }
     }
 
-    /// Whether the node is behind with any key.
+    /// Returns whether the replica is known to be out of date for any key.
     pub(super) fn misses_keys(&self) -> bool {
         !self.missing.is_empty()
     }
 
-    /// The round has ended, or the next one begins.
+    /// Publishes the round's results once, when it ends or the next one starts.
     fn tell(&mut self, known: &mut Repairs) {
         let Some(began) = self.began.filter(|_| !self.is_told) else { return };
         self.is_told = true;

@@ -4,7 +4,7 @@ use chainring_model::kv::Key;
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// How many keys wait at the most. The node names further ones again in its next round.
+/// Maximum number of queued keys. The replica requests dropped ones again in its next round.
 const WAITING: usize = 16_384;
 
 /// Keys that wait to be written again. Clones are the same set.
@@ -12,7 +12,7 @@ const WAITING: usize = 16_384;
 pub(crate) struct Rewrites(Arc<Mutex<HashSet<Key>>>);
 
 impl Rewrites {
-    /// The node names a key.
+    /// Queues a key, unless the queue is full.
     pub(super) fn add(&self, key: &Key) {
         let mut keys = self.keys();
         if keys.len() < WAITING {
@@ -26,7 +26,7 @@ impl Rewrites {
     }
 
     fn keys(&self) -> MutexGuard<'_, HashSet<Key>> {
-        // A set is whole after any panic.
+        // Poisoning is harmless, since no panic leaves the set inconsistent.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

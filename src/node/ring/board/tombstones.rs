@@ -10,7 +10,7 @@ use std::ops::Bound;
 /// How many tombstones are counted at a time.
 const PART: usize = 4096;
 
-/// A count under way.
+/// An incremental count of tombstones.
 #[derive(Default)]
 pub(super) struct Count {
     /// The last tombstone that was counted.

@@ -1,10 +1,10 @@
 //! How a ring's keys are listed: all members are asked, and a quorum of each key's replicas has to
 //! answer.
 //!
-//! A page is a stretch of the circle. All members of the view are asked at once for their registers
-//! behind the page's beginning, each for about its share of a page. What their answers come to is
-//! the model's business ([`listing`](chainring_model::ring::listing)). A key on which replicas
-//! differ is read, as by `GET`.
+//! A page covers a contiguous part of the ring. All members are asked at once for their registers
+//! after the page's start, each for about its share of a page. The model's
+//! [`listing`](chainring_model::ring::listing) merges the answers. A key on which replicas differ
+//! is read, as by `GET`.
 
 use crate::node::board::ActorStatus;
 use crate::node::operate::Context;
@@ -28,10 +28,10 @@ const PAGE: usize = 1000;
 /// How many registers a node is asked for beyond its share: keys are not spread that evenly.
 const SPARE: usize = 8;
 
-/// How many keys on which replicas disagree are read side by side.
+/// Maximum number of concurrent reads of keys on which replicas disagree.
 const SIDE_BY_SIDE: usize = 64;
 
-/// A page of the registers' keys behind one of them, with their deadlines.
+/// Lists a page of keys after `from`, with their expiry times.
 pub(super) async fn stored(
     node: &Context<RingProtocol>,
     from: Position,
@@ -42,7 +42,7 @@ pub(super) async fn stored(
     let limit = limit.clamp(1, PAGE);
     let merge = Merge { gateway, after, limit, view: None, answers: BTreeMap::new() };
     let ((found, end), deadlines) = door.enquire(merge).await?;
-    // Whether each is there. The first that cannot be found out ends the page.
+    // Read each disputed key to learn whether it exists. One failed read fails the page.
     let look = async |(key, is_agreed): (Key, bool)| {
         if is_agreed {
             return Ok(Some((key.clone(), deadlines.get(&key).copied())));
@@ -60,19 +60,19 @@ pub(super) async fn stored(
     Some(Stored { keys, next })
 }
 
-/// A page under way.
+/// Collects the members' answers for one page of keys.
 struct Merge<'a> {
     gateway: &'a ActorStatus<RingProtocol>,
     after: Option<At>,
     limit: usize,
     /// The view in which everyone was asked.
     view: Option<View>,
-    /// Invariant: of that view's epoch, and of members of its rings.
+    /// Each member's answer. Invariant: all have the epoch of `view`, and come from its members.
     answers: BTreeMap<Id, Page>,
 }
 
 impl Enquiry<RingProtocol> for Merge<'_> {
-    /// With the earliest deadline that was told of each key.
+    /// The merged keys, and the earliest expiry time reported for each.
     type Answer = (Found, HashMap<Key, i64>);
 
     fn ask(&mut self, ticket: u64) -> Vec<(Id, Msg)> {

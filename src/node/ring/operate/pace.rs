@@ -1,29 +1,29 @@
-//! Lets the batches of different keys leave in groups.
+//! Paces a ring's batches, so that those of different keys are sent in groups.
 //!
-//! The messages of a group share datagrams, and a replica saves them with one sync, in each round.
-//! Only a few groups are under way at a time, and what becomes ready meanwhile forms the next one.
-//! So a lone command leaves at once. A group counts until the first of its batches ends, or for
-//! [`PATIENCE`], so that keys without a quorum do not hold up the others.
+//! In each round, a group's messages share datagrams and a replica saves them with one sync. Only a
+//! few groups are in flight at a time, and batches that become ready meanwhile form the next. A
+//! lone command is thus sent at once. A group counts as in flight until its first batch finishes,
+//! or for [`PATIENCE`], so that keys without a quorum do not hold up the others.
 
 use chainring_model::kv::Key;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How many groups are under way at the most.
+/// Maximum number of groups in flight.
 const GROUPS: usize = 2;
 
 const PATIENCE: Duration = Duration::from_millis(10);
 
-/// The keys that wait for a group. A group is named by the moment when it left.
+/// The keys waiting to be sent, and the groups in flight. Its send time identifies a group.
 #[derive(Default)]
 pub(super) struct Pace {
     pub(super) ready: Vec<Key>,
-    /// The oldest first.
+    /// Send times of the groups in flight, oldest first.
     under_way: Vec<Instant>,
 }
 
 impl Pace {
-    /// The keys that leave now, as a group.
+    /// Takes the keys to send now as one group; none if too many groups are in flight.
     pub(super) fn next_group(&mut self, now: Instant) -> Vec<Key> {
         self.under_way.retain(|left| now < *left + PATIENCE);
         if self.ready.is_empty() || self.under_way.len() >= GROUPS {
@@ -33,12 +33,12 @@ impl Pace {
         std::mem::take(&mut self.ready)
     }
 
-    /// A batch of this group has ended.
+    /// Stops counting a group as in flight, because one of its batches has finished.
     pub(super) fn end(&mut self, group: Instant) {
         self.under_way.retain(|left| *left != group);
     }
 
-    /// When the keys that wait leave at the latest, if there are any.
+    /// Returns the latest time at which the waiting keys are sent, if there are any.
     pub(super) fn due(&self) -> Option<Instant> {
         self.under_way.first().filter(|_| !self.ready.is_empty()).map(|left| *left + PATIENCE)
     }

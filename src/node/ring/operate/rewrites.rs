@@ -1,7 +1,7 @@
-//! The client that writes keys again for its node, with the values that they have.
+//! Rewrites keys with their current values, at the replica's request.
 //!
-//! The node says which keys, and the model's `node/rewrite.rs` says why. To the protocol these are
-//! ordinary operations. One that fails is not repeated: the node names its key again.
+//! The model's `node/rewrite.rs` explains why. To the protocol these are ordinary operations. A
+//! failed one is not retried, since the replica requests its key again.
 
 use crate::node::operate::Context;
 use crate::node::protocol::Role;
@@ -14,14 +14,14 @@ use futures_util::stream::{self, StreamExt};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a key waits at least. A key may have been named because a client's write of it was
-/// under way, and that write should not meet a rival.
+/// Minimum delay before a rewrite. A client's write in flight may have caused the request, and the
+/// rewrite should not conflict with it.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// How many keys are written side by side.
+/// Maximum number of concurrent rewrites.
 const SIDE_BY_SIDE: usize = 32;
 
-/// Writes again what the node names, for as long as it runs.
+/// Rewrites the keys that the replica requests, until the node stops.
 pub(super) async fn attend(node: Arc<Context<RingProtocol>>) {
     let replica = node.board.with_role(Role::Replica).next();
     let (Some(replica), Some(door)) = (replica, node.doors.first()) else { return };
@@ -40,7 +40,8 @@ async fn rewrite(door: &Door<RingProtocol>, key: Key) {
         _ => return,
     };
     let op = if value.deadline().is_some() || value.name().is_some() {
-        // Only a batch writes these. It has no time, so nothing expires by it.
+        // Only a batch can write an expiry time or a name. This one has no timestamp, so it expires
+        // nothing.
         let ((db, name), mut run) = (named(&key, &value), RunWriter::new(&Header::default()));
         run.command(db, [b"SET", name, &value, b"IFEQ", &value, b"KEEPTTL"], false, 0);
         Op::of_batch(Batch::writing(vec![run.into_bytes().into()], Vec::new()))

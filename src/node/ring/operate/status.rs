@@ -1,4 +1,4 @@
-//! What a node of a ring says of itself.
+//! A ring node's `INFO` fields and `CHAINRING STATUS` reply.
 
 use crate::node::board::ActorStatus;
 use crate::node::operate::Context;
@@ -19,10 +19,10 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
-/// How many ranges without a majority are told of one by one.
+/// Maximum number of ranges without a majority that the status lists individually.
 const LOST_RANGES: usize = 1000;
 
-/// What `INFO` says of the actors.
+/// Returns the `INFO` fields about the actors.
 pub(super) fn lines(node: &Context<RingProtocol>) -> Lines {
     let line = |name: &str, value: String| (name.to_string(), value);
     let nodes = |ids: BTreeSet<Id>| {
@@ -33,8 +33,6 @@ pub(super) fn lines(node: &Context<RingProtocol>) -> Lines {
     for actor in node.board.with_role(Role::Replica) {
         let Some(view) = actor.view() else { continue };
         let is_member = view.members().contains(&actor.config.id);
-        // Let go before the lines are made: a guard lives to the end of its statement, and the lock
-        // is taken once.
         let (left, behind, copied, tombstones) = {
             let status = actor.status();
             (status.left, status.repairs.behind, status.repairs.copied, status.tombstones)
@@ -66,7 +64,7 @@ pub(super) fn lines(node: &Context<RingProtocol>) -> Lines {
     lines
 }
 
-/// The reply to `CHAINRING STATUS`.
+/// Returns the reply to `CHAINRING STATUS`.
 pub(super) fn status(node: &Context<RingProtocol>) -> String {
     let view = |actor: &ActorStatus<RingProtocol>| actor.view();
     let numbers = |ids: BTreeSet<Id>| ids.into_iter().map(number).collect::<Vec<_>>();
@@ -123,13 +121,13 @@ pub(super) fn status(node: &Context<RingProtocol>) -> String {
     node.status_reply(&status)
 }
 
-/// How long the file of an actor's store is.
+/// Returns the size of an actor's store file.
 fn bytes(node: &Context<RingProtocol>, actor: &ActorConfig) -> u64 {
     let store = node.dir.join(node.with_roster(|cluster| actor.directory(cluster)));
     fs::metadata(store.join(DATA)).map_or(0, |file| file.len())
 }
 
-/// What a node has found in comparing.
+/// Converts anti-entropy results to their form in the status reply.
 fn copies(known: &Repairs) -> RingCopiesStatus {
     let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     RingCopiesStatus {
