@@ -122,15 +122,15 @@ use std::future::Future;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// The deadline of an operation, where nothing else is said. Client libraries commonly wait for 3 s
-/// or 5 s, and some then send the command again.
+/// The default deadline of an operation. Client libraries commonly wait for 3 s or 5 s, and some
+/// then send the command again.
 pub(crate) const DEADLINE: Duration = Duration::from_millis(2500);
 
-/// What the front door needs of the cluster behind it.
+/// The cluster behind a [`Server`].
 ///
-/// Dropping a future gives its outcome up, not the operation: it may still happen.
+/// Dropping a future abandons its outcome. The operation may still take effect.
 pub trait Service: Clone + Send + Sync + 'static {
-    /// The longest key that it takes, in bytes; longer ones are refused before anything is sent.
+    /// The longest key accepted, in bytes. Longer ones are refused before anything is sent.
     const LONGEST_KEY: usize = kv::MAX_KEY_BYTES;
 
     /// Carries out one operation; `reads` says which replica may answer it, if it is a read.
@@ -140,85 +140,83 @@ pub trait Service: Clone + Send + Sync + 'static {
     /// [`Unavailable`](chainring_model::kv::Refusal::Unavailable).
     fn call(&self, key: Key, op: Op, reads: Reads) -> impl Future<Output = Outcome> + Send;
 
-    /// The chains behind it, if they execute batches. Then every command on keys goes that way, and
-    /// otherwise by [`call`](Self::call), [`scan`](Self::scan) and [`size`](Self::size). A server
-    /// asks once.
+    /// Returns the chains or the ring, if they execute batches. All commands on keys then go there;
+    /// otherwise they use [`call`](Self::call), [`scan`](Self::scan) and [`size`](Self::size). A
+    /// server calls this once.
     fn chains(&self) -> Option<Chains> {
         None
     }
 
-    /// How long an operation may take once it was sent.
+    /// Returns how long an operation may take once it was sent.
     fn deadline(&self) -> Duration {
         DEADLINE
     }
 
-    /// About how many bytes this key holds, if that is known and more than a few KiB; else 0.
-    /// Operations on large values are begun a few at a time.
+    /// Estimates the bytes stored under a key, if known and more than a few KiB; otherwise returns
+    /// 0. The server starts only a few operations on large values at a time.
     fn size_hint(&self, key: &Key) -> usize {
         let _ = key;
         0
     }
 
-    /// Whether this node has heard no majority of its cluster for some seconds.
+    /// Returns whether this node has reached no majority of its cluster for some seconds.
     ///
     /// When that begins, the server closes all connections but those with `read-policy eventual`.
     /// While it lasts, `SENTINEL`, `CLUSTER`, `ROLE`, `INFO` and `PING` send clients elsewhere. New
-    /// connections are served, and closed behind the first operation that fails.
+    /// connections are served, and closed after their first failed operation.
     fn is_cut_off(&self) -> bool {
         false
     }
 
-    /// Why nothing can be added under this key at the moment: what follows "while". Reads and
-    /// deletes are carried out all the same.
+    /// Returns why no data may be added under `key` now, if so. The text completes the error
+    /// `OOM command not allowed while …`. Reads and deletes continue.
     fn full(&self, key: &Key) -> Option<String> {
         let _ = key;
         None
     }
 
-    /// A page of keys: up to `limit` keys from a position on, in an order of each part that never
-    /// changes. `None` if no replica could answer in time.
+    /// Lists up to `limit` keys after `from`, in an order that is fixed within each part. Returns
+    /// `None` if no replica could answer in time.
     ///
-    /// A key that exists from before the question until the answer is on the page, unless the page
-    /// ends before it. So a listing shows every write that was acknowledged before it. The next
-    /// page's position is behind this page's, or in a later part; a page may be empty and have a
-    /// next one.
+    /// A key that exists throughout the call is on the page, unless the page ends before it. So a
+    /// listing shows every write that was acknowledged before it. The next page's position is after
+    /// this page's, or in a later part. An empty page may have a successor.
     fn scan(&self, from: Position, limit: usize) -> impl Future<Output = Option<ScanPage>> + Send;
 
-    /// How many keys there are: each that is there throughout is counted, and none that is absent
-    /// throughout. `None` if no replica could answer in time.
+    /// Counts the keys, including each that exists throughout the call and none that is absent
+    /// throughout. Returns `None` if no replica could answer in time.
     fn size(&self) -> impl Future<Output = Option<u64>> + Send;
 
-    /// What the node says about itself in `INFO`: sections, each a name and its lines.
+    /// Returns the service's own `INFO` sections, each with its name and fields.
     fn info(&self) -> Vec<(String, Lines)>;
 
-    /// Where clients find the nodes, as `SENTINEL` tells it. Nothing where there is no node.
+    /// Returns the nodes' client addresses, for `SENTINEL` and `CLUSTER`. The default has none.
     fn doors(&self) -> Doors {
         Doors::default()
     }
 
-    /// The address that clients are told for another node, or for this one (`None`), in place of
-    /// the one in [`doors`](Self::doors). It may have a host name.
+    /// Returns the address to advertise for another node, or for this one (`None`), instead of the
+    /// one in [`doors`](Self::doors). It may have a host name.
     fn announced(&self, node: Option<u32>) -> Option<Address> {
         let _ = node;
         None
     }
 
-    /// The numbers of the other nodes that are gone, or no members, as far as this one knows.
-    /// `CLUSTER` does not name them.
+    /// Returns the ids of other nodes known to have failed or not to be members. `CLUSTER` omits
+    /// them.
     fn gone(&self) -> BTreeSet<u32> {
         BTreeSet::new()
     }
 
-    /// What `CHAINRING STATUS` replies, which is JSON. `None` where there is no node.
+    /// Returns the JSON reply to `CHAINRING STATUS`, or `None` if the service is not a node.
     fn status(&self) -> Option<String> {
         None
     }
 
-    /// What an operator wants, as `CHAINRING LEAVE` and its like say it. It is on its way when this
-    /// returns, not done.
+    /// Submits an operator's request, such as `CHAINRING LEAVE`, without waiting for its effect.
     ///
     /// # Errors
-    /// Why it cannot be: a sentence.
+    /// When the request is refused, with the reason for the operator.
     fn order(&self, order: Order) -> Result<(), String> {
         let _ = order;
         Err("this server is not attached to a cluster node".to_string())
@@ -227,15 +225,15 @@ pub trait Service: Clone + Send + Sync + 'static {
     /// Asks the coordinators of the view of this epoch to change their set to these actors.
     ///
     /// # Errors
-    /// Why it cannot be: a sentence.
+    /// When the change is refused, with the reason for the operator.
     fn change_coordinators(&self, _epoch: u64, _actors: &[u32]) -> Result<(), String> {
         Err("this server is not attached to a cluster node".to_string())
     }
 
-    /// Makes these actors the coordinators, although those of the view of this epoch do not agree.
+    /// Makes these actors the coordinators, without the consent of those in this epoch's view.
     ///
     /// # Errors
-    /// Why it cannot be: a sentence.
+    /// When the change is refused, with the reason for the operator.
     fn impose_coordinators(&self, _epoch: u64, _actors: &[u32]) -> Result<(), String> {
         Err("this server is not attached to a cluster node".to_string())
     }
@@ -244,35 +242,34 @@ pub trait Service: Clone + Send + Sync + 'static {
 /// The lines of a section of `INFO`: names and values.
 pub type Lines = Vec<(String, String)>;
 
-/// What operators want of a node, as `CHAINRING LEAVE` and its like say it.
+/// An operator's request to change the membership. Also named [`MembershipRequest`].
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Order {
-    /// That it becomes a member, or stops being one.
+    /// Makes the node join (`true`) or leave (`false`).
     Belong(bool),
-    /// That coordinators give up the nodes that are gone, in the epoch that the operator saw: of
-    /// these replicas, or of all if none is named.
+    /// Force-removes failed nodes from the view of this epoch: the replicas with these ids, or on a
+    /// ring all failed ones if none is named.
     Reform(u64, Vec<u32>),
-    /// That a chain, whose only member in this epoch is lost, begins anew from what this node
-    /// holds.
+    /// Re-bootstraps a chain from this node's data, after the loss of its only member in this
+    /// epoch.
     BeginAnew(u64),
 }
 
-/// Where the front doors of a cluster are.
+/// The addresses at which a cluster's nodes serve clients. Also named [`ClientAddresses`].
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Doors {
-    /// This node's, as the cluster file has it.
+    /// This node's address in the cluster file.
     pub own: Option<SocketAddr>,
-    /// Those of the other nodes, by number.
+    /// The id and address of each other node.
     pub others: Vec<(u32, SocketAddr)>,
 }
 
-/// A place in the order in which a service lists its keys: part after part, and in each behind some
-/// key.
+/// A position in a listing of keys: a part of the keyspace, and the last key listed in it.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Position {
-    /// Which part, from 0: a cluster has one for each chain.
+    /// The zero-based index of the part. A cluster has one part per chain.
     pub part: usize,
-    /// Behind this key; before the first one if there is none.
+    /// The listing continues after this key, or at the start of the part if `None`.
     pub after: Option<Key>,
 }
 
@@ -281,6 +278,6 @@ pub struct Position {
 pub struct ScanPage {
     /// The keys, in order.
     pub keys: Vec<Key>,
-    /// Where the next page begins; `None` behind the last one.
+    /// Where the next page starts, or `None` on the last page.
     pub next: Option<Position>,
 }

@@ -1,18 +1,16 @@
-//! One bound for what all connections of a node hold.
+//! Bounds the total memory of a server's connections.
 //!
-//! Each connection is bounded, and many connections at their bounds would still be more than a node
-//! has. So each keeps an account of what it holds: input that is no whole command yet, commands
-//! that wait, answers and replies that wait for their client. Where all of them together exceed
-//! [`Limits::memory`], the connections that hold the most are closed until the rest fits, as Redis
-//! does with `maxmemory-clients`. So a few clients that misbehave neither end a node nor cost the
-//! others anything. Many strangers hold much together, though each holds little. Where they hold
-//! more than a [part](OF_STRANGERS) of the bound, they are closed before any user.
+//! Each connection is bounded, but many at their bounds would still exhaust a node. So each keeps
+//! an account of its buffered input, queued commands and unsent replies. When the sum exceeds
+//! [`Limits::memory`], the largest connections are closed until the rest fits, as with Redis's
+//! `maxmemory-clients`. Unauthenticated connections are small but can be many: while they hold more
+//! than a [share](UNAUTHENTICATED_SHARE) of the limit, they are closed first.
 //!
 //! Clients that only read large values should not be closed: twenty clients that each read 60 MiB
-//! are served in turn. A connection that gathers more than [`BULK`] bytes for one reply waits for
-//! one of a few *turns*. It keeps the turn until the reply has gone out, or until its client stops
-//! taking it. Reads with large expected answers pass a [`Window`], and wait while half of the bound
-//! is in use and clients take their replies. Long commands are read as far as a [`Grant`] allows.
+//! are served one after another. A connection that gathers more than [`BULK`] bytes for one reply
+//! waits for one of a few permits. It keeps the permit until the reply is sent, or until its client
+//! stops reading. Reads with large expected replies pass a [`Window`], and wait while half of the
+//! limit is in use and clients are reading. Long commands are read as far as a [`Grant`] allows.
 //!
 //! [`Limits::memory`]: super::Limits::memory
 
@@ -23,7 +21,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
-/// A reply of more bytes needs a turn.
+/// Size above which a reply needs a permit.
 pub(super) const BULK: usize = 1 << 20;
 
 /// How many KiB of long commands are granted to all connections together, beside one [`Grant`] that
@@ -34,32 +32,33 @@ const INTAKE: usize = 64 << 10;
 /// that long, reads go on, and those that hold the most are closed when the bound is reached.
 const SLOW_CLIENTS: Duration = Duration::from_secs(2);
 
-/// How often it looks at the memory meanwhile.
+/// Interval at which a waiting read checks the memory in use.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Which part of the bound strangers may hold before users are closed for them: an eighth.
+/// Unauthenticated connections are closed first while they hold more than the limit divided by
+/// this.
 const BEFORE_LOGIN: usize = 8;
 
-/// How long a turn is waited for while no other connection gets one.
+/// Maximum wait for a permit while no other connection gets one either.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What the connections of a server may hold together.
+/// The memory budget shared by a server's connections.
 #[derive(Debug)]
 pub(super) struct Budget {
     limit: usize,
-    /// What all accounts that are not told to close hold.
+    /// Total bytes of all accounts, except those being evicted.
     used: AtomicUsize,
     closed: AtomicUsize,
     accounts: Mutex<HashMap<u64, Arc<Entry>>>,
     turns: Arc<Semaphore>,
-    /// How many turns were given.
+    /// Number of permits issued so far, by which waiters see progress.
     turns_given: AtomicUsize,
     reads: Arc<Window>,
-    /// Held by the first of the reads that wait for memory: whether waiting has proved useless.
+    /// Whether the last wait for memory timed out. The first waiting read holds the lock.
     is_hoarded: tokio::sync::Mutex<bool>,
     intake: Arc<Semaphore>,
-    /// One command at a time is read to its end when `intake` is used up, so that some command
-    /// always gets whole.
+    /// Lets one command at a time be read to its end when `intake` is exhausted, which prevents
+    /// deadlock.
     unlimited: Arc<Semaphore>,
     /// When a connection last found the cluster stalled.
     stalled: Mutex<Option<Instant>>,
@@ -88,14 +87,14 @@ fn kibibytes(bytes: usize) -> u32 {
 #[derive(Debug, Default)]
 struct Entry {
     bytes: AtomicUsize,
-    /// Whether it was told to close; then its bytes are not in `used` any more.
+    /// Whether the connection is being evicted. Its bytes then no longer count in `used`.
     closing: AtomicBool,
-    /// Whether its client has to become a user and is none yet.
+    /// Whether the client has yet to log in.
     of_a_stranger: AtomicBool,
     told: Notify,
 }
 
-/// What one connection holds. It is closed when this goes.
+/// One connection's memory account. Dropping it releases the bytes.
 #[derive(Debug)]
 pub(super) struct Account {
     budget: Arc<Budget>,
@@ -104,9 +103,9 @@ pub(super) struct Account {
 }
 
 impl Budget {
-    /// A budget of so many bytes, where one reply may have `reply` of them.
+    /// Creates a budget of `limit` bytes, where one reply may have up to `reply` bytes.
     pub(super) fn new(limit: usize, reply: usize) -> Self {
-        // Half for replies that are made or read just now, and half for all the rest.
+        // Half of the limit is for large replies being built or sent, and half for everything else.
         let turns = (limit / 2 / reply.max(1)).clamp(1, 16);
         Budget {
             limit,
@@ -123,25 +122,25 @@ impl Budget {
         }
     }
 
-    /// An account for the connection of this number.
+    /// Opens the account of the connection with this id.
     pub(super) fn open(self: &Arc<Self>, number: u64) -> Account {
         let entry = Arc::new(Entry::default());
         self.accounts().insert(number, Arc::clone(&entry));
         Account { budget: Arc::clone(self), number, entry }
     }
 
-    /// How many bytes all connections hold.
+    /// Returns the bytes that all connections hold.
     pub(super) fn used(&self) -> usize {
         self.used.load(Ordering::Relaxed)
     }
 
-    /// How many connections were closed because they held the most.
+    /// Returns the number of connections evicted for their memory.
     pub(super) fn closed(&self) -> usize {
         self.closed.load(Ordering::Relaxed)
     }
 
-    /// A turn to gather a large reply, or to list keys; `None` if turns do not move for long, or
-    /// the cluster has stalled meanwhile.
+    /// Waits for a permit to gather a large reply or to list keys. Returns `None` if no permit is
+    /// issued for [`TIMEOUT`], or if the cluster has stalled meanwhile.
     pub(super) async fn permit(&self) -> Option<OwnedSemaphorePermit> {
         let asked = Instant::now();
         let mut turn = std::pin::pin!(Arc::clone(&self.turns).acquire_owned());
@@ -157,8 +156,8 @@ impl Budget {
         }
     }
 
-    /// Room for an answer of about so many bytes to be under way; `None` if the cluster has stalled
-    /// meanwhile. A connection with a turn has its memory already.
+    /// Waits until a read of about `bytes` may start. Returns `None` if the cluster has stalled
+    /// meanwhile. A connection with a permit does not wait for memory.
     pub(super) async fn room(&self, bytes: usize, has_permit: bool) -> Option<Share> {
         let asked = Instant::now();
         if has_permit {
@@ -173,12 +172,12 @@ impl Budget {
         self.reads.enter(bytes, asked).await
     }
 
-    /// Whether half of the bound is in use.
+    /// Returns whether more than half of the limit is in use.
     fn is_tight(&self) -> bool {
         self.used() > self.limit / 2
     }
 
-    /// Adds so many bytes to a grant if they are free; whether it covers them.
+    /// Extends a grant by `bytes` without waiting. Returns whether it now covers them.
     pub(super) fn try_grant(&self, grant: &mut Grant, bytes: usize) -> bool {
         let more = || Arc::clone(&self.intake).try_acquire_many_owned(kibibytes(bytes));
         grant.unlimited.is_some() || more().map(|more| grant.add(more)).is_ok()
@@ -198,18 +197,18 @@ impl Budget {
         }
     }
 
-    /// Notes that all operations of a connection have missed their deadline.
+    /// Records that all operations of some connection have missed their deadline.
     pub(super) fn note_stall(&self) {
         *self.stalled.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
     }
 
-    /// Whether that has happened since this moment.
+    /// Returns whether a stall was recorded after `since`.
     pub(super) fn has_stalled(&self, since: Instant) -> bool {
         let stalled = *self.stalled.lock().unwrap_or_else(PoisonError::into_inner);
         stalled.is_some_and(|stalled| stalled > since)
     }
 
-    /// Tells those that hold the most to close, until the rest fits.
+    /// Evicts the largest connections until the rest fits.
     fn relieve(&self) {
         let accounts = self.accounts();
         while self.used() > self.limit {
@@ -228,7 +227,7 @@ impl Budget {
             self.used.fetch_sub(bytes, Ordering::Relaxed);
             let closed = self.closed.fetch_add(1, Ordering::Relaxed) + 1;
             entry.told.notify_one();
-            // Strangers can come as often as they like, and are not to fill the log.
+            // Anyone can open unauthenticated connections, which must not flood the log.
             if entry.is_unauthenticated() && !closed.is_power_of_two() {
                 continue;
             }
@@ -260,13 +259,13 @@ impl Entry {
 }
 
 impl Account {
-    /// Notes what the connection holds now.
+    /// Records the connection's current bytes, and evicts connections if the limit is exceeded.
     pub(super) fn note(&self, bytes: usize) {
         let Account { budget, entry, .. } = self;
         if entry.bytes.load(Ordering::Relaxed) == bytes {
             return;
         }
-        // Under the lock, so that an account that is told to close meanwhile is not counted again.
+        // The lock keeps an account that is evicted meanwhile from being counted again.
         let accounts = budget.accounts();
         if entry.is_closing() {
             return;
@@ -280,12 +279,12 @@ impl Account {
         }
     }
 
-    /// Notes whether its client still has to become a user.
+    /// Records whether the client has yet to log in.
     pub(super) fn set_needs_login(&self, needs_login: bool) {
         self.entry.of_a_stranger.store(needs_login, Ordering::Relaxed);
     }
 
-    /// Waits until the connection is to close because it holds the most.
+    /// Waits until the connection is chosen for eviction.
     pub(super) async fn told(&self) {
         while !self.entry.is_closing() {
             self.entry.told.notified().await;
@@ -300,11 +299,11 @@ impl Drop for Account {
     }
 }
 
-/// How many reads of one connection are under way together, by what they were lately answered with.
+/// Limits a connection's reads in flight, according to the size of recent replies.
 ///
-/// A connection begins with a few. Each small answer makes the window wider by one, up to the bound
-/// of all operations; a large one makes it as narrow as [`ReadWindow::BYTES`] allow. A read that is
-/// not answered in time never makes it wider: it may have been large, and one of too many.
+/// The window starts narrow. Each small reply widens it by one, up to the limit on operations; a
+/// large reply narrows it to what fits in [`ReadWindow::BYTES`]. A read that times out never widens
+/// it, since too many large reads may be the cause.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ReadWindow {
     width: usize,
@@ -312,29 +311,28 @@ pub(super) struct ReadWindow {
 }
 
 impl ReadWindow {
-    /// What the reads of one connection may be answered with together.
+    /// Target for the total reply bytes of one connection's reads in flight.
     const BYTES: usize = 2 << 20;
-    /// An answer of more bytes is a large one.
+    /// Size above which a reply counts as large.
     const LARGE: usize = 32 << 10;
-    /// How wide it is before the first answer.
+    /// Initial number of reads allowed in flight.
     const FIRST: usize = 2;
 
-    /// Before the first answer.
     pub(super) fn new() -> Self {
         ReadWindow { width: Self::FIRST, expected: 0 }
     }
 
-    /// How many reads may be under way.
+    /// Returns how many reads may be in flight.
     pub(super) fn width(&self) -> usize {
         self.width
     }
 
-    /// What a read is expected to be answered with, if that is much.
+    /// Returns the expected size of the next reply, if it is large.
     pub(super) fn expects(&self) -> Option<usize> {
         (self.expected > Self::LARGE).then_some(self.expected)
     }
 
-    /// Learns from an answer.
+    /// Adapts the window to a reply of `bytes`.
     pub(super) fn note(&mut self, bytes: usize, widest: usize) {
         if bytes > Self::LARGE {
             self.expected = self.expected.max(bytes);
@@ -348,8 +346,8 @@ impl ReadWindow {
         }
     }
 
-    /// Learns that a read was not answered in time: half as many are under way from now on. Where
-    /// answers are known to be small they are not the reason, and the width stays.
+    /// Halves the window after a read has timed out, unless replies are known to be small and so
+    /// cannot be the cause.
     pub(super) fn note_failure(&mut self) {
         if self.width <= Self::FIRST || self.expects().is_some() {
             self.width = (self.width / 2).max(1);
@@ -375,7 +373,7 @@ mod tests {
         accounts[5].note(91);
         assert_eq!((budget.used(), budget.closed()), (851, 1));
         accounts[3].told().await;
-        // It is not counted again, whatever it does until it has gone.
+        // An evicted account is not counted again.
         accounts[3].note(500);
         assert_eq!(budget.used(), 851);
         accounts[0].note(10_000);
@@ -434,7 +432,7 @@ mod tests {
         assert_eq!(fail(&mut window), (1, None));
         window.note(1 << 20, 128);
         assert_eq!(window.width(), 2);
-        // What answers weigh is not forgotten.
+        // The expected reply size survives failures.
         assert_eq!(fail(&mut window), (1, Some(1 << 20)));
         window.note(1 << 20, 128);
         assert_eq!(window.width(), 2);

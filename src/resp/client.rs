@@ -1,10 +1,8 @@
-//! The clients that are connected: what `CLIENT LIST` tells of each connection, and how
-//! `CLIENT KILL` ends one.
+//! The registry of connected clients, for `CLIENT LIST` and `CLIENT KILL`.
 //!
-//! Each connection has a [`Registration`] among the [`Clients`] of its door for as long as it
-//! lives. What others may know of it is in its [`Client`], which it keeps up to date by itself; a
-//! list of clients is a look at all of these. Lines have the fields of Redis 7.2, because client
-//! libraries take them apart by name and stumble over one that is missing. Those of subscriptions,
+//! Each connection holds a [`Registration`] in its server's [`Clients`], and keeps its [`Client`]
+//! up to date for other connections to read. `CLIENT LIST` prints all fields of Redis 7.2, because
+//! client libraries parse them by name and fail on a missing one. The fields for subscriptions,
 //! transactions and tracking are constant.
 
 use super::users::{Rights, User};
@@ -19,15 +17,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 use tokio::sync::Notify;
 
-/// The connections of a door, by number: the oldest first.
+/// A server's connections by id, which is oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Clients {
     all: Mutex<BTreeMap<u64, Arc<Client>>>,
-    /// Those of clients that have to become users and are none yet.
+    /// The connections that have yet to log in.
     unauthenticated: Mutex<BTreeMap<u64, Arc<Client>>>,
 }
 
-/// A connection, as others see it.
+/// The part of a connection's state that other connections can read.
 #[derive(Debug)]
 pub(super) struct Client {
     pub(super) number: u64,
@@ -35,75 +33,74 @@ pub(super) struct Client {
     pub(super) local: SocketAddr,
     descriptor: i32,
     since: Instant,
-    /// What its user may do: the bits of [`Rights`], which each command asks for.
+    /// The bits of the user's [`Rights`], copied here so that commands check them without a lock.
     rights: AtomicU8,
-    /// Whether it speaks RESP3.
     is_resp3: AtomicBool,
-    /// Its database.
+    /// The selected database.
     db: AtomicU8,
-    /// Whether published messages reach it.
+    /// Whether the connection is a subscriber that receives published messages.
     pub(super) listens: AtomicBool,
-    /// When it is to end.
+    /// Notified when the connection must close.
     killed: Notify,
     weight: Weight,
     details: Mutex<Details>,
 }
 
-/// How many bytes wait.
+/// The sizes of a connection's buffers, in bytes.
 #[derive(Debug, Default)]
 struct Weight {
-    /// Of commands that are not whole.
+    /// Input that is not yet parsed into commands.
     input: AtomicUsize,
-    /// Room for more of these.
+    /// Free capacity of the input buffer.
     room: AtomicUsize,
-    /// Of replies that are written.
+    /// Encoded replies waiting to be sent.
     output: AtomicUsize,
-    /// Of replies and answers that are not.
+    /// Replies that are not yet encoded.
     held: AtomicUsize,
 }
 
-/// What a client has said of itself, and asked.
+/// A client's name, user, flags and last command.
 #[derive(Debug)]
 struct Details {
     name: String,
     library: String,
     library_version: String,
-    /// Its user; `None` for a stranger.
+    /// The user, or `None` before login.
     user: Option<Arc<User>>,
     keeps_memory: bool,
     touches_nothing: bool,
-    /// The command of its last request, and the subcommand; nothing if there was none.
+    /// The last command and its subcommand, if any.
     last: Option<(&'static str, Option<&'static str>)>,
-    /// When that came.
+    /// When the last command arrived.
     received: Instant,
 }
 
-/// A connection's place among the clients, until it ends.
+/// Keeps a connection in the registry until it is dropped.
 #[derive(Debug)]
 pub(super) struct Registration {
     clients: Arc<Clients>,
     client: Arc<Client>,
 }
 
-/// Which connections are meant; all by default.
+/// Selects connections for `CLIENT LIST` and `CLIENT KILL`. The default selects all.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Filter {
-    /// One of these, which may be as many as a command has words.
+    /// The ids to select. A set, because a command may name very many.
     pub(super) numbers: Option<BTreeSet<u64>>,
     pub(super) peer: Option<Vec<u8>>,
     pub(super) local: Option<Vec<u8>>,
-    /// The name of its user.
+    /// The user name to select.
     pub(super) user: Option<Vec<u8>>,
-    /// Whether it is of a type that there are none of.
+    /// Selects nothing, for the client types `master` and `replica`.
     pub(super) is_none: bool,
-    /// Whether it is a subscriber.
+    /// Selects only subscribers (`true`), or only other clients (`false`).
     pub(super) listens: Option<bool>,
-    /// Not the one that asks.
+    /// The id to exclude, for `SKIPME`.
     pub(super) skips: Option<u64>,
 }
 
 impl Clients {
-    /// Seats a new connection.
+    /// Registers a new connection.
     pub(super) fn register(
         self: &Arc<Self>,
         number: u64,
@@ -139,7 +136,7 @@ impl Clients {
         Registration { clients: Arc::clone(self), client }
     }
 
-    /// The lines of `CLIENT LIST`.
+    /// Formats the reply to `CLIENT LIST`.
     pub(super) fn list(&self, choice: &Filter) -> String {
         let mut lines = String::new();
         for client in self.all().values().filter(|client| choice.takes(client)) {
@@ -148,7 +145,8 @@ impl Clients {
         lines
     }
 
-    /// Ends connections; how many, and whether `own` is one of them.
+    /// Closes the selected connections, except `own`. Returns how many were selected, and whether
+    /// `own` was.
     pub(super) fn kill(&self, choice: &Filter, own: u64) -> (usize, bool) {
         let all = self.all();
         let (mut killed, mut itself) = (0, false);
@@ -163,7 +161,7 @@ impl Clients {
         (killed, itself)
     }
 
-    /// Notes whether a client still has to become a user.
+    /// Records whether a client has yet to log in.
     pub(super) fn note(&self, client: &Arc<Client>, needs_login: bool) {
         let mut unauthenticated = self.unauthenticated();
         if needs_login {
@@ -173,8 +171,8 @@ impl Clients {
         }
     }
 
-    /// Ends the oldest connection of a stranger, so that another client has its place; whether
-    /// there was one.
+    /// Closes the oldest unauthenticated connection to free its slot. Returns whether there was
+    /// one.
     pub(super) fn close_unauthenticated(&self) -> bool {
         let oldest = self.unauthenticated().pop_first();
         oldest.is_some_and(|(_, client)| {
@@ -183,18 +181,18 @@ impl Clients {
         })
     }
 
-    /// Looks at each of them.
+    /// Calls a function for each connected client.
     pub(super) fn each(&self, look: impl FnMut(&Client)) {
         self.all().values().map(|client| &**client).for_each(look);
     }
 
     fn all(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Client>>> {
-        // A seat is taken or left at once.
+        // Poisoning is harmless, since each change is one insertion or removal.
         self.all.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn unauthenticated(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Client>>> {
-        // As above.
+        // Poisoning is harmless, since each change is one insertion or removal.
         self.unauthenticated.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -215,17 +213,17 @@ impl Drop for Registration {
 }
 
 impl Client {
-    /// Ends when this connection is to end at once.
+    /// Waits until the connection is killed.
     pub(super) async fn killed(&self) {
         self.killed.notified().await;
     }
 
-    /// Ends it.
+    /// Makes the connection close at once.
     pub(super) fn kill(&self) {
         self.killed.notify_one();
     }
 
-    /// It is this user from now on, or a stranger.
+    /// Sets the connection's user and rights. `None` logs it out.
     pub(super) fn is(&self, user: Option<Arc<User>>) {
         let rights = user.as_ref().map_or(Rights::NONE, |user| user.rights());
         let mut details = self.details();
@@ -233,17 +231,18 @@ impl Client {
         self.rights.store(rights.bits(), Ordering::Relaxed);
     }
 
-    /// It has these rights too, until it logs in again or the users change.
+    /// Adds rights, which last until the next login or change of the users.
     pub(super) fn grant(&self, rights: Rights) {
         self.rights.fetch_or(rights.bits(), Ordering::Relaxed);
     }
 
-    /// Its user.
+    /// Returns the user, or `None` before login.
     pub(super) fn user(&self) -> Option<Arc<User>> {
         self.details().user.clone()
     }
 
-    /// Whether its user may publish or receive a message, or without a payload subscribe.
+    /// Returns whether the user may publish or receive a message on a channel. Without a payload,
+    /// returns whether it may subscribe.
     pub(super) fn may_use_channel(&self, name: &[u8], payload: Option<&[u8]>) -> bool {
         if self.rights().has(Rights::NO_PATTERNS) {
             return channel::allows(None, None, name, payload);
@@ -251,13 +250,12 @@ impl Client {
         self.user().is_some_and(|user| user.may_use_channel(name, payload))
     }
 
-    /// What it may do.
     #[inline]
     pub(super) fn rights(&self) -> Rights {
         Rights::of_bits(self.rights.load(Ordering::Relaxed))
     }
 
-    /// It asks for something, at this moment.
+    /// Records the latest command and its arrival time.
     pub(super) fn note_command(
         &self,
         command: &'static str,
@@ -269,8 +267,7 @@ impl Client {
         details.received = now;
     }
 
-    /// So many bytes wait: of input, and the room for more; of replies that are written, and of
-    /// others.
+    /// Publishes the connection's buffer sizes for `CLIENT LIST`.
     pub(super) fn set_buffer_sizes(
         &self,
         (input, room): (usize, usize),
@@ -283,33 +280,31 @@ impl Client {
         }
     }
 
-    /// It speaks another version of the protocol.
     pub(super) fn set_protocol(&self, protocol: Protocol) {
         self.is_resp3.store(protocol == Protocol::Resp3, Ordering::Relaxed);
     }
 
-    /// It goes on in this database.
     pub(super) fn set_db(&self, db: u8) {
         self.db.store(db, Ordering::Relaxed);
     }
 
-    /// What it speaks.
     #[inline]
     pub(super) fn protocol(&self) -> Protocol {
         if self.is_resp3.load(Ordering::Relaxed) { Protocol::Resp3 } else { Protocol::Resp2 }
     }
 
-    /// Its name; empty for none.
+    /// Returns the connection's name, which is empty if none is set.
     pub(super) fn name(&self) -> String {
         self.details().name.clone()
     }
 
-    /// `CLIENT SETNAME`.
+    /// Sets the connection's name.
     pub(super) fn rename(&self, name: String) {
         self.details().name = name;
     }
 
-    /// `RESET`: it is as it was when it connected, but for its library.
+    /// Restores the initial name, protocol, database and flags, for `RESET`. The library's name
+    /// stays.
     pub(super) fn reset(&self) {
         let mut details = self.details();
         details.name.clear();
@@ -318,18 +313,18 @@ impl Client {
         (details.keeps_memory, details.touches_nothing) = (false, false);
     }
 
-    /// `CLIENT NO-EVICT`. A client that holds the most is closed all the same; the flag
-    /// shows in its line.
+    /// Sets the `CLIENT NO-EVICT` flag. It only shows in `CLIENT LIST`, and prevents no eviction.
     pub(super) fn keep_memory(&self, on: bool) {
         self.details().keeps_memory = on;
     }
 
-    /// `CLIENT NO-TOUCH`. No access is noted here; the flag shows in its line.
+    /// Sets the `CLIENT NO-TOUCH` flag. It only shows in `CLIENT LIST`: access times are not
+    /// tracked.
     pub(super) fn touch_nothing(&self, on: bool) {
         self.details().touches_nothing = on;
     }
 
-    /// `CLIENT SETINFO`.
+    /// Sets the library's name or version, for `CLIENT SETINFO`.
     pub(super) fn note(&self, attribute: &[u8], value: &[u8]) -> Result<Reply, Reply> {
         let mut details = self.details();
         let (field, name) = match &attribute.to_ascii_lowercase()[..] {
@@ -344,7 +339,7 @@ impl Client {
         Ok(Reply::OK)
     }
 
-    /// The line of `CLIENT INFO`, in which every field of Redis 7.2 is.
+    /// Appends the connection's `CLIENT INFO` line, with every field of Redis 7.2.
     pub(super) fn describe(&self, lines: &mut String) {
         let Client { number, peer, local, descriptor, since, .. } = self;
         let details = self.details();
@@ -388,7 +383,7 @@ impl Client {
     }
 
     fn details(&self) -> MutexGuard<'_, Details> {
-        // Each field is replaced as a whole.
+        // Poisoning is harmless, since each field is only replaced whole.
         self.details.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -410,15 +405,15 @@ impl Filter {
     }
 }
 
-/// How long a client's name may be, and what it says of its library.
+/// Maximum length of a client's name, and of its library's name and version.
 const LONGEST_NAME: usize = 256;
 
-/// The name of a client.
+/// Validates a client's name.
 pub(super) fn client_name(name: &[u8]) -> Result<String, Reply> {
     graphic("Client names", name)
 }
 
-/// Text that can stand in a line of `CLIENT INFO`; the error says what it is that cannot.
+/// Validates text for a field of `CLIENT INFO`. `what` names the field in the error.
 fn graphic(what: &str, text: &[u8]) -> Result<String, Reply> {
     let error = if text.len() > LONGEST_NAME {
         format!("ERR {what} cannot be longer than {LONGEST_NAME} bytes.")

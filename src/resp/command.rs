@@ -1,8 +1,8 @@
-//! A row of the command table, and what its function works with.
+//! The types of the command table: a row, and the input and result of its handler.
 //!
-//! A [`Command`] has what clients are told about it, the rights that it needs, and a function. That
-//! function looks at a [`Call`] and returns an [`Action`], which the connection carries out. So no
-//! command knows of slots, queues or sockets. The rows are in [`commands`](super::commands).
+//! A [`Command`] has its documentation, the rights that it needs, and a handler. The handler takes
+//! a [`Call`] and returns an [`Action`], which the connection carries out. So no command knows of
+//! slots, queues or sockets. The rows are in [`commands`](super::commands).
 
 mod table;
 
@@ -27,32 +27,33 @@ use std::sync::Arc;
 /// A command, or a subcommand of one.
 #[derive(Clone, Debug)]
 pub(super) struct Command {
-    /// Its name, without that of its container. The case does not matter.
+    /// The name, in any case. A subcommand's name excludes that of its container.
     pub(super) name: &'static str,
-    /// How many arguments it takes, its name included; if negative, at least so many.
+    /// The number of arguments, including the name. A negative number is a minimum.
     pub(super) arity: i32,
-    /// What kind of command it is, and so what a user needs for it.
+    /// The command's Redis flags and required rights.
     pub(super) flags: Flags,
     /// Which arguments are keys: the first, the last (negative: from the end) and the step.
     pub(super) keys: (i64, i64, i64),
     /// Which arguments are channels that the user needs the right to.
     pub(super) channels: Channels,
-    /// The group that `COMMAND DOCS` files it under.
+    /// The command's group in `COMMAND DOCS`.
     pub(super) group: &'static str,
-    /// The Redis version that has had it since.
+    /// The Redis version that introduced the command.
     pub(super) since: &'static str,
-    /// What it does, in one sentence.
+    /// A short description for `COMMAND DOCS` and the manual.
     pub(super) summary: &'static str,
-    /// What differs from Redis on purpose: where, and what. docs/commands.md has it.
+    /// A deliberate difference from Redis, for docs/commands.md: the affected commands, and a
+    /// description.
     pub(super) differs: Option<(&'static str, &'static str)>,
-    /// The arguments behind its name.
+    /// The documented arguments after the name.
     pub(super) arguments: &'static [Argument],
-    /// For a command that is only the first word of several.
+    /// The subcommands of a container such as `CLIENT`.
     pub(super) subcommands: &'static [Command],
     /// The definition of a command that replicas execute. It stands in for the flags' words, the
     /// arguments and `differs`, and knows the keys and rights that depend on the arguments.
     pub(super) spec: Option<&'static Spec>,
-    /// What carries it out, once its arity was found right.
+    /// The handler, called after the arity and rights were checked.
     pub(super) run: fn(&mut Call<'_>) -> CommandResult,
 }
 
@@ -60,81 +61,81 @@ pub(super) struct Command {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Channels {
     None,
-    /// The first one, and the second is a message for it.
+    /// The first argument is a channel, and the second a message for it.
     Message,
-    /// All from this index on.
+    /// All arguments from this index on are channels.
     From(usize),
 }
 
-/// What kind of command it is.
+/// A command's Redis flags and required rights.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Flags {
-    /// In Redis' words.
+    /// The flags as `COMMAND` lists them.
     pub(super) words: &'static [&'static str],
-    /// What a user needs to be allowed it.
+    /// The rights that a user needs to run the command.
     pub(super) needs: Rights,
 }
 
-/// A command that came, and what it may look at and change of its connection.
+/// A received command, with the connection and server state that its handler may use.
 pub(super) struct Call<'a> {
     /// The command of the first word.
     pub(super) command: &'static Command,
-    /// Its subcommand, or else the command again.
+    /// The subcommand's row, or the command's own if there is no subcommand.
     pub(super) row: &'static Command,
-    /// All of its words, the name first. They fit the arity of the row.
+    /// The command's name and arguments. Their number fits the row's arity.
     pub(super) words: &'a Words<'a>,
-    /// The connection that it came by.
+    /// The connection that sent the command.
     pub(super) client: &'a Arc<Client>,
-    /// What the client has set of its connection.
+    /// The connection's settings, transaction and subscriptions.
     pub(super) settings: &'a mut Settings,
     /// The cluster.
     pub(super) service: &'a Arc<dyn DynService>,
     /// The commands of this server.
     pub(super) table: &'static Table,
-    /// What all connections share.
+    /// State shared by all connections.
     pub(super) shared: &'a Shared,
 }
 
-/// What is to come of a command; an error is a reply too.
+/// A handler's result: an action, or an error reply.
 pub(super) type CommandResult = Result<Action, Reply>;
 
-/// What is to come of a command.
+/// The work that a handler asks its connection to do.
 pub(super) enum Action {
     /// The client gets this reply.
     Reply(Reply),
-    /// The client gets this reply, and it is the last one.
+    /// The client gets this reply, and the connection closes.
     LastReply(Reply),
     /// The command runs as one item for each key.
     Split(Split),
-    /// A chain executes this, in a run.
+    /// The item is sent to a chain or the ring, as part of a run.
     Run(Item),
-    /// When everything before it is answered, this work begins, and what comes after waits for it.
+    /// This work starts once all earlier commands are answered, and later commands wait for it.
     Exclusive(Exclusive),
 }
 
-/// Work on the whole cluster that ends with a reply. It is to let others have the thread every few
-/// milliseconds.
+/// Asynchronous work that has its connection to itself and produces a reply. It must yield the
+/// thread every few milliseconds.
 pub(super) type Exclusive =
     Box<dyn FnOnce(Arc<dyn DynService>, Arc<Shared>) -> BoxFuture<'static, Reply> + Send>;
 
-/// The error that a stranger hears.
+/// The error for a client that has not logged in.
 pub(super) const NO_AUTH: Reply = Reply::error("NOAUTH Authentication required.");
 
-/// Of a command that reads keys.
+/// Flags of a command that reads keys.
 pub(super) const READ: Flags = Flags::new(&["readonly", "fast"], Rights::READ);
-/// The same, of one that takes longer the more keys there are.
+/// Flags of a read whose time grows with the number of keys.
 pub(super) const READ_SLOW: Flags = Flags::new(&["readonly"], Rights::READ);
-/// Of a command that the node answers by itself.
+/// Flags of a command that the node answers by itself.
 pub(super) const LOCAL: Flags = Flags::new(&["loading", "stale", "fast"], Rights::LOGIN);
-/// Of a command for operators.
+/// Flags of a command for operators.
 pub(super) const ADMIN: Flags = Flags::new(&["admin", "loading", "stale"], Rights::ADMIN);
-/// Of a command that strangers may use, too.
+/// Flags of a command that is allowed before login.
 pub(super) const OPEN: Flags = Flags::new(&["loading", "stale", "fast", "no_auth"], Rights::NONE);
 
-/// The keys of a command that has nothing but keys.
+/// Key positions of a command whose arguments are all keys.
 pub(super) const ALL_KEYS: (i64, i64, i64) = (1, -1, 1);
 
-/// `HELP`, as a subcommand; what a container of subcommands does when it is none of them.
+/// The `HELP` subcommand that all containers share.
 pub(super) const HELP: Command = Command {
     name: "HELP",
     arity: 2,
@@ -153,7 +154,7 @@ impl Flags {
 }
 
 impl Command {
-    /// What a row says unless it says something else.
+    /// Default values for the fields of a row.
     pub(super) const NEW: Command = Command {
         name: "",
         arity: 1,
@@ -170,18 +171,18 @@ impl Command {
         run: |call| Ok(Action::Reply(call.command.help())),
     };
 
-    /// Its name in lower case, behind that of its container.
+    /// Returns the lowercase name, such as `get` or `client|id`.
     pub(super) fn full_name(&self, container: Option<&str>) -> String {
         let container = container.map(|name| format!("{name}|")).unwrap_or_default();
         format!("{container}{}", self.name).to_ascii_lowercase()
     }
 
-    /// Whether this is its name, in whatever case.
+    /// Compares the command's name with `name`, ignoring case.
     pub(super) fn is_called(&self, name: &[u8]) -> bool {
         self.name.as_bytes().eq_ignore_ascii_case(name)
     }
 
-    /// Its subcommand of this name.
+    /// Finds a subcommand by name.
     pub(super) fn subcommand(&self, name: &[u8]) -> Option<&'static Command> {
         self.subcommands.iter().find(|sub| sub.is_called(name))
     }
@@ -204,15 +205,14 @@ impl Command {
         }
     }
 
-    /// Whether it takes so many arguments, its name included.
+    /// Returns whether the arity allows this many arguments, including the name.
     pub(super) fn takes(&self, arguments: usize) -> bool {
-        // A count beyond 32 bits cannot come from the wire; it would be wrong in any case but `at
-        // least`.
+        // Saturating is safe: such a count can only satisfy a minimum, and the parser allows none.
         let count = i32::try_from(arguments).unwrap_or(i32::MAX);
         if self.arity < 0 { count >= -self.arity } else { count == self.arity }
     }
 
-    /// Those of its words that are keys.
+    /// Returns the arguments that are keys.
     pub(super) fn keys_among<'a>(&self, words: &Words<'a>) -> Vec<&'a [u8]> {
         if let Some(spec) = self.spec {
             return spec.keys(words).map(|at| words[at]).collect();
@@ -229,13 +229,13 @@ impl Command {
         keys.copied().collect()
     }
 
-    /// Redis' words for too many arguments, or too few.
+    /// Returns Redis's error for a wrong number of arguments.
     pub(super) fn wrong_arity(&self, container: Option<&str>) -> Reply {
         let name = self.full_name(container);
         Reply::Error(format!("ERR wrong number of arguments for '{name}' command").into())
     }
 
-    /// The reply to `<command> HELP`.
+    /// Builds the reply to `<command> HELP`.
     fn help(&self) -> Reply {
         let mut lines =
             vec![format!("{} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:", self.name)];
@@ -251,7 +251,7 @@ impl Command {
 }
 
 impl<'a> Call<'a> {
-    /// The chains, or the ring, for a command that is in the table only where there are some.
+    /// Returns the chains or the ring, for a command that only nodes have.
     pub(super) fn chains(&self) -> Result<&'a Chains, Reply> {
         self.shared.executor().ok_or(words::NO_NODE)
     }
@@ -308,12 +308,12 @@ impl<'a> Call<'a> {
         Err(self.shared.guard.refuse(refusal))
     }
 
-    /// A word as a number, spelled as Redis wants it.
+    /// Parses the argument at index `at` as an integer, by Redis's rules.
     pub(super) fn integer(&self, at: usize) -> Result<i64, Reply> {
         words::integer(self.words, at)
     }
 
-    /// Asks for a right that only this form of the command needs.
+    /// Checks a right that only this form of the command needs.
     pub(super) fn needs(&self, right: Rights) -> Result<(), Reply> {
         match self.client.user() {
             Some(user) if !user.rights().has(right) => {
@@ -323,14 +323,14 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// Redis' words for a number of arguments that the row cannot say.
+    /// Fails with Redis's arity error, for a rule that the row's arity cannot express.
     pub(super) fn wrong_arity(&self) -> CommandResult {
         Err(self.command.wrong_arity(None))
     }
 }
 
 impl Action {
-    /// Work that has the connection to itself.
+    /// Wraps asynchronous work in an [`Action::Exclusive`].
     pub(super) fn exclusive<R>(
         work: impl FnOnce(Arc<dyn DynService>, Arc<Shared>) -> R + Send + 'static,
     ) -> CommandResult

@@ -72,7 +72,7 @@ pub(super) const COMMANDS: &[&Command] = &[
     &slowlog::SLOWLOG,
 ];
 
-/// Those that a node has beside them where there are chains.
+/// Further commands that the server answers by itself if it has chains or a ring.
 const WITH_CHAINS: &[&Command] = &[
     &transaction::MULTI,
     &transaction::EXEC,

@@ -18,7 +18,7 @@ use std::hash::{BuildHasher, RandomState};
 /// Cursors are below this, so that a double holds them exactly.
 const RANGE: u64 = 1 << 53;
 
-/// The positions of the scans that are under way.
+/// The positions of unfinished scans, by cursor.
 #[derive(Debug)]
 pub(super) struct Cursors {
     capacity: usize,
@@ -30,7 +30,7 @@ pub(super) struct Cursors {
 }
 
 impl Cursors {
-    /// An empty table that remembers up to `capacity` positions.
+    /// Creates an empty table for up to `capacity` positions.
     pub(super) fn new(capacity: usize) -> Self {
         Cursors {
             capacity: capacity.max(1),
@@ -41,7 +41,7 @@ impl Cursors {
         }
     }
 
-    /// Remembers a position and names it; never by 0, which means "from the beginning".
+    /// Stores a position and returns its cursor, which is never 0: that starts a scan.
     pub(super) fn remember(&mut self, position: Position) -> u64 {
         while self.positions.len() >= self.capacity {
             let Some((_, oldest)) = self.by_use.pop_first() else { break };
@@ -61,7 +61,7 @@ impl Cursors {
         cursor
     }
 
-    /// The position that a cursor names, unless it was forgotten or never given out.
+    /// Returns a cursor's position, unless the cursor was evicted or never issued.
     pub(super) fn position(&mut self, cursor: u64) -> Option<Position> {
         let (position, used) = self.positions.get_mut(&cursor)?;
         self.uses += 1;

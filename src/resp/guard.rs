@@ -1,20 +1,19 @@
-//! The guard of a front door: it makes users of clients.
+//! Authenticates clients, and throttles password guessing.
 //!
-//! A new client is the user `default` if that one has no password, and otherwise a stranger, which
-//! is heard only as far as `AUTH` and `HELLO … AUTH` go. A password that is not known from before
-//! is looked at on a thread of its own, one at a time in the whole node, so that guessing costs
-//! others little. After a wrong one the next from the same address waits, twice as long each time,
-//! up to a second; that holds whether or not the client has stayed to hear it.
+//! A new client is the user `default` if that user has no password. Otherwise it must log in with
+//! `AUTH` or `HELLO … AUTH`. A password that is not cached is hashed on a separate thread, one at a
+//! time in the whole node, so that guessing costs other clients little. After a wrong password, the
+//! next attempt from that address waits, twice as long each time and up to a second, even if the
+//! client disconnected before the reply.
 //!
-//! Neither how long a password waits nor how long it is looked at depends on whether there is such
-//! a user. The names of an address are divided into a few [`LANES`], by a hash that is another one
-//! in each process, and passwords for names of one lane wait for each other. So one program with a
-//! wrong password holds up few others of its machine, and an address that makes names up gets no
-//! more guesses.
+//! Neither the delay nor the hashing time reveals whether a user exists. A randomly keyed hash
+//! divides user names into a few [`LANES`], and attempts from one address in one bucket wait for
+//! each other. So a program with a wrong password delays few others on its machine, and inventing
+//! names gives no more guesses.
 //!
-//! Users can change while clients are connected: those whose user or password is gone are cut off;
-//! others may do from then on what the new file says. A user with two passwords is known twice,
-//! once with each.
+//! Users can change while clients are connected. A client whose user or password is removed is
+//! disconnected; the others get their new rights at once. A user with two passwords has one entry
+//! for each.
 
 use super::client::{Client, Clients};
 use super::password::{Fingerprinter, of_each_cost};
@@ -29,27 +28,28 @@ use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep_until, timeout};
 
-/// How long a password waits after a wrong one, and after many.
+/// The delay after one failed login, and the most that it grows to.
 const FIRST_WAIT: Duration = Duration::from_millis(50);
 const LONGEST_WAIT: Duration = Duration::from_secs(1);
 
-/// After so long without a wrong password the next wrong one is the first again.
+/// Time without a failed login after which the backoff starts over.
 const FORGIVEN: Duration = Duration::from_secs(600);
 
-/// How long a client waits for its password to be looked at.
+/// Maximum time that a login waits for its verification to start.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How many origins are remembered whose passwords are not looked at just now.
+/// Size at which the throttling tables drop their idle entries.
 const ORIGINS: usize = 4096;
 
-/// Into how many lanes the names are divided that come from an address.
+/// Number of buckets of user names per address, each with its own backoff.
 const LANES: u64 = 8;
 
-/// How often an address may miss when its passwords are compared with remembered ones, beyond once
-/// a second. After that its passwords wait as if none was remembered.
+/// Burst of password cache misses allowed per address, refilled at one per second. Beyond it, the
+/// address's logins bypass the cache and are throttled.
 const GUESSES: u32 = 100;
 
-/// The guard of a front door. Clones are the same one.
+/// A server's users and login checks. Clones share their state. Also named
+/// [`Authenticator`](super::Authenticator).
 #[derive(Clone, Debug)]
 pub struct Guard(Arc<GuardState>);
 
@@ -58,29 +58,29 @@ struct GuardState {
     users: RwLock<Vec<Arc<User>>>,
     clients: Arc<Clients>,
     fingerprinter: Fingerprinter,
-    /// Whose turn it is to have a password looked at.
+    /// Lets one password be hashed at a time.
     turn: Arc<Semaphore>,
-    /// Says in which lane a name is.
+    /// Hashes user names to buckets.
     lanes: RandomState,
     origins: Mutex<HashMap<Origin, Arc<tokio::sync::Mutex<Tries>>>>,
-    /// How often each address has missed lately, and when it did last.
+    /// Each address's recent password cache misses, and the time of the last one.
     guesses: Mutex<HashMap<IpAddr, (u32, Instant)>>,
     denied: Denied,
 }
 
-/// Where passwords come from, and the lane of the names that they are for.
+/// The key for login backoff: the client's address, and the bucket of the user name.
 type Origin = (IpAddr, u64);
 
-/// What came from an origin.
+/// The login backoff of one [`Origin`].
 #[derive(Debug)]
 struct Tries {
-    /// How many wrong passwords there were, with no long pause between two of them.
+    /// Number of failed logins since the last long pause.
     wrong: u32,
-    /// When the next is looked at.
+    /// Earliest time at which the next password is verified.
     next: Instant,
 }
 
-/// How often something was denied, as `INFO` counts it.
+/// Counts of denied logins, commands, keys and channels, for `INFO`.
 #[derive(Debug, Default)]
 pub(super) struct Denied {
     pub(super) passwords: AtomicU64,
@@ -89,16 +89,16 @@ pub(super) struct Denied {
     pub(super) channels: AtomicU64,
 }
 
-/// What is known of a name and a password without looking long.
+/// The result of looking credentials up in the password cache.
 #[derive(Debug)]
 pub(super) enum CacheLookup {
-    /// They are this user's.
+    /// The credentials belong to this user.
     Hit(Arc<User>),
-    /// It has to be looked at.
+    /// The password needs a full verification.
     Miss,
 }
 
-/// The error of a wrong password, and of a user that is not there.
+/// The error for a wrong password or an unknown user.
 const WRONG_PASS: Reply =
     Reply::error("WRONGPASS invalid username-password pair or user is disabled.");
 
@@ -113,7 +113,7 @@ impl Default for Guard {
 }
 
 impl Guard {
-    /// A guard that knows these users. Where there are none, every client may do everything.
+    /// Creates an authenticator for these users. Without any, every client may do everything.
     pub fn of(users: Vec<User>) -> Self {
         Guard(Arc::new(GuardState {
             users: RwLock::new(or_anybody(users)),
@@ -127,24 +127,24 @@ impl Guard {
         }))
     }
 
-    /// Whether there are users, or every client may do everything.
+    /// Returns whether users are configured. If not, every client may do everything.
     pub fn knows_users(&self) -> bool {
         !matches!(&self.users()[..], [only] if only.is_anybody())
     }
 
-    /// Knows these users from now on, and no others; whether that is a change.
+    /// Replaces all users, and returns whether anything changed.
     pub fn replace(&self, users: Vec<User>) -> bool {
         self.replace_by(or_anybody(users))
     }
 
-    /// Knows no user from now on, so that every client is cut off and none comes in; whether that
-    /// is a change.
+    /// Removes all users, which disconnects every client and refuses all logins. Returns whether
+    /// anything changed.
     pub(crate) fn revoke_all(&self) -> bool {
         self.replace_by(Vec::new())
     }
 
     fn replace_by(&self, users: Vec<Arc<User>>) -> bool {
-        // No client comes in meanwhile.
+        // The write lock keeps clients from logging in during the change.
         let mut known = self.0.users.write().unwrap_or_else(PoisonError::into_inner);
         let kept = |user: Arc<User>| {
             let same = known.iter().find(|known| known.is_as(&user));
@@ -159,7 +159,7 @@ impl Guard {
             let Some(user) = client.user() else { return };
             let mut same = named(&newer, user.name().as_bytes());
             match same.find(|newer| newer.password() == user.password()) {
-                // It would miss messages without knowing.
+                // A subscriber that loses rights is closed, or it would silently miss messages.
                 Some(newer)
                     if client.listens.load(Ordering::Relaxed) && !newer.receives_all_of(&user) =>
                 {
@@ -174,7 +174,7 @@ impl Guard {
         true
     }
 
-    /// The clients of this door.
+    /// Returns the server's connected clients.
     pub(super) fn clients(&self) -> &Arc<Clients> {
         &self.0.clients
     }
@@ -183,12 +183,12 @@ impl Guard {
         &self.0.denied
     }
 
-    /// The users, by their lines in `ACL LIST`.
+    /// Returns each user's line of `ACL LIST`.
     pub(super) fn rules(&self) -> Vec<String> {
         self.of_each_user(User::rules)
     }
 
-    /// The names of the users.
+    /// Returns the names of the users.
     pub(super) fn names(&self) -> Vec<String> {
         self.of_each_user(|user| user.name().to_string())
     }
@@ -198,18 +198,18 @@ impl Guard {
         users.chunk_by(|one, next| one.name() == next.name()).map(|it| text(&it[0])).collect()
     }
 
-    /// Makes a client the user that it is as long as it says nothing: `default`, or none.
+    /// Logs a client in as `default` if that user has no password, and otherwise logs it out.
     pub(super) fn log_in_default(&self, client: &Client) {
         let users = self.users();
         client.is(open_to_all(&users).cloned());
     }
 
-    /// Whether every client is a user without saying anything.
+    /// Returns whether clients are logged in without `AUTH`.
     pub(super) fn is_open(&self) -> bool {
         open_to_all(&self.users()).is_some()
     }
 
-    /// Says at once whose name and password these are, if that is known.
+    /// Looks credentials up in the password cache, unless the address has missed too often.
     pub(super) fn look(&self, client: &Client, name: &[u8], password: &[u8]) -> CacheLookup {
         let address = network(client.peer.ip());
         if self.has_guessed(address, false) {
@@ -228,10 +228,10 @@ impl Guard {
         }
     }
 
-    /// Whether an address has lately missed too often; with `misses`, it has done so again.
+    /// Returns whether an address has used up its cache misses. If `misses` is set, counts one
+    /// more.
     ///
-    /// It is counted before anything is awaited: a client that does not stay to hear that it was
-    /// wrong has been wrong all the same.
+    /// The miss is counted before any await, so that disconnecting early does not avoid it.
     fn has_guessed(&self, address: IpAddr, misses: bool) -> bool {
         let mut guesses = self.0.guesses.lock().unwrap_or_else(PoisonError::into_inner);
         let left = |(wrong, since): &(u32, Instant)| {
@@ -246,14 +246,14 @@ impl Guard {
                 guesses.insert(address, (wrong + 1, Instant::now()));
             }
         }
-        // Where there is no room to count, nobody guesses for nothing.
+        // When the table is full, untracked addresses get no free guesses.
         wrong >= GUESSES || wrong == 0 && guesses.len() >= ORIGINS
     }
 
-    /// Makes a client a user that the guard knows.
+    /// Logs a client in as `user`.
     ///
     /// # Errors
-    /// When the guard knows no such user any more.
+    /// When the user has been changed or removed meanwhile.
     pub(super) fn admit(&self, client: &Client, user: &Arc<User>) -> Result<(), Reply> {
         let users = self.users();
         if !users.iter().any(|known| Arc::ptr_eq(known, user)) {
@@ -263,10 +263,10 @@ impl Guard {
         Ok(())
     }
 
-    /// Looks at a password, which takes its time, and lets the client in if it is right.
+    /// Verifies a password against its slow hash, and logs the client in if it is right.
     ///
     /// # Errors
-    /// The reply to a wrong one, and where too many others wait.
+    /// When the password is wrong, or too many other logins are waiting.
     pub(super) async fn verify_password(
         &self,
         client: &Client,
@@ -284,7 +284,7 @@ impl Guard {
             turn.ok().map(|turn| (tries, turn))
         };
         let Ok(Some((mut tries, turn))) = timeout(TIMEOUT, turn).await else { return Err(BUSY) };
-        // What has begun goes on where its client does not wait for it, and counts.
+        // Verification finishes and counts even if the client disconnects.
         let guard = self.clone();
         let judged = tokio::task::spawn_blocking(move || {
             // A wrong password takes as long for every name, however many passwords that has.
@@ -302,8 +302,8 @@ impl Guard {
         }
     }
 
-    /// Whether this is the user's password. It takes as long for every name, also for one that no
-    /// user has.
+    /// Returns whether `password` is the user's. A wrong one takes equally long for every user, and
+    /// for an unknown one.
     fn is_right(&self, user: Option<&User>, password: &[u8]) -> bool {
         if user.is_some_and(|user| user.known.is(password, &self.0.fingerprinter)) {
             return true; // another client came in by it while this one waited
@@ -315,15 +315,15 @@ impl Guard {
         if let Some(user) = user.filter(|_| fits) {
             user.known.learn(password, &self.0.fingerprinter);
         }
-        // Of a user without a password every one is right.
+        // A user without a password accepts any.
         fits || user.is_some() && own.is_none()
     }
 
-    /// Notes how it ended, and says so in the log: at the first, the second, the fourth wrong one,
-    /// and so on. Names that no user has are not logged: they may be passwords.
+    /// Extends the backoff after a failed login, and logs the 1st, 2nd, 4th failure and so on.
+    /// Unknown user names are not logged: they may be passwords.
     ///
-    /// A right one changes nothing: other names are in the same lane, and with a password of its
-    /// own a client could guess those of others without waiting.
+    /// A successful login does not reset the backoff. Other names share its bucket, so a client
+    /// could use its own password to guess theirs without delay.
     fn count(&self, address: IpAddr, user: Option<&User>, tries: &mut Tries, right: bool) {
         if right {
             return;
@@ -346,13 +346,12 @@ impl Guard {
         }
     }
 
-    /// Where a password comes from, and the lane of the name that it is for. Which users there are
-    /// makes no difference.
+    /// Returns the backoff key for a login. It does not depend on which users exist.
     fn origin(&self, address: IpAddr, name: &[u8]) -> Origin {
         (network(address), self.0.lanes.hash_one(name) % LANES)
     }
 
-    /// What came from an origin so far.
+    /// Returns the backoff state of an origin, creating it if needed.
     fn tries(&self, origin: Origin) -> Arc<tokio::sync::Mutex<Tries>> {
         let mut origins = self.0.origins.lock().unwrap_or_else(PoisonError::into_inner);
         if origins.len() >= ORIGINS {
@@ -367,7 +366,7 @@ impl Guard {
         Arc::clone(tries.or_insert_with(|| Arc::new(tokio::sync::Mutex::new(new()))))
     }
 
-    /// Counts what a user was not allowed; its reply.
+    /// Counts a denied command, and returns its error reply.
     pub(super) fn refuse(&self, refusal: Refusal) -> Reply {
         let Denied { commands, keys, channels, .. } = &self.0.denied;
         let counter = match refusal {
@@ -380,7 +379,7 @@ impl Guard {
     }
 
     fn users(&self) -> RwLockReadGuard<'_, Vec<Arc<User>>> {
-        // They are replaced as a whole.
+        // Poisoning is harmless, since the list is only replaced whole.
         self.0.users.read().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -390,17 +389,18 @@ fn or_anybody(users: Vec<User>) -> Vec<Arc<User>> {
     users.into_iter().chain(anybody).flat_map(User::by_password).map(Arc::new).collect()
 }
 
-/// The user of this name, once for each of its passwords.
+/// Returns the entries of the user with this name, one per password.
 fn named<'a>(users: &'a [Arc<User>], name: &'a [u8]) -> impl Iterator<Item = &'a Arc<User>> {
     users.iter().filter(move |user| user.name().as_bytes() == name)
 }
 
-/// The user of clients that say nothing.
+/// Returns the user `default`, if it has no password.
 fn open_to_all(users: &[Arc<User>]) -> Option<&Arc<User>> {
     named(users, DEFAULT.as_bytes()).find(|user| user.password().is_none())
 }
 
-/// An address, or the network that one machine may choose its addresses from.
+/// Returns an IPv4 address, or the /64 prefix of an IPv6 one, within which a machine can choose its
+/// address.
 fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => {
@@ -417,8 +417,8 @@ mod tests {
     use crate::resp::password::PasswordHash;
     use std::net::SocketAddr;
 
-    /// A wrong password for a name that no user has makes the next one wait as long for a user's
-    /// name as for any other of its lane.
+    /// A failed login with an unknown name delays the next attempt in its bucket, whether or not
+    /// that is for a real user.
     #[tokio::test]
     async fn how_long_a_password_waits_does_not_tell_which_users_there_are() {
         let hash = PasswordHash::of(b"a").unwrap();

@@ -11,7 +11,7 @@ use chainring_model::chain::Reads;
 use chainring_model::kv::Key;
 use std::collections::BTreeMap;
 
-/// The keys of a database that a listing is about.
+/// The source and scope of a listing of keys.
 pub(super) struct Listed<'a> {
     pub(super) service: &'a dyn DynService,
     /// The chains, or the ring.
@@ -67,7 +67,7 @@ async fn slice(
     Ok(ScanPage { keys: page.names.into_iter().map(Key::from).collect(), next })
 }
 
-/// How many keys a database has in all chains, or in the ring.
+/// Counts a database's keys in all chains, or in the ring.
 pub(super) async fn size(chains: &Chains, db: u8) -> Option<u64> {
     if chains.is_ring() {
         return Some(ring::counts(chains).await?[usize::from(db)][0]);
@@ -76,7 +76,7 @@ pub(super) async fn size(chains: &Chains, db: u8) -> Option<u64> {
     replies.iter().map(|reply| u64::try_from(number(reply)?).ok()).sum()
 }
 
-/// For each database that has keys, by its name in `INFO`: how many, and how many with a deadline.
+/// Counts the keys, and the keys that expire, of each non-empty database, by its name in `INFO`.
 pub(super) async fn counts(chains: &Chains) -> Option<BTreeMap<String, [u64; 2]>> {
     let mut counts = BTreeMap::<String, [u64; 2]>::new();
     if chains.is_ring() {
@@ -97,7 +97,7 @@ pub(super) async fn counts(chains: &Chains) -> Option<BTreeMap<String, [u64; 2]>
     Some(counts)
 }
 
-/// What each chain answers to a read whose reply is an integer or a bulk string.
+/// Sends a read to every chain, and returns the content of each integer or bulk reply.
 async fn of_each(chains: &Chains, write: impl FnOnce(&mut RunWriter)) -> Option<Vec<Vec<u8>>> {
     let (item, mut replies) = (encoded(write), Vec::new());
     for chain in 0..chains.node().count() {

@@ -5,20 +5,20 @@ use chainring_commands::Reply;
 use chainring_commands::left_out::{GROUPS, Group, refusal};
 use std::fmt::Write;
 
-/// The reply to a command that is left out; `None` for one that is not known.
+/// Returns the error for a command that is left out on purpose, or `None` for any other.
 pub(super) fn reply(name: &[u8], container: Option<&str>) -> Option<Reply> {
     let full = container.map_or_else(Vec::new, |name| [name.as_bytes(), b"|"].concat());
     refusal(&[&full, name].concat()).map(|text| Reply::Error(text.into()))
 }
 
-/// The reply to a command that only chains have.
+/// Returns the error for a command that only chains have.
 pub(super) fn needs_chain(name: &str) -> Reply {
     let name = name.to_ascii_uppercase();
     let text = format!("ERR {name} is not supported here: it needs a chain, see docs/commands.md");
     Reply::Error(text.into())
 }
 
-/// The list in docs/commands.md of what is left out, and why.
+/// Renders the table of omitted commands for docs/commands.md.
 pub(super) fn table() -> String {
     let mut list = String::from("| left out | why, and what to do | commands |\n|---|---|---|\n");
     for Group { what, instead, names, .. } in GROUPS {

@@ -1,7 +1,7 @@
 //! The tables of docs/commands.md, written from the table of commands and from what is left out.
 //!
-//! A test holds the file to them; `cargo xtask regen` writes them into the file, as the test does
-//! with `UPDATE=1` in its environment.
+//! A test checks that the file is current. `cargo xtask regen` updates it, and so does that test
+//! with `UPDATE=1`.
 
 use super::command::Command;
 use super::commands::{OF_CHAINS, OF_RING};
@@ -9,7 +9,7 @@ use super::left_out;
 use super::syntax;
 use std::fmt::Write;
 
-/// What differs from Redis beyond single commands: where, and what.
+/// Differences from Redis that concern many commands: the scope, and a description.
 const EVERYWHERE: &[(&str, &str)] = &[
     (
         "writes and reads of a key",
@@ -61,8 +61,7 @@ const EVERYWHERE: &[(&str, &str)] = &[
     ("an unsupported command", "an error that says so"),
 ];
 
-/// What differs from Redis on purpose: a row for each thing, the commands in the order of the
-/// table.
+/// Renders the table of deliberate differences from Redis.
 fn differences() -> String {
     let mut table = String::from("| where | what is different |\n|---|---|\n");
     let of_commands = every().filter_map(|(name, command)| match command.spec {
@@ -79,10 +78,10 @@ fn differences() -> String {
     table
 }
 
-/// All commands: a row for every command and subcommand, its syntax and what it does.
+/// Renders the table of all commands and subcommands, with their syntax and summary.
 fn commands() -> String {
     let mut table = String::from("| command | what it does | ring |\n|---|---|---|\n");
-    // A container without arguments of its own is only the first word of others.
+    // Skip containers that cannot be called without a subcommand.
     let rows = every().filter(|(_, row)| row.subcommands.is_empty() || row.arity == -1);
     for (name, command) in rows {
         let arguments = syntax::join(&command.syntax(), " ");
@@ -94,12 +93,12 @@ fn commands() -> String {
     table
 }
 
-/// Every command and subcommand with its whole name, in the order of the table.
+/// Lists every command and subcommand with its full name, in table order.
 fn every() -> impl Iterator<Item = (String, &'static Command)> {
     OF_CHAINS.rows().map(|(name, row)| (name.replace('|', " ").to_ascii_uppercase(), row))
 }
 
-/// docs/commands.md with its tables written anew; each stands where one with the same header stood.
+/// Regenerates the tables in the text of docs/commands.md. Each is found by its header.
 ///
 /// # Errors
 /// The header that is missing.

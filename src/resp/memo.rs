@@ -1,4 +1,4 @@
-//! What a door remembers for `INFO`, from one time that it is asked for to the next.
+//! State that a server keeps between calls of `INFO` and `SENTINEL`.
 
 use super::Lines;
 use std::hash::{BuildHasher, RandomState};
@@ -6,19 +6,19 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-/// Over how long operations a second are counted at least.
+/// Minimum interval over which the command rate is measured.
 const SPAN: Duration = Duration::from_secs(1);
 
-/// What `SENTINEL` calls the master in lists: Redis' own example of a name, and ours.
+/// The master names that `SENTINEL MASTERS` lists: the one in Redis's examples, and ours.
 pub(super) const MASTERS: [&str; 2] = ["mymaster", "chainring"];
 
 /// How many names of masters are remembered.
 const MAX_MASTERS: usize = 16;
 
-/// What a door remembers for `INFO` and `SENTINEL`.
+/// Cached figures and names for `INFO` and `SENTINEL`.
 #[derive(Debug)]
 pub(super) struct Memo {
-    /// Of this start.
+    /// The `run_id`, drawn at random when the server starts.
     run: String,
     pub(super) counted: watch::Sender<Option<Count>>,
     databases: Mutex<Lines>,
@@ -27,19 +27,19 @@ pub(super) struct Memo {
     masters: Mutex<Vec<String>>,
 }
 
-/// How many keys there were.
+/// A cached key count, with its time and duration.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Count {
     pub(super) keys: u64,
     pub(super) at: Instant,
     pub(super) took: Duration,
-    /// Whether another count is under way, or this one is only said to be.
+    /// Whether a new count is in progress.
     pub(super) is_counting: bool,
-    /// Whether any was ever taken.
+    /// Whether any count has succeeded yet.
     pub(super) is_known: bool,
 }
 
-/// How many commands there were at some moment, and how many a second before that.
+/// The command total at the last sample, and the rate that was computed then.
 #[derive(Debug)]
 struct Rate {
     at: Instant,
@@ -62,18 +62,18 @@ impl Default for Memo {
 }
 
 impl Memo {
-    /// The lines of `# Keyspace` that the chains have last given.
+    /// Locks the cached fields of `# Keyspace`.
     pub(super) fn databases(&self) -> MutexGuard<'_, Lines> {
-        // They are replaced as a whole.
+        // Poisoning is harmless, since the value is only replaced whole.
         self.databases.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The names under which `+switch-master` is published.
+    /// Returns the master names under which `+switch-master` is published.
     pub(super) fn masters(&self) -> Vec<String> {
         self.masters.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// A client has asked for the master of this name.
+    /// Records a master name that a client has asked for.
     pub(super) fn note_master(&self, name: String) {
         let mut names = self.masters.lock().unwrap_or_else(PoisonError::into_inner);
         if !names.contains(&name) {
@@ -84,12 +84,12 @@ impl Memo {
         }
     }
 
-    /// What this start is called, by 40 hexadecimal digits.
+    /// Returns the `run_id`: 40 hex digits that change at each start.
     pub(super) fn run(&self) -> &str {
         &self.run
     }
 
-    /// How many commands a second there were lately.
+    /// Returns the recent command rate, given the current total.
     pub(super) fn commands_a_second(&self, commands: u64) -> u64 {
         let mut rate: MutexGuard<'_, Rate> =
             self.rate.lock().unwrap_or_else(PoisonError::into_inner);

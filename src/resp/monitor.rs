@@ -13,27 +13,27 @@ use std::sync::atomic::Ordering;
 pub(crate) struct Monitor(pub(super) Arc<Shared>);
 
 impl Monitor {
-    /// The fields of `INFO` about connections, commands and the process.
+    /// Returns the fields of `INFO` about connections, commands and the process.
     pub fn fields(&self) -> Lines {
         info::figures(&self.0)
     }
 
-    /// Each command that has been called, by name.
+    /// Returns the statistics of each command that has been called, by name.
     pub fn commands(&self) -> BTreeMap<String, CommandStats> {
         self.0.stats.commands()
     }
 
-    /// The number of error replies, by code.
+    /// Returns the number of error replies, by code.
     pub fn errors(&self) -> BTreeMap<String, u64> {
         self.0.stats.own_errors()
     }
 
-    /// Whether the server has been told to shut down.
+    /// Returns whether the server has been told to shut down.
     pub fn is_stopping(&self) -> bool {
         self.0.is_stopping.load(Ordering::Relaxed)
     }
 
-    /// The chains behind the server, if it has any.
+    /// Returns the chains behind the server, if it has any.
     pub fn chains(&self) -> Option<&Chains> {
         self.0.chains.as_ref()
     }

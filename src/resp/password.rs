@@ -1,9 +1,8 @@
-//! Passwords: how they are stored, and whether one is right.
+//! Hashes and verifies passwords.
 //!
-//! What is stored is Argon2id's hash, which takes some 20 MiB and tens of milliseconds for each
-//! guess on purpose. A password that was right once is remembered as a keyed print, whose key is
-//! drawn at each start and never leaves the process, so that a client that connects again and again
-//! costs microseconds.
+//! Passwords are stored as Argon2id hashes, which deliberately take some 20 MiB and tens of
+//! milliseconds per guess. A verified password is cached as an HMAC, whose key is drawn at each
+//! start and never leaves the process, so that a reconnecting client costs microseconds.
 
 use argon2::password_hash::phc;
 use argon2::{Algorithm, Argon2, Params, PasswordHasher, PasswordVerifier, Version};
@@ -16,7 +15,7 @@ use std::sync::OnceLock;
 /// The hash of a password, in the PHC format: `$argon2id$v=19$m=…,t=…,p=…$salt$hash`. Or the
 /// hashes of an old and a new password, which are both valid, and are a list in the cluster file.
 ///
-/// It is in no log and no status: with it, passwords can be tried on any machine.
+/// It appears in no log or status, since it would allow offline guessing.
 #[derive(Clone, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(from = "Written", into = "Written")]
 pub struct PasswordHash(String, Option<String>);
@@ -53,8 +52,8 @@ impl Debug for PasswordHash {
     }
 }
 
-/// The most that a hash may ask for, so that one line of a file does not stop a node: memory in
-/// KiB, passes, and both together.
+/// Limits on a hash's cost, so that one line of a file cannot stall a node: memory in KiB, passes,
+/// and their product.
 const MAX_MEMORY: u32 = 256 << 10;
 const MAX_PASSES: u32 = 64;
 const MAX_WORK: u32 = 1 << 20;
@@ -63,10 +62,10 @@ const MAX_WORK: u32 = 1 << 20;
 pub const LONGEST: usize = 1024;
 
 impl PasswordHash {
-    /// The hash of a new password, with a salt of its own.
+    /// Hashes a password with a fresh salt.
     ///
     /// # Errors
-    /// When the password is empty or too long, or the system has no random numbers: a sentence.
+    /// When the password is empty or too long, or the system has no random numbers.
     pub fn of(password: &[u8]) -> Result<Self, String> {
         if password.is_empty() || password.len() > LONGEST {
             return Err(format!("a password must have 1 to {LONGEST} bytes"));
@@ -76,29 +75,30 @@ impl PasswordHash {
             .map_err(|error| format!("the password cannot be hashed: {error}"))
     }
 
-    /// This password and a newer one, both valid. `None` if that makes more than two.
+    /// Combines this password with a newer one, so that both are valid. Returns `None` if that
+    /// makes more than two.
     pub fn and(&self, newer: &Self) -> Option<Self> {
         let are_two = self.1.is_none() && newer.1.is_none();
         are_two.then(|| PasswordHash(self.0.clone(), Some(newer.0.clone())))
     }
 
-    /// The newer password alone. `None` if there is only one.
+    /// Returns the newer of two passwords, or `None` if there is only one.
     pub fn newer(&self) -> Option<Self> {
         self.1.clone().map(|newer| PasswordHash(newer, None))
     }
 
-    /// Each password alone, the older one first. The methods below are for these.
+    /// Splits this into single hashes, oldest first. `is_of` and `cost` need a single hash.
     pub(super) fn each(&self) -> impl Iterator<Item = Self> + use<> {
         [PasswordHash(self.0.clone(), None)].into_iter().chain(self.newer())
     }
 
-    /// Whether this is the password. It takes its time.
+    /// Verifies a password, which is slow by design.
     pub(super) fn is_of(&self, password: &[u8]) -> bool {
         let Ok(hash) = phc::PasswordHash::new(&self.0) else { return false };
         Argon2::default().verify_password(password, &hash).is_ok()
     }
 
-    /// What it costs to look at a password: memory, passes and lanes.
+    /// Returns the hash's Argon2 parameters: memory, passes and parallelism.
     fn cost(&self) -> Option<(u32, u32, u32)> {
         let hash = phc::PasswordHash::new(&self.0).ok()?;
         let params = Params::try_from(&hash).ok()?;
@@ -106,8 +106,8 @@ impl PasswordHash {
     }
 }
 
-/// One hash of each cost that there is among these; of its cost that is `own`. To look at a
-/// password by all of them takes as long whichever is its own, and also where none is.
+/// Picks one hash for each distinct cost, preferring `own`. Checking a password against all of them
+/// takes equally long for every user, and for an unknown one.
 pub(super) fn of_each_cost<'a>(
     own: Option<&'a PasswordHash>,
     all: impl Iterator<Item = &'a PasswordHash>,
@@ -119,8 +119,7 @@ pub(super) fn of_each_cost<'a>(
     of_each.into_values().collect()
 }
 
-/// Whether a hash of the cluster file can be worked with; what is wrong with it, behind "the
-/// password of user x".
+/// Validates a hash from the cluster file. The error continues "the password of user x".
 pub(super) fn check(hash: &PasswordHash) -> Result<(), String> {
     let unknown = |_| {
         "is not a hash: write what `chainring passwd` prints, never the password itself".to_string()
@@ -147,11 +146,11 @@ pub(super) fn check(hash: &PasswordHash) -> Result<(), String> {
     Ok(())
 }
 
-/// What right passwords are printed with.
+/// The HMAC key of the password cache.
 #[derive(Debug)]
 pub(super) struct Fingerprinter(hmac::Key);
 
-/// The print of the right password of a user, once it has come.
+/// The HMAC of a user's password, once it has been verified.
 #[derive(Debug, Default)]
 pub(super) struct CachedPassword(OnceLock<hmac::Tag>);
 
@@ -159,19 +158,19 @@ impl Default for Fingerprinter {
     fn default() -> Self {
         let random = rand::SystemRandom::new();
         let drawn = hmac::Key::generate(hmac::HMAC_SHA256, &random);
-        // Without random numbers no hash table of the standard library would exist either.
+        // The standard library's hash maps also panic without a source of randomness.
         Fingerprinter(drawn.expect("the system has random numbers"))
     }
 }
 
 impl CachedPassword {
-    /// Whether this is the password that was right before.
+    /// Returns whether `password` is the cached one.
     pub(super) fn is(&self, password: &[u8], fingerprinter: &Fingerprinter) -> bool {
         let tag = self.0.get();
         tag.is_some_and(|tag| hmac::verify(&fingerprinter.0, password, tag.as_ref()).is_ok())
     }
 
-    /// Remembers the right password; there is one.
+    /// Caches a verified password. Only one password can match a hash, so it never changes.
     pub(super) fn learn(&self, password: &[u8], fingerprinter: &Fingerprinter) {
         self.0.get_or_init(|| hmac::sign(&fingerprinter.0, password));
     }

@@ -1,4 +1,4 @@
-//! What connections do differently on a ring, where a command works on the register of one key.
+//! Key lookup, listing and expiry on a ring, where a command works on the register of one key.
 
 use super::chains::{Chains, RunOptions, encoded};
 use super::service::DynService;
@@ -11,26 +11,27 @@ use chainring_model::kv::{Key, Op, Outcome, Refusal};
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 
-/// How many keys of a page are looked at side by side.
+/// Maximum number of a page's keys that are read concurrently.
 const CONCURRENCY: usize = 64;
 
-/// The most keys on a page that is only counted.
+/// Page size for counting keys.
 const PAGE: usize = 1000;
 
-/// What connections need of a ring's node, beside a [`Backend`](super::Backend).
+/// The interface that a ring's node provides in addition to [`Backend`](super::Backend).
 pub(crate) trait Registers: Send + Sync {
-    /// As [`Service::scan`](super::Service::scan), with deadlines.
+    /// Lists keys like [`Service::scan`](super::Service::scan), with their expiry times.
     fn list(&self, from: Position, limit: usize) -> BoxFuture<'_, Option<Stored>>;
 }
 
 /// A page of the registers of all databases.
 pub(crate) struct Stored {
-    /// Each with the earliest deadline that a replica has told.
+    /// Each key, with the earliest expiry time that a replica reported.
     pub keys: Vec<(Key, Option<i64>)>,
     pub next: Option<Position>,
 }
 
-/// The one register of these keys, each with its database. `None` without keys, and on chains.
+/// Returns the register that a command's keys name, or an error if they name several. Returns
+/// `None` without keys, and on chains.
 pub(super) fn register<'a>(
     chains: &Chains,
     mut keys: impl Iterator<Item = (u8, &'a [u8])>,
@@ -43,7 +44,6 @@ pub(super) fn register<'a>(
 }
 
 impl Chains {
-    /// Whether this is a ring.
     pub(super) fn is_ring(&self) -> bool {
         self.node().registers().is_some()
     }
@@ -58,7 +58,7 @@ impl Chains {
     }
 }
 
-/// A page of the keys of a database. A key that is due is deleted, and left out.
+/// Lists a page of a database's keys. An expired key is deleted and omitted.
 pub(super) async fn page(
     (service, ring): (&dyn DynService, &Chains),
     db: u8,
@@ -84,8 +84,8 @@ pub(super) async fn page(
     Some(ScanPage { keys: names.into_iter().flatten().collect(), next })
 }
 
-/// For each database: how many keys it has, due ones too, and how many with a deadline. It takes a
-/// walk through all of them.
+/// Walks all keys, and counts for each database its keys (expired ones too) and those with an
+/// expiry time.
 pub(super) async fn counts(ring: &Chains) -> Option<[[u64; 2]; DATABASES as usize]> {
     let (mut counts, mut from) = ([[0; 2]; DATABASES as usize], Some(Position::default()));
     while let Some(position) = from {

@@ -22,11 +22,11 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// After how long an idle client's machine is asked whether it is there, as Redis does.
+/// Idle time before TCP keepalive probes start, as in Redis.
 const KEEP_ALIVE: Duration = Duration::from_secs(300);
 
-/// How many clients may look for a place at a time. Each has a descriptor, and the last ones are
-/// for the node's stores.
+/// Maximum number of accepted clients waiting for a connection slot. Each holds a file descriptor,
+/// and the last descriptors are reserved for the node's stores.
 const ENTERING: usize = 64;
 
 /// How many connections may wait to be accepted: as many as `net.core.somaxconn` allows. When a
@@ -36,13 +36,13 @@ const BACKLOG: i32 = 65_535;
 /// How often the service is asked whether it is cut off.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A front door that is bound to its address.
+/// A Redis server that is bound to its address.
 #[derive(Debug)]
 pub struct Server<S> {
     listener: TcpListener,
     service: S,
     shared: Arc<Shared>,
-    /// Where connections are served, in turn; without any, where they are accepted.
+    /// The runtimes that serve connections, round-robin. If empty, the accepting runtime does.
     elsewhere: Vec<Handle>,
 }
 
@@ -68,20 +68,20 @@ impl<S: Service> Server<S> {
         Ok(Server { listener, service, shared, elsewhere: Vec::new() })
     }
 
-    /// The same, where these runtimes take the connections in turn.
+    /// Distributes connections round-robin over these runtimes.
     pub fn on(self, runtimes: Vec<Handle>) -> Self {
         Server { elsewhere: runtimes, ..self }
     }
 
-    /// Reads its figures, also while it serves.
+    /// Returns a handle that reads the server's figures while it runs.
     pub(crate) fn monitor(&self) -> Monitor {
         Monitor(Arc::clone(&self.shared))
     }
 
-    /// Where it listens; tells the port if 0 was asked for.
+    /// Returns the listening address, with the actual port if 0 was requested.
     ///
     /// # Errors
-    /// When the operating system does not know.
+    /// When the operating system cannot report the address.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }
@@ -93,7 +93,7 @@ impl<S: Service> Server<S> {
         let (stop, stopped) = oneshot::channel();
         let signal = async {
             shutdown.await;
-            // The receiver lives until it has got this.
+            // Sending cannot fail, since the receiver waits for this signal.
             let _ = stop.send(());
         };
         tokio::join!(signal, serve(listener, Arc::new(service), shared, elsewhere, stopped));
@@ -145,7 +145,7 @@ async fn serve(
                     };
                 }
                 Err(error) => {
-                    // Out of descriptors, say: connected clients go on meanwhile.
+                    // For example, descriptors have run out. Connected clients are still served.
                     tracing::warn!(%error, "a connection could not be accepted");
                     tokio::time::sleep(Duration::from_millis(50)).await;
                 }
@@ -161,7 +161,7 @@ async fn serve(
     }
 }
 
-/// The next connection. The runtime that is to serve it waits for its socket, too.
+/// Accepts a connection, and registers its socket with the runtime that will serve it.
 async fn accept(
     listener: &TcpListener,
     elsewhere: Option<&Handle>,
@@ -172,8 +172,8 @@ async fn accept(
     Ok((TcpStream::from_std(stream)?, peer))
 }
 
-/// A place for one more connection. Where all are taken, the stranger that came first gives up its
-/// own: however many strangers there are, users come in, and stay.
+/// Acquires a connection slot. If all are taken, the oldest unauthenticated client loses its own,
+/// so that such clients cannot lock users out.
 async fn place(shared: &Shared) -> Option<OwnedSemaphorePermit> {
     if let Ok(place) = Arc::clone(&shared.places).try_acquire_owned() {
         return Some(place);
@@ -182,12 +182,12 @@ async fn place(shared: &Shared) -> Option<OwnedSemaphorePermit> {
         return None;
     }
     shared.rejected.fetch_add(1, Ordering::Relaxed);
-    // It ends when it has the thread.
+    // The killed connection frees its slot when its task next runs.
     let place = Arc::clone(&shared.places).acquire_owned();
     tokio::time::timeout(LINGER, place).await.ok()?.ok()
 }
 
-/// Serves a connection that may enter, if there is a place for it.
+/// Serves an accepted connection, or refuses it if there is no slot.
 async fn admit(
     (mut stream, entering): (TcpStream, Option<OwnedSemaphorePermit>),
     peer: SocketAddr,
@@ -199,14 +199,14 @@ async fn admit(
     let Some(_place) = place(&shared).await else {
         shared.rejected.fetch_add(1, Ordering::Relaxed);
         let error = b"-ERR max number of clients reached\r\n";
-        // Whether it hears that is its own matter.
+        // The connection closes whether or not the client reads the error.
         let _ = tokio::time::timeout(LINGER, stream.write_all(error)).await;
         return;
     };
     drop(entering);
     let served = async {
         stream.set_nodelay(true)?;
-        // A client whose machine has gone is found out, and its descriptor given back.
+        // Keepalive detects a client whose machine has died, and so frees its descriptor.
         rustix::net::sockopt::set_socket_keepalive(&stream, true)?;
         rustix::net::sockopt::set_tcp_keepidle(&stream, KEEP_ALIVE)?;
         let at = (plain(peer), plain(stream.local_addr()?));
@@ -221,9 +221,8 @@ async fn admit(
     }
 }
 
-/// An address as the client knows it: at a door for both families, those of IPv4 look like ones of
-/// IPv6. `SENTINEL` and `CLUSTER` tell clients the address that they came to, which may have no
-/// other family.
+/// Converts the IPv4-mapped addresses of a dual-stack listener to IPv4. `SENTINEL` and `CLUSTER`
+/// report these addresses to clients, which may lack IPv6.
 fn plain(address: SocketAddr) -> SocketAddr {
     match address.ip().to_canonical() {
         IpAddr::V4(ip) => SocketAddr::from((ip, address.port())),

@@ -1,4 +1,4 @@
-//! What a client has set of its connection. `RESET` drops all of it.
+//! A connection's settings, subscriptions and transaction. `RESET` drops them all.
 
 use super::chains::{Listener, Pages, Topic};
 use super::client::Client;
@@ -9,13 +9,13 @@ use chainring_model::kv::Key;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// What a subscription or a watched key counts for against its limit, beside its name.
+/// Bytes charged per subscription or watched key, in addition to its name.
 const OVERHEAD: usize = 128;
 
 /// The memory of a subscription's entries in the maps of its connection and its node.
 const SUBSCRIPTION_BYTES: usize = 512;
 
-/// What a client can set of its connection.
+/// The state that a client's commands set on its connection.
 #[derive(Default)]
 pub(super) struct Settings {
     /// Which replica may answer its reads: `CONFIG SET read-policy`.
@@ -23,13 +23,13 @@ pub(super) struct Settings {
     pub(super) replies: Replies,
     /// Whether the command that is being read gets no reply.
     pub(super) is_silent: bool,
-    /// Its database.
+    /// The selected database.
     pub(super) db: u8,
-    /// Whether it has asked `SENTINEL` for a master.
+    /// Whether the client has asked `SENTINEL` for a master.
     pub(super) is_of_sentinel: bool,
     pub(super) subscriptions: Subscriptions,
     pub(super) transaction: Transaction,
-    /// The backup that it reads.
+    /// The backup that the client is reading.
     pub(super) backup: Option<Arc<tokio::sync::Mutex<Option<Pages>>>>,
 }
 
@@ -42,27 +42,27 @@ pub(super) enum Replies {
     Off,
 }
 
-/// What a connection has subscribed to.
+/// A connection's channels, patterns and shard channels.
 #[derive(Default)]
 pub(super) struct Subscriptions {
     /// The names, by [`Topic`].
     names: [BTreeSet<Vec<u8>>; 3],
-    /// What they count for against the limit of one connection.
+    /// Bytes charged against the connection's limit on subscriptions.
     bytes: usize,
-    /// About how much memory they hold.
+    /// Estimated memory of the subscriptions, for the server's budget.
     memory: usize,
-    /// Whether one has been added that the connection has not looked at.
+    /// Whether a subscription was added since the connection last checked.
     pub(super) has_new: bool,
-    /// Where messages come. The events of sentinels need none.
+    /// The receiver of published messages. Sentinel events need none.
     listener: Option<Listener>,
 }
 
-/// What a connection has prepared for `EXEC`.
+/// A connection's queued commands and watched keys.
 #[derive(Default)]
 pub(super) struct Transaction {
-    /// The words of the commands behind `MULTI`, if that has come.
+    /// The queued commands, or `None` outside `MULTI`.
     pub(super) steps: Option<Vec<Vec<Vec<u8>>>>,
-    /// Whether one of them was refused.
+    /// Whether a command was refused after `MULTI`, so that `EXEC` aborts.
     pub(super) is_refused: bool,
     /// Whether the steps are being carried out.
     pub(super) is_running: bool,
@@ -70,18 +70,18 @@ pub(super) struct Transaction {
     pub(super) watched: BTreeMap<(u8, Key), Version>,
     /// Whether a `WATCH` has failed. The client may have sent `EXEC` before it knew.
     pub(super) is_unwatched: bool,
-    /// About how many bytes all of that holds.
+    /// Estimated bytes of the queued commands and watched keys.
     pub(super) bytes: usize,
 }
 
 impl Settings {
-    /// Goes on in another database.
+    /// Switches the connection to another database.
     pub(super) fn select(&mut self, client: &Client, db: u8) {
         self.db = db;
         client.set_db(db);
     }
 
-    /// About how many bytes it holds.
+    /// Estimates the memory of the subscriptions and the transaction.
     pub(super) fn weight(&self) -> usize {
         self.subscriptions.memory + self.transaction.bytes
     }
@@ -92,12 +92,13 @@ impl Subscriptions {
         self.listener.as_ref()
     }
 
-    /// Messages come through this listener from now on.
+    /// Sets the receiver of published messages.
     pub(super) fn listen(&mut self, listener: Listener) {
         self.listener = Some(listener);
     }
 
-    /// A connection without subscriptions is no subscriber: a lapsed lease does not close it.
+    /// Drops the listener if no subscription is left, so that a lapsed lease does not close the
+    /// connection.
     pub(super) fn stop_if_empty(&mut self) {
         self.listener.take_if(|_| self.bytes == 0);
     }
@@ -110,7 +111,7 @@ impl Subscriptions {
         self.bytes == 0
     }
 
-    /// How many bytes there would be with these names, too.
+    /// Returns the bytes that would be charged after subscribing to `names` too.
     pub(super) fn bytes_with(&self, names: &[impl AsRef<[u8]>]) -> usize {
         self.bytes + names.iter().map(|name| name.as_ref().len() + OVERHEAD).sum::<usize>()
     }

@@ -1,4 +1,4 @@
-//! What the connections of a server share, and what it takes on at most.
+//! A server's limits and options, and the state that its connections share.
 
 use super::budget::Budget;
 use super::chains::Chains;
@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 
-/// What the front door takes on at most.
+/// A server's resource limits.
 ///
 /// A connection holds up to [`command_bytes`](Limits::command_bytes) of one command,
 /// [`buffered_bytes`](Limits::buffered_bytes) of replies, and the values that its
@@ -23,29 +23,28 @@ use tokio::sync::Semaphore;
 /// together hold up to [`memory_bytes`](Limits::memory_bytes).
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// Connections at a time; one more is told so and closed, or takes the place of a client that
-    /// has to become a user and is none yet.
+    /// Maximum number of connections. A further one replaces a client that has yet to log in, or is
+    /// refused with an error.
     pub connections: usize,
-    /// Operations in flight, and commands without their reply, of one connection; beyond that it is
-    /// not read.
+    /// Maximum operations in flight, and unanswered commands, per connection. At the limit the
+    /// connection is not read.
     pub operations: usize,
-    /// Bytes of replies that wait for one connection's client; beyond that no command is carried
-    /// out, unless the client takes none.
+    /// Unsent reply bytes per connection at which execution pauses, unless the client is not
+    /// reading at all.
     pub buffered_bytes: usize,
-    /// Bytes of commands that wait while a client takes no replies, and of replies that it does not
-    /// take; beyond that it is told so and closed.
+    /// Maximum bytes of queued commands, and of unread replies, for a client that is not reading.
+    /// Beyond that it is closed with an error.
     pub waiting_bytes: usize,
-    /// Bytes that all connections may hold; beyond that those that hold the most are closed, and
-    /// first those of clients that are no users yet, where these hold much.
+    /// Maximum bytes held by all connections. Beyond that the largest are closed, starting with
+    /// unauthenticated ones if these hold much.
     pub memory_bytes: usize,
-    /// How long a command that was begun may stand still, and how long a client may take to become
-    /// a user.
+    /// Timeout for more input in the middle of a command, and for logging in.
     pub unfinished_time: Duration,
     /// The longest command, all of its arguments together; a longer one ends the connection.
     pub command_bytes: usize,
     /// The most arguments of a command; more end the connection.
     pub arguments: usize,
-    /// The longest reply of a command on several keys; it becomes an error.
+    /// Maximum size of the reply to a command on several keys. A larger reply becomes an error.
     pub reply_bytes: usize,
     /// The most keys on a page of `SCAN`.
     pub scan_page: usize,
@@ -53,22 +52,23 @@ pub struct Limits {
     pub keys: usize,
     /// How many cursors are remembered.
     pub cursors: usize,
-    /// How often `SET … GET` begins again because another client came between.
+    /// Maximum attempts of a `SET … GET` that conflicts with other writers, for a service without
+    /// batches.
     pub exchange_tries: usize,
-    /// How long it goes on beginning again.
+    /// Maximum time for which such a `SET … GET` is retried.
     pub exchange_time: Duration,
     /// How long a shutdown waits for operations in flight and for clients to take their replies.
     pub drain_time: Duration,
 }
 
-/// On which terms clients are served.
+/// A server's limits, users and TLS settings. Also named [`ServerOptions`](super::ServerOptions).
 #[derive(Clone, Debug, Default)]
 pub struct Terms {
-    /// What is taken on at most.
+    /// The resource limits.
     pub limits: Limits,
-    /// What knows the users; without it, every client may do everything.
+    /// The users. By default every client may do everything.
     pub guard: Guard,
-    /// What TLS needs, if it is spoken.
+    /// The certificate and key, if the server uses TLS.
     pub tls: Option<Tls>,
 }
 
@@ -78,35 +78,34 @@ impl From<Limits> for Terms {
     }
 }
 
-/// What the connections of a server share.
+/// State shared by all connections of a server.
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) limits: Limits,
-    /// See [`Service::chains`](super::Service::chains). Not a ring.
+    /// The result of [`Service::chains`](super::Service::chains), unless it is a ring.
     pub(super) chains: Option<Chains>,
-    /// The same, if it is a ring.
+    /// The result of [`Service::chains`](super::Service::chains), if it is a ring.
     pub(super) ring: Option<Chains>,
     pub(super) started: Instant,
     /// How many connections there have been.
     pub(super) connections: AtomicU64,
-    /// How many of them were one too many.
+    /// Number of connections refused or displaced at the connection limit.
     pub(super) rejected: AtomicU64,
     /// How many commands were read.
     pub(super) commands: AtomicU64,
-    /// How many bytes came, and went.
+    /// Total bytes received from clients, and sent to them.
     pub(super) bytes_in: AtomicU64,
     pub(super) bytes_out: AtomicU64,
-    /// What knows the users.
     pub(super) guard: Guard,
     pub(super) tls: Option<Tls>,
     /// The clients that are connected.
     pub(super) clients: Arc<Clients>,
-    /// What `INFO` remembers.
+    /// Cached figures and names for `INFO` and `SENTINEL`.
     pub(super) memo: Memo,
     pub(super) stats: Stats,
     /// Whether the server has been told to shut down.
     pub(super) is_stopping: AtomicBool,
-    /// What all connections hold.
+    /// The memory budget of all connections.
     pub(super) budget: Arc<Budget>,
     pub(super) places: Arc<Semaphore>,
     cursors: Mutex<Cursors>,
@@ -135,7 +134,7 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// What a request may measure.
+    /// Returns the parser's limits for one request.
     pub(super) fn bounds(&self) -> Bounds {
         Bounds { bytes: self.command_bytes, arguments: self.arguments }
     }
@@ -143,7 +142,7 @@ impl Limits {
 
 impl Shared {
     pub(super) fn new(Terms { mut limits, guard, tls }: Terms, chains: Option<Chains>) -> Self {
-        // Without room for one, nothing would ever happen.
+        // A limit of zero would prevent all progress.
         limits.operations = limits.operations.max(1);
         limits.buffered_bytes = limits.buffered_bytes.max(1);
         // The longest command has to fit.
@@ -172,12 +171,12 @@ impl Shared {
         }
     }
 
-    /// What executes runs of commands: the chains, or the ring.
+    /// Returns the chains or the ring, whichever executes this server's commands.
     pub(super) fn executor(&self) -> Option<&Chains> {
         self.chains.as_ref().or(self.ring.as_ref())
     }
 
-    /// How many databases there are.
+    /// Returns the number of databases.
     pub(super) fn databases(&self) -> u8 {
         if self.executor().is_some() { chainring_commands::limits::DATABASES } else { 1 }
     }
@@ -187,8 +186,7 @@ impl Shared {
     }
 
     pub(super) fn cursors(&self) -> MutexGuard<'_, Cursors> {
-        // Nothing in there can be left half done by a panic that matters: at worst a cursor is
-        // lost.
+        // After a panic under the lock, at worst one cursor is lost.
         self.cursors.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

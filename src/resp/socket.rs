@@ -1,9 +1,9 @@
-//! Carries bytes between a connection and its socket, and says when a client has had enough time.
+//! Moves bytes between a connection and its socket, and enforces the client's timeouts.
 //!
-//! A socket may wait for ever for the client's next command, or for the client to take a reply:
-//! that costs little. Four things have a deadline, because they hold up other clients or fill
-//! memory: a command of which the rest does not come, a client that sends and takes no replies, a
-//! turn that other connections wait for, and a listing whose client has closed.
+//! A socket may wait indefinitely for the next command, or for the client to read a reply, which
+//! costs little. Waits that hold up other clients or fill memory have a timeout: a missing login,
+//! an incomplete command, a client that sends without reading, a permit that others wait for, and a
+//! listing whose client has closed.
 
 use super::budget::Account;
 use super::connection::{Connection, SLICE};
@@ -22,28 +22,29 @@ use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-/// How long a connection that ends by an error may go on sending before it is cut.
+/// Time allowed for each step of closing a connection, such as sending the last error.
 pub(super) const LINGER: Duration = Duration::from_millis(500);
 
-/// A client that has not taken a byte for so long is perhaps busy sending.
+/// Time without reading after which a client is assumed to be sending its whole pipeline first.
 const STALL: Duration = Duration::from_millis(100);
 
-/// For so long it may keep a turn, or a grant for a MiB of a command.
+/// How long a client may hold a reply permit without reading, or take to send a granted MiB of a
+/// command.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// For so long it may take nothing with as much sent as may wait.
+/// How long a client with full buffers may go without reading before it is closed.
 const OVERRUN: Duration = Duration::from_secs(5);
 
-/// For so long keys are listed for a client that has closed its half.
+/// How long a listing continues after the client has closed its sending half.
 const LISTING: Duration = Duration::from_secs(5);
 
-/// A connection, its socket, and when what happened last.
+/// A connection with its socket, and the times from which its timeouts run.
 struct Socket<'a> {
     connection: Connection,
     input: ReadHalf<'a>,
     output: WriteHalf<'a>,
     encryption: Encryption,
-    /// Since when the client is no user, or has not agreed on keys.
+    /// Since when the login or the TLS handshake has been pending.
     unknown: Option<Instant>,
     /// How much of the connection's `out` is written; the rest is kept in place, so that a slow
     /// reader costs no copying.
@@ -54,11 +55,11 @@ struct Socket<'a> {
     received: Instant,
     /// When the client last took bytes, or had none to take.
     taken: Instant,
-    /// Whether what comes is dropped.
+    /// Whether further input is read and discarded.
     discards_input: bool,
 }
 
-/// What is due when a deadline passes.
+/// The kinds of timeout on a connection.
 #[derive(Clone, Copy, Debug)]
 enum Due {
     Stall,
@@ -98,20 +99,21 @@ pub(super) async fn serve_socket(
     let talk = async {
         let ended = tokio::select! {
             biased;
-            // Everything that it holds is dropped before the last words.
+            // On eviction, the connection's memory is freed before the error is sent.
             () = account.told() => false,
             ended = here.run(&account, limits, stopped) => { ended?; true }
         };
         match ended {
             true => here.end().await,
-            // A stranger hears nothing: its place may be wanted, too.
+            // An unauthenticated client is closed without an error, since its slot may be needed
+            // too.
             false if here.unknown.is_some() => Err(io::ErrorKind::ConnectionAborted.into()),
             false => here.evicted(limits).await,
         }
     };
     tokio::select! {
         biased;
-        // At once, and without last words: another client may wait for the place.
+        // Close at once and without an error: another client may be waiting for the slot.
         () = client.killed() => Err(io::ErrorKind::ConnectionAborted.into()),
         ended = talk => ended,
     }
@@ -125,9 +127,9 @@ impl Socket<'_> {
         stopped: watch::Receiver<()>,
     ) -> io::Result<()> {
         let (client, shared) = (self.connection.client(), self.connection.shared());
-        // Waited for once, and not anew in each round.
+        // Created once, to avoid registering a new waiter in each iteration.
         let mut stopped = pin!(signal(stopped));
-        // For how long it has worked since others last had the thread.
+        // Time spent working since this task last yielded.
         let mut worked = Duration::ZERO;
         loop {
             if worked >= SLICE {
@@ -159,7 +161,7 @@ impl Socket<'_> {
             account.note(connection.weight() + self.encryption.weight());
             let reads = connection.wants_input() || self.discards_input;
             let waits = !connection.running.is_empty();
-            // Most of the time the client takes all there is, and nothing was left to do.
+            // Fast path: the socket usually accepts all output at once, and no work remains.
             if self.written < connection.out.len()
                 && let Some(bytes) =
                     self.encryption.try_write(&self.output, &connection.out[self.written..])?
@@ -175,7 +177,8 @@ impl Socket<'_> {
             let due = self.due(limits);
             let connection = &mut self.connection;
             let input: &TcpStream = self.input.as_ref();
-            // In this order, so that a client that takes its replies is not read ahead of.
+            // Writing comes before reading, so that input does not pile up for a client that reads
+            // its replies.
             tokio::select! {
                 biased;
                 goes_on = &mut stopped, if stoppable => match goes_on {
@@ -189,8 +192,8 @@ impl Socket<'_> {
                     self.wrote(bytes, &shared);
                 }
                 Some(finished) = connection.running.next(), if waits => connection.finish(finished),
-                // A buffer is made when there is something to put into it. Nothing else waits to
-                // read from this socket, so no list of those that do is kept.
+                // Wait for readiness first, so that an idle connection needs no buffer. This is the
+                // socket's only reader, so it can poll without a list of waiters.
                 result = poll_fn(|cx| input.poll_read_ready(cx)), if reads => {
                     result?;
                     let bytes = self.read()?;
@@ -216,11 +219,11 @@ impl Socket<'_> {
     async fn await_next_command(&mut self) {
         const LINGER: Duration = Duration::from_secs(1);
         let input: &TcpStream = self.input.as_ref();
-        // However that ends, the connection is closed.
+        // The connection closes whatever the result.
         let _ = tokio::time::timeout(LINGER, input.peek(&mut [0])).await;
     }
 
-    /// The client has taken so many bytes.
+    /// Records that the socket has accepted `bytes` of output.
     fn wrote(&mut self, bytes: usize, shared: &Shared) {
         self.written += bytes;
         shared.bytes_out.fetch_add(bytes as u64, Ordering::Relaxed);
@@ -228,13 +231,13 @@ impl Socket<'_> {
         if self.written < self.connection.out.len() {
             self.taken = Instant::now();
         } else {
-            // At once: it may be closed before it goes on with a long reply.
+            // Update `clean` now: the connection may be evicted before it continues a long reply.
             (self.written, self.clean) = (0, self.connection.is_between_replies());
             self.connection.sent();
         }
     }
 
-    /// Takes what has come: so many bytes.
+    /// Reads the available input, and returns the number of bytes.
     fn read(&mut self) -> io::Result<usize> {
         let mut dropped = Vec::new();
         let into = if self.discards_input {
@@ -262,7 +265,7 @@ impl Socket<'_> {
         Ok(bytes)
     }
 
-    /// What is due next, and when.
+    /// Returns the earliest pending timeout.
     fn due(&self, limits: &Limits) -> Option<(Instant, Due)> {
         let connection = &self.connection;
         let writes = self.written < connection.out.len();
@@ -295,7 +298,7 @@ impl Socket<'_> {
         .min_by_key(|(when, _)| *when)
     }
 
-    /// Does what is due; whether the connection is to be cut.
+    /// Handles a timeout. Returns whether to drop the connection at once.
     fn fall_due(&mut self, due: Due, limits: &Limits) -> bool {
         let connection = &mut self.connection;
         match due {
@@ -313,7 +316,7 @@ impl Socket<'_> {
                      replies while sending; no further commands are executed",
                     limits.waiting_bytes
                 ));
-                // What it still sends is dropped, so that it can come to read this.
+                // Discard further input, so that the client can finish sending and read the error.
                 self.discards_input = true;
             }
             Due::Unfinished => connection.close(format!(
@@ -325,9 +328,9 @@ impl Socket<'_> {
         false
     }
 
-    /// Says goodbye.
+    /// Closes the connection gracefully.
     async fn end(mut self) -> io::Result<()> {
-        // A client that takes nothing does not hold up its end.
+        // The timeout keeps a client that does not read from delaying the close.
         tokio::time::timeout(LINGER, self.encryption.shutdown(&mut self.output)).await??;
         if !self.connection.ended {
             drain(&mut self.input).await;
@@ -335,7 +338,7 @@ impl Socket<'_> {
         Ok(())
     }
 
-    /// Says why, if the client is between two replies; it may be in the middle of one.
+    /// Closes an evicted connection. Sends an error first, unless a reply is half written.
     async fn evicted(self, limits: &Limits) -> io::Result<()> {
         let whole = self.written == 0 && self.clean
             || self.written == self.connection.out.len() && self.connection.is_between_replies();
@@ -352,7 +355,7 @@ impl Socket<'_> {
         let Socket { connection, mut input, mut output, mut encryption, .. } = self;
         drop(connection);
         if whole {
-            // A client that does not read will not have it.
+            // A client that does not read misses the error.
             let _ = tokio::time::timeout(LINGER, encryption.write_all(&mut output, &error)).await;
         }
         let _ = tokio::time::timeout(LINGER, encryption.shutdown(&mut output)).await;
@@ -361,8 +364,8 @@ impl Socket<'_> {
     }
 }
 
-/// Closing a socket with unread bytes in it makes the other side lose what it has not read yet, the
-/// error that explains the end among it. So its bytes are read and dropped for a moment.
+/// Reads and discards input for a moment. Closing a socket with unread input resets it, and the
+/// client would lose its unread replies, including the final error.
 async fn drain(input: &mut ReadHalf<'_>) {
     let mut rest = [0; 4096];
     let all = async { while input.read(&mut rest).await.is_ok_and(|bytes| bytes > 0) {} };
@@ -377,11 +380,12 @@ async fn signal(mut stopped: watch::Receiver<()>) -> Option<watch::Receiver<()>>
 
 /// Waits until the client has gone.
 async fn gone(input: &ReadHalf<'_>) {
-    // In a box, since each round makes this, and few wait for it. An error says the same.
+    // Boxed, since each iteration creates this future and few poll it. An error also means that the
+    // client has gone.
     let _ = Box::pin(input.ready(Interest::ERROR)).await;
 }
 
-/// Waits until something is due.
+/// Sleeps until the timeout, or forever if there is none.
 async fn pass(due: Option<(Instant, Due)>) -> Due {
     match due {
         Some((when, due)) => {

@@ -17,7 +17,7 @@ use chainring_model::kv::{Key, Value};
 use std::collections::HashSet;
 use std::iter::once;
 
-/// What a split command does with each key.
+/// The operation that a split command applies to each key.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Kind {
     Get,

@@ -39,7 +39,7 @@ pub(super) struct Stats {
     pub(super) slow_log: SlowLog,
 }
 
-/// A command or subcommand: the place of its counters.
+/// The index of a command's or subcommand's counters.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) struct CommandId(u16);
 
@@ -56,7 +56,7 @@ pub(super) struct Counters {
 /// The counters of one command at one moment.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CommandStats {
-    /// Of the calls that were not rejected.
+    /// Latencies of the calls that were not rejected.
     pub latencies: Latencies,
     /// Calls that were refused for their number of arguments, their user or a full disk.
     pub rejected: u64,
@@ -85,8 +85,7 @@ impl Default for Stats {
 }
 
 impl Stats {
-    /// The id of the command with this row in a table of commands. Only the first call for a row
-    /// asks for the name.
+    /// Returns the id for a row of a command table. `name` is called only on the row's first use.
     #[inline]
     pub(super) fn id<T>(&self, row: &'static T, name: impl Fn() -> String) -> Option<CommandId> {
         let row = std::ptr::from_ref(row).addr();
@@ -98,13 +97,12 @@ impl Stats {
         slot.map(|slot| CommandId(slot as u16))
     }
 
-    /// The counters of a command.
     #[inline]
     pub(super) fn counters(&self, id: CommandId) -> Option<&Counters> {
         self.commands[usize::from(id.0)].get().map(|counters| &**counters)
     }
 
-    /// The totals of each command that has been called, by its name in lower case.
+    /// Returns the totals of each command that has been called, by its name in lower case.
     pub(super) fn commands(&self) -> BTreeMap<String, CommandStats> {
         let totals = |counters: &Counters| CommandStats {
             latencies: counters.latency.snapshot(),
@@ -131,12 +129,13 @@ impl Stats {
         }
     }
 
-    /// How many error replies there were, by code.
+    /// Returns the number of error replies, by code.
     pub(super) fn errors(&self) -> BTreeMap<String, u64> {
         lock(&self.errors).clone()
     }
 
-    /// Returns the same with all codes of scripts as one, since those may be a user's data.
+    /// Returns the error counts with scripts' own codes merged into `OTHER`, since those may
+    /// contain a user's data.
     pub(super) fn own_errors(&self) -> BTreeMap<String, u64> {
         let mut own = BTreeMap::new();
         for (code, count) in self.errors() {
@@ -159,7 +158,7 @@ impl Counters {
 }
 
 impl CommandStats {
-    /// What has been added since an earlier moment.
+    /// Returns the increase since an earlier snapshot.
     pub(super) fn since(&self, earlier: &CommandStats) -> CommandStats {
         CommandStats {
             latencies: self.latencies.since(&earlier.latencies),
@@ -173,7 +172,7 @@ fn is_own(code: &str) -> bool {
     OWN_CODES.split(' ').any(|own| own == code)
 }
 
-/// Each change is one assignment, so a poisoned lock is sound.
+/// Locks a mutex and ignores poisoning, which is sound because each change is one assignment.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

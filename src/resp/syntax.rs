@@ -1,7 +1,6 @@
-//! The arguments of commands, as clients are told of them: `COMMAND DOCS`, docs/commands.md,
-//! `HELP`.
+//! Describes commands' arguments for `COMMAND DOCS`, `HELP` and docs/commands.md.
 //!
-//! What is said here is not what is parsed: each command reads its words by itself.
+//! The descriptions are only documentation: each command parses its own arguments.
 
 use chainring_commands::Reply;
 use std::borrow::Cow;
@@ -11,7 +10,7 @@ use std::borrow::Cow;
 pub(super) struct Argument {
     name: &'static str,
     kind: Kind,
-    /// A word that stands before the argument, or is the whole of it.
+    /// A keyword that precedes the argument, or is the whole argument.
     token: Option<&'static str>,
     optional: bool,
     many: bool,
@@ -23,11 +22,11 @@ pub(super) enum Kind {
     Text,
     Integer,
     Pattern,
-    /// A word that is there or not.
+    /// A keyword without a value.
     Word,
-    /// One of several.
+    /// A choice of one of these arguments.
     OneOf(&'static [Argument]),
-    /// Several, together.
+    /// A sequence of arguments that belong together.
     Block(&'static [Argument]),
 }
 
@@ -52,7 +51,7 @@ impl Argument {
         Argument { many: true, ..self }
     }
 
-    /// As in the first line of a manual page.
+    /// Appends the argument in the notation of a manual page's synopsis.
     fn syntax(&self, out: &mut String) {
         let what = match self.kind {
             Kind::Word => "",
@@ -72,7 +71,7 @@ impl Argument {
         out.push_str(&inner);
     }
 
-    /// As `COMMAND DOCS` has it.
+    /// Builds the argument's entry in `COMMAND DOCS`.
     fn docs(&self) -> Reply {
         let kind = match self.kind {
             Kind::Key => "key",
@@ -107,12 +106,12 @@ impl Argument {
 pub(super) const KEYS: Argument = Argument::new("key", Kind::Key).many();
 pub(super) const PATTERN: Argument = Argument::new("pattern", Kind::Pattern);
 
-/// The arguments of a command, as `COMMAND DOCS` has them.
+/// Builds a command's list of arguments in `COMMAND DOCS`.
 pub(super) fn docs(arguments: &[Argument]) -> Reply {
     Reply::Array(arguments.iter().map(Argument::docs).collect())
 }
 
-/// Several arguments, one behind the other.
+/// Formats arguments as a synopsis, separated by `between`.
 pub(super) fn join(arguments: &[Argument], between: &str) -> String {
     let mut joined = String::new();
     for (index, argument) in arguments.iter().enumerate() {
@@ -124,12 +123,12 @@ pub(super) fn join(arguments: &[Argument], between: &str) -> String {
     joined
 }
 
-/// A word of Redis' own.
+/// Builds a simple string reply.
 pub(super) fn simple(text: &'static str) -> Reply {
     Reply::Simple(Cow::Borrowed(text))
 }
 
-/// Names and what they stand for.
+/// Builds a map reply with text keys.
 pub(super) fn map(pairs: Vec<(&'static str, Reply)>) -> Reply {
     Reply::Map(pairs.into_iter().map(|(name, reply)| (Reply::text(name), reply)).collect())
 }

@@ -1,12 +1,11 @@
 //! TLS in front of a connection.
 //!
-//! [`Tls`] is what a door needs for it: certificate and key, read from files, and read again when
-//! they change. [`Encryption`] is what stands between one socket and its connection: nothing, or
-//! rustls, which takes bytes and gives bytes and knows no socket. So a connection without TLS goes
-//! the way that it always went, and one with it waits for its socket in the same loop.
+//! [`Tls`] holds a server's certificate and key, and reloads them when their files change.
+//! [`Encryption`] sits between one socket and its connection. It passes bytes through or hands them
+//! to rustls, which does no I/O itself. So plain and TLS connections share one socket loop.
 //!
-//! A client without TLS that comes to a door with it is told so in words. The first byte shows it:
-//! no command begins as a TLS handshake does.
+//! A plain client of a TLS-only port gets a readable error. The first byte identifies it, since no
+//! command starts like a TLS handshake.
 
 mod certificates;
 mod refusals;
@@ -24,12 +23,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Where certificate and key are.
+/// The paths of a server's TLS files.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct TlsFiles {
-    /// The certificate that the door shows, and those between it and its authority, as PEM.
+    /// The server's certificate and any intermediate certificates, as PEM.
     pub certificate: PathBuf,
-    /// Its key, as PEM.
+    /// The certificate's private key, as PEM.
     pub key: PathBuf,
     /// If clients have to show certificates, the authorities that sign these, as PEM.
     pub client_ca: Option<PathBuf>,
@@ -37,7 +36,7 @@ pub struct TlsFiles {
     pub also_plain: bool,
 }
 
-/// What a door needs to speak TLS. Clones are the same.
+/// A server's reloadable TLS configuration. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Tls(Arc<Credentials>);
 
@@ -47,7 +46,7 @@ struct Credentials {
     current: RwLock<Current>,
 }
 
-/// What new connections get, and its two parts, each with a hash of the files that it was made of.
+/// The configuration for new connections, and its two parts, each with a hash of its files.
 #[derive(Clone, Debug)]
 struct Current {
     config: Arc<ServerConfig>,
@@ -58,17 +57,17 @@ struct Current {
 /// The first byte of a TLS connection.
 const HANDSHAKE: u8 = 22;
 
-/// As much as is read of a connection before others have the thread.
+/// Maximum encrypted bytes read in one call, so that other connections get the thread.
 const ENOUGH: usize = 64 << 10;
 
-/// As much as is sealed ahead of what the client takes.
+/// Maximum encrypted output buffered ahead of the socket.
 const AHEAD: usize = 32 << 10;
 
 impl Tls {
     /// Reads certificate and key.
     ///
     /// # Errors
-    /// When they cannot be read, or do not belong together: a sentence.
+    /// When the files cannot be read, or the key does not match the certificate.
     pub fn read(files: TlsFiles) -> Result<Self, String> {
         let (own, of_clients) = hashes(&files);
         let identity = (Identity::read(&files.certificate, &files.key)?, own);
@@ -78,12 +77,12 @@ impl Tls {
         Ok(Tls(Arc::new(Credentials { files, current })))
     }
 
-    /// Reads them again if the files have changed, for connections that begin from now on; whether
-    /// they had. A certificate that has expired, or is not valid yet, does not replace a valid one.
+    /// Reloads changed files for new connections, and returns whether any had changed. A
+    /// certificate that has expired, or is not valid yet, does not replace a valid one.
     ///
     /// # Errors
-    /// When what is there now cannot be used: a sentence. The door goes on with what it has of
-    /// that part, and takes the other: a bad certificate keeps no authority of clients in effect.
+    /// When a changed file cannot be used. The server keeps the old version of that part and still
+    /// reloads the other, so a bad certificate does not keep an old client CA in effect.
     pub fn renew(&self) -> Result<bool, String> {
         let (files, mut next) = (&self.0.files, self.current().clone());
         let (before, (own, of_clients)) = ((next.identity.1, next.clients.1), hashes(files));
@@ -108,7 +107,7 @@ impl Tls {
         if faults.is_empty() { Ok(has_changed) } else { Err(faults.join("; ")) }
     }
 
-    /// When the certificate that clients are shown is valid.
+    /// Returns the validity period of the certificate in use.
     pub(crate) fn validity(&self) -> Validity {
         self.current().identity.0.validity
     }
@@ -118,7 +117,8 @@ impl Tls {
     }
 }
 
-/// The certificate in the files, unless clients would refuse it and take the one that is shown.
+/// Reads the new certificate. Fails if it is outside its validity period and the current one is
+/// not.
 fn successor(files: &TlsFiles, shown: &Identity) -> Result<Identity, String> {
     let (newer, now) = (Identity::read(&files.certificate, &files.key)?, SystemTime::now());
     match (newer.validity.fault(now), shown.validity.fault(now)) {
@@ -129,22 +129,22 @@ fn successor(files: &TlsFiles, shown: &Identity) -> Result<Identity, String> {
     }
 }
 
-/// A hash of the certificate with its key, and one of the authorities of clients.
+/// Hashes the certificate and key files, and separately the client CA file.
 fn hashes(files: &TlsFiles) -> (u64, u64) {
     let hash = |path: &PathBuf| xxh3_64(&std::fs::read(path).unwrap_or_default());
     let own = [&files.certificate, &files.key].map(|path| hash(path).to_le_bytes());
     (xxh3_64(own.as_flattened()), files.client_ca.as_ref().map_or(0, hash))
 }
 
-/// What stands between a socket and its connection.
+/// The TLS state of one connection.
 #[derive(Debug)]
 pub(super) enum Encryption {
-    /// When bytes are what they look like.
+    /// The connection is plaintext.
     None,
-    /// Before the first byte of a connection to a door that speaks TLS.
+    /// The server has TLS, and the client's first byte has not arrived yet.
     Unknown(Tls),
-    /// When they are sealed; and how many have come since the connection last got something of
-    /// them. As long as a handshake is not whole, they are held.
+    /// A TLS session, and the bytes received since it last produced plaintext. It buffers those,
+    /// for example during a handshake.
     Sealed(Box<ServerConnection>, usize),
 }
 
@@ -153,12 +153,12 @@ pub(super) const TLS_ONLY: &str =
     "ERR this port accepts TLS only: connect with TLS, for example with `redis-cli --tls`";
 
 impl Encryption {
-    /// Before a connection.
+    /// Returns the initial state of a new connection.
     pub(super) fn of(tls: Option<&Tls>) -> Self {
         tls.map_or(Encryption::None, |tls| Encryption::Unknown(tls.clone()))
     }
 
-    /// Whether it is still open what the client speaks, or by which keys.
+    /// Returns whether the first byte or the end of the handshake is still awaited.
     pub(super) fn is_beginning(&self) -> bool {
         match self {
             Encryption::None => false,
@@ -167,7 +167,7 @@ impl Encryption {
         }
     }
 
-    /// About how many bytes it holds.
+    /// Estimates the bytes of input that the TLS session buffers.
     pub(super) fn weight(&self) -> usize {
         match self {
             Encryption::None | Encryption::Unknown(_) => 0,
@@ -176,25 +176,24 @@ impl Encryption {
         }
     }
 
-    /// Whether something is to be written beside what the connection says.
+    /// Returns whether the TLS session has buffered records to send.
     pub(super) fn wants_write(&self) -> bool {
         matches!(self, Encryption::Sealed(tls, _) if tls.wants_write())
     }
 
-    /// Takes what has come, as far as it is for the connection; 0 at its end.
+    /// Appends the available plaintext to `into`, and returns its length; 0 at the end of input.
     ///
     /// # Errors
-    /// [`WouldBlock`](io::ErrorKind::WouldBlock) if there is nothing for it yet, and
-    /// [`Unsupported`](io::ErrorKind::Unsupported) once for a client that has to speak TLS and does
-    /// not: from then on the veil is none.
+    /// [`WouldBlock`](io::ErrorKind::WouldBlock) if no plaintext is available yet.
+    /// [`Unsupported`](io::ErrorKind::Unsupported) once for a plain client of a TLS-only port; the
+    /// connection is then plaintext, so that it can be told why.
     pub(super) fn read(
         &mut self,
         input: &mut ReadHalf<'_>,
         into: &mut Vec<u8>,
     ) -> io::Result<usize> {
         match self {
-            // This way a socket that had less than there was room for is not asked again before
-            // there is more.
+            // `read_buf` clears readiness after a short read, which saves a system call.
             Encryption::None => (input.read_buf(into).now_or_never())
                 .unwrap_or_else(|| Err(io::ErrorKind::WouldBlock.into())),
             Encryption::Sealed(tls, held) => unseal(tls, held, &mut Raw(&*input), into)
@@ -225,8 +224,8 @@ impl Encryption {
         }
     }
 
-    /// Writes without waiting, where there is no TLS: how many of these bytes the client takes at
-    /// once, if any.
+    /// Writes to a plaintext connection without waiting. Returns the bytes written, or `None` if
+    /// the write would block or needs TLS.
     ///
     /// # Errors
     /// When the connection has broken.
@@ -243,8 +242,8 @@ impl Encryption {
         }
     }
 
-    /// Writes, as far as the client takes it: how many of these bytes are on their way. None may
-    /// be, where only what the veil itself has to say was written.
+    /// Writes some of `bytes`, and returns how many. That may be 0 if only buffered TLS records
+    /// were sent.
     pub(super) async fn write(
         &mut self,
         output: &mut WriteHalf<'_>,
@@ -259,7 +258,8 @@ impl Encryption {
         loop {
             match seal(tls, &mut Raw(&*output), bytes) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    // In a box, since connections without TLS make this for nothing, in each round.
+                    // Boxed to keep this future small: plaintext connections create it in each
+                    // iteration too.
                     Box::pin(output.ready(Interest::WRITABLE)).await?;
                 }
                 done => return done,
@@ -267,7 +267,7 @@ impl Encryption {
         }
     }
 
-    /// Writes all of these, and what the veil has to say.
+    /// Writes all of `bytes`, and flushes buffered TLS records.
     pub(super) async fn write_all(
         &mut self,
         output: &mut WriteHalf<'_>,
@@ -280,7 +280,7 @@ impl Encryption {
         Ok(())
     }
 
-    /// Says that nothing more will be said.
+    /// Closes the sending half, after TLS's `close_notify` if there is a session.
     pub(super) async fn shutdown(&mut self, output: &mut WriteHalf<'_>) -> io::Result<()> {
         if let Encryption::Sealed(tls, _) = self {
             tls.send_close_notify();
@@ -289,10 +289,10 @@ impl Encryption {
         output.shutdown().await
     }
 
-    /// After an error of [`read`](Self::read): says why, if that can be done at once.
+    /// Sends the TLS alert for a failed [`read`](Self::read), if that needs no waiting.
     pub(super) fn complain(&mut self, output: &WriteHalf<'_>) {
         if let Encryption::Sealed(tls, _) = self {
-            // The connection ends whether or not this is heard.
+            // The connection closes whether or not the alert is sent.
             let _ = tls.write_tls(&mut Raw(output));
         }
     }
@@ -305,8 +305,8 @@ fn begin(tls: &Tls) -> io::Result<ServerConnection> {
     Ok(begun)
 }
 
-/// Takes sealed bytes, and puts what was in them behind what `into` holds. `held` counts those that
-/// have come since there last was something in them.
+/// Decrypts input from `raw` and appends it to `into`. `held` counts the bytes received since the
+/// last plaintext.
 fn unseal(
     tls: &mut ServerConnection,
     held: &mut usize,
@@ -316,11 +316,11 @@ fn unseal(
     let (mut sealed, mut taken) = (0, 0);
     while sealed < ENOUGH {
         match tls.read_tls(raw) {
-            // If something was taken now, the next read says it again.
+            // End of input. If plaintext is returned now, the next read reports the end.
             Ok(0) => return Ok(taken),
             Ok(bytes) => {
                 sealed += bytes;
-                // More than that it never holds.
+                // rustls never buffers more than this.
                 *held = (*held + bytes).min(ENOUGH);
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock && taken > 0 => break,
@@ -336,11 +336,11 @@ fn unseal(
             *held = 0;
         }
     }
-    // Of none it would be the end.
+    // Returning 0 would signal the end of input.
     if taken == 0 { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(taken) }
 }
 
-/// Seals bytes, and writes what is sealed: how many of them were taken.
+/// Encrypts and writes some of `bytes`, and returns how many were consumed.
 fn seal(tls: &mut ServerConnection, raw: &mut dyn Write, bytes: &[u8]) -> io::Result<usize> {
     let taken = tls.writer().write(bytes)?;
     while tls.wants_write() {
@@ -354,12 +354,12 @@ fn seal(tls: &mut ServerConnection, raw: &mut dyn Write, bytes: &[u8]) -> io::Re
     Ok(taken)
 }
 
-/// What was read of a connection before it was known that it is sealed.
+/// Replays the first bytes of a connection, which were read to detect TLS.
 struct Begun<'a>(&'a [u8]);
 
 impl Read for Begun<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        // Their end is not that of the connection.
+        // Running out of these bytes is not the end of the connection.
         if self.0.is_empty() {
             Err(io::ErrorKind::WouldBlock.into())
         } else {
@@ -368,7 +368,7 @@ impl Read for Begun<'_> {
     }
 }
 
-/// A half of a socket, as far as it goes without waiting.
+/// Adapts half of a socket to nonblocking `Read` or `Write`.
 struct Raw<'a, H>(&'a H);
 
 impl Read for Raw<'_, ReadHalf<'_>> {

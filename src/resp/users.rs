@@ -9,47 +9,44 @@ use chainring_commands::glob::Pattern;
 use chainring_commands::{Reply, channel};
 use serde::{Deserialize, Serialize};
 
-/// What a user is allowed to do, as the cluster file has it.
+/// A user's permission in the cluster file. Also named [`Permission`](super::Permission).
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum May {
-    /// To read values, and to list keys.
+    /// Allows reading values and listing keys.
     Read,
-    /// To write and delete.
+    /// Allows writing and deleting.
     Write,
-    /// What operators do: to change the members of a cluster, to end other clients' connections.
+    /// Allows operators' commands, such as changing the membership or closing other connections.
     Admin,
 }
 
-/// What a client may do, and what a command needs: a set.
+/// A set of rights that a client has, or that a command needs.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) struct Rights(u8);
 
 impl Rights {
-    /// Of a stranger; and what a command needs that strangers may use.
+    /// The empty set, which a client has before login.
     pub(super) const NONE: Rights = Rights(0);
-    /// To be a user, whichever.
+    /// Being logged in as any user.
     pub(super) const LOGIN: Rights = Rights(1);
-    /// To read.
     pub(super) const READ: Rights = Rights(2).and(Rights::LOGIN);
-    /// To write.
     pub(super) const WRITE: Rights = Rights(4).and(Rights::LOGIN);
-    /// To operate the cluster.
     pub(super) const ADMIN: Rights = Rights(8).and(Rights::LOGIN);
-    /// To do so with every key there is.
+    /// Access to all keys, without patterns.
     pub(super) const EVERY_KEY: Rights = Rights(16);
-    /// To do so with every key and every channel.
+    /// Access to all keys and all channels, without patterns.
     pub(super) const NO_PATTERNS: Rights = Rights(32).and(Rights::EVERY_KEY);
-    /// To read, write and operate.
+    /// The union of `READ`, `WRITE` and `ADMIN`.
     const ALL: Rights = Rights(15);
 
-    /// Both.
+    /// Returns the union of two sets.
     #[inline]
     pub(super) const fn and(self, other: Rights) -> Rights {
         Rights(self.0 | other.0)
     }
 
-    /// Whether all of the other are among these.
+    /// Returns whether this set contains all of `other`.
     #[inline]
     pub(super) const fn has(self, other: Rights) -> bool {
         other.0 & !self.0 == 0
@@ -59,23 +56,23 @@ impl Rights {
         self.0
     }
 
-    /// What [`bits`](Self::bits) said.
+    /// Rebuilds a set from its [`bits`](Self::bits).
     #[inline]
     pub(super) const fn of_bits(bits: u8) -> Rights {
         Rights(bits)
     }
 }
 
-/// A user of a front door.
+/// A user of a server, with its password hash and permissions.
 #[derive(Debug)]
 pub struct User {
     name: String,
-    /// Without one every client is this user that says so.
+    /// The password's hash. Without one, any client may log in as this user.
     password: Option<PasswordHash>,
     rights: Rights,
     keys: Patterns,
     channels: Patterns,
-    /// The password that was right, so that the next one costs no time.
+    /// Caches the verified password, so that later logins skip the slow hash.
     pub(super) known: CachedPassword,
 }
 
@@ -104,7 +101,7 @@ impl Patterns {
         self.0.as_ref().map(|(_, compiled)| &compiled[..])
     }
 
-    /// Whether these allow all names, or have each pattern of `other`.
+    /// Returns whether these patterns allow all names, or contain each pattern of `other`.
     fn includes(&self, other: &Patterns) -> bool {
         let Some(own) = self.texts() else { return true };
         other.texts().is_some_and(|others| others.iter().all(|text| own.contains(text)))
@@ -124,11 +121,11 @@ pub(super) const DEFAULT: &str = "default";
 const LONGEST_NAME: usize = 64;
 
 impl User {
-    /// A user that may do this with keys that match one of the patterns, or with every key if there
-    /// is none.
+    /// Creates a user with the permissions `may` on keys that match a pattern in `keys`, or on all
+    /// keys if that is empty.
     ///
     /// # Errors
-    /// When the name, the hash or a pattern makes no sense: a sentence.
+    /// When the name, the hash or a pattern is invalid.
     pub fn new(
         name: &str,
         password: Option<&PasswordHash>,
@@ -171,12 +168,12 @@ impl User {
     /// none. Without this call, a user may use all channels.
     ///
     /// # Errors
-    /// When a pattern is too long: a sentence.
+    /// When a pattern is too long.
     pub fn with_channels(self, patterns: &[String]) -> Result<Self, String> {
         Ok(User { channels: Patterns::new(patterns)?, ..self })
     }
 
-    /// The user of every client where the file has none: it may do everything.
+    /// Creates the unrestricted user that all clients share when no users are configured.
     pub(super) fn anybody() -> Self {
         User {
             name: DEFAULT.to_string(),
@@ -188,7 +185,8 @@ impl User {
         }
     }
 
-    /// This user once for each of its passwords. A client is the one whose password it gave.
+    /// Splits this user into one entry per password. A client gets the entry whose password it
+    /// gave.
     pub(super) fn by_password(self) -> Vec<User> {
         let Some(passwords) = &self.password else { return vec![self] };
         let with = |password| User {
@@ -202,14 +200,14 @@ impl User {
         passwords.each().map(with).collect()
     }
 
-    /// Whether this is the user of every client where the file has none.
+    /// Returns whether this is the unrestricted `default` user without a password.
     pub(super) fn is_anybody(&self) -> bool {
         self.password.is_none()
             && self.rights() == Rights::ALL.and(Rights::NO_PATTERNS)
             && self.name == DEFAULT
     }
 
-    /// The name.
+    /// Returns the user's name.
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -226,31 +224,31 @@ impl User {
         })
     }
 
-    /// Whether the cluster file says the same of both.
+    /// Returns whether both users have the same name, password, rights and patterns.
     pub(super) fn is_as(&self, other: &User) -> bool {
         (&self.name, &self.password, self.rights) == (&other.name, &other.password, other.rights)
             && self.keys.texts() == other.keys.texts()
             && self.channels.texts() == other.channels.texts()
     }
 
-    /// Whether this user may use a key.
+    /// Returns whether this user's patterns allow a key.
     pub(super) fn may_use(&self, key: &[u8]) -> bool {
         self.keys.compiled().is_none_or(|patterns| patterns.iter().any(|it| it.matches(key)))
     }
 
-    /// Whether this user's patterns allow a message, or without a payload a subscription.
+    /// Returns whether this user's patterns allow a message, or without a payload a subscription.
     pub(super) fn may_use_channel(&self, name: &[u8], payload: Option<&[u8]>) -> bool {
         channel::allows(self.keys.compiled(), self.channels.compiled(), name, payload)
     }
 
-    /// Whether this user is sure to get every message that `other` gets.
+    /// Returns whether this user is sure to get every message that `other` gets.
     pub(super) fn receives_all_of(&self, other: &User) -> bool {
         self.rights.has(Rights::READ)
             && self.keys.includes(&other.keys)
             && self.channels.includes(&other.channels)
     }
 
-    /// What this user may do inside scripts and transactions.
+    /// Returns the rights that replicas enforce inside this user's scripts and transactions.
     pub(super) fn inside_scripts(&self) -> chainring_commands::Rights<'_> {
         let mut rights = chainring_commands::Rights::default();
         rights.user = &self.name;
@@ -261,7 +259,7 @@ impl User {
         rights
     }
 
-    /// That this user may not do what this name stands for.
+    /// Builds the refusal of a command that this user may not run.
     pub(super) fn may_not(&self, command: &str) -> Refusal {
         let name = &self.name;
         Refusal::Command(format!(
@@ -269,7 +267,7 @@ impl User {
         ))
     }
 
-    /// The line of `ACL LIST`, in Redis' language of rules. Hashes are left out.
+    /// Formats the user's line of `ACL LIST` in Redis's rule syntax, without hashes.
     pub(super) fn rules(&self) -> String {
         let mut rules = format!("user {} on", self.name);
         if self.password.is_none() {
@@ -293,16 +291,16 @@ impl User {
 /// Why a user may not do something.
 #[derive(Debug, Eq, PartialEq)]
 pub(super) enum Refusal {
-    /// When the command is not allowed: the sentence.
+    /// The command is not allowed. Holds the error text.
     Command(String),
-    /// When one of its keys is not.
+    /// One of the command's keys is not allowed.
     Key,
-    /// When one of its channels is not.
+    /// One of the command's channels is not allowed.
     Channel,
 }
 
 impl Refusal {
-    /// In Redis' words.
+    /// Returns Redis's error for this refusal.
     pub(super) fn reply(self) -> Reply {
         match self {
             Refusal::Command(text) => Reply::Error(text.into()),

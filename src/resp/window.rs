@@ -1,4 +1,4 @@
-//! Back-pressure for large values: how many bytes are under way in the cluster at once.
+//! Back-pressure for large values: bounds the bytes in flight in the cluster.
 //!
 //! An operation's deadline runs from when it is sent. Sixty values of 1 MiB that are sent at once
 //! wait for each other inside the cluster, miss their deadlines, and hold up everything else. So
@@ -13,13 +13,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// An operation that moves more bytes is a large one.
+/// Size in bytes above which an operation counts as large.
 pub(crate) const LARGE: usize = 8 << 10;
 
 /// The widest window, in KiB.
 const MAX_WIDTH: u32 = 8 << 10;
 
-/// The narrowest, and the first: the largest value.
+/// The narrowest and initial window, in KiB: the size of the largest value.
 const MIN_WIDTH: u32 = 1 << 10;
 
 /// An operation is quick if it takes less than the deadline divided by this.
@@ -28,7 +28,7 @@ const QUICK: u32 = 16;
 /// Admits large operations.
 #[derive(Debug)]
 pub(crate) struct Window {
-    /// Held by the first in the queue, so that it is charged by the width of that moment.
+    /// Held by the first waiter, so that its permits are computed from the current width.
     first: tokio::sync::Mutex<()>,
     /// [`MAX_WIDTH`] permits. The narrower the window, the more of them a KiB takes.
     permits: Arc<Semaphore>,
@@ -37,7 +37,7 @@ pub(crate) struct Window {
 
 #[derive(Debug)]
 struct State {
-    /// In KiB.
+    /// The window's size in KiB.
     width: u32,
     /// When an operation last ended in time.
     answered: Option<Instant>,
@@ -55,7 +55,6 @@ pub(crate) struct Share {
 }
 
 impl Window {
-    /// A window with nothing under way.
     pub(crate) fn new() -> Arc<Self> {
         Arc::new(Window {
             first: tokio::sync::Mutex::new(()),
@@ -64,7 +63,8 @@ impl Window {
         })
     }
 
-    /// Waits until so many bytes fit; `None` if the cluster has stalled since `asked`.
+    /// Waits until `bytes` fit in the window. Returns `None` if the cluster has stalled since
+    /// `asked`.
     pub(crate) async fn enter(self: &Arc<Self>, bytes: usize, asked: Instant) -> Option<Share> {
         let _first = self.first.lock().await;
         if self.has_stalled(asked) {
@@ -78,7 +78,7 @@ impl Window {
         (!self.has_stalled(asked)).then_some(Share { window, kibibytes, since, _permit: permit })
     }
 
-    /// Whether the cluster was found stalled after this moment.
+    /// Returns whether the cluster was found stalled after `since`.
     fn has_stalled(&self, since: Instant) -> bool {
         self.state().stalled.is_some_and(|stalled| stalled > since)
     }
@@ -90,7 +90,7 @@ impl Window {
 }
 
 impl Share {
-    /// Gives the share back when its operation has ended, and learns from how long that took.
+    /// Releases the share of a finished operation, and adapts the window to its latency.
     pub(crate) fn leave(self, is_answered: bool, deadline: Duration) {
         let now = Instant::now();
         let took = now.duration_since(self.since);
@@ -129,8 +129,8 @@ mod tests {
 
     const DEADLINE: Duration = Duration::from_millis(2500);
 
-    /// A cluster that takes so long for each value of 1 MiB, one after the other, gets as many as
-    /// fit. How many of 200 miss their deadline, and how many are under way in the end.
+    /// Simulates a cluster that takes `millis` for each value of 1 MiB, one at a time. Returns how
+    /// many of 200 miss their deadline, and the final window in MiB.
     fn late_where_each_takes(millis: u64) -> (usize, u32) {
         let mut state = State { width: MAX_WIDTH, answered: None, stalled: None };
         let (mut now, mut in_flight, mut late) = (Instant::now(), VecDeque::new(), 0);

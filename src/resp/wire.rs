@@ -17,19 +17,19 @@ use std::ops::Range;
 /// The longest inline command, in bytes, as in Redis.
 const MAX_INLINE_BYTES: usize = 64 << 10;
 
-/// The longest header line (`*…` or `$…`): a sign, the digits of a 64-bit number, and some air.
+/// The longest header line (`*…` or `$…`): a sign and the digits of a 64-bit number, with slack.
 const MAX_HEADER_BYTES: usize = 32;
 
 /// How much room the buffer has at least for each read from the socket.
 const READ_BYTES: usize = 16 << 10;
 
 thread_local! {
-    /// A buffer that no connection has. The next one that reads takes it: so most commands come
-    /// into the same memory, which is at hand.
+    /// An idle input buffer for the next connection that reads, so that most commands reuse memory
+    /// that is in the CPU's cache.
     static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// What a request may measure.
+/// Size limits for one request.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) struct Bounds {
     /// The longest command, all of its frame counted.
@@ -39,21 +39,21 @@ pub(super) struct Bounds {
 }
 
 impl Bounds {
-    /// Of a client that is no user yet, as in Redis: enough for a name and a password.
+    /// The limits before login, as in Redis: enough for a name and a password.
     pub(super) const BEFORE_LOGIN: Bounds = Bounds { bytes: 16 << 10, arguments: 10 };
 }
 
-/// Why the bytes of a connection make no sense (any more); its text is Redis' own where it has one.
-/// Nothing after it can be read, so the connection ends.
+/// A protocol error, with Redis's text where it has one. Parsing cannot resume, so the connection
+/// ends.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub(super) enum WireError {
-    /// When a frame's bytes break the format.
+    /// A frame violates the format.
     #[error("ERR Protocol error: {0}")]
     Malformed(Cow<'static, str>),
-    /// When a command would be longer than [`Bounds::bytes`].
+    /// A command would be longer than [`Bounds::bytes`].
     #[error("ERR Protocol error: command longer than {0} bytes")]
     TooLong(usize),
-    /// When a web browser was talked into sending an HTTP request here; it gets no answer.
+    /// An HTTP request, which a web page may have made a browser send. It gets no answer.
     #[error("ERR Possible cross protocol scripting attack")]
     Http,
 }
@@ -65,23 +65,23 @@ pub(super) type Words<'a> = [&'a [u8]];
 #[derive(Debug)]
 pub(super) struct Reader {
     bounds: Bounds,
-    /// What has arrived and was not consumed begins at `start`.
+    /// Received bytes. The unconsumed part begins at `start`.
     buffer: Vec<u8>,
     start: usize,
     /// How far from `start` the next frame has been checked.
     checked: usize,
     /// How many bulk strings the next frame still needs; `None` before its header was read.
     missing: Option<usize>,
-    /// Where from `start` the bulk string ends that has begun to come.
+    /// The offset from `start` at which the partly received bulk string will end.
     announced: usize,
 }
 
 /// The versions of the protocol that a client can ask for by `HELLO`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Protocol {
-    /// What a connection begins with.
+    /// The default of a new connection.
     Resp2,
-    /// With maps, sets and a null of its own.
+    /// Adds types for maps, sets and null.
     Resp3,
 }
 
@@ -91,7 +91,7 @@ impl Protocol {
         reply.encode(self == Protocol::Resp3, out, usize::MAX);
     }
 
-    /// As `HELLO` has it.
+    /// Returns the version number that `HELLO` uses.
     pub(super) fn number(self) -> i64 {
         match self {
             Protocol::Resp2 => 2,
@@ -101,20 +101,19 @@ impl Protocol {
 }
 
 impl Reader {
-    /// A reader before the first byte.
     pub(super) fn new(bounds: Bounds) -> Self {
         Reader { bounds, buffer: Vec::new(), start: 0, checked: 0, missing: None, announced: 0 }
     }
 
-    /// The next command has to be within these.
+    /// Sets the limits for the next command.
     #[inline]
     pub(super) fn within(&mut self, bounds: Bounds) {
         self.bounds = bounds;
     }
 
-    /// Where the next bytes from the socket go, with room for some.
+    /// Returns the input buffer, with spare capacity for the next read.
     pub(super) fn space(&mut self) -> &mut Vec<u8> {
-        // Not at each read: what waits behind it may be long.
+        // Compact only when over half is consumed, since the rest may be long to move.
         if self.start > self.buffer.len() / 2 {
             self.buffer.drain(..self.start);
             self.start = 0;
@@ -122,7 +121,7 @@ impl Reader {
         if self.buffer.capacity() == 0 {
             self.buffer = SPARE.take();
         }
-        // A long command makes room by quarters, since what is reserved counts as held.
+        // Grow by a quarter instead of doubling, since capacity counts against the memory budget.
         let length = self.buffer.len();
         if self.buffer.capacity() - length < READ_BYTES {
             self.buffer.reserve_exact(READ_BYTES.max(length / 4));
@@ -130,12 +129,12 @@ impl Reader {
         &mut self.buffer
     }
 
-    /// For how many more bytes there is room.
+    /// Returns the buffer's spare capacity.
     pub(super) fn room(&self) -> usize {
         self.buffer.capacity() - self.buffer.len()
     }
 
-    /// Gives its room back if nothing is in it, and that of a long command that was taken.
+    /// Releases the buffer if it is empty, or shrinks it after a long command.
     pub(super) fn rest(&mut self) {
         if self.start == self.buffer.len() {
             let mut buffer = std::mem::take(&mut self.buffer);
@@ -150,22 +149,22 @@ impl Reader {
         }
     }
 
-    /// How many bytes wait to be read as commands.
+    /// Returns the number of unconsumed bytes.
     pub(super) fn waiting(&self) -> usize {
         self.buffer.len() - self.start
     }
 
-    /// How long the command that has begun to come is at least.
+    /// Returns a lower bound on the length of the partly received command.
     pub(super) fn announced(&self) -> usize {
         self.announced.max(self.waiting())
     }
 
-    /// How many bytes of memory it holds.
+    /// Returns the buffer's allocated size.
     pub(super) fn capacity(&self) -> usize {
         self.buffer.capacity()
     }
 
-    /// The next command, or `None` until more bytes have come.
+    /// Parses the next command, or returns `None` until it is complete.
     pub(super) fn next(&mut self) -> Result<Option<Vec<&[u8]>>, WireError> {
         loop {
             let Some(first) = self.buffer.get(self.start) else {
@@ -183,13 +182,13 @@ impl Reader {
             if empty {
                 continue;
             }
-            // Borrowed anew, for as long as the caller likes: the loop has ended.
+            // Borrow again here, where the loop ends, so that the borrow can outlive the call.
             let bytes = &mut self.buffer[frame];
             return if inline { split_line(bytes) } else { split_frame(bytes) }.map(Some);
         }
     }
 
-    /// Measures a line of text.
+    /// Returns the range of the next inline command, once it is complete.
     fn line(&mut self) -> Result<Option<Range<usize>>, WireError> {
         let rest = &self.buffer[self.start..];
         let Some(length) = rest[self.checked..].iter().position(|byte| *byte == b'\n') else {
@@ -206,7 +205,8 @@ impl Reader {
         Ok(Some(self.start..self.start + length))
     }
 
-    /// Measures an array of bulk strings, from where it was left last time.
+    /// Returns the range of the next array of bulk strings, once it is complete. Resumes where the
+    /// last call stopped.
     fn frame(&mut self) -> Result<Option<Range<usize>>, WireError> {
         let rest = &self.buffer[self.start..];
         if self.missing.is_none() {
@@ -249,7 +249,7 @@ impl Reader {
                     _ => malformed("invalid bulk length"),
                 };
             }
-            // What is added here cannot overflow: `body` is within the buffer.
+            // The sum cannot overflow: `body` is within the buffer.
             if body + length + 2 > self.bounds.bytes {
                 return Err(WireError::TooLong(self.bounds.bytes));
             }
@@ -286,7 +286,7 @@ fn header(
     }
 }
 
-/// The usual header, which is a few digits: its number, and its length with the line's end.
+/// Parses the usual header of a few digits. Returns its number, and its length including CRLF.
 #[inline]
 fn short_number(line: &[u8]) -> Option<(i64, usize)> {
     let mut number = 0;
@@ -300,7 +300,7 @@ fn short_number(line: &[u8]) -> Option<(i64, usize)> {
     None
 }
 
-/// As [`header`], with the bytes that follow the one at `at`.
+/// Parses an unusual header for [`header`]. `rest` starts after the type byte at `at`.
 #[cold]
 fn any_header(
     rest: &[u8],
@@ -321,11 +321,11 @@ fn is_empty_array(frame: &[u8]) -> bool {
     !frame.contains(&b'$')
 }
 
-/// A frame that was measured into its arguments.
+/// Splits a validated frame into its arguments.
 fn split_frame(frame: &[u8]) -> Result<Vec<&[u8]>, WireError> {
     let other = || WireError::Malformed("expected an array of bulk strings".into());
     let (count, mut at) = header(frame, 0, "")?.ok_or_else(other)?;
-    // The frame has as many.
+    // The count is safe to allocate by: the frame was checked to have that many arguments.
     let mut arguments = Vec::with_capacity(count.and_then(|it| it.try_into().ok()).unwrap_or(0));
     while at < frame.len() {
         let (argument, end) = bulk_string(frame, at).ok_or_else(other)?;
@@ -335,16 +335,16 @@ fn split_frame(frame: &[u8]) -> Result<Vec<&[u8]>, WireError> {
     Ok(arguments)
 }
 
-/// The bulk string whose header is at `at`, and what is behind it.
+/// Returns the bulk string whose header is at `at`, and the offset after it.
 fn bulk_string(frame: &[u8], at: usize) -> Option<(&[u8], usize)> {
     let (length, begin) = header(frame, at, "").ok()??;
     let end = begin + usize::try_from(length?).ok()?;
     Some((frame.get(begin..end)?, end + 2))
 }
 
-/// A line that a person typed into its words, as Redis splits it: by white space, with "double
-/// quotes" (which know `\n`, `\x41` and so on) and 'single quotes' (which know `\'`).
-/// Quoted words are unescaped in place, which only shortens them.
+/// Splits an inline command as Redis does: by white space, with "double quotes" (which allow `\n`,
+/// `\x41` and so on) and 'single quotes' (which allow `\'`). Quoted words are unescaped in place,
+/// which only shortens them.
 fn split_line(line: &mut [u8]) -> Result<Vec<&[u8]>, WireError> {
     let (mut words, mut rest) = (Vec::<&[u8]>::new(), line);
     while let Some(start) = rest.iter().position(|byte| !byte.is_ascii_whitespace()) {
@@ -367,7 +367,7 @@ fn split_line(line: &mut [u8]) -> Result<Vec<&[u8]>, WireError> {
     if http { Err(WireError::Http) } else { Ok(words) }
 }
 
-/// Appends what stands up to the closing quote, which ends the word; what is behind it.
+/// Unescapes the text up to the closing quote into `word`, and returns the rest of the line.
 fn unquote<'a>(quote: u8, mut rest: &'a [u8], word: &mut Vec<u8>) -> Result<&'a [u8], WireError> {
     const UNBALANCED: &str = "unbalanced quotes in request";
     loop {

@@ -1,4 +1,4 @@
-//! The words of a command as numbers, and as text for people; the errors that many commands share.
+//! Helpers that parse, check and print arguments, and the errors that many commands share.
 
 use super::wire::Words;
 use chainring_commands::Reply;
@@ -8,23 +8,23 @@ use chainring_model::kv::Value;
 /// How many commands or settings may be asked for at once.
 const MAX_NAMES: usize = 256;
 
-/// The error of options that make no sense.
+/// The error for invalid options.
 pub(super) const SYNTAX: Reply = Reply::error("ERR syntax error");
 
-/// The error of a word that has to be a number.
+/// The error for an argument that must be an integer.
 pub(super) const NOT_AN_INTEGER: Reply =
     Reply::error("ERR value is not an integer or out of range");
 
-/// The error of what only a node can do, in a front door that has none.
+/// The error for a command that needs a node, on a server without one.
 pub(super) const NO_NODE: Reply = Reply::error("ERR this server is not attached to a cluster node");
 
-/// A number, spelled as Redis wants it.
+/// Parses an integer by Redis's rules.
 pub(super) fn number(text: &[u8]) -> Option<i64> {
-    // As long as i64::MIN at most, so that nothing long is copied to find out that it is no number.
+    // No integer is longer than `i64::MIN`, so longer text is rejected without a copy.
     if text.len() > 20 { None } else { Value::from(text).as_number() }
 }
 
-/// An argument that has to be a number, spelled as Redis wants it.
+/// Parses the argument at index `at` as an integer, by Redis's rules.
 pub(super) fn integer(words: &Words<'_>, at: usize) -> Result<i64, Reply> {
     words.get(at).and_then(|text| number(text)).ok_or(NOT_AN_INTEGER)
 }
@@ -42,12 +42,12 @@ pub(super) fn check_length(what: &str, word: &[u8], limit: usize) -> Result<(), 
     Err(Reply::Error(text.into()))
 }
 
-/// A word as a glob pattern, unless it is too long.
+/// Compiles a glob pattern, unless it is too long.
 pub(super) fn pattern(text: &[u8]) -> Result<Pattern, Reply> {
     Pattern::new(text).map_err(|why| Reply::Error(why.into()))
 }
 
-/// The words of a command that makes so much of each that they have to be few.
+/// Refuses more than [`MAX_NAMES`] arguments, for commands that do much work for each.
 pub(super) fn few<'a, 'b>(words: &'a Words<'b>) -> Result<&'a Words<'b>, Reply> {
     if words.len() > MAX_NAMES {
         return Err(Reply::Error(
@@ -61,8 +61,8 @@ pub(super) fn few<'a, 'b>(words: &'a Words<'b>) -> Result<&'a Words<'b>, Reply> 
     Ok(words)
 }
 
-/// Bytes from a client as part of a line of text: at most `longest` of them, and no control
-/// characters, which would end the line.
+/// Makes a client's bytes safe for a reply line: truncates them to `longest`, and replaces control
+/// characters, which could end the line.
 pub(super) fn printable(bytes: &[u8], longest: usize) -> String {
     let bytes = &bytes[..bytes.len().min(longest)];
     let text = String::from_utf8_lossy(bytes);

@@ -30,7 +30,7 @@ const NUDGE: Duration = Duration::from_millis(500);
 
 /// The committed rows of a replica as of one log index.
 pub(crate) struct Frozen {
-    /// The number of its chain in the cluster file.
+    /// The number of the replica's chain in the cluster file.
     pub chain: u32,
     pub index: u64,
     pub rows: Box<dyn Rows + Send>,
@@ -104,7 +104,8 @@ impl Chains {
             tokio::time::sleep(NUDGE).await;
             let own = (0..self.node().count()).find(|chain| self.node().follows(*chain).is_some());
             if let Some(own) = own {
-                // If it fails, the snapshot is late, which the client is told.
+                // A failed write only delays the snapshot, and the client is told if that times
+                // out.
                 let _ = self.ask(own, None, &encoded(|run| run.signal(&[]))).await;
             }
         }

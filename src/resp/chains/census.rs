@@ -18,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// How many bytes of questions may wait for this node's answer. Further ones get none.
 const WAITING_BYTES: usize = 8 << 20;
 
-/// A question and its answers have the same random number.
+/// A census message in the log. A question and its answers share a random number.
 #[derive(Deserialize, Serialize)]
 enum Signal {
     Question { number: u64, is_sharded: bool, channels: Vec<Vec<u8>> },
@@ -41,12 +41,12 @@ struct State {
 }
 
 impl Census {
-    /// An entry with this signal has committed.
+    /// Handles the signal of a committed log entry.
     pub(super) fn receive(&self, signal: &[u8]) {
         let (decoded, mut state) = (decode(signal), self.state());
         match decoded {
             Ok(Signal::Counts { number, counts }) => {
-                // Its client may have gone.
+                // The client that asked may have disconnected.
                 let _ = state.asked.get(&number).map(|answers| answers.send(counts));
             }
             Ok(Signal::Question { number, is_sharded, channels })
@@ -68,12 +68,12 @@ impl Census {
 }
 
 impl Chains {
-    /// How many connections of this node have subscribed to each channel.
+    /// Counts this node's subscribers of each channel.
     pub(in crate::resp) fn subscribers_here(&self, topic: Topic, channels: &[Vec<u8>]) -> Vec<u64> {
         channels.iter().map(|name| self.events().subscribers.count(topic, name) as u64).collect()
     }
 
-    /// The same for all members of a cluster's one chain.
+    /// Counts each channel's subscribers at all members of the cluster's only chain.
     pub(in crate::resp) async fn subscribers(
         &self,
         topic: Topic,

@@ -5,22 +5,22 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The reply to such a command.
+/// The error for a command that would add data while `maxmemory` is exceeded.
 pub(in crate::resp) const OVER_MEMORY: Reply = Reply::error(chainring_commands::OVER_MEMORY);
 
 /// For how long a measurement is used.
 const FRESH: Duration = Duration::from_millis(20);
 
-/// The limit of a node, which lasts until it restarts.
+/// A node's `maxmemory` setting, which lasts until it restarts.
 #[derive(Default)]
 pub(in crate::resp) struct MemoryLimit {
-    /// 0 if there is none.
+    /// The limit, or 0 for none.
     bytes: AtomicU64,
     measured: Mutex<Option<(Instant, u64)>>,
 }
 
 impl MemoryLimit {
-    /// The limit in bytes, or 0.
+    /// Returns the limit in bytes, or 0 for none.
     pub fn get(&self) -> u64 {
         self.bytes.load(Relaxed)
     }
@@ -29,10 +29,10 @@ impl MemoryLimit {
         self.bytes.store(bytes, Relaxed);
     }
 
-    /// The limit that a word such as `512mb` stands for.
+    /// Parses a limit such as `512mb`.
     ///
     /// # Errors
-    /// Why it cannot be set.
+    /// When the text is not a size, or the system does not report memory use.
     pub fn parse(word: &[u8]) -> Result<u64, &'static str> {
         let bytes = bytes(word).ok_or("argument must be a memory value")?;
         used().map(|_| bytes).ok_or("this system does not report the memory of a process")
@@ -40,21 +40,21 @@ impl MemoryLimit {
 
     pub fn is_exceeded(&self) -> bool {
         let limit @ 1.. = self.get() else { return false };
-        // It is replaced as a whole.
+        // Poisoning is harmless, since the value is only replaced whole.
         let mut measured = self.measured.lock().unwrap_or_else(PoisonError::into_inner);
         measured.take_if(|(at, _)| at.elapsed() > FRESH);
         measured.get_or_insert_with(|| (Instant::now(), used().unwrap_or(0))).1 > limit
     }
 }
 
-/// `used_memory`: the resident memory of the process, without the pages of files.
+/// Returns `used_memory`: the resident memory of the process, without mapped files.
 fn used() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
     Some(line.strip_suffix("kB")?.trim().parse::<u64>().ok()? * 1024)
 }
 
-/// A size in Redis's units.
+/// Parses a size in Redis's units.
 fn bytes(word: &[u8]) -> Option<u64> {
     let text = str::from_utf8(word).ok()?.to_ascii_lowercase();
     let (digits, unit) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());

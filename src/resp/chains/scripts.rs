@@ -1,19 +1,19 @@
-//! The scripts that a node remembers. Clients load one again when they hear `NOSCRIPT`.
+//! A node's script cache. Clients load a script again when they get `NOSCRIPT`.
 
 use chainring_model::kv::Value;
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// How many bytes of scripts are remembered. The oldest ones go first.
+/// Capacity of the cache. The oldest scripts are evicted first.
 const MAX_BYTES: usize = 32 << 20;
 
-/// What a script counts for beside its text.
+/// Bytes charged per script in addition to its text.
 const OVERHEAD: usize = 128;
 
 /// The SHA-1 of a script, in hex digits of lower case.
 type Sha = [u8; 40];
 
-/// Scripts by their SHA-1. Each is held as it travels: the SHA-1, and then the text.
+/// Scripts by SHA-1, each in the form used in batches: the SHA-1 followed by the text.
 #[derive(Default)]
 pub(in crate::resp) struct Scripts(Mutex<Cache>);
 
@@ -25,17 +25,17 @@ struct Cache {
 }
 
 impl Scripts {
-    /// The script with this SHA-1, in either case.
+    /// Looks a script up by its SHA-1, in upper or lower case.
     pub fn get(&self, sha: &[u8]) -> Option<Value> {
         let mut sha = Sha::try_from(sha).ok()?;
         sha.make_ascii_lowercase();
         self.cache().by_sha.get(&sha).cloned()
     }
 
-    /// Remembers a script.
+    /// Compiles a script and adds it to the cache.
     ///
     /// # Errors
-    /// The encoded reply to one that does not compile.
+    /// The encoded error reply, if the script does not compile.
     pub fn load(&self, text: &[u8]) -> Result<Value, Vec<u8>> {
         let sha = chainring_commands::script_sha(text);
         if let Some(known) = self.get(&sha) {
@@ -47,12 +47,12 @@ impl Scripts {
         Ok(script)
     }
 
-    /// How many are remembered.
+    /// Returns the number of cached scripts.
     pub fn count(&self) -> usize {
         self.cache().by_sha.len()
     }
 
-    /// Forgets all of them.
+    /// Empties the cache.
     pub fn flush(&self) {
         *self.cache() = Cache::default();
     }

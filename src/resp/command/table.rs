@@ -15,12 +15,12 @@ type Intercept = fn(&mut Call<'_>) -> Option<Reply>;
 
 /// The commands of one kind of server.
 pub(in crate::resp) struct Table {
-    /// The commands that it has, in the order of `COMMAND` and the manual.
+    /// The supported commands, in the order of `COMMAND` and the manual.
     pub commands: Vec<&'static Command>,
     pub intercept: Intercept,
-    /// The same commands, by the hash of their names.
+    /// The supported commands, by the hash of their names.
     buckets: Vec<Vec<&'static Command>>,
-    /// The commands that it lacks because they need a chain.
+    /// The commands that this server refuses because they need a chain.
     lacking: Vec<&'static Command>,
 }
 

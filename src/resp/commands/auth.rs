@@ -1,8 +1,8 @@
-//! `AUTH`: makes a client a user.
+//! `AUTH`: logs a client in.
 //!
-//! A password that was right before is known at once. Another one is looked at on a thread of its
-//! own, and the connection carries out nothing until that is over: what stands behind `AUTH` in a
-//! pipeline may be allowed or not.
+//! A password that was verified before is accepted at once. Any other is hashed on a separate
+//! thread. The connection executes nothing meanwhile, because the result decides whether the rest
+//! of a pipeline is allowed.
 
 use crate::resp::client::Client;
 use crate::resp::command::{Action, Call, Command, CommandResult, OPEN};
@@ -47,23 +47,23 @@ fn auth(call: &mut Call<'_>) -> CommandResult {
     login.then(call, |_| Reply::OK)
 }
 
-/// How much of a name or password can make a difference.
+/// Bytes kept of a name or password: one more than any valid one has.
 const KEPT: usize = LONGEST + 1;
 
-/// A name and a password, as they came.
+/// Credentials that a client has sent.
 pub(super) struct Login {
     user: Vec<u8>,
     password: Vec<u8>,
 }
 
 impl Login {
-    /// No user has a longer name or password than is kept of these: they may wait for long.
+    /// Copies the credentials, truncated to bound their memory while they wait for verification.
     pub(super) fn new(user: &[u8], password: &[u8]) -> Self {
         let [user, password] = [user, password].map(|word| word[..word.len().min(KEPT)].to_vec());
         Login { user, password }
     }
 
-    /// Lets the client in if the password is right, and then does what makes the reply.
+    /// Logs the client in if the password is right, and then calls `reply`.
     pub(super) fn then(
         self,
         call: &Call<'_>,

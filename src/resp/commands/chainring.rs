@@ -1,5 +1,4 @@
-//! `CHAINRING`: what only Chainring has. `STATUS` tells of the node; the others are an operator's
-//! orders.
+//! `CHAINRING`: a node's status and backups, and operators' requests to change the membership.
 
 use super::backup::BACKUP;
 use crate::resp::Order;
@@ -132,7 +131,7 @@ fn reform(call: &mut Call<'_>) -> CommandResult {
     order(call, Order::Reform(epoch(call)?, actors(call)?))
 }
 
-/// The ids of actors after the epoch.
+/// Parses the actor ids that follow the epoch.
 fn actors(call: &Call<'_>) -> Result<Vec<u32>, Reply> {
     let actor = |at| u32::try_from(call.integer(at)?).map_err(|_| NOT_AN_INTEGER);
     (3..call.words.len()).map(actor).collect()
@@ -142,7 +141,7 @@ fn epoch(call: &Call<'_>) -> Result<u64, Reply> {
     u64::try_from(call.integer(2)?).map_err(|_| NOT_AN_INTEGER)
 }
 
-/// Passes on what an operator wants.
+/// Submits an operator's request to the service.
 fn order(call: &Call<'_>, order: Order) -> CommandResult {
     done(call.service.order(order))
 }

@@ -276,7 +276,7 @@ fn on_or_off(call: &Call<'_>) -> Result<bool, Reply> {
     }
 }
 
-/// The arguments of `CLIENT LIST`.
+/// Parses the arguments of `CLIENT LIST`.
 fn to_list(words: &Words<'_>) -> Result<Filter, Reply> {
     let mut choice = Filter::default();
     match words {
@@ -296,7 +296,8 @@ fn to_list(words: &Words<'_>) -> Result<Filter, Reply> {
     Ok(choice)
 }
 
-/// The arguments of `CLIENT KILL`, and whether they are of the old form, an address by itself.
+/// Parses the arguments of `CLIENT KILL`. Also returns whether they have the old form, a lone
+/// address.
 fn to_kill(words: &Words<'_>, own: u64, users: &[String]) -> Result<(Filter, bool), Reply> {
     let mut choice = Filter::default();
     if let [peer] = words {
@@ -334,7 +335,7 @@ fn to_kill(words: &Words<'_>, own: u64, users: &[String]) -> Result<(Filter, boo
     Ok((choice, false))
 }
 
-/// Narrows a choice to the clients of a type. None here is a master or a replica.
+/// Narrows a filter to one client type. No client here is a master or a replica.
 fn choose_type(choice: &mut Filter, kind: &[u8]) -> Result<(), Reply> {
     match &kind.to_ascii_lowercase()[..] {
         b"normal" => choice.listens = Some(false),

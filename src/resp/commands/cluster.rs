@@ -1,4 +1,4 @@
-//! `CLUSTER`: how client libraries of cluster mode find a node that lives.
+//! `CLUSTER`: lets client libraries in cluster mode find a live node.
 //!
 //! Such a library asks which node has which of 16,384 slots, sends each command to the node that
 //! has its key's slot, and asks another node when that one dies. Here every node serves every key.
@@ -130,12 +130,12 @@ pub(super) const READWRITE: Command = Command {
 /// How many slots Redis has.
 const SLOT_COUNT: u16 = 16_384;
 
-/// What a node tells of the cluster.
+/// The cluster's topology as this node reports it.
 #[derive(Clone, Debug, Eq, PartialEq)]
 struct Nodes {
     /// The node that was asked.
     own: Address,
-    /// All that are there, as far as it knows. The first one is the master.
+    /// The nodes believed to be alive. The first is reported as the master.
     all: Vec<Address>,
     is_cut_off: bool,
 }
@@ -150,7 +150,7 @@ impl Nodes {
         nodes
     }
 
-    /// The node that was asked, and those of the others that are not gone.
+    /// Lists this node and the others that are not in `gone`, sorted by address.
     fn there(own: Address, others: Vec<(u32, Address)>, gone: &BTreeSet<u32>) -> Self {
         let others = others.into_iter().filter(|(node, _)| !gone.contains(node));
         let mut all: Vec<_> = others.map(|(_, address)| address).chain([own.clone()]).collect();
@@ -158,7 +158,7 @@ impl Nodes {
         Nodes { own, all, is_cut_off: false }
     }
 
-    /// The reply to `CLUSTER SLOTS`.
+    /// Builds the reply to `CLUSTER SLOTS`.
     fn slots(&self) -> Reply {
         if self.all.is_empty() {
             return Reply::Array(Vec::new());
@@ -171,7 +171,7 @@ impl Nodes {
         Reply::Array(vec![Reply::Array(range.collect())])
     }
 
-    /// The reply to `CLUSTER SHARDS`.
+    /// Builds the reply to `CLUSTER SHARDS`.
     fn shards(&self) -> Reply {
         let node = |(number, node): (usize, &Address)| {
             map(vec![
@@ -189,7 +189,7 @@ impl Nodes {
         Reply::Array(vec![map(vec![("slots", slots), ("nodes", Reply::Array(nodes))])])
     }
 
-    /// The reply to `CLUSTER INFO`.
+    /// Builds the reply to `CLUSTER INFO`.
     fn info(&self) -> String {
         let (state, failed) = if self.is_cut_off { ("fail", SLOT_COUNT) } else { ("ok", 0) };
         let lines = [
@@ -205,7 +205,7 @@ impl Nodes {
     }
 }
 
-/// The first slot and the last one.
+/// Returns the first and the last slot.
 fn range() -> [Reply; 2] {
     [Reply::Integer(0), Reply::Integer((SLOT_COUNT - 1).into())]
 }
@@ -218,7 +218,7 @@ fn port(node: &Address) -> Reply {
     Reply::Integer(node.port().into())
 }
 
-/// What all nodes call a node, by 40 hexadecimal digits: its address.
+/// Derives a node's id of 40 hex digits from its address, so that all nodes agree on it.
 fn id(node: &Address) -> String {
     let host = match node.socket().map(|socket| socket.ip()) {
         Some(IpAddr::V4(ip)) => ip.to_ipv6_mapped().into(),
@@ -228,8 +228,8 @@ fn id(node: &Address) -> String {
     format!("{host:032x}{:08x}", node.port())
 }
 
-/// Redis' slot of a key: a checksum (CRC-16/XMODEM) of what stands in its first braces, or of the
-/// whole key where nothing does.
+/// Computes Redis's slot of a key: the CRC-16/XMODEM of its hash tag, or of the whole key if it has
+/// none.
 fn slot(key: &[u8]) -> u16 {
     let of_braces = || {
         let begin = key.iter().position(|byte| *byte == b'{')? + 1;
@@ -251,7 +251,7 @@ mod tests {
         text.parse().expect("an address")
     }
 
-    /// What node 2 of three tells, of which these are gone.
+    /// Returns the topology that node 2 of three reports when the nodes in `gone` have failed.
     fn told(gone: &[u32]) -> Nodes {
         let others = [(1, "10.0.0.1:6379"), (3, "10.0.0.3:6379")];
         let others = others.map(|(node, at)| (node, address(at))).to_vec();

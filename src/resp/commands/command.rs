@@ -1,4 +1,4 @@
-//! `COMMAND`: the table of commands, told to programs and to people.
+//! `COMMAND`: describes the command table to clients.
 //!
 //! `redis-cli` takes its hints from `COMMAND DOCS` while one types.
 
@@ -94,7 +94,7 @@ const LIST: Command = Command {
     ..Command::NEW
 };
 
-/// What access control calls kinds of commands, in Redis' order. Of some there is no command here.
+/// Redis's ACL categories, in its order. Some have no command here.
 pub(super) const CATEGORIES: [&str; 21] = [
     "keyspace",
     "read",
@@ -123,7 +123,7 @@ fn count(call: &mut Call<'_>) -> CommandResult {
     Ok(Action::Reply(Reply::count(call.table.commands.len())))
 }
 
-/// `COMMAND LIST [FILTERBY …]`.
+/// Answers `COMMAND LIST [FILTERBY …]`.
 fn list(call: &Call<'_>, filter: &Words<'_>) -> Result<Reply, Reply> {
     let all = call.table.rows();
     let chosen: Vec<_> = match filter {
@@ -148,7 +148,7 @@ fn list(call: &Call<'_>, filter: &Words<'_>) -> Result<Reply, Reply> {
     Ok(Reply::Array(chosen.into_iter().map(|(name, _)| Reply::text(&name)).collect()))
 }
 
-/// `COMMAND GETKEYS command [arg …]`.
+/// Answers `COMMAND GETKEYS command [arg …]`.
 fn keys_of(call: &Call<'_>, words: &Words<'_>) -> Result<Reply, Reply> {
     let (command, _) =
         find_full(call.table, words[0]).ok_or(Reply::error("ERR Invalid command specified"))?;
@@ -166,7 +166,7 @@ fn keys_of(call: &Call<'_>, words: &Words<'_>) -> Result<Reply, Reply> {
     Ok(Reply::bulks(keys))
 }
 
-/// `COMMAND INFO [name …]`, and `COMMAND` with no name.
+/// Answers `COMMAND INFO [name …]`, and plain `COMMAND`.
 fn info(table: &Table, names: &Words<'_>) -> Reply {
     if names.is_empty() {
         return Reply::Array(table.commands.iter().map(|command| command.info(None)).collect());
@@ -178,7 +178,7 @@ fn info(table: &Table, names: &Words<'_>) -> Reply {
     Reply::Array(names.iter().map(found).collect())
 }
 
-/// `COMMAND DOCS [name …]`; names that are not known are left out.
+/// Answers `COMMAND DOCS [name …]`, skipping unknown names.
 fn docs(table: &Table, names: &Words<'_>) -> Reply {
     if names.is_empty() {
         return Reply::Map(table.commands.iter().map(|command| command.docs(None)).collect());
@@ -187,7 +187,7 @@ fn docs(table: &Table, names: &Words<'_>) -> Reply {
     Reply::Map(found.map(|(command, container)| command.docs(container)).collect())
 }
 
-/// Finds `get` and `client|id`.
+/// Finds a row and its container's name by a full name, such as `get` or `client|id`.
 fn find_full(table: &Table, name: &[u8]) -> Option<(&'static Command, Option<&'static str>)> {
     let find = |name| table.find(name);
     match name.iter().position(|byte| *byte == b'|') {
@@ -201,7 +201,7 @@ fn find_full(table: &Table, name: &[u8]) -> Option<(&'static Command, Option<&'s
 }
 
 impl Command {
-    /// What access control calls its kind: those of [`CATEGORIES`] that it belongs to.
+    /// Returns the ACL [`CATEGORIES`] that the command belongs to.
     pub(super) fn categories(&self) -> Vec<&'static str> {
         let belongs = |category: &str| match category {
             "read" => self.flags.needs.has(Rights::READ),
@@ -218,7 +218,7 @@ impl Command {
         CATEGORIES.into_iter().filter(|category| belongs(category)).collect()
     }
 
-    /// The entry of `COMMAND` and `COMMAND INFO`.
+    /// Builds the command's entry in `COMMAND` and `COMMAND INFO`.
     fn info(&self, container: Option<&str>) -> Reply {
         let (first, last, step) = self.keys;
         let categories = self.categories().into_iter();
@@ -239,7 +239,7 @@ impl Command {
         ])
     }
 
-    /// The entry of `COMMAND DOCS`: a name and a map.
+    /// Builds the command's entry in `COMMAND DOCS`: a name and a map.
     fn docs(&self, container: Option<&str>) -> (Reply, Reply) {
         let mut docs = vec![
             ("summary", Reply::text(self.summary)),

@@ -77,18 +77,17 @@ const RESETSTAT: Command = Command {
     ..Command::NEW
 };
 
-/// The settings that `CONFIG` knows. One that a connection chooses for itself is a field of
-/// [`Settings`](crate::resp::settings::Settings). Those of the slow log are the node's, and the
-/// others cannot be changed.
+/// The settings that `CONFIG` knows. The read policy belongs to a connection, and `maxmemory` and
+/// the slow log's settings to the node. The others are read-only.
 #[derive(Clone, Copy, Debug)]
 enum Parameter {
     /// Redis' append-only file. Every acknowledged write is on disk here, so it is on.
     AppendOnly,
-    /// How many there are.
+    /// The number of databases.
     Databases,
-    /// The most connections.
+    /// The maximum number of connections.
     MaxClients,
-    /// Above it, the node refuses commands that add data.
+    /// Memory use above which the node refuses commands that add data.
     MaxMemory,
     /// Nothing is evicted.
     MaxMemoryPolicy,
@@ -96,17 +95,17 @@ enum Parameter {
     MaxBulk,
     /// Which replica may answer the reads of this connection.
     ReadPolicy,
-    /// Redis' snapshots, which there are none of.
+    /// Redis's snapshot schedule, which is always empty.
     Save,
     /// From how many microseconds on a command is slow.
     SlowerThan,
     /// How many slow commands are kept.
     SlowLogLength,
-    /// Idle connections stay.
+    /// The idle timeout, always 0: idle connections stay open.
     Timeout,
 }
 
-/// What `read-policy` can be.
+/// The values of `read-policy`.
 const POLICIES: [(&str, Reads); 3] =
     [("tail", Reads::Tail), ("any", Reads::Any), ("eventual", Reads::Eventual)];
 
@@ -184,7 +183,7 @@ fn get(call: &mut Call<'_>) -> CommandResult {
         return Ok(Action::Reply(Reply::Map(pairs)));
     };
     Action::exclusive(|_, _| async move {
-        // The other settings are told while the chain is down, too.
+        // The timeout lets the other settings be returned while the chain is down.
         let flags = tokio::time::timeout(NOTIFY_TIME, notifications(&chains)).await;
         pairs.extend(flags.ok().flatten().map(|flags| (Reply::text(NOTIFY), flags)));
         Reply::Map(pairs)

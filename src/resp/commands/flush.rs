@@ -1,4 +1,4 @@
-//! `FLUSHALL`: every key is deleted, each by an operation of its own.
+//! `FLUSHALL` and `FLUSHDB`: delete all keys, a page at a time.
 //!
 //! No operation empties a cluster at one moment. A flush lists the keys page by page, and deletes
 //! the keys of a page side by side, a few at a time. So it deletes each key that was acknowledged
@@ -59,10 +59,10 @@ pub(super) const FLUSH_HOW: Argument = Argument::new(
 )
 .optional();
 
-/// How many keys are deleted side by side.
+/// Maximum number of concurrent deletes.
 const CONCURRENCY: usize = 64;
 
-/// What became of the keys so far.
+/// Counts of the deletes so far, by outcome.
 #[derive(Clone, Copy, Debug, Default)]
 struct Tally {
     deleted: u64,
@@ -70,7 +70,7 @@ struct Tally {
     unknown: u64,
 }
 
-/// Whether these words are `ASYNC`, `SYNC` or nothing.
+/// Returns whether the arguments are `ASYNC`, `SYNC` or nothing.
 pub(super) fn is_how(words: &Words<'_>) -> bool {
     let is_known =
         |how: &[u8]| how.eq_ignore_ascii_case(b"async") || how.eq_ignore_ascii_case(b"sync");
@@ -136,14 +136,14 @@ async fn flush(service: &dyn DynService, db: Option<u8>, page: usize) -> Reply {
 impl Tally {
     fn count(&mut self, outcome: &Outcome) {
         match outcome {
-            // One that another client deleted first is gone as well.
+            // A key that another client deleted first counts as deleted.
             Outcome::Done | Outcome::Refused(Refusal::Absent) => self.deleted += 1,
             Outcome::Unknown => self.unknown += 1,
             _ => self.refused += 1,
         }
     }
 
-    /// The reply where not all is done.
+    /// Builds the error for a flush that stopped early.
     fn stopped(self) -> Reply {
         let Tally { deleted, refused, unknown } = self;
         if deleted + unknown == 0 {

@@ -34,7 +34,7 @@ pub(super) const HELLO: Command = Command {
     ..Command::NEW
 };
 
-/// What a client asks for by `HELLO`.
+/// The parsed arguments of `HELLO`.
 #[derive(Default)]
 struct HelloOptions {
     protocol: Option<Protocol>,
@@ -49,7 +49,7 @@ const NO_AUTH: Reply = Reply::error(
 );
 
 fn hello(call: &mut Call<'_>) -> CommandResult {
-    // Nothing of it is done where anything of it is wrong.
+    // Parse all options first, so that none is applied if one is invalid.
     let HelloOptions { protocol, login, name } = HelloOptions::of(&call.words[1..])?;
     let log_in_default = move |client: &Client| {
         if let Some(name) = name {
@@ -67,7 +67,7 @@ fn hello(call: &mut Call<'_>) -> CommandResult {
     }
 }
 
-/// What the server says of itself.
+/// Builds the reply to `HELLO`.
 fn about(client: &Client) -> Reply {
     let pair = |name: &str, reply| (Reply::text(name), reply);
     Reply::Map(vec![
@@ -82,7 +82,7 @@ fn about(client: &Client) -> Reply {
 }
 
 impl HelloOptions {
-    /// The arguments of `HELLO`.
+    /// Parses the arguments of `HELLO`.
     fn of(words: &Words<'_>) -> Result<Self, Reply> {
         let Some((version, mut options)) = words.split_first() else {
             return Ok(HelloOptions::default());

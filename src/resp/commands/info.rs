@@ -1,9 +1,8 @@
-//! `INFO`: what a node has to say about itself, in Redis' sections and words.
+//! `INFO`: a node's statistics, with Redis's section and field names.
 //!
-//! Monitoring knows the lines by name, and a line that is missing reads as zero there, or ends the
-//! program. So every section of Redis 7.2 has at least the lines that are asked for, each with what
-//! is true here; there is no line for what is not measured. Behind them come the sections of the
-//! service.
+//! Monitoring tools look fields up by name, and read a missing one as zero or crash. So each
+//! section of Redis 7.2 has at least the fields that such tools use, with true values; a field that
+//! is not measured is omitted. The service's own sections follow.
 //!
 //! `# Keyspace` counts the keys of the whole cluster. On a ring that is a walk through all of them,
 //! and monitoring asks every few seconds. So the count is remembered. It is taken again when it is
@@ -48,13 +47,13 @@ pub(super) const INFO: Command = Command {
     ..Command::NEW
 };
 
-/// The version of Redis whose manners clients may expect.
+/// The Redis version whose behaviour clients may expect.
 const REDIS_DIALECT: &str = "7.2.0";
 
-/// How long `INFO` waits for a count of keys that is under way; an older one is told then.
+/// How long `INFO` waits for a key count before it reports the previous one.
 const COUNT_TIME: Duration = Duration::from_millis(500);
 
-/// How old a count may be at least.
+/// Minimum time for which a key count is cached.
 const FRESH: Duration = Duration::from_secs(1);
 
 /// A count of keys is cached for this multiple of the time that it took.
@@ -63,11 +62,11 @@ const CACHE_FACTOR: u32 = 20;
 /// Which sections are wanted.
 #[derive(Clone, Debug)]
 struct Wanted {
-    /// In lower case.
+    /// The requested section names, in lower case.
     names: Vec<String>,
 }
 
-/// How much of a name is looked at.
+/// Bytes kept of a requested section name.
 const LONGEST: usize = 64;
 
 /// The sections that `INFO` without arguments leaves out, as in Redis.
@@ -104,9 +103,9 @@ fn info(call: &mut Call<'_>) -> CommandResult {
 }
 
 impl Wanted {
-    /// The arguments of `INFO`.
+    /// Parses the arguments of `INFO`.
     fn of(words: &Words<'_>) -> Self {
-        // No section has a longer name, and they may wait.
+        // Truncate to bound memory while the command waits. No section has a longer name.
         let kept = words.iter().map(|word| &word[..word.len().min(LONGEST)]);
         let names: Vec<_> =
             kept.map(|word| String::from_utf8_lossy(word).to_ascii_lowercase()).collect();
@@ -122,7 +121,7 @@ impl Wanted {
     }
 }
 
-/// The lines of `# Keyspace` in a cluster of chains; the last ones if that takes too long.
+/// Returns the `# Keyspace` fields of a cluster of chains, or the previous ones after a timeout.
 async fn databases(chains: &Chains, shared: &Shared) -> Lines {
     let _ = tokio::time::timeout(COUNT_TIME, count_databases(chains, shared)).await;
     shared.memo.databases().clone()
@@ -138,7 +137,8 @@ async fn count_databases(chains: &Chains, shared: &Shared) -> Option<u64> {
     Some(counts.values().map(|[keys, _]| keys).sum())
 }
 
-/// How many keys there are, as of a moment ago; `None` where that could not be found out yet.
+/// Returns the cached key count, after refreshing it if it is stale. `None` if no count has
+/// succeeded yet.
 async fn count(service: &Arc<dyn DynService>, shared: &Arc<Shared>) -> Option<u64> {
     let counted = &shared.memo.counted;
     let mut begins = false;
@@ -174,12 +174,12 @@ async fn count(service: &Arc<dyn DynService>, shared: &Arc<Shared>) -> Option<u6
     }
     let mut counts = counted.subscribe();
     let done = counts.wait_for(|count| count.is_some_and(|count| !count.is_counting));
-    // Where it takes longer, what was known before is told.
+    // After a timeout, the previous count is returned.
     let _ = tokio::time::timeout(COUNT_TIME, done).await;
     (*counted.borrow()).filter(|count| count.is_known).map(|count| count.keys)
 }
 
-/// The reply to `INFO`.
+/// Builds the reply to `INFO`.
 fn reply(
     wanted: &Wanted,
     service: &dyn DynService,
@@ -187,7 +187,7 @@ fn reply(
     local: SocketAddr,
     keys: &Lines,
 ) -> Reply {
-    // Only what is wanted is found out: some of it is in files of the kernel.
+    // Sections are computed lazily, since some read files in `/proc`.
     let sections: [(&str, &dyn Fn() -> Lines); 13] = [
         ("Server", &|| server(shared, local)),
         ("Clients", &|| clients(shared)),
@@ -220,7 +220,7 @@ fn reply(
     Reply::verbatim(text)
 }
 
-/// The fields that metrics and the live page are made of. Counters are totals since the start.
+/// Returns the fields for the metrics and the live page. Counters are totals since the start.
 pub(in crate::resp) fn figures(shared: &Shared) -> Lines {
     let process = vec![
         line("chainring_version", env!("CARGO_PKG_VERSION")),
@@ -279,8 +279,8 @@ fn clients(shared: &Shared) -> Lines {
     all
 }
 
-/// What the process holds. (Pages of the store that the system keeps in memory count as resident,
-/// and not as used.)
+/// Returns the process's memory fields. Mapped pages of the store count as resident, but not as
+/// used.
 fn memory() -> Lines {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let system = fs::read_to_string("/proc/meminfo").unwrap_or_default();
@@ -297,7 +297,7 @@ fn memory() -> Lines {
     ];
     let mut all = Vec::new();
     for (name, bytes) in figures {
-        // Where there is no such file the line is missing: it is no zero.
+        // Without `/proc` the field is omitted, since zero would be wrong.
         let Some(bytes) = bytes else { continue };
         all.extend([line(name, bytes), line(&format!("{name}_human"), people(bytes))]);
     }
@@ -313,7 +313,7 @@ fn memory_settings(shared: &Shared) -> Lines {
     all
 }
 
-/// A number of bytes as Redis shows it to people.
+/// Formats a size as in Redis's `_human` fields.
 fn people(bytes: u64) -> String {
     let units = [("T", 40), ("G", 30), ("M", 20), ("K", 10)];
     match units.iter().find(|(_, power)| bytes >= 1 << power) {
@@ -322,8 +322,8 @@ fn people(bytes: u64) -> String {
     }
 }
 
-/// What is acknowledged is on disk; there are no snapshots, and nothing is loaded before a node
-/// serves.
+/// Returns constant fields: acknowledged writes are on disk, there are no snapshots, and a node
+/// loads nothing before it serves.
 fn persistence() -> Lines {
     lines(&[
         ("loading", "0"),
@@ -347,14 +347,14 @@ fn stats(shared: &Shared) -> Lines {
     all
 }
 
-/// How many connections listen for messages, and to how many channels and patterns.
+/// Returns the numbers of subscribers, subscribed channels and subscribed patterns.
 fn subscribers(shared: &Shared) -> [usize; 3] {
     shared.chains.as_ref().map(|chains| chains.events().subscribers.totals()).unwrap_or_default()
 }
 
-/// Every node takes reads and writes of every key, so each is a master to clients, and none has
-/// replicas to which they could go instead. Which node replicates what is in the sections behind.
-/// A node that is cut off is a replica without a master, which clients leave.
+/// Reports the node as a master without replicas, since every node serves every key. The service's
+/// sections show the real replication. A node that is cut off reports itself as a replica without a
+/// master, so that clients leave it.
 fn replication(shared: &Shared, is_cut_off: bool) -> Lines {
     let mut all = match is_cut_off {
         true => lines(&[("role", "slave"), ("master_link_status", "down")]),
@@ -374,10 +374,10 @@ fn replication(shared: &Shared, is_cut_off: bool) -> Lines {
     all
 }
 
-/// Processor time, from the kernel's count of it.
+/// Returns the process's CPU times from `/proc`.
 fn cpu() -> Lines {
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // Behind the name of the program, which may have spaces in it, and ends with a bracket.
+    // Skip the program's name, which may contain spaces and ends with a parenthesis.
     let fields: Vec<&str> = stat.rsplit(") ").next().unwrap_or_default().split(' ').collect();
     let ticks = rustix::param::clock_ticks_per_second().max(1) as f64;
     let seconds = |at: usize| Some(fields.get(at)?.parse::<f64>().ok()? / ticks);

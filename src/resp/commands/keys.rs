@@ -47,7 +47,7 @@ async fn list(service: &dyn DynService, shared: &Shared, wanted: &Wanted) -> Rep
             Some(position) => from = position,
             None => return Reply::Array(keys),
         }
-        // A long scan of a fast service lets others have the thread.
+        // Yield, since a service that answers at once would let this loop hold the thread.
         tokio::task::yield_now().await;
     }
 }

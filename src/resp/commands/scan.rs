@@ -43,25 +43,25 @@ pub(super) const SCAN: Command = Command {
     ..Command::NEW
 };
 
-/// The page that is asked for.
+/// The parsed arguments of `SCAN`.
 #[derive(Debug)]
 struct Page {
     cursor: u64,
     wanted: Wanted,
-    /// How many keys are looked at.
+    /// The number of keys to examine.
     count: usize,
     /// The name of the type that is asked for.
     kind: Option<Vec<u8>>,
 }
 
-/// Which keys a client is told of.
+/// Selects the keys that a listing returns.
 #[derive(Debug)]
 pub(super) struct Wanted {
-    /// Those of this database.
+    /// The database to list.
     pub(super) db: u8,
-    /// That match.
+    /// The pattern that keys must match.
     pattern: Option<Pattern>,
-    /// And that this user may use.
+    /// The user whose key patterns must allow each key.
     user: Option<Arc<User>>,
 }
 
@@ -76,7 +76,7 @@ impl Wanted {
     }
 }
 
-/// How long a listing works before others have the thread.
+/// How long a listing runs before it yields the thread.
 const SLICE: Duration = Duration::from_millis(2);
 
 const NO_CURSOR: Reply = Reply::error(
@@ -97,7 +97,7 @@ impl Page {
                 return Err(SYNTAX);
             };
             match &option.to_ascii_uppercase()[..] {
-                // The last one counts, and it alone is compiled: there may be thousands.
+                // Only the last `MATCH` counts and is compiled: there may be thousands.
                 b"MATCH" => pattern = Some(argument),
                 b"COUNT" => {
                     let asked = call.integer(2 * at + 3)?;
@@ -136,7 +136,7 @@ impl Page {
     }
 }
 
-/// Puts those keys of a page that are wanted behind the others.
+/// Appends the keys of a page that pass the filter.
 pub(super) async fn matching(page: &ScanPage, wanted: &Wanted, into: &mut Vec<Reply>) {
     let mut end = Instant::now() + SLICE;
     for key in &page.keys {

@@ -78,7 +78,7 @@ fn load(chains: &Chains, text: &[u8]) -> Result<Value, Reply> {
     chains.scripts().load(text).map_err(|reply| Reply::encoded(&reply))
 }
 
-/// The script that an `EVAL` or `EVALSHA` calls.
+/// Finds or loads the script that an `EVAL` or `EVALSHA` calls.
 pub(super) fn called(chains: &Chains, spec: &Spec, words: &[&[u8]]) -> Result<Value, Reply> {
     if spec.name().starts_with("evalsha") {
         let unknown = Reply::error("NOSCRIPT No matching script. Please use EVAL.");
@@ -87,7 +87,7 @@ pub(super) fn called(chains: &Chains, spec: &Spec, words: &[&[u8]]) -> Result<Va
     load(chains, words[1])
 }
 
-/// The words of the same call as an `EVALSHA`: the text travels once for the whole batch.
+/// Rewrites a call as an `EVALSHA`, so that a batch carries the script's text only once.
 pub(super) fn by_sha<'a>(
     spec: &Spec,
     script: &'a Value,

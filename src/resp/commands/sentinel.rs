@@ -1,20 +1,17 @@
-//! `SENTINEL`: how client libraries find a node that lives.
+//! `SENTINEL`: lets client libraries find a live node.
 //!
-//! A library that is given several sentinels asks one after the other where the master is, until
-//! one of them answers, and asks again when its connection breaks. Here every node is a door to
-//! every key; so each is its own sentinel, and the master is the node that was asked: a node that
-//! answers lives. A client that lists all nodes as its sentinels therefore moves on to another node
-//! by itself when the one that it talks to dies. Whatever the master is called, the answer is the
-//! same; a client that asks for a list of all masters gets this node under each of
-//! [`memo::MASTERS`].
+//! A library with several sentinels asks each in turn for the master until one answers, and asks
+//! again when its connection breaks. Every node serves every key, so each acts as a sentinel and
+//! names itself as the master. A client that lists all nodes as sentinels thus fails over by
+//! itself. Any master name gets the same answer; a list of all masters shows this node under each
+//! of [`memo::MASTERS`].
 //!
 //! A node that is [cut off](crate::resp::Service::is_cut_off) knows no master, so that the library
 //! asks the next sentinel.
 //!
-//! Addresses are those of the cluster file, host names included, which clients have to be able to
-//! reach; where that says *any address of this machine*, it is the one at which the client is
-//! connected. A library that [subscribes](super::subscribe) to `+switch-master` hears when a node
-//! is gone.
+//! Addresses come from the cluster file, host names included, so clients must be able to reach
+//! them. A wildcard address is replaced by the one to which the client connected. A library that
+//! [subscribes](super::subscribe) to `+switch-master` is notified when a node fails.
 
 use crate::address::Address;
 use crate::resp::command::{Action, Call, Command, CommandResult, HELP, LOCAL};
@@ -144,14 +141,14 @@ const SLAVES: Command = Command {
 
 const MASTER_NAME: Argument = Argument::new("master-name", Kind::Text);
 
-/// The address of the node that was asked.
+/// Returns the address that this node advertises to the client.
 pub(super) fn own(call: &Call<'_>) -> Address {
     let own = call.service.announced(None).or_else(|| call.service.doors().own.map(Address::from));
-    // The port is the listener's own.
+    // For a wildcard address, use the address and port to which the client connected.
     own.filter(Address::is_specified).unwrap_or_else(|| call.client.local.into())
 }
 
-/// The other nodes that have an address to tell, by number.
+/// Returns the id and address of each other node whose address is not a wildcard.
 pub(super) fn others(call: &Call<'_>) -> Vec<(u32, Address)> {
     let told = |node, at| call.service.announced(Some(node)).unwrap_or(at);
     let others = call.service.doors().others.into_iter();
@@ -159,7 +156,7 @@ pub(super) fn others(call: &Call<'_>) -> Vec<(u32, Address)> {
     others.filter(|(_, address)| address.is_specified()).collect()
 }
 
-/// The connection is one to a sentinel, and may have named its master.
+/// Marks the connection as a Sentinel client's, and records the master name that it uses.
 fn note(call: &mut Call<'_>) {
     call.settings.is_of_sentinel = true;
     if let Some(name) = call.words.get(2) {
@@ -185,7 +182,7 @@ fn masters(call: &mut Call<'_>) -> CommandResult {
     Ok(Action::Reply(Reply::Array(memo::MASTERS.map(|name| master(call, name.as_bytes())).into())))
 }
 
-/// This node, by the name that the client has for its master.
+/// Describes this node as the master called `name`.
 fn master(call: &Call<'_>, name: &[u8]) -> Reply {
     let others = call.service.doors().others.len().to_string();
     let quorum = "1";
@@ -203,7 +200,7 @@ fn master(call: &Call<'_>, name: &[u8]) -> Reply {
     Reply::Map(fields)
 }
 
-/// The other nodes.
+/// Describes the other nodes as sentinels.
 fn sentinels(call: &mut Call<'_>) -> CommandResult {
     note(call);
     let others = others(call).into_iter();

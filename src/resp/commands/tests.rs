@@ -1,5 +1,4 @@
-//! The tests of the table, and what the tests of a command ask of it, without a connection and
-//! without a cluster.
+//! Tests of the command table, and helpers that run a command without a connection or a cluster.
 
 use super::{COMMANDS, OF_CHAINS};
 use crate::resp::command::{Action, Call, Command, CommandResult};
@@ -14,7 +13,7 @@ use chainring_model::kv::{Key, Op, Outcome, Refusal};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-/// No cluster.
+/// A service that is always unavailable.
 #[derive(Clone)]
 struct Nowhere;
 
@@ -36,7 +35,7 @@ impl Service for Nowhere {
     }
 }
 
-/// What a new connection, number 1, says at once: an error's text, or the reply.
+/// Runs a command as a new connection with id 1, and returns its immediate reply as text.
 pub(super) fn reply_to(line: &str) -> String {
     match done(line, true) {
         Ok(Action::Reply(reply)) | Err(reply) => text(reply),
@@ -92,7 +91,7 @@ fn the_table_has_no_name_twice_and_says_something_of_each() {
     }
 }
 
-/// Patterns of keys hold only where a row says which words are keys.
+/// Key patterns are enforced only for the key positions that a row declares.
 #[test]
 fn what_reads_or_writes_names_its_keys_or_is_known_to_concern_all() {
     let all = ["KEYS", "SCAN", "DBSIZE", "FLUSHALL", "FLUSHDB"];
@@ -104,7 +103,7 @@ fn what_reads_or_writes_names_its_keys_or_is_known_to_concern_all() {
     }
 }
 
-/// What a row promises by its arity its function may rely on, and on no more.
+/// A handler may rely on its row's arity, and on nothing more.
 #[test]
 fn no_command_panics_at_the_fewest_words_that_its_row_allows_or_at_a_few_more() {
     for (table, has_chains) in [(&OF_CHAINS, true), (&compat::TABLE, false)] {

@@ -87,12 +87,13 @@ pub(super) const UNWATCH: Command = Command {
     ..ROW
 };
 
-/// The commands that are carried out at once behind `MULTI`. The last is `CLIENT REPLY`.
+/// The commands that run at once after `MULTI` instead of being queued. The last is `CLIENT REPLY`.
 const IMMEDIATE: [&str; 7] = ["MULTI", "EXEC", "DISCARD", "WATCH", "QUIT", "RESET", "REPLY"];
 
 const NOT_INSIDE: Reply = Reply::error("ERR Command not allowed inside a transaction");
 
-/// The reply to a command that is queued, or refused, behind `MULTI`. `None` for any other.
+/// Queues or refuses a command after `MULTI`, and returns its reply. Returns `None` for a command
+/// that runs now.
 pub(super) fn queue(call: &mut Call<'_>) -> Option<Reply> {
     call.settings.transaction.steps.as_ref()?;
     let checked = check(call).map(drop);
@@ -117,8 +118,7 @@ pub(super) fn queue(call: &mut Call<'_>) -> Option<Reply> {
     }
 }
 
-/// Refuses what is unknown, has the wrong number of words, or is not allowed.
-/// Returns the command's [`step`].
+/// Checks a queued command's name, arity and rights. Returns its [`step`].
 fn check(call: &mut Call<'_>) -> Result<Option<&'static Spec>, Reply> {
     call.resolve()?;
     if ["SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "AUTH", "HELLO"].contains(&call.command.name) {
@@ -210,7 +210,7 @@ fn exec(call: &mut Call<'_>) -> CommandResult {
     if item.size() > ENTRY_BYTES { Err(TOO_LARGE) } else { Ok(Action::Run(item)) }
 }
 
-/// The keys of the steps of a transaction that begins in `db`, each with its database.
+/// Lists the keys of a transaction that starts in `db`, each with its database.
 fn keys_in_databases<'a>(
     mut db: u8,
     steps: &'a [Vec<&'a [u8]>],
@@ -223,7 +223,7 @@ fn keys_in_databases<'a>(
     })
 }
 
-/// The database that a step selects.
+/// Returns the database that a step selects, if it is a valid `SELECT`.
 fn selected(spec: &Spec, words: &[&[u8]]) -> Option<u8> {
     let db = number(words.get(1).filter(|_| spec.name() == "select")?)?;
     u8::try_from(db).ok().filter(|db| *db < DATABASES)
@@ -232,7 +232,7 @@ fn selected(spec: &Spec, words: &[&[u8]]) -> Option<u8> {
 /// Bounds the CPU time that `EXEC` takes at the client's node, which does nothing else meanwhile.
 struct Timer {
     began: Instant,
-    /// Reading the CPU time is a system call, so that waits until a millisecond has passed.
+    /// The thread's CPU time, first read after a millisecond because that takes a system call.
     cpu_began: Option<Duration>,
 }
 
@@ -258,7 +258,7 @@ impl Timer {
     }
 }
 
-/// What the steps of a transaction have come to so far.
+/// State accumulated while a transaction's steps are encoded.
 struct Steps {
     db: u8,
     scripts: Vec<Value>,
@@ -276,8 +276,8 @@ impl Steps {
         run.literal(&bytes);
     }
 
-    /// # Errors
-    /// The reply to a step that the chain need not execute.
+    /// Encodes a step for the replicas. Returns `Err` with the reply if the node answers it
+    /// instead.
     fn add_command(
         &mut self,
         call: &mut Call<'_>,
@@ -286,7 +286,7 @@ impl Steps {
         run: &mut RunWriter,
     ) -> Result<(), Reply> {
         let call = &mut Call { words, settings: call.settings, ..*call };
-        // Its user may have lost rights since it was queued.
+        // Check again, since the user may have lost rights after the step was queued.
         let Some(spec) = check(call)? else {
             let Action::Reply(reply) = (call.row.run)(call)? else { return Err(NOT_INSIDE) };
             return Err(reply);

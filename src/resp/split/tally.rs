@@ -95,12 +95,12 @@ impl Tally {
         self.missing -= parts;
     }
 
-    /// Whether further parts need not be sent.
+    /// Returns whether the remaining parts need not be sent.
     pub fn is_given_up(&self) -> bool {
         self.error.is_some() || self.kind.is_read() && self.refused + self.unavailable > 0
     }
 
-    /// Whether each part has its reply or was skipped.
+    /// Returns whether each part has its reply or was skipped.
     pub fn is_whole(&self) -> bool {
         self.missing == 0
     }
@@ -169,7 +169,7 @@ mod tests {
         }
     }
 
-    /// What a reply for several keys must say: every way in which three operations can end.
+    /// Checks the merged reply for every combination of three outcomes.
     #[test]
     fn every_combination_says_what_was_changed_and_what_was_not() {
         let ends = [DONE, REFUSED, UNAVAILABLE, UNKNOWN];
@@ -247,7 +247,7 @@ mod tests {
         assert_eq!((tally.held(), tally.is_given_up()), (1, false));
         tally.take(2, UNAVAILABLE, 1 << 20);
         assert_eq!((tally.held(), tally.is_given_up()), (0, true));
-        // What was asked for already still comes.
+        // Replies to parts that were already sent still arrive.
         tally.take(1, value(), 1 << 20);
         tally.skip(57);
         assert!(tally.is_whole() && tally.held() == 0);

@@ -56,7 +56,7 @@ impl Histogram {
         self.micros.fetch_add(nanos.saturating_mul(count).div_ceil(1000), Relaxed);
     }
 
-    /// What it has counted so far.
+    /// Copies the current counts.
     pub fn snapshot(&self) -> Latencies {
         let buckets = self.buckets.each_ref().map(|bucket| bucket.load(Relaxed));
         Latencies { micros: self.micros.load(Relaxed), buckets }
@@ -64,18 +64,18 @@ impl Histogram {
 }
 
 impl Latencies {
-    /// How many durations there are.
+    /// Returns the number of recorded durations.
     pub fn count(&self) -> u64 {
         self.buckets.iter().sum()
     }
 
-    /// How many took at most so long. It is exact for 1, 2.5 and 5 times a power of ten.
+    /// Counts the durations up to `longest`. It is exact for 1, 2.5 and 5 times a power of ten.
     pub fn count_up_to(&self, longest: Duration) -> u64 {
         let buckets = BOUNDS.partition_point(|bound| u128::from(*bound) <= longest.as_nanos());
         self.buckets[..buckets].iter().sum()
     }
 
-    /// The upper bound of the bucket that holds this percentile. `None` if there are no durations.
+    /// Returns the upper bound of the bucket that holds this percentile, or `None` if empty.
     pub fn percentile(&self, percent: f64) -> Option<Duration> {
         let rank = ((self.count() as f64 * percent / 100.0).ceil() as u64).max(1);
         let mut seen = 0;
@@ -92,7 +92,7 @@ impl Latencies {
         self.buckets.iter_mut().zip(other.buckets).for_each(|(sum, count)| *sum += count);
     }
 
-    /// What has been added since an earlier moment.
+    /// Returns the increase since an earlier snapshot.
     pub fn since(&self, earlier: &Latencies) -> Latencies {
         let bucket = |at: usize| self.buckets[at].saturating_sub(earlier.buckets[at]);
         let micros = self.micros.saturating_sub(earlier.micros);

@@ -21,7 +21,7 @@ pub(in crate::resp) struct SlowLog {
 
 #[derive(Debug)]
 struct Entries {
-    /// With their ids, the newest first.
+    /// The logged commands with their ids, newest first.
     commands: VecDeque<(u64, SlowCommand)>,
     next_id: u64,
     max: usize,
@@ -32,7 +32,7 @@ struct Entries {
 pub(in crate::resp) struct SlowCommand {
     pub(in crate::resp) at: SystemTime,
     pub(in crate::resp) took: Duration,
-    /// As [`pack`] wrote them.
+    /// The command's arguments, encoded by [`pack`].
     pub(in crate::resp) packed: Vec<u8>,
     pub(in crate::resp) peer: SocketAddr,
     pub(in crate::resp) client: String,
@@ -49,7 +49,7 @@ impl SlowLog {
     /// The largest `slowlog-max-len`. An entry holds up to about 4 KiB.
     pub(in crate::resp) const LONGEST: usize = 10_000;
 
-    /// From which duration on a command is logged, unless the log is off.
+    /// Returns the duration from which a command is logged, or `None` if the log is off.
     #[inline]
     pub(in crate::resp) fn threshold(&self) -> Option<Duration> {
         u64::try_from(self.slower_than.load(Relaxed)).ok().map(Duration::from_micros)
@@ -62,7 +62,7 @@ impl SlowLog {
         *next_id += 1;
     }
 
-    /// The newest entries, with their ids.
+    /// Returns the newest entries, with their ids.
     pub(in crate::resp) fn newest(&self, count: usize) -> Vec<(u64, SlowCommand)> {
         self.entries().commands.iter().take(count).cloned().collect()
     }
@@ -75,7 +75,7 @@ impl SlowLog {
         self.entries().commands.clear();
     }
 
-    /// `slowlog-max-len`.
+    /// Returns `slowlog-max-len`.
     pub(in crate::resp) fn max_len(&self) -> usize {
         self.entries().max
     }
@@ -87,7 +87,7 @@ impl SlowLog {
     }
 
     fn entries(&self) -> MutexGuard<'_, Entries> {
-        // An entry is there whole, or not at all.
+        // Poisoning is harmless, since entries are only added or removed whole.
         self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -104,13 +104,14 @@ pub(in crate::resp) fn pack(words: &Words<'_>, out: &mut Vec<u8>) {
     }
 }
 
-/// If some words are left out, the last place says how many.
+/// Returns how many of `all` arguments are kept. If some are omitted, one position is left for
+/// their count.
 fn kept_words(all: usize) -> usize {
     if all > WORDS { WORDS - 1 } else { all }
 }
 
 impl SlowCommand {
-    /// The words as Redis shows them, without passwords.
+    /// Decodes the arguments as Redis shows them, with passwords redacted.
     pub(in crate::resp) fn words(&self) -> Vec<Vec<u8>> {
         let mut rest = &self.packed[..];
         let number = |rest: &mut &[u8]| {

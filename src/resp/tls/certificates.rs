@@ -21,7 +21,7 @@ pub(super) struct Identity {
     pub validity: Validity,
 }
 
-/// When a certificate is valid, and so are those between it and its authority.
+/// The period in which a certificate and all its intermediates are valid.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Validity {
     pub from: SystemTime,
@@ -29,7 +29,7 @@ pub(crate) struct Validity {
 }
 
 impl Validity {
-    /// Why it is not valid at this time, in words that follow "the certificate".
+    /// Returns why the certificate is invalid at `now`, as text that follows "the certificate".
     pub fn fault(&self, now: SystemTime) -> Option<String> {
         let date = humantime::format_rfc3339_seconds;
         if now > self.until {
@@ -111,7 +111,8 @@ fn time(field: AnyRef<'_>) -> der::Result<SystemTime> {
     Ok(UNIX_EPOCH + since_1970)
 }
 
-/// When a chain of certificates is valid. A root at its end does not count: clients have their own.
+/// Returns the period in which a whole certificate chain is valid. A root at its end does not
+/// count: clients have their own.
 fn validity(chain: &[CertificateDer<'_>]) -> Result<Validity, String> {
     let mut all: Option<Validity> = None;
     for der in chain {
@@ -135,8 +136,7 @@ fn validity(chain: &[CertificateDer<'_>]) -> Result<Validity, String> {
     all.ok_or_else(|| "there is no certificate".to_string())
 }
 
-/// What checks clients' certificates against the authorities in a file; without one, clients need
-/// no certificates.
+/// Builds the verifier of client certificates from a CA file. Without a file, clients need none.
 pub(super) fn verifier(client_ca: Option<&Path>) -> Result<Arc<dyn ClientCertVerifier>, String> {
     let Some(path) = client_ca else { return Ok(WebPkiClientVerifier::no_client_auth()) };
     let refused = |error: String| {
@@ -150,7 +150,7 @@ pub(super) fn verifier(client_ca: Option<&Path>) -> Result<Arc<dyn ClientCertVer
     verifier.build().map_err(|error| refused(error.to_string()))
 }
 
-/// What a new connection gets.
+/// Builds the rustls configuration for new connections.
 pub(super) fn configure(
     identity: &Identity,
     clients: &Arc<dyn ClientCertVerifier>,
@@ -168,10 +168,10 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
-/// The text of a file, as any editor has saved it.
+/// Reads a PEM file as text, tolerating the encodings that editors use.
 fn read_pem(path: &Path) -> Result<String, pem::Error> {
     match files::read_text(path) {
-        // What stands around the PEM blocks may be in any encoding.
+        // Text around the PEM blocks may be in any encoding.
         Err(error) if error.kind() == std::io::ErrorKind::InvalidData => {
             std::fs::read(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
         }
@@ -180,7 +180,7 @@ fn read_pem(path: &Path) -> Result<String, pem::Error> {
     .map_err(pem::Error::Io)
 }
 
-/// The certificates in a file: one at least.
+/// Reads the certificates in a file, and fails if there is none.
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     let unread = |error| format!("cannot read certificates from {}: {error}", path.display());
     let pem = read_pem(path).map_err(unread)?;

@@ -7,7 +7,7 @@ use crate::resp::shared::Shared;
 use crate::resp::stats::{Baseline, CommandStats};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The counters of `# Stats`, since the start.
+/// Returns the counters of `# Stats` since the server started.
 pub(in crate::resp) fn totals(shared: &Shared) -> [(&'static str, u64); 13] {
     let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
     let Denied { passwords, commands, keys, channels } = shared.guard.denied();
@@ -28,20 +28,20 @@ pub(in crate::resp) fn totals(shared: &Shared) -> [(&'static str, u64); 13] {
     ]
 }
 
-/// `CONFIG RESETSTAT`.
+/// Makes the current totals the baseline, for `CONFIG RESETSTAT`.
 pub(in crate::resp) fn reset(shared: &Shared) {
     let (counters, stats) = (totals(shared).into(), &shared.stats);
     *stats.baseline() = Baseline { counters, commands: stats.commands(), errors: stats.errors() };
 }
 
-/// The counters of `# Stats`.
+/// Returns the counters of `# Stats` since the last reset.
 pub(super) fn stats(shared: &Shared) -> Lines {
     let (totals, baseline) = (totals(shared), shared.stats.baseline());
     let before = |name| baseline.counters.get(name).copied().unwrap_or(0);
     totals.map(|(name, total)| line(name, total.saturating_sub(before(name)))).into()
 }
 
-/// `# Commandstats`.
+/// Returns the fields of `# Commandstats`.
 pub(super) fn commands(shared: &Shared) -> Lines {
     let one = |(name, CommandStats { latencies, rejected, failed }): (String, _)| {
         let (calls, usec) = (latencies.count(), latencies.micros);
@@ -55,7 +55,7 @@ pub(super) fn commands(shared: &Shared) -> Lines {
     since_reset(shared).into_iter().filter_map(one).collect()
 }
 
-/// `# Latencystats`.
+/// Returns the fields of `# Latencystats`.
 pub(super) fn latencies(shared: &Shared) -> Lines {
     let one = |(name, stats): (String, CommandStats)| {
         let usec = |percent| Some(stats.latencies.percentile(percent)?.as_secs_f64() * 1e6);
@@ -66,7 +66,7 @@ pub(super) fn latencies(shared: &Shared) -> Lines {
     since_reset(shared).into_iter().filter_map(one).collect()
 }
 
-/// `# Errorstats`.
+/// Returns the fields of `# Errorstats`.
 pub(super) fn errors(shared: &Shared) -> Lines {
     let (totals, baseline) = (shared.stats.errors(), shared.stats.baseline());
     let one = |(code, total): (String, u64)| {
