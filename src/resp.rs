@@ -1,71 +1,67 @@
-//! The RESP front door: any Redis client can talk to a node.
+//! A node's Redis server.
 //!
-//! A [`Server`] listens on a TCP port, speaks RESP2 and RESP3, and hands commands to a [`Service`],
-//! which is the cluster. What a command *means* is not decided here. There are two ways:
+//! A [`Server`] listens on a TCP port, speaks RESP2 and RESP3, and passes commands on data to a
+//! [`Service`], which is the cluster. It answers commands such as `PING` and `CLIENT` by itself.
 //!
-//! - **Batches**, in a node, whose service has [`Chains`]. A command travels as its words, and the
-//!   replicas execute it by [`chainring_commands`]. Each command, transaction and script is atomic.
-//!   The commands of a connection take effect in the order in which they were sent, across all keys
-//!   of a chain, or for each key of a ring. `MGET`, `MSET`, `DEL` and `EXISTS` are split by keys if
-//!   they span chains or keys of a ring, or are too large for one batch.
-//! - **Operations**, for a service of your own. `GET`, `SET`, `DEL`, `INCR` and a few more are
-//!   translated into one [`Op`] for each key, and the [`Outcome`]s back into replies. Operations of
-//!   one connection on the *same* key happen in order, and those on different keys side by side.
+//! # The path of a command
 //!
-//! Replies come in the order of the commands. `SCAN`, `KEYS` and `FLUSHALL` wait for every command
-//! sent before them, and hold up those sent after.
+//! 1. `socket` reads bytes, through [`Tls`] if that is configured, and `wire` parses them.
+//! 2. `command` finds the command's row in the table, and checks its arity and the user's rights.
+//!    Without any [`User`], every client may do everything.
+//! 3. The row's handler in `commands` returns a reply, or an item for the cluster.
+//! 4. `connection` queues the items, and sends several at once, as a *run*, to [`Chains`].
+//! 5. The run travels in a batch, and [`chainring_commands`] executes it. That crate alone defines
+//!    what commands on data mean.
 //!
-//! **Three kinds of answers.** An operation that was refused changed nothing, and the reply is what
-//! Redis' would be, or one of the errors below. An operation whose deadline passed is neither done
-//! nor refused, and no Redis reply says so; it gets an error with a code word of its own:
+//! # Order and atomicity
+//!
+//! Replies come in the order of the commands. A connection's commands take effect in that order
+//! within each chain, or for each key of a ring. A command, transaction or script is atomic, with
+//! two exceptions:
+//!
+//! - `MGET`, `MSET`, `DEL`, `UNLINK` and `EXISTS` are split by keys if they span chains or keys of
+//!   a ring, or are too large for one batch.
+//! - `SCAN`, `KEYS`, `FLUSHALL` and `FLUSHDB` work a page at a time, and `DBSIZE` adds up several
+//!   chains or the pages of a ring. They wait for the connection's earlier commands, and hold up
+//!   its later ones.
+//!
+//! On a chain, a connection chooses the replica for its reads with `CONFIG SET read-policy`. Both
+//! `tail` and the default, `any`, are linearizable. `eventual` is not: it reads whatever the
+//! nearest member has committed. A ring always reads from a quorum.
+//!
+//! # Failures
 //!
 //! | reply | meaning |
 //! |---|---|
-//! | `UNKNOWN the operation may or may not have happened: …` | a write whose deadline passed, or, on a ring, one behind which too many others came before it was known. It may also happen later. Read the key before trying again, or use `SET … IFEQ` |
-//! | `UNKNOWN of N keys: …` | a write of several keys, of which some were carried out or may have been, and some were not: how many of which |
-//! | `UNKNOWN in a pipeline: …` | as `TRYAGAIN`, where another command of the pipeline is a write that was carried out or may be: some libraries would send all of it again |
-//! | `TRYAGAIN …` | nothing was changed: a read that no replica could answer in time, a write that waited behind operations that missed their deadline, or that a ring had not proposed by its deadline, or `SET … GET` that lost to other writers again and again |
-//! | `OOM command not allowed while …` | nothing was changed: the command may add something, and there is a disk that is nearly full. Reads and deletes go on |
-//! | `ERR value of N bytes is longer than …` | refused before it was sent anywhere; the connection goes on |
-//! | `ERR Protocol error: …` | bytes that make no sense, or a command beyond [`Limits::command_bytes`]; the connection ends |
+//! | `TRYAGAIN …` | Nothing was changed, for example because no replica answered in time. |
+//! | `UNKNOWN the operation …` | A write may have happened, or may still happen. |
+//! | `UNKNOWN of N keys: …` | A split write may be partly done. The text counts each outcome. |
+//! | `UNKNOWN in a pipeline: …` | This command changed nothing, but its pipeline may have. |
+//! | `OOM …` | A write was refused: a disk is nearly full, or `maxmemory` is exceeded. |
+//! | `ERR Protocol error: …` | The input is malformed or too long. The connection closes. |
 //!
-//! For a command on several keys the error counts them: carried out, not carried out, unknown
-//! (`MSET`, `DEL`), or how many could not be read (`MGET`, `EXISTS`). When one key could not be
-//! read, no further one is asked for.
+//! # Bounds
 //!
-//! **What is refused takes with it what depends on it.** Without batches, `MULTI` is
-//! refused, and so is every command up to `EXEC` or `DISCARD`. `CLIENT REPLY` is carried out, since
-//! without it replies would be taken for those of other commands.
+//! [`Limits`] bounds the connections, and each one's commands in flight and unsent replies. A
+//! connection at a bound is not read, so TCP slows its client down. A client that reads no replies
+//! may be sending its whole pipeline first, so it is read up to [`Limits::waiting_bytes`], and then
+//! closed. When all connections together exceed [`Limits::memory_bytes`], the largest are closed.
 //!
-//! **The value before**, without batches. There is no operation that writes and returns what was
-//! there, so `SET … GET` and `GETSET` are put together of several, as an
-//! [`Exchange`](chainring_model::front::Exchange) says, and are one linearizable operation all the
-//! same. An exchange that loses to other writers again and again is given up after
-//! [`Limits::exchange_tries`] or [`Limits::exchange_time`]; it has changed nothing and says
-//! `TRYAGAIN`. If it is unknown whether it has written, the command is unknown. There is no
-//! `GETDEL`: a delete that depends on the value would need an operation that the specification does
-//! not have.
+//! Pipelines and listings yield the thread after about 2 ms. A single handler is not interrupted,
+//! but `EXEC` gives up after 150 ms of CPU time. As in Redis, a request from a web page (`POST`,
+//! `Host:`) closes the connection.
 //!
-//! **Which replica answers reads** a connection chooses for itself: `CONFIG SET read-policy tail`
-//! (strong reads at the tail), `any` (at the nearest member, through the tail while the key is
-//! being written: as strong, and the default), or `eventual` (at the nearest member, from what it
-//! has committed: **not linearizable**, and a read may see less than the one before it). Writes,
-//! and the reads inside `SET … GET`, are not concerned.
+//! # A service of your own
 //!
-//! **Bounds.** Every byte from a socket is hostile. A connection has a bounded number of operations
-//! in flight, of commands waiting, of bytes of replies waiting; when one bound is reached it is not
-//! read any more until there is room, and TCP tells the client. A client that takes no replies may
-//! be one that sends everything first: it is read up to [`Limits::waiting_bytes`], and beyond that
-//! closed with an error. What all connections hold together is bounded by [`Limits::memory_bytes`]:
-//! those that hold the most are closed. A command that was begun has to go on within
-//! [`Limits::unfinished_time`]. Patterns are bounded and compiled once; long work is done in slices
-//! of 2 ms, and ends when its reply will not fit or its client has gone. Connections themselves are
-//! bounded, and clients that are no users yet take no place that another one needs. Requests from
-//! web pages (`POST`, `Host:`) end the connection, as in Redis.
+//! A service without [`Chains`] gets the smaller table in `compat`. There `GET`, `SET`, `DEL`,
+//! `INCR` and a few more become one [`Op`] per key, and each [`Outcome`] becomes a reply. Order is
+//! kept for each key. Keys do not expire. `MULTI` is refused, and so are the commands up to `EXEC`
+//! or `DISCARD`.
 //!
-//! **Users.** A [`Guard`] knows them. Without any, every program that can connect may do
-//! everything; with them, what a command needs stands in its row of the table. [`Tls`] stands
-//! between a connection and its socket.
+//! No operation both writes and returns the old value, so `SET … GET` and `GETSET` are a
+//! linearizable [`Exchange`](chainring_model::front::Exchange) of several. One that keeps losing to
+//! other writers ends with `TRYAGAIN` after [`Limits::exchange_tries`] or
+//! [`Limits::exchange_time`].
 
 mod budget;
 mod chains;
