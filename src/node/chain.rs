@@ -10,7 +10,7 @@ use crate::node::protocol::followers;
 use crate::node::protocol::{ActorConfig, Heard, Protocol, Role, StoreOf};
 use crate::node::protocol::{Has, has};
 use chainring_model::chain::encoding::Message;
-use chainring_model::chain::msg::{Invoke, Opened, Return, Scanned};
+use chainring_model::chain::msg::{Invoke, Opened, Return};
 use chainring_model::chain::{
     ChainActor, ChainState, Gateway, GatewayState, Key, Msg, Nested, Reads, Replica, ReplicaState,
     Row, Timer, View,
@@ -40,8 +40,8 @@ impl Protocol for ChainProtocol {
     type State = ChainState<StoreOf<Self>>;
     type Actor = ChainActor<StoreOf<Self>, Has>;
     type View = View;
-    /// Keys of a replica, and how many it has in all.
-    type Page = (Vec<kv::Key>, u64);
+    /// A chain's keys are listed by batches, so no page ever arrives.
+    type Page = std::convert::Infallible;
 
     fn actor(of: &ActorConfig, cluster: &Cluster, node: &NodeConfig) -> Self::Actor {
         let mut timeouts = cluster.timeouts.of_chain();
@@ -172,7 +172,6 @@ impl Protocol for ChainProtocol {
         Some(match msg {
             Msg::Opened(Opened { incarnation }) => Heard::Opened(incarnation),
             Msg::Return(Return { id, outcome }) => Heard::Returned(id, outcome),
-            Msg::Scanned(Scanned { ticket, keys, total }) => Heard::Listed(ticket, (keys, total)),
             msg => match Message::decode(msg, Route::ToClient) {
                 Message::CommitNotice { index, entry, .. } => Heard::Committed(index, entry.op),
                 _ => return None,

@@ -49,9 +49,7 @@ pub(crate) struct AuditLink<Msg> {
 /// The protocol-specific part of a node's status, operator commands and background tasks.
 pub(crate) trait Operate: Observe<View: Replicated> {
     /// Creates the node's [`Chains`], and starts the tasks that it needs.
-    fn chains(_node: &Arc<Context<Self>>, _tasks: &mut JoinSet<()>) -> Option<Chains> {
-        None
-    }
+    fn chains(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Chains>;
 
     /// Returns the replicas that this node's actors suspect or consider failed.
     fn gone(node: &Context<Self>) -> BTreeSet<Id>;

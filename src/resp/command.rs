@@ -143,7 +143,6 @@ pub(super) const HELP: Command = Command {
     group: "server",
     since: "5.0.0",
     summary: "Lists the subcommands.",
-    run: |call| Ok(Action::Reply(call.command.help())),
     ..Command::NEW
 };
 

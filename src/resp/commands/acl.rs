@@ -15,7 +15,6 @@ pub(super) const ACL: Command = Command {
     summary: "Shows users and their permissions.",
     differs: Some(("ACL", "read-only: users are defined in the cluster file")),
     subcommands: &[CAT, LIST, USERS, WHOAMI, HELP],
-    run: HELP.run,
     ..Command::NEW
 };
 

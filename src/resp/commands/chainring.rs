@@ -26,7 +26,6 @@ pub(super) const CHAINRING: Command = Command {
         RECOVER,
         HELP,
     ],
-    run: HELP.run,
     ..Command::NEW
 };
 

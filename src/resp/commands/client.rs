@@ -20,7 +20,6 @@ pub(super) const CLIENT: Command = Command {
     subcommands: &[
         GETNAME, ID, INFO, KILL, LIST, NO_EVICT, NO_TOUCH, REPLY, SETINFO, SETNAME, UNBLOCK, HELP,
     ],
-    run: HELP.run,
     ..Command::NEW
 };
 

@@ -43,7 +43,6 @@ pub(super) const CLUSTER: Command = Command {
          `MOVED` or `ASK`",
     )),
     subcommands: &[INFO, KEYSLOT, MYID, SHARDS, SLOTS, HELP],
-    run: HELP.run,
     ..Command::NEW
 };
 

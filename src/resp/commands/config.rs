@@ -28,7 +28,6 @@ pub(super) const CONFIG: Command = Command {
          evicted",
     )),
     subcommands: &[GET, SET, RESETSTAT, HELP],
-    run: HELP.run,
     ..Command::NEW
 };
 

@@ -34,7 +34,6 @@ pub(super) const SENTINEL: Command = Command {
          it from each node that is gone",
     )),
     subcommands: &[CKQUORUM, GET_MASTER, MASTER, MASTERS, MYID, REPLICAS, SENTINELS, SLAVES, HELP],
-    run: HELP.run,
     ..Command::NEW
 };
 

@@ -20,7 +20,6 @@ pub(super) const SLOWLOG: Command = Command {
          one entry, for the first; steps of transactions and scripts get none",
     )),
     subcommands: &[GET, LEN, RESET, HELP],
-    run: HELP.run,
     ..Command::NEW
 };
 

@@ -33,10 +33,7 @@ pub(super) fn lines(node: &Context<RingProtocol>) -> Lines {
     for actor in node.board.with_role(Role::Replica) {
         let Some(view) = actor.view() else { continue };
         let is_member = view.members().contains(&actor.config.id);
-        let (left, behind, copied, tombstones) = {
-            let status = actor.status();
-            (status.left, status.repairs.behind, status.repairs.copied, status.tombstones)
-        };
+        let status = actor.status();
         lines.extend([
             line("epoch", view.epoch.to_string()),
             line("view", if view.is_stable() { "stable" } else { "joint" }.to_string()),
@@ -44,10 +41,10 @@ pub(super) fn lines(node: &Context<RingProtocol>) -> Lines {
             line("members", nodes(view.old.members())),
             line("next_members", nodes(view.new.members())),
             line("replicas", view.old.replicas(0).len().to_string()), // as many at each position
-            line("ranges_to_fetch", left.to_string()),
-            line("keys_behind", behind.to_string()),
-            line("keys_copied", copied.to_string()),
-            line("tombstones", tombstones.to_string()),
+            line("ranges_to_fetch", status.left.to_string()),
+            line("keys_behind", status.repairs.behind.to_string()),
+            line("keys_copied", status.repairs.copied.to_string()),
+            line("tombstones", status.tombstones.to_string()),
         ]);
     }
     if let Some(actor) = node.coordinator() {
