@@ -6,64 +6,53 @@ use crate::resp::syntax::{Argument, Kind};
 use crate::resp::words::printable;
 use chainring_commands::Reply;
 
+const ROW: Command = Command { flags: LOCAL, group: "server", since: "6.0.0", ..Command::NEW };
+
 pub(super) const ACL: Command = Command {
     name: "ACL",
     arity: -2,
-    flags: LOCAL,
-    group: "server",
-    since: "6.0.0",
     summary: "Shows users and their permissions.",
     differs: Some(("ACL", "read-only: users are defined in the cluster file")),
     subcommands: &[CAT, LIST, USERS, WHOAMI, HELP],
-    ..Command::NEW
+    ..ROW
 };
 
 const CAT: Command = Command {
     name: "CAT",
     arity: -2,
-    flags: LOCAL,
-    group: "server",
-    since: "6.0.0",
     summary: "Lists the command categories, or the commands in one category.",
     arguments: &[Argument::new("category", Kind::Text).optional()],
     run: cat,
-    ..Command::NEW
+    ..ROW
 };
 
 const LIST: Command = Command {
     name: "LIST",
     arity: 2,
     flags: ADMIN,
-    group: "server",
-    since: "6.0.0",
     summary: "Lists the users and their rules, without passwords.",
     run: |call| Ok(Action::Reply(texts(call.shared.guard.rules()))),
-    ..Command::NEW
+    ..ROW
 };
 
 const USERS: Command = Command {
     name: "USERS",
     arity: 2,
     flags: ADMIN,
-    group: "server",
-    since: "6.0.0",
     summary: "Lists the user names.",
     run: |call| Ok(Action::Reply(texts(call.shared.guard.names()))),
-    ..Command::NEW
+    ..ROW
 };
 
 const WHOAMI: Command = Command {
     name: "WHOAMI",
     arity: 2,
-    flags: LOCAL,
-    group: "server",
-    since: "6.0.0",
     summary: "Returns the name of this connection's user.",
     run: |call| {
         let user = call.client.user();
         Ok(Action::Reply(user.map_or(Reply::Nil, |user| Reply::text(user.name()))))
     },
-    ..Command::NEW
+    ..ROW
 };
 
 fn cat(call: &mut Call<'_>) -> CommandResult {

@@ -7,11 +7,11 @@ use crate::resp::syntax::{Argument, Kind};
 use crate::resp::words::{NO_NODE, NOT_AN_INTEGER};
 use chainring_commands::Reply;
 
+const ROW: Command = Command { flags: LOCAL, group: "server", ..Command::NEW };
+
 pub(super) const CHAINRING: Command = Command {
     name: "CHAINRING",
     arity: -2,
-    flags: LOCAL,
-    group: "server",
     summary: "Commands specific to Chainring.",
     subcommands: &[
         STATUS,
@@ -26,46 +26,41 @@ pub(super) const CHAINRING: Command = Command {
         RECOVER,
         HELP,
     ],
-    ..Command::NEW
+    ..ROW
 };
 
 const STATUS: Command = Command {
     name: "STATUS",
     arity: 2,
-    flags: LOCAL,
-    group: "server",
     summary: "Returns this node's view of its chains or its ring, as JSON. `chainring status` \
         asks all nodes.",
     run: status,
-    ..Command::NEW
+    ..ROW
 };
 
 const JOIN: Command = Command {
     name: "JOIN",
     arity: 2,
     flags: ADMIN,
-    group: "server",
     summary: "Brings this node back into its chain or the ring. It fetches the data that it lacks.",
     run: |call| order(call, Order::Belong(true)),
-    ..Command::NEW
+    ..ROW
 };
 
 const LEAVE: Command = Command {
     name: "LEAVE",
     arity: 2,
     flags: ADMIN,
-    group: "server",
     summary: "Removes this node from its chain or the ring. `chainring leave` also hands its role \
               as a coordinator on.",
     run: |call| order(call, Order::Belong(false)),
-    ..Command::NEW
+    ..ROW
 };
 
 const FORCEREMOVE: Command = Command {
     name: "FORCEREMOVE",
     arity: -3,
     flags: ADMIN,
-    group: "server",
     summary: "Removes failed nodes from the view of this epoch: those with these replica ids, or \
               on a ring all. Writes that only they had are lost. `chainring force-remove` does \
               this with checks.",
@@ -74,7 +69,7 @@ const FORCEREMOVE: Command = Command {
         Argument::new("replica", Kind::Integer).optional().many(),
     ],
     run: reform,
-    ..Command::NEW
+    ..ROW
 };
 
 const REFORM: Command =
@@ -84,13 +79,12 @@ const REBOOTSTRAP: Command = Command {
     name: "REBOOTSTRAP",
     arity: 3,
     flags: ADMIN,
-    group: "server",
     summary: "Restarts a chain from this node's data, after its only member in the view of this \
               epoch was lost. Writes that only that member had are lost. `chainring force-remove \
               --from` does this with checks.",
     arguments: &[Argument::new("epoch", Kind::Integer)],
     run: |call| order(call, Order::BeginAnew(epoch(call)?)),
-    ..Command::NEW
+    ..ROW
 };
 
 const BEGINANEW: Command =
@@ -100,7 +94,6 @@ const COORDINATORS: Command = Command {
     name: "COORDINATORS",
     arity: -4,
     flags: ADMIN,
-    group: "server",
     summary: "Asks the coordinators of the view of this epoch to change their set to these actor \
               ids, by adding, removing or replacing one. `chainring coordinators` does this with \
               checks.",
@@ -109,7 +102,7 @@ const COORDINATORS: Command = Command {
         Argument::new("coordinator", Kind::Integer).many(),
     ],
     run: |call| done(call.service.change_coordinators(epoch(call)?, &actors(call)?)),
-    ..Command::NEW
+    ..ROW
 };
 
 const RECOVER: Command = Command {

@@ -10,57 +10,50 @@ use crate::resp::words::{SYNTAX, number, printable};
 use chainring_commands::Reply;
 use std::collections::BTreeSet;
 
+const ROW: Command = Command { flags: LOCAL, group: "connection", ..Command::NEW };
+
 pub(super) const CLIENT: Command = Command {
     name: "CLIENT",
     arity: -2,
-    flags: LOCAL,
-    group: "connection",
     since: "2.4.0",
     summary: "Inspects and manages the connections of this node.",
     subcommands: &[
         GETNAME, ID, INFO, KILL, LIST, NO_EVICT, NO_TOUCH, REPLY, SETINFO, SETNAME, UNBLOCK, HELP,
     ],
-    ..Command::NEW
+    ..ROW
 };
 
 const GETNAME: Command = Command {
     name: "GETNAME",
     arity: 2,
-    flags: LOCAL,
-    group: "connection",
     since: "2.6.9",
     summary: "Returns the connection's name.",
     run: name,
-    ..Command::NEW
+    ..ROW
 };
 
 const ID: Command = Command {
     name: "ID",
     arity: 2,
-    flags: LOCAL,
-    group: "connection",
     since: "5.0.0",
     summary: "Returns the connection's id.",
     run: |call| Ok(Action::Reply(integer(call.client.number))),
-    ..Command::NEW
+    ..ROW
 };
 
 const INFO: Command = Command {
     name: "INFO",
     arity: 2,
-    flags: LOCAL,
-    group: "connection",
     since: "6.2.0",
     summary: "Returns information about the connection.",
     run: info,
-    ..Command::NEW
+    ..ROW
 };
 
 const KILL: Command = Command {
     name: "KILL",
     arity: -3,
     flags: ADMIN,
-    group: "connection",
     since: "2.4.0",
     summary: "Closes connections of this node: the one from an address, or all that match the \
         filters (except this one, unless SKIPME no). Returns how many were closed.",
@@ -82,14 +75,13 @@ const KILL: Command = Command {
         ]),
     )],
     run: kill,
-    ..Command::NEW
+    ..ROW
 };
 
 const LIST: Command = Command {
     name: "LIST",
     arity: -2,
     flags: ADMIN,
-    group: "connection",
     since: "2.4.0",
     summary: "Lists the connections of this node: all of them, those of one type, or those with \
         the given ids.",
@@ -99,14 +91,13 @@ const LIST: Command = Command {
         Argument::new("client-id", Kind::Integer).token("ID").optional().many(),
     ],
     run: list,
-    ..Command::NEW
+    ..ROW
 };
 
 const NO_EVICT: Command = Command {
     name: "NO-EVICT",
     arity: 3,
     flags: ADMIN,
-    group: "connection",
     since: "7.0.0",
     summary: "Sets a flag that CLIENT LIST shows. The connection can still be closed when clients \
         use too much memory.",
@@ -115,14 +106,12 @@ const NO_EVICT: Command = Command {
         call.client.keep_memory(on_or_off(call)?);
         Ok(Action::Reply(Reply::OK))
     },
-    ..Command::NEW
+    ..ROW
 };
 
 const NO_TOUCH: Command = Command {
     name: "NO-TOUCH",
     arity: 3,
-    flags: LOCAL,
-    group: "connection",
     since: "7.2.0",
     summary: "Sets a flag that CLIENT LIST shows. Chainring does not track key access times.",
     arguments: &[ON_OR_OFF],
@@ -130,7 +119,7 @@ const NO_TOUCH: Command = Command {
         call.client.touch_nothing(on_or_off(call)?);
         Ok(Action::Reply(Reply::OK))
     },
-    ..Command::NEW
+    ..ROW
 };
 
 const REPLY: Command = Command {
@@ -156,8 +145,6 @@ const REPLY: Command = Command {
 const SETINFO: Command = Command {
     name: "SETINFO",
     arity: 4,
-    flags: LOCAL,
-    group: "connection",
     since: "7.2.0",
     summary: "Records the name or version of the client library.",
     arguments: &[Argument::new(
@@ -168,14 +155,12 @@ const SETINFO: Command = Command {
         ]),
     )],
     run: |call| call.client.note(call.words[2], call.words[3]).map(Action::Reply),
-    ..Command::NEW
+    ..ROW
 };
 
 const SETNAME: Command = Command {
     name: "SETNAME",
     arity: 3,
-    flags: LOCAL,
-    group: "connection",
     since: "2.6.9",
     summary: "Names the connection.",
     differs: Some(("CLIENT SETNAME, CLIENT SETINFO", "names and versions up to 256 bytes long")),
@@ -184,14 +169,13 @@ const SETNAME: Command = Command {
         call.client.rename(client_name(call.words[2])?);
         Ok(Action::Reply(Reply::OK))
     },
-    ..Command::NEW
+    ..ROW
 };
 
 const UNBLOCK: Command = Command {
     name: "UNBLOCK",
     arity: -3,
     flags: ADMIN,
-    group: "connection",
     since: "5.0.0",
     summary: "Ends the blocking command of a connection of this node, as if its time were up or \
         with an error. Returns 1 if the connection was blocked.",
@@ -204,7 +188,7 @@ const UNBLOCK: Command = Command {
         .optional(),
     ],
     run: unblock,
-    ..Command::NEW
+    ..ROW
 };
 
 const CLIENT_TYPE: Argument = Argument::new(

@@ -30,12 +30,11 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use xxhash_rust::xxh3::xxh3_128;
 
+const ROW: Command = Command { flags: LOCAL, group: "cluster", since: "3.0.0", ..Command::NEW };
+
 pub(super) const CLUSTER: Command = Command {
     name: "CLUSTER",
     arity: -2,
-    flags: LOCAL,
-    group: "cluster",
-    since: "3.0.0",
     summary: "Lets client libraries in cluster mode find a live node.",
     differs: Some((
         "CLUSTER",
@@ -43,87 +42,67 @@ pub(super) const CLUSTER: Command = Command {
          `MOVED` or `ASK`",
     )),
     subcommands: &[INFO, KEYSLOT, MYID, SHARDS, SLOTS, HELP],
-    ..Command::NEW
+    ..ROW
 };
 
 const INFO: Command = Command {
     name: "INFO",
     arity: 2,
-    flags: LOCAL,
-    group: "cluster",
-    since: "3.0.0",
     summary: "Returns the cluster's state and size. The state is `fail` on a node that cannot \
         reach a majority.",
     run: |call| Ok(Action::Reply(Reply::verbatim(Nodes::of(call).info()))),
-    ..Command::NEW
+    ..ROW
 };
 
 const KEYSLOT: Command = Command {
     name: "KEYSLOT",
     arity: 3,
-    flags: LOCAL,
-    group: "cluster",
-    since: "3.0.0",
     summary: "Returns the hash slot that Redis would use for a key. Chainring does not use slots.",
     arguments: &[Argument::new("key", Kind::Text)],
     run: |call| {
         check_length("key", call.words[2], KEY_BYTES)?;
         Ok(Action::Reply(Reply::Integer(slot(call.words[2]).into())))
     },
-    ..Command::NEW
+    ..ROW
 };
 
 const MYID: Command = Command {
     name: "MYID",
     arity: 2,
-    flags: LOCAL,
-    group: "cluster",
-    since: "3.0.0",
     summary: "Returns this node's 40-digit id.",
     run: |call| Ok(Action::Reply(Reply::text(id(&own(call))))),
-    ..Command::NEW
+    ..ROW
 };
 
 const SHARDS: Command = Command {
     name: "SHARDS",
     arity: 2,
-    flags: LOCAL,
-    group: "cluster",
     since: "7.0.0",
     summary: "Returns the live nodes as one shard: a master with all slots, and its replicas.",
     run: |call| Ok(Action::Reply(Nodes::of(call).shards())),
-    ..Command::NEW
+    ..ROW
 };
 
 const SLOTS: Command = Command {
     name: "SLOTS",
     arity: 2,
-    flags: LOCAL,
-    group: "cluster",
-    since: "3.0.0",
     summary: "Returns the live nodes as the owners of slots 0 to 16383, the master first.",
     run: |call| Ok(Action::Reply(Nodes::of(call).slots())),
-    ..Command::NEW
+    ..ROW
 };
 
 pub(super) const READONLY: Command = Command {
     name: "READONLY",
-    flags: LOCAL,
-    group: "cluster",
-    since: "3.0.0",
     summary: "Returns `OK` and has no effect: every node accepts reads and writes.",
     run: |_| Ok(Action::Reply(Reply::OK)),
-    ..Command::NEW
+    ..ROW
 };
 
 pub(super) const READWRITE: Command = Command {
     name: "READWRITE",
-    flags: LOCAL,
-    group: "cluster",
-    since: "3.0.0",
     summary: "The same as READONLY.",
     run: |_| Ok(Action::Reply(Reply::OK)),
-    ..Command::NEW
+    ..ROW
 };
 
 /// How many slots Redis has.

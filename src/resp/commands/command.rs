@@ -9,74 +9,60 @@ use crate::resp::wire::Words;
 use crate::resp::words::{SYNTAX, few, pattern};
 use chainring_commands::Reply;
 
+const ROW: Command = Command { flags: LOCAL, group: "server", since: "2.8.13", ..Command::NEW };
+
 pub(super) const COMMAND: Command = Command {
     name: "COMMAND",
     arity: -1,
-    flags: LOCAL,
-    group: "server",
-    since: "2.8.13",
     summary: "Describes the commands.",
     differs: Some(("COMMAND", "the commands in the table below; no key specifications")),
     subcommands: &[COUNT, DOCS, INFO, GETKEYS, LIST, HELP],
     run: |call| Ok(Action::Reply(info(call.table, &[]))),
-    ..Command::NEW
+    ..ROW
 };
 
 const COUNT: Command = Command {
     name: "COUNT",
     arity: 2,
-    flags: LOCAL,
-    group: "server",
-    since: "2.8.13",
     summary: "Returns the number of commands.",
     run: count,
-    ..Command::NEW
+    ..ROW
 };
 
 const DOCS: Command = Command {
     name: "DOCS",
     arity: -2,
-    flags: LOCAL,
-    group: "server",
     since: "7.0.0",
     summary: "Returns the documentation of commands.",
     arguments: &[Argument::new("command-name", Kind::Text).optional().many()],
     run: |call| Ok(Action::Reply(docs(call.table, few(&call.words[2..])?))),
-    ..Command::NEW
+    ..ROW
 };
 
 const INFO: Command = Command {
     name: "INFO",
     arity: -2,
-    flags: LOCAL,
-    group: "server",
-    since: "2.8.13",
     summary: "Returns the arity, flags and key positions of commands.",
     arguments: &[Argument::new("command-name", Kind::Text).optional().many()],
     run: |call| Ok(Action::Reply(info(call.table, few(&call.words[2..])?))),
-    ..Command::NEW
+    ..ROW
 };
 
 const GETKEYS: Command = Command {
     name: "GETKEYS",
     arity: -3,
-    flags: LOCAL,
-    group: "server",
-    since: "2.8.13",
     summary: "Returns the arguments of a command that are keys.",
     arguments: &[
         Argument::new("command", Kind::Text),
         Argument::new("arg", Kind::Text).optional().many(),
     ],
     run: |call| keys_of(call, &call.words[2..]).map(Action::Reply),
-    ..Command::NEW
+    ..ROW
 };
 
 const LIST: Command = Command {
     name: "LIST",
     arity: -2,
-    flags: LOCAL,
-    group: "server",
     since: "7.0.0",
     summary: "Lists command names: all of them, those in a category, or those that match a \
         pattern. There are no modules.",
@@ -91,7 +77,7 @@ const LIST: Command = Command {
     .token("FILTERBY")
     .optional()],
     run: |call| list(call, &call.words[2..]).map(Action::Reply),
-    ..Command::NEW
+    ..ROW
 };
 
 /// Redis's ACL categories, in its order. Some have no command here.

@@ -14,12 +14,11 @@ use chainring_model::chain::Reads;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+const ROW: Command = Command { flags: LOCAL, group: "server", since: "2.0.0", ..Command::NEW };
+
 pub(super) const CONFIG: Command = Command {
     name: "CONFIG",
     arity: -2,
-    flags: LOCAL,
-    group: "server",
-    since: "2.0.0",
     summary: "Settings.",
     differs: Some((
         "CONFIG",
@@ -28,27 +27,21 @@ pub(super) const CONFIG: Command = Command {
          evicted",
     )),
     subcommands: &[GET, SET, RESETSTAT, HELP],
-    ..Command::NEW
+    ..ROW
 };
 
 const GET: Command = Command {
     name: "GET",
     arity: -3,
-    flags: LOCAL,
-    group: "server",
-    since: "2.0.0",
     summary: "Returns the settings that match the patterns.",
     arguments: &[Argument::new("parameter", Kind::Pattern).many()],
     run: get,
-    ..Command::NEW
+    ..ROW
 };
 
 const SET: Command = Command {
     name: "SET",
     arity: -4,
-    flags: LOCAL,
-    group: "server",
-    since: "2.0.0",
     summary: "Changes read-policy (tail, any, eventual) for this connection. An `admin` can \
         change notify-keyspace-events for a cluster of one chain; and for a node until it \
         restarts, slowlog-log-slower-than, slowlog-max-len, and on a chain maxmemory.",
@@ -58,22 +51,20 @@ const SET: Command = Command {
     )
     .many()],
     run: set,
-    ..Command::NEW
+    ..ROW
 };
 
 const RESETSTAT: Command = Command {
     name: "RESETSTAT",
     arity: 2,
     flags: ADMIN,
-    group: "server",
-    since: "2.0.0",
     summary: "Sets the counters in the Redis sections of this node's INFO to 0. Its Prometheus \
         metrics go on counting.",
     run: |call| {
         super::info::reset(call.shared);
         Ok(Action::Reply(Reply::OK))
     },
-    ..Command::NEW
+    ..ROW
 };
 
 /// The settings that `CONFIG` knows. The read policy belongs to a connection, and `maxmemory` and

@@ -20,12 +20,11 @@ use crate::resp::syntax::{Argument, Kind};
 use crate::resp::words::printable;
 use chainring_commands::Reply;
 
+const ROW: Command = Command { flags: LOCAL, group: "sentinel", since: "2.8.4", ..Command::NEW };
+
 pub(super) const SENTINEL: Command = Command {
     name: "SENTINEL",
     arity: -2,
-    flags: LOCAL,
-    group: "sentinel",
-    since: "2.8.4",
     summary: "Lets client libraries find a live node. Each node is its own sentinel and reports \
         itself as the master, for any master name.",
     differs: Some((
@@ -34,40 +33,31 @@ pub(super) const SENTINEL: Command = Command {
          it from each node that is gone",
     )),
     subcommands: &[CKQUORUM, GET_MASTER, MASTER, MASTERS, MYID, REPLICAS, SENTINELS, SLAVES, HELP],
-    ..Command::NEW
+    ..ROW
 };
 
 const CKQUORUM: Command = Command {
     name: "CKQUORUM",
     arity: 3,
-    flags: LOCAL,
-    group: "sentinel",
-    since: "2.8.4",
     summary: "Reports the number of usable sentinels: each node counts as one.",
     arguments: &[MASTER_NAME],
     run: quorum,
-    ..Command::NEW
+    ..ROW
 };
 
 const GET_MASTER: Command = Command {
     name: "GET-MASTER-ADDR-BY-NAME",
     arity: 3,
-    flags: LOCAL,
-    group: "sentinel",
-    since: "2.8.4",
     summary: "Returns this node's address from the cluster file, or nil while the node cannot \
         reach a majority.",
     arguments: &[MASTER_NAME],
     run: address,
-    ..Command::NEW
+    ..ROW
 };
 
 const MASTER: Command = Command {
     name: "MASTER",
     arity: 3,
-    flags: LOCAL,
-    group: "sentinel",
-    since: "2.8.4",
     summary: "Describes this node as a master.",
     arguments: &[MASTER_NAME],
     run: |call| {
@@ -77,65 +67,52 @@ const MASTER: Command = Command {
             false => Ok(Action::Reply(master(call, call.words[2]))),
         }
     },
-    ..Command::NEW
+    ..ROW
 };
 
 const MASTERS: Command = Command {
     name: "MASTERS",
     arity: 2,
-    flags: LOCAL,
-    group: "sentinel",
-    since: "2.8.4",
     summary: "Lists this node as a master, under the names `mymaster` and `chainring`.",
     run: masters,
-    ..Command::NEW
+    ..ROW
 };
 
 const MYID: Command = Command {
     name: "MYID",
     arity: 2,
-    flags: LOCAL,
-    group: "sentinel",
     since: "6.2.0",
     summary: "Returns a 40-digit id that changes when this node restarts.",
     run: |call| Ok(Action::Reply(Reply::text(call.shared.memo.run()))),
-    ..Command::NEW
+    ..ROW
 };
 
 const REPLICAS: Command = Command {
     name: "REPLICAS",
     arity: 3,
-    flags: LOCAL,
-    group: "sentinel",
     since: "5.0.0",
     summary: "Returns an empty list: every node is a master.",
     arguments: &[MASTER_NAME],
     run: |_| Ok(Action::Reply(Reply::Array(Vec::new()))),
-    ..Command::NEW
+    ..ROW
 };
 
 const SENTINELS: Command = Command {
     name: "SENTINELS",
     arity: 3,
-    flags: LOCAL,
-    group: "sentinel",
-    since: "2.8.4",
     summary: "Lists the other nodes of the cluster file.",
     arguments: &[MASTER_NAME],
     run: sentinels,
-    ..Command::NEW
+    ..ROW
 };
 
 const SLAVES: Command = Command {
     name: "SLAVES",
     arity: 3,
-    flags: LOCAL,
-    group: "sentinel",
-    since: "2.8.4",
     summary: "The same as SENTINEL REPLICAS.",
     arguments: &[MASTER_NAME],
     run: |_| Ok(Action::Reply(Reply::Array(Vec::new()))),
-    ..Command::NEW
+    ..ROW
 };
 
 const MASTER_NAME: Argument = Argument::new("master-name", Kind::Text);
