@@ -74,9 +74,12 @@ impl Memo {
     }
 
     /// Records a master name that a client has asked for.
+    ///
+    /// Ignores a name with white space. Other clients split `+switch-master` at spaces, so they
+    /// would take a part of such a name for the new master's address, and log in there.
     pub(super) fn note_master(&self, name: String) {
         let mut names = self.masters.lock().unwrap_or_else(PoisonError::into_inner);
-        if !names.contains(&name) {
+        if !name.contains(char::is_whitespace) && !names.contains(&name) {
             names.push(name);
         }
         if names.len() > MAX_MASTERS {
@@ -100,5 +103,19 @@ impl Memo {
             *rate = Rate { at: Instant::now(), commands, a_second };
         }
         rate.a_second
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_master_name_cannot_put_an_address_into_a_switch_message() {
+        let memo = Memo::default();
+        for name in ["mymaster a b host 1", "mymaster\u{2003}host", "shop"] {
+            memo.note_master(name.to_string());
+        }
+        assert_eq!(memo.masters(), ["mymaster", "chainring", "shop"]);
     }
 }
