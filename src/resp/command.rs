@@ -19,6 +19,7 @@ use super::syntax::{self, Argument, Kind};
 use super::users::{Refusal, Rights};
 use super::wire::Words;
 use super::{left_out, words};
+use chainring_commands::limits::VALUE_BYTES;
 use chainring_commands::{Reply, Spec};
 use futures_util::future::BoxFuture;
 use std::future::Future;
@@ -270,6 +271,7 @@ impl<'a> Call<'a> {
             return Err(self.row.wrong_arity(self.container()));
         }
         self.permit()?;
+        self.check_lengths()?;
         let (client, words) = (self.client, self.words);
         let is_allowed = match self.row.channels {
             Channels::None => true,
@@ -282,6 +284,16 @@ impl<'a> Call<'a> {
     /// Returns the name of the command, if the words name one of its subcommands.
     pub(super) fn container(&self) -> Option<&'static str> {
         (!std::ptr::eq(self.command, self.row)).then_some(self.command.name)
+    }
+
+    /// Bounds the arguments of the server's own commands, whose handlers copy, hash and convert
+    /// them without yielding. Commands on data check their own, and an echo costs only its reply.
+    fn check_lengths(&self) -> Result<(), Reply> {
+        let Command { spec: None, keys: (0, ..), name, .. } = *self.row else { return Ok(()) };
+        if matches!(name, "ECHO" | "PING") {
+            return Ok(());
+        }
+        self.words.iter().try_for_each(|word| words::check_length("argument", word, VALUE_BYTES))
     }
 
     /// Refuses a command that the client may not run, or not on these keys.

@@ -401,3 +401,25 @@ async fn subscriptions_and_blocked_commands_count_for_the_memory_that_they_hold(
         assert_eq!(server.info("evicted_clients").await, 1, "{name}");
     }
 }
+
+#[tokio::test]
+async fn the_reply_to_keys_is_bounded_in_bytes() {
+    let limits = Limits { reply_bytes: 100_000, scan_page: 1, ..small() };
+    let server = TestServer::open(Memory::default(), limits).await;
+    let (mut client, long) = (server.connect().await, "k".repeat(49_999));
+    client.ask(&format!("SET a{long} 1\nSET b{long} 1\nSET c 1")).await;
+    assert!(client.ask("KEYS [ab]*").await.starts_with("*2 "));
+    assert_eq!(client.ask("KEYS *").await, "-ERR more than 100000 bytes of keys match; use SCAN");
+}
+
+#[tokio::test]
+async fn the_nodes_own_commands_refuse_arguments_longer_than_a_value() {
+    let server = TestServer::open(Memory::default(), small()).await;
+    let (mut client, long) = (server.connect().await, "x".repeat(MIB + 1));
+    for start in ["COMMAND LIST FILTERBY ACLCAT", "SCRIPT LOAD", "SUBSCRIBE", "ECHO", "PING"] {
+        client.send(&frame(&start.split(' ').chain([&*long]).collect::<Vec<_>>())).await;
+        let is_echo = matches!(start, "ECHO" | "PING");
+        let expected = if is_echo { "$1048577 x" } else { "-ERR argument of 1048577 bytes" };
+        assert!(client.ask("").await.starts_with(expected), "{start}");
+    }
+}

@@ -118,8 +118,8 @@ fn list(call: &Call<'_>, filter: &Words<'_>) -> Result<Reply, Reply> {
             match &kind.to_ascii_lowercase()[..] {
                 b"module" => Vec::new(),
                 b"aclcat" => {
-                    let category = String::from_utf8_lossy(value).to_lowercase();
-                    let is = |command: &Command| command.categories().contains(&&category[..]);
+                    let is_named = |name: &&str| name.as_bytes().eq_ignore_ascii_case(value);
+                    let is = |command: &Command| command.categories().iter().any(is_named);
                     all.filter(|(_, command)| is(command)).collect()
                 }
                 b"pattern" => {

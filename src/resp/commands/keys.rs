@@ -31,14 +31,21 @@ async fn list(service: &dyn DynService, shared: &Shared, wanted: &Wanted) -> Rep
     let Some(_turn) = shared.budget.permit().await else {
         return Reply::error("TRYAGAIN other large replies are being read; use SCAN");
     };
-    let mut keys = Vec::new();
+    let (mut keys, mut bytes) = (Vec::new(), 0);
     let mut from = Position::default();
     let listed = Listed { service, chains: shared.executor(), db: wanted.db, kind: None };
     loop {
         let Some(page) = listed.page(from, limits.scan_page).await else {
             return UNAVAILABLE;
         };
+        let before = keys.len();
         matching(&page, wanted, &mut keys).await;
+        bytes += keys[before..].iter().map(Reply::heap_bytes).sum::<usize>();
+        if bytes > limits.reply_bytes {
+            let text =
+                format!("ERR more than {} bytes of keys match; use SCAN", limits.reply_bytes);
+            return Reply::Error(text.into());
+        }
         if keys.len() > limits.keys {
             let text = format!("ERR more than {} keys match; use SCAN", limits.keys);
             return Reply::Error(text.into());
