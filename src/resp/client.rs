@@ -231,7 +231,7 @@ impl Client {
         self.rights.store(rights.bits(), Ordering::Relaxed);
     }
 
-    /// Adds rights, which last until the next login or change of the users.
+    /// Adds rights, which last until the next login or change of this user.
     pub(super) fn grant(&self, rights: Rights) {
         self.rights.fetch_or(rights.bits(), Ordering::Relaxed);
     }

@@ -159,6 +159,8 @@ impl Guard {
             let Some(user) = client.user() else { return };
             let mut same = named(&newer, user.name().as_bytes());
             match same.find(|newer| newer.password() == user.password()) {
+                // An unchanged user keeps what `Client::grant` gave it for a ring's backup.
+                Some(newer) if Arc::ptr_eq(newer, &user) => {}
                 // A subscriber that loses rights is closed, or it would silently miss messages.
                 Some(newer)
                     if client.listens.load(Ordering::Relaxed) && !newer.receives_all_of(&user) =>

@@ -1,6 +1,6 @@
 //! A user's rights and patterns hold for every way in which data leaves a node.
 
-use super::memory::{Client, Memory, TestServer, eventually};
+use super::memory::{Client, Memory, Path, TestServer, eventually};
 use chainring::resp::{Guard, May, PasswordHash, Terms, User};
 use chainring_commands::{Spec, lookup};
 use std::collections::BTreeSet;
@@ -176,4 +176,18 @@ async fn a_user_that_loses_rights_stops_waiting_for_data() {
         worker.expect(b"-NOPERM ").await;
         assert_eq!(owner.ask("LLEN jobs").await, ":1");
     }
+}
+
+#[tokio::test]
+async fn a_backup_without_a_snapshot_may_read_until_its_own_user_changes() {
+    let admin = || user("app", &[May::Admin], "*", "*");
+    let guard = Guard::of(vec![admin()]);
+    let terms = Terms { guard: guard.clone(), ..Terms::default() };
+    let server = TestServer::open(Memory::new(Path::Operations), terms).await;
+    let mut client = app(&server).await;
+    assert_eq!(client.ask("CHAINRING BACKUP").await, "+OK");
+    guard.replace(vec![admin(), user("other", ALL, "*", "*")]);
+    assert_eq!(client.ask("GET k").await, "$-1");
+    guard.replace(users(&[], "*", "*"));
+    assert!(client.ask("GET k").await.starts_with("-NOPERM"));
 }
