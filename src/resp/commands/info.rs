@@ -305,7 +305,7 @@ fn memory() -> Lines {
 }
 
 fn memory_settings(shared: &Shared) -> Lines {
-    let chains = shared.chains.as_ref();
+    let chains = shared.executor();
     let limit = chains.map_or(0, |chains| chains.memory().get());
     let mut all = vec![line("maxmemory", limit), line("maxmemory_human", people(limit))];
     all.push(line("number_of_cached_scripts", chains.map_or(0, |it| it.scripts().count())));
