@@ -26,7 +26,7 @@ mod system {
 
     /// Time after a reset during which the timer is not postponed, so it may fire early. Under load
     /// the next deadline changes in each iteration, and each reset is a system call.
-    const PUT_OFF: Duration = Duration::from_millis(4);
+    const MIN_POSTPONE_INTERVAL: Duration = Duration::from_millis(4);
 
     /// A one-shot timer that can be set again.
     pub struct Alarm {
@@ -50,7 +50,8 @@ mod system {
             Ok(Alarm { timer, at: Instant::now(), since: Instant::now() })
         }
 
-        /// Sets the timer to fire after `pause`. It may fire earlier: see [`PUT_OFF`].
+        /// Sets the timer to fire after `pause`. It may fire earlier: see
+        /// [`MIN_POSTPONE_INTERVAL`].
         ///
         /// # Errors
         /// When the system rejects the duration.
@@ -58,7 +59,8 @@ mod system {
             let now = Instant::now();
             let at = now + pause;
             let differs = at.max(self.at) - at.min(self.at);
-            let stays = differs <= SLACK || self.at < at && now < self.since + PUT_OFF;
+            let stays =
+                differs <= SLACK || self.at < at && now < self.since + MIN_POSTPONE_INTERVAL;
             if self.at > now && stays {
                 return Ok(());
             }
@@ -73,11 +75,11 @@ mod system {
 
         /// Polls whether the timer has fired since the last poll.
         pub fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-            let rung = self.timer.poll_read_ready(cx);
-            rung.map(|rung| {
+            let fired = self.timer.poll_read_ready(cx);
+            fired.map(|fired| {
                 // The descriptor need not be read: setting the timer clears its expirations.
-                if let Ok(mut rung) = rung {
-                    rung.clear_ready();
+                if let Ok(mut fired) = fired {
+                    fired.clear_ready();
                 }
             })
         }

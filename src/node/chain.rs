@@ -113,7 +113,7 @@ impl Protocol for ChainProtocol {
 
     fn digest(state: &Self::State, step: u64) -> u64 {
         /// The whole state is hashed once in this many steps.
-        const WHOLE: u64 = 256;
+        const FULL_DIGEST_INTERVAL: u64 = 256;
         match state {
             ChainState::Replica(ReplicaState {
                 store,
@@ -130,7 +130,7 @@ impl Protocol for ChainProtocol {
                 resent,
                 unheard,
                 lease,
-            }) if !step.is_multiple_of(WHOLE) => {
+            }) if !step.is_multiple_of(FULL_DIGEST_INTERVAL) => {
                 let window = (window.iter().next().map(|(index, _)| index), window.last());
                 let transfer = (retained, held, transfer);
                 let resent = (resent, unheard);
@@ -138,7 +138,7 @@ impl Protocol for ChainProtocol {
                 digest_of(&(store, view, committed, keys, window, transfer, early, resent, lease))
             }
             ChainState::Gateway(GatewayState { store, incarnation, view, lanes })
-                if !step.is_multiple_of(WHOLE) =>
+                if !step.is_multiple_of(FULL_DIGEST_INTERVAL) =>
             {
                 digest_of(&(store, incarnation, view, lanes.len()))
             }

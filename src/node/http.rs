@@ -11,7 +11,7 @@ mod ready;
 mod server;
 mod source;
 
-pub(super) use peers::{Heard, hear_peers};
+pub(super) use peers::{PeerMessages, hear_peers};
 
 use super::NodeError;
 use super::operate::{Context, Operate};
@@ -28,7 +28,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 /// Maximum delay that throttling adds between two requests.
-const LONGEST_REST: Duration = Duration::from_millis(100);
+const MAX_DELAY: Duration = Duration::from_millis(100);
 
 /// A node's HTTP port. Dropping it closes the port and its connections.
 pub(super) struct Port {
@@ -44,7 +44,7 @@ struct Site {
     /// Set once the node serves clients.
     running: OnceLock<Arc<Running>>,
     /// Earliest time at which the next `/metrics` or `/state.json` may be rendered.
-    next_turn: tokio::sync::Mutex<Option<Instant>>,
+    next_render: tokio::sync::Mutex<Option<Instant>>,
 }
 
 /// A node that serves clients.
@@ -80,12 +80,17 @@ impl Port {
 
     /// Connects the port to the started node. The node answers other nodes' requests for figures
     /// even if its own port is disabled.
-    pub fn attach<P: Operate>(&mut self, node: Arc<Context<P>>, server: Monitor, heard: Heard) {
+    pub fn attach<P: Operate>(
+        &mut self,
+        node: Arc<Context<P>>,
+        server: Monitor,
+        messages: PeerMessages,
+    ) {
         let source = Arc::new(Source::new(node, server, self.syncs()));
         let peers = Peers::new(Arc::clone(&source));
         let running = Arc::new(Running { source, peers, readiness: Readiness::default() });
         self.site.running.get_or_init(|| Arc::clone(&running));
-        self.tasks.spawn(async move { running.peers.attend(heard).await });
+        self.tasks.spawn(async move { running.peers.run(messages).await });
     }
 }
 
@@ -139,10 +144,10 @@ async fn respond(site: Arc<Site>, path: String) -> Response {
                 Err(why) => Response::text(503, &format!("not ready: {why}")),
             }
         }
-        ("/metrics", Some(node)) => site.in_turn(|| metrics::render(&node.source)).await,
+        ("/metrics", Some(node)) => site.throttled(|| metrics::render(&node.source)).await,
         ("/state.json", Some(node)) => {
             page::refresh(&node.peers).await;
-            site.in_turn(|| page::state(&node.source, &node.peers)).await
+            site.throttled(|| page::state(&node.source, &node.peers)).await
         }
         _ => {
             Response::text(404, "not found: there are /, /metrics, /health/live and /health/ready")
@@ -153,15 +158,15 @@ async fn respond(site: Arc<Site>, path: String) -> Response {
 impl Site {
     /// Does work on the thread of the node's actors. However many requests come, such work gets a
     /// tenth of that thread at the most.
-    async fn in_turn(&self, work: impl FnOnce() -> Response) -> Response {
-        let mut next_turn = self.next_turn.lock().await;
-        if let Some(next_turn) = next_turn.filter(|next| *next > Instant::now()) {
-            tokio::time::sleep_until(next_turn.into()).await;
+    async fn throttled(&self, work: impl FnOnce() -> Response) -> Response {
+        let mut next_render = self.next_render.lock().await;
+        if let Some(next_render) = next_render.filter(|next| *next > Instant::now()) {
+            tokio::time::sleep_until(next_render.into()).await;
         }
         let began = Instant::now();
         let response = work();
         // The cap keeps a pause of the whole process from causing a delay nine times as long.
-        *next_turn = Some(Instant::now() + (began.elapsed() * 9).min(LONGEST_REST));
+        *next_render = Some(Instant::now() + (began.elapsed() * 9).min(MAX_DELAY));
         response
     }
 }

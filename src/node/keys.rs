@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
 /// Interval between reads of the key file.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Polls the key file and gives its keys to the transport. An invalid file is logged once, and the
 /// current keys stay in use.
@@ -16,24 +16,24 @@ pub(super) async fn follow(cluster: Cluster, base: PathBuf, transport: Arc<OnceL
     if !cluster.sealed {
         return;
     }
-    let mut look = interval(LOOK);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut said = None;
+    let mut ticks = interval(POLL_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut logged = None;
     loop {
-        look.tick().await;
+        ticks.tick().await;
         let (cluster, base) = (cluster.clone(), base.clone());
         let read = tokio::task::spawn_blocking(move || cluster.keys(&base)).await;
         let (Ok(read), Some(transport)) = (read, transport.get()) else { continue };
-        let wrong = read.as_ref().err().map(KeysError::to_string);
+        let error = read.as_ref().err().map(KeysError::to_string);
         if let Ok(keys) = read {
             renew(transport, &keys);
         }
-        if said != wrong
-            && let Some(wrong) = &wrong
+        if logged != error
+            && let Some(error) = &error
         {
-            tracing::warn!("this node keeps its current keys: {wrong}");
+            tracing::warn!("this node keeps its current keys: {error}");
         }
-        said = wrong;
+        logged = error;
     }
 }
 

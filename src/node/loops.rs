@@ -33,15 +33,15 @@ impl Loops {
 
 /// Starts a loop that runs until the sender of `alive` is dropped.
 fn start(mut alive: watch::Receiver<()>) -> io::Result<Handle> {
-    let (tell, told) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     // The runtime is built on the new thread, because it cannot be dropped inside another runtime.
     let run = move || match Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => {
-            let _ = tell.send(Ok(runtime.handle().clone())); // the caller waits for this
+            let _ = sender.send(Ok(runtime.handle().clone())); // the caller waits for this
             let _ = runtime.block_on(alive.changed()); // an error is the end
         }
-        Err(why) => drop(tell.send(Err(why))),
+        Err(why) => drop(sender.send(Err(why))),
     };
     thread::Builder::new().name("door".to_string()).spawn(run)?;
-    told.recv().map_err(io::Error::other)?
+    receiver.recv().map_err(io::Error::other)?
 }

@@ -22,7 +22,7 @@ pub(crate) use contact::watch_contact;
 pub(crate) use context::{Context, yes_or_no};
 pub(crate) use coordinators::watch_coordinators;
 pub(crate) use greeting::watch_levels;
-pub(crate) use links::{Notes, greeting};
+pub(crate) use links::{LinkWarnings, greeting};
 pub(crate) use room::watch_disks;
 pub(crate) use stopping::Stopping;
 

@@ -121,7 +121,7 @@ impl Protocol for RingProtocol {
 
     fn digest(state: &Self::State, step: u64) -> u64 {
         /// The whole state is hashed once in this many steps.
-        const WHOLE: u64 = 256;
+        const FULL_DIGEST_INTERVAL: u64 = 256;
         match state {
             RingState::Node(NodeState {
                 store,
@@ -131,13 +131,13 @@ impl Protocol for RingProtocol {
                 sweeping,
                 unswept,
                 walk,
-            }) if !step.is_multiple_of(WHOLE) => {
+            }) if !step.is_multiple_of(FULL_DIGEST_INTERVAL) => {
                 let transfers = (transfers.len(), transfers.first_key_value());
                 let sweeps = (sweeping.len(), unswept);
                 digest_of(&(store, view.epoch, floors, transfers, sweeps, walk))
             }
             RingState::Gateway(GatewayState { store, incarnation, view, n, lanes, kept })
-                if !step.is_multiple_of(WHOLE) =>
+                if !step.is_multiple_of(FULL_DIGEST_INTERVAL) =>
             {
                 digest_of(&(store, incarnation, view.epoch, n, lanes.len(), kept.len()))
             }

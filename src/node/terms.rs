@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 use tokio::time::{MissedTickBehavior, interval};
 
 /// Interval between checks of the TLS files.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Interval between repeated warnings that a certificate expires soon, or has expired.
-const REMIND: Duration = Duration::from_secs(6 * 60 * 60);
+const WARNING_INTERVAL: Duration = Duration::from_secs(6 * 60 * 60);
 
 /// Builds the server's limits, users and TLS settings for a node with `stores` stores.
 pub(super) fn of(
@@ -141,24 +141,24 @@ impl Follower {
 /// Polls the TLS files, uses changed ones for new connections, and warns if the certificate is
 /// invalid or expires soon.
 pub(super) async fn renew(tls: Tls, access: Arc<Access>) {
-    let mut look = interval(LOOK);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut wrong_before, mut reminded) = (None, None);
+    let mut ticks = interval(POLL_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut last_failure, mut reminded) = (None, None);
     loop {
-        look.tick().await;
+        ticks.tick().await;
         let tls = tls.clone();
         let Ok(renewed) = tokio::task::spawn_blocking(move || tls.renew()).await else { continue };
         if renewed == Ok(true) {
             tracing::info!("reloaded the TLS files; they apply to new connections");
         }
-        let wrong = renewed.err();
+        let failure = renewed.err();
         // Certificate and key may be written one after the other, so only an error seen twice in a
         // row is reported.
-        if wrong.is_none() || wrong == wrong_before {
-            let said = |why| format!("this node keeps its previous TLS files: {why}");
-            access.set_unapplied(Unapplied::Certificate, wrong.as_ref().map(said));
+        if failure.is_none() || failure == last_failure {
+            let message = |why| format!("this node keeps its previous TLS files: {why}");
+            access.set_unapplied(Unapplied::Certificate, failure.as_ref().map(message));
         }
-        wrong_before = wrong;
+        last_failure = failure;
         remind(&access, &mut reminded);
     }
 }
@@ -167,14 +167,17 @@ pub(super) async fn renew(tls: Tls, access: Arc<Access>) {
 fn remind(access: &Access, last: &mut Option<(String, Instant)>) {
     let invalid = access.invalid_certificate();
     let is_invalid = invalid.is_some();
-    let Some(said) = invalid.or_else(|| access.expiring_certificate()) else { return };
-    if last.as_ref().is_some_and(|(before, at)| *before == said && at.elapsed() < REMIND) {
+    let Some(message) = invalid.or_else(|| access.expiring_certificate()) else { return };
+    if last
+        .as_ref()
+        .is_some_and(|(before, at)| *before == message && at.elapsed() < WARNING_INTERVAL)
+    {
         return;
     }
     if is_invalid {
-        tracing::error!("{said}");
+        tracing::error!("{message}");
     } else {
-        tracing::warn!("{said}");
+        tracing::warn!("{message}");
     }
-    *last = Some((said, Instant::now()));
+    *last = Some((message, Instant::now()));
 }

@@ -29,7 +29,7 @@ where
 {
     let socket = socket(&receiver).map_err(DriverError::Socket)?;
     let mut alarm = Alarm::new().map_err(DriverError::Socket)?;
-    let (mut arrived, mut pace) = (true, Pace::default());
+    let (mut arrived, mut waits) = (true, ShortWaits::default());
     loop {
         let more = arrived && receiver.turn();
         let next = actors.turn()?;
@@ -68,18 +68,18 @@ where
         arrived = tokio::select! {
             biased;
             arrived = &mut woken => arrived,
-            () = stay_awake(began), if pace.is_brisk() => woken.await,
+            () = spin(began), if waits.should_spin() => woken.await,
         };
-        pace.note(began.elapsed(), arrived);
+        waits.note(began.elapsed(), arrived);
     }
 }
 
 /// How long the thread spins for a fast client's next command: about the cost of sleeping and
 /// waking in a virtual machine.
-const AWAKE: Duration = Duration::from_micros(100);
+const SPIN_TIME: Duration = Duration::from_micros(100);
 
-/// Number of consecutive waits shorter than [`AWAKE`] after which the thread spins.
-const BRISK: u8 = 8;
+/// Number of consecutive waits shorter than [`SPIN_TIME`] after which the thread spins.
+const SHORT_WAITS: u8 = 8;
 
 /// Counts consecutive short waits that the inbox ended, as a client's reads do.
 ///
@@ -87,22 +87,22 @@ const BRISK: u8 = 8;
 /// to wake up. So the node spins briefly before it sleeps. Spinning does not help when other nodes
 /// take part in each operation: they may need the processor.
 #[derive(Default)]
-struct Pace(u8);
+struct ShortWaits(u8);
 
-impl Pace {
+impl ShortWaits {
     /// Notes how long a wait was, and whether a datagram or the alarm has ended it.
     fn note(&mut self, waited: Duration, arrived: bool) {
-        self.0 = if waited < AWAKE && !arrived { BRISK.min(self.0 + 1) } else { 0 };
+        self.0 = if waited < SPIN_TIME && !arrived { SHORT_WAITS.min(self.0 + 1) } else { 0 };
     }
 
-    fn is_brisk(&self) -> bool {
-        self.0 == BRISK
+    fn should_spin(&self) -> bool {
+        self.0 == SHORT_WAITS
     }
 }
 
 /// Keeps the thread from sleeping for a moment. Any other thread that has work gets the processor.
-async fn stay_awake(since: Instant) {
-    while since.elapsed() < AWAKE {
+async fn spin(since: Instant) {
+    while since.elapsed() < SPIN_TIME {
         tokio::task::yield_now().await; // looks at all sockets
         std::thread::yield_now();
     }
@@ -123,16 +123,16 @@ mod tests {
 
     #[test]
     fn a_node_stays_awake_only_while_its_inbox_alone_ends_its_waits_soon() {
-        let mut pace = Pace::default();
-        for (waited, arrived) in [(AWAKE, false), (Duration::ZERO, true)] {
-            for _ in 0..BRISK {
-                assert!(!pace.is_brisk());
-                pace.note(AWAKE / 2, false);
+        let mut waits = ShortWaits::default();
+        for (waited, arrived) in [(SPIN_TIME, false), (Duration::ZERO, true)] {
+            for _ in 0..SHORT_WAITS {
+                assert!(!waits.should_spin());
+                waits.note(SPIN_TIME / 2, false);
             }
-            (0..1000).for_each(|_| pace.note(AWAKE / 2, false));
-            assert!(pace.is_brisk());
-            pace.note(waited, arrived);
-            assert!(!pace.is_brisk());
+            (0..1000).for_each(|_| waits.note(SPIN_TIME / 2, false));
+            assert!(waits.should_spin());
+            waits.note(waited, arrived);
+            assert!(!waits.should_spin());
         }
     }
 }

@@ -10,8 +10,8 @@ mod gate;
 
 pub(super) use farewell::Farewell;
 
-use self::farewell::Told;
-use self::gate::Gate;
+use self::farewell::Announced;
+use self::gate::PeerFilter;
 use super::NodeError;
 use crate::config::{Cluster, NodeConfig};
 use chainring_model::witness::{Mark, Memory, Msg, Past, Start, Timeouts, Verdict, Witness};
@@ -34,21 +34,21 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 /// Interval between reports of the journal's length to the rollback detector.
-const LOOK: Duration = Duration::from_secs(1);
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Polling interval until the first records after a start are reported. Other nodes identify a disk
 /// position by the last start that wrote any records.
-const FIRST_LOOK: Duration = Duration::from_millis(20);
+const FIRST_REPORT_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Interval between polls of the socket before the node's actors start.
-const NAP: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Name of the rollback detector's file in the node's directory.
 const FILE: &str = "past";
 
 /// The contents of the detector's file. The rest of its [`Memory`] comes from the journal.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct Kept {
+struct Positions {
     /// The last starts of the node.
     starts: Vec<Start>,
     /// The latest known disk position of each other node.
@@ -56,23 +56,23 @@ struct Kept {
 }
 
 /// The rollback detector's storage: its file, and the journal for this node's own position.
-struct Remembered {
+struct DetectorDisk {
     /// A random id that distinguishes this start of the node from all others.
     start: u64,
-    file: WholeDisk<Kept>,
-    saved: Kept,
+    file: WholeDisk<Positions>,
+    saved: Positions,
     journal: Length,
 }
 
-impl Disk for Remembered {
+impl Disk for DetectorDisk {
     type Storage = Memory;
 
     fn load(&mut self) -> Result<Option<Memory>, DiskError> {
-        let Kept { starts, seen } = self.file.load()?.unwrap_or_default();
+        let Positions { starts, seen } = self.file.load()?.unwrap_or_default();
         let (store, records) = (self.journal.journal().0, self.journal.records());
         let mut own = Past { store, starts, records };
         own.start(self.start);
-        self.saved = Kept { starts: own.starts.clone(), seen };
+        self.saved = Positions { starts: own.starts.clone(), seen };
         self.file.commit(self.saved.clone())?;
         Ok(Some(Memory { own, seen: self.saved.seen.clone() }))
     }
@@ -84,7 +84,7 @@ impl Disk for Remembered {
         if save.seen != self.saved.seen {
             self.saved.seen = save.seen;
             let (file, saved) = (&mut self.file, &self.saved);
-            when_there_is_room(|| file.commit(saved.clone()), || thread::sleep(LOOK))?;
+            retry_while_full(|| file.commit(saved.clone()), || thread::sleep(REPORT_INTERVAL))?;
         }
         Ok(())
     }
@@ -92,15 +92,15 @@ impl Disk for Remembered {
 
 /// Retries `save` while the disk is full. Each save rewrites the whole file, so a failed one does
 /// no harm.
-fn when_there_is_room(
+fn retry_while_full(
     mut save: impl FnMut() -> Result<(), DiskError>,
     mut wait: impl FnMut(),
 ) -> Result<(), DiskError> {
-    let mut is_said = false;
+    let mut has_warned = false;
     loop {
         match save() {
             Err(DiskError::Full { path, what }) => {
-                if !std::mem::replace(&mut is_said, true) {
+                if !std::mem::replace(&mut has_warned, true) {
                     tracing::warn!(
                         path = %path.display(),
                         "this node's disk is full, and the node will stop when a store has to \
@@ -115,22 +115,22 @@ fn when_there_is_room(
 }
 
 /// Publishes the rollback detector's verdict and progress after each step.
-struct Shown {
+struct Publisher {
     witness: Witness,
-    gate: Arc<Gate>,
+    gate: Arc<PeerFilter>,
     verdict: watch::Sender<Verdict>,
-    told: watch::Sender<Told>,
+    announced: watch::Sender<Announced>,
 }
 
-impl Observer<Witness> for Shown {
+impl Observer<Witness> for Publisher {
     fn step(&mut self, step: Step<'_, Witness>, _: &mut Vec<u8>) {
         let (state, verdict) = (step.state, step.state.verdict);
         if verdict != Verdict::Open {
             self.gate.ignore(&self.witness.ignored(state));
         }
-        self.verdict.send_if_modified(|shown| std::mem::replace(shown, verdict) != verdict);
+        self.verdict.send_if_modified(|published| std::mem::replace(published, verdict) != verdict);
         let is_seen = state.ignorant.is_subset(&state.silent);
-        self.told.send_replace(Told { records: state.memory.own.records, is_seen });
+        self.announced.send_replace(Announced { records: state.memory.own.records, is_seen });
     }
 }
 
@@ -141,9 +141,9 @@ fn is_witness(id: Id) -> bool {
 
 /// A rollback detector that has not started yet.
 pub(super) struct Prepared {
-    driver: Driver<Witness, Vec<Remembered>>,
+    driver: Driver<Witness, Vec<DetectorDisk>>,
     witness: Witness,
-    gate: Arc<Gate>,
+    gate: Arc<PeerFilter>,
     journal: Length,
     id: Id,
 }
@@ -152,7 +152,7 @@ pub(super) struct Prepared {
 pub(super) struct Running {
     witness: Handle<Msg>,
     verdict: watch::Receiver<Verdict>,
-    told: watch::Receiver<Told>,
+    announced: watch::Receiver<Announced>,
     journal: Length,
     /// Number of journal records before the node's other actors started.
     begun: u64,
@@ -172,11 +172,12 @@ impl Prepared {
         let file = if path.exists() { WholeDisk::open(path) } else { WholeDisk::init(path) };
         let file = file.map_err(failed)?;
         let others = cluster.nodes.iter().filter(|other| other.id != node.id);
-        let gate = Arc::new(Gate::new(others.clone()));
+        let gate = Arc::new(PeerFilter::new(others.clone()));
         let witness = Witness::new(others.map(NodeConfig::witness), Timeouts::default());
         let start =
             getrandom::u64().map_err(|why| TransportError::Random(io::Error::other(why)))?;
-        let disk = Remembered { start, file, saved: Kept::default(), journal: journal.clone() };
+        let disk =
+            DetectorDisk { start, file, saved: Positions::default(), journal: journal.clone() };
         let id = node.witness();
         Ok(Prepared { driver: Driver::new(id, witness.clone(), disk), witness, gate, journal, id })
     }
@@ -207,20 +208,20 @@ impl Prepared {
     /// Starts the detector on its own thread.
     pub fn start(self, post: Post<Msg>) -> Result<Running, NodeError> {
         let Prepared { driver, witness, gate, journal, id } = self;
-        let (verdict, told) = (watch::Sender::new(Verdict::Open), watch::Sender::default());
-        let shown = Shown { witness, gate, verdict, told };
-        let (verdict, told) = (shown.verdict.subscribe(), shown.told.subscribe());
-        let witness = driver.observed(shown, io::sink()).spawn(post)?;
+        let (verdict, announced) = (watch::Sender::new(Verdict::Open), watch::Sender::default());
+        let published = Publisher { witness, gate, verdict, announced };
+        let (verdict, announced) = (published.verdict.subscribe(), published.announced.subscribe());
+        let witness = driver.observed(published, io::sink()).spawn(post)?;
         let begun = journal.records();
-        Ok(Running { witness, verdict, told, journal, begun, id })
+        Ok(Running { witness, verdict, announced, journal, begun, id })
     }
 }
 
 impl Running {
     /// Returns the handle that announces the final disk position at shutdown.
     pub fn farewell(&self) -> Farewell {
-        let (journal, told) = (self.journal.clone(), self.told.clone());
-        Farewell { witness: self.witness.inbox(), id: self.id, journal, told }
+        let (journal, announced) = (self.journal.clone(), self.announced.clone());
+        Farewell { witness: self.witness.inbox(), id: self.id, journal, announced }
     }
 
     /// Receives datagrams until the detector decides that the node may serve.
@@ -236,7 +237,7 @@ impl Running {
             let verdict = *self.verdict.borrow();
             match verdict {
                 Verdict::Open if self.witness.is_finished() => return Err(NodeError::EndedEarly),
-                Verdict::Open => sleep(NAP).await,
+                Verdict::Open => sleep(POLL_INTERVAL).await,
                 Verdict::Sound => return Ok(()),
                 Verdict::WentBack { witness, seen } => return Err(self.refused(witness, seen)),
             }
@@ -249,26 +250,26 @@ impl Running {
     /// When another node reveals a rollback later, or the detector has stopped.
     pub async fn attend(mut self) -> NodeError {
         let began = Instant::now();
-        let mut look = interval(FIRST_LOOK);
-        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = interval(FIRST_REPORT_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // Reporting an unchanged length would wake the detector needlessly.
-        let mut told = None;
+        let mut announced = None;
         loop {
             tokio::select! {
-                _ = look.tick() => {
+                _ = ticks.tick() => {
                     let records = self.journal.records();
-                    let is_first = look.period() == FIRST_LOOK;
-                    if is_first && records == self.begun && began.elapsed() < LOOK {
+                    let is_first = ticks.period() == FIRST_REPORT_INTERVAL;
+                    if is_first && records == self.begun && began.elapsed() < REPORT_INTERVAL {
                         continue;
                     }
                     if is_first {
-                        look = interval(LOOK);
-                        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-                        look.reset();
+                        ticks = interval(REPORT_INTERVAL);
+                        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+                        ticks.reset();
                     }
                     let grown = Msg::Grown(records);
-                    if told != Some(records) && self.witness.inbox().try_deliver(self.id, grown) {
-                        told = Some(records);
+                    if announced != Some(records) && self.witness.inbox().try_deliver(self.id, grown) {
+                        announced = Some(records);
                     }
                 }
                 changed = self.verdict.changed() => {
@@ -303,7 +304,7 @@ mod tests {
         let failed = |kind: io::ErrorKind| DiskError::io("write", Path::new("past"), kind.into());
         for (kind, expected) in [(io::ErrorKind::StorageFull, 2), (io::ErrorKind::Other, 0)] {
             let (mut errors, mut waited) = (vec![failed(kind), failed(kind)], 0);
-            let saved = when_there_is_room(|| errors.pop().map_or(Ok(()), Err), || waited += 1);
+            let saved = retry_while_full(|| errors.pop().map_or(Ok(()), Err), || waited += 1);
             assert_eq!((saved.is_ok(), waited), (expected > 0, expected), "{kind}");
         }
     }

@@ -37,7 +37,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Unauthenticated connections are closed first while they hold more than the limit divided by
 /// this.
-const BEFORE_LOGIN: usize = 8;
+const UNAUTHENTICATED_SHARE: usize = 8;
 
 /// Maximum wait for a permit while no other connection gets one either.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -50,12 +50,12 @@ pub(super) struct Budget {
     used: AtomicUsize,
     closed: AtomicUsize,
     accounts: Mutex<HashMap<u64, Arc<Entry>>>,
-    turns: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     /// Number of permits issued so far, by which waiters see progress.
-    turns_given: AtomicUsize,
+    permits_issued: AtomicUsize,
     reads: Arc<Window>,
     /// Whether the last wait for memory timed out. The first waiting read holds the lock.
-    is_hoarded: tokio::sync::Mutex<bool>,
+    has_timed_out: tokio::sync::Mutex<bool>,
     intake: Arc<Semaphore>,
     /// Lets one command at a time be read to its end when `intake` is exhausted, which prevents
     /// deadlock.
@@ -90,8 +90,8 @@ struct Entry {
     /// Whether the connection is being evicted. Its bytes then no longer count in `used`.
     closing: AtomicBool,
     /// Whether the client has yet to log in.
-    of_a_stranger: AtomicBool,
-    told: Notify,
+    is_unauthenticated: AtomicBool,
+    eviction: Notify,
 }
 
 /// One connection's memory account. Dropping it releases the bytes.
@@ -106,16 +106,16 @@ impl Budget {
     /// Creates a budget of `limit` bytes, where one reply may have up to `reply` bytes.
     pub(super) fn new(limit: usize, reply: usize) -> Self {
         // Half of the limit is for large replies being built or sent, and half for everything else.
-        let turns = (limit / 2 / reply.max(1)).clamp(1, 16);
+        let permits = (limit / 2 / reply.max(1)).clamp(1, 16);
         Budget {
             limit,
             used: AtomicUsize::new(0),
             closed: AtomicUsize::new(0),
             accounts: Mutex::default(),
-            turns: Arc::new(Semaphore::new(turns)),
-            turns_given: AtomicUsize::new(0),
+            permits: Arc::new(Semaphore::new(permits)),
+            permits_issued: AtomicUsize::new(0),
             reads: Window::new(),
-            is_hoarded: tokio::sync::Mutex::new(false),
+            has_timed_out: tokio::sync::Mutex::new(false),
             intake: Arc::new(Semaphore::new(INTAKE)),
             unlimited: Arc::new(Semaphore::new(1)),
             stalled: Mutex::new(None),
@@ -143,14 +143,14 @@ impl Budget {
     /// issued for [`TIMEOUT`], or if the cluster has stalled meanwhile.
     pub(super) async fn permit(&self) -> Option<OwnedSemaphorePermit> {
         let asked = Instant::now();
-        let mut turn = std::pin::pin!(Arc::clone(&self.turns).acquire_owned());
+        let mut acquire = std::pin::pin!(Arc::clone(&self.permits).acquire_owned());
         loop {
-            let given = self.turns_given.load(Ordering::Relaxed);
-            if let Ok(turn) = tokio::time::timeout(TIMEOUT, &mut turn).await {
-                self.turns_given.fetch_add(1, Ordering::Relaxed);
-                return turn.ok().filter(|_| !self.has_stalled(asked));
+            let given = self.permits_issued.load(Ordering::Relaxed);
+            if let Ok(acquire) = tokio::time::timeout(TIMEOUT, &mut acquire).await {
+                self.permits_issued.fetch_add(1, Ordering::Relaxed);
+                return acquire.ok().filter(|_| !self.has_stalled(asked));
             }
-            if given == self.turns_given.load(Ordering::Relaxed) {
+            if given == self.permits_issued.load(Ordering::Relaxed) {
                 return None;
             }
         }
@@ -163,12 +163,12 @@ impl Budget {
         if has_permit {
             return self.reads.enter(bytes, asked).await;
         }
-        let mut is_hoarded = self.is_hoarded.lock().await;
+        let mut has_timed_out = self.has_timed_out.lock().await;
         let end = Instant::now() + SLOW_CLIENTS;
-        while self.is_tight() && !*is_hoarded && Instant::now() < end {
+        while self.is_tight() && !*has_timed_out && Instant::now() < end {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        *is_hoarded = self.is_tight();
+        *has_timed_out = self.is_tight();
         self.reads.enter(bytes, asked).await
     }
 
@@ -209,14 +209,14 @@ impl Budget {
     }
 
     /// Evicts the largest connections until the rest fits.
-    fn relieve(&self) {
+    fn evict(&self) {
         let accounts = self.accounts();
         while self.used() > self.limit {
             let bytes = |entry: &Entry| entry.bytes.load(Ordering::Relaxed);
             let open = || accounts.iter().filter(|(_, entry)| !entry.is_closing());
             let unauthenticated = || open().filter(|(_, entry)| entry.is_unauthenticated());
-            let of_strangers: usize = unauthenticated().map(|(_, entry)| bytes(entry)).sum();
-            let largest = if of_strangers > self.limit / BEFORE_LOGIN {
+            let before_login: usize = unauthenticated().map(|(_, entry)| bytes(entry)).sum();
+            let largest = if before_login > self.limit / UNAUTHENTICATED_SHARE {
                 unauthenticated().max_by_key(|(_, entry)| bytes(entry))
             } else {
                 open().max_by_key(|(_, entry)| bytes(entry))
@@ -226,7 +226,7 @@ impl Budget {
             let bytes = entry.bytes.swap(0, Ordering::Relaxed);
             self.used.fetch_sub(bytes, Ordering::Relaxed);
             let closed = self.closed.fetch_add(1, Ordering::Relaxed) + 1;
-            entry.told.notify_one();
+            entry.eviction.notify_one();
             // Anyone can open unauthenticated connections, which must not flood the log.
             if entry.is_unauthenticated() && !closed.is_power_of_two() {
                 continue;
@@ -254,7 +254,7 @@ impl Entry {
     }
 
     fn is_unauthenticated(&self) -> bool {
-        self.of_a_stranger.load(Ordering::Relaxed)
+        self.is_unauthenticated.load(Ordering::Relaxed)
     }
 }
 
@@ -275,19 +275,19 @@ impl Account {
         let used = budget.used.fetch_sub(before, Ordering::Relaxed) - before;
         drop(accounts);
         if used > budget.limit {
-            budget.relieve();
+            budget.evict();
         }
     }
 
     /// Records whether the client has yet to log in.
     pub(super) fn set_needs_login(&self, needs_login: bool) {
-        self.entry.of_a_stranger.store(needs_login, Ordering::Relaxed);
+        self.entry.is_unauthenticated.store(needs_login, Ordering::Relaxed);
     }
 
     /// Waits until the connection is chosen for eviction.
-    pub(super) async fn told(&self) {
+    pub(super) async fn eviction(&self) {
         while !self.entry.is_closing() {
-            self.entry.told.notified().await;
+            self.entry.eviction.notified().await;
         }
     }
 }
@@ -372,12 +372,12 @@ mod tests {
         assert_eq!((budget.used(), budget.closed()), (1000, 0));
         accounts[5].note(91);
         assert_eq!((budget.used(), budget.closed()), (851, 1));
-        accounts[3].told().await;
+        accounts[3].eviction().await;
         // An evicted account is not counted again.
         accounts[3].note(500);
         assert_eq!(budget.used(), 851);
         accounts[0].note(10_000);
-        accounts[0].told().await;
+        accounts[0].eviction().await;
         assert_eq!((budget.used(), budget.closed()), (761, 2));
         drop(accounts);
         assert_eq!((budget.used(), budget.accounts().len()), (0, 0));
@@ -389,18 +389,18 @@ mod tests {
         let user = budget.open(0);
         user.note(700);
         let unauthenticated: Vec<_> = (1..=20).map(|number| budget.open(number)).collect();
-        for stranger in &unauthenticated {
-            stranger.set_needs_login(true);
-            stranger.note(16);
+        for anonymous in &unauthenticated {
+            anonymous.set_needs_login(true);
+            anonymous.note(16);
         }
         assert_eq!((budget.used(), budget.closed()), (700 + 18 * 16, 2));
         assert!(!user.entry.is_closing());
         drop(unauthenticated);
-        let stranger = budget.open(21);
-        stranger.set_needs_login(true);
-        stranger.note(100);
+        let anonymous = budget.open(21);
+        anonymous.set_needs_login(true);
+        anonymous.note(100);
         user.note(950);
-        assert!(user.entry.is_closing() && !stranger.entry.is_closing());
+        assert!(user.entry.is_closing() && !anonymous.entry.is_closing());
     }
 
     #[test]

@@ -42,13 +42,13 @@ pub(super) struct Client {
     pub(super) listens: AtomicBool,
     /// Notified when the connection must close.
     killed: Notify,
-    weight: Weight,
+    buffers: BufferSizes,
     details: Mutex<Details>,
 }
 
 /// The sizes of a connection's buffers, in bytes.
 #[derive(Debug, Default)]
-struct Weight {
+struct BufferSizes {
     /// Input that is not yet parsed into commands.
     input: AtomicUsize,
     /// Free capacity of the input buffer.
@@ -67,8 +67,8 @@ struct Details {
     library_version: String,
     /// The user, or `None` before login.
     user: Option<Arc<User>>,
-    keeps_memory: bool,
-    touches_nothing: bool,
+    no_evict: bool,
+    no_touch: bool,
     /// The last command and its subcommand, if any.
     last: Option<(&'static str, Option<&'static str>)>,
     /// When the last command arrived.
@@ -113,8 +113,8 @@ impl Clients {
             library: String::new(),
             library_version: String::new(),
             user: None,
-            keeps_memory: false,
-            touches_nothing: false,
+            no_evict: false,
+            no_touch: false,
             last: None,
             received: now,
         };
@@ -129,7 +129,7 @@ impl Clients {
             db: AtomicU8::new(0),
             listens: AtomicBool::new(false),
             killed: Notify::new(),
-            weight: Weight::default(),
+            buffers: BufferSizes::default(),
             details: Mutex::new(details),
         });
         self.all().insert(number, Arc::clone(&client));
@@ -137,9 +137,9 @@ impl Clients {
     }
 
     /// Formats the reply to `CLIENT LIST`.
-    pub(super) fn list(&self, choice: &Filter) -> String {
+    pub(super) fn list(&self, selection: &Filter) -> String {
         let mut lines = String::new();
-        for client in self.all().values().filter(|client| choice.takes(client)) {
+        for client in self.all().values().filter(|client| selection.takes(client)) {
             client.describe(&mut lines);
         }
         lines
@@ -147,13 +147,13 @@ impl Clients {
 
     /// Closes the selected connections, except `own`. Returns how many were selected, and whether
     /// `own` was.
-    pub(super) fn kill(&self, choice: &Filter, own: u64) -> (usize, bool) {
+    pub(super) fn kill(&self, selection: &Filter, own: u64) -> (usize, bool) {
         let all = self.all();
         let (mut killed, mut itself) = (0, false);
-        for client in all.values().filter(|client| choice.takes(client)) {
+        for client in all.values().filter(|client| selection.takes(client)) {
             killed += 1;
             if client.number == own {
-                itself = true; // once it has heard of it
+                itself = true; // closed after its reply
             } else {
                 client.kill();
             }
@@ -182,8 +182,8 @@ impl Clients {
     }
 
     /// Calls a function for each connected client.
-    pub(super) fn each(&self, look: impl FnMut(&Client)) {
-        self.all().values().map(|client| &**client).for_each(look);
+    pub(super) fn each(&self, visit: impl FnMut(&Client)) {
+        self.all().values().map(|client| &**client).for_each(visit);
     }
 
     fn all(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Client>>> {
@@ -224,7 +224,7 @@ impl Client {
     }
 
     /// Sets the connection's user and rights. `None` logs it out.
-    pub(super) fn is(&self, user: Option<Arc<User>>) {
+    pub(super) fn set_user(&self, user: Option<Arc<User>>) {
         let rights = user.as_ref().map_or(Rights::NONE, |user| user.rights());
         let mut details = self.details();
         details.user = user;
@@ -274,7 +274,7 @@ impl Client {
         output: usize,
         held: usize,
     ) {
-        let Weight { input: i, room: r, output: o, held: h } = &self.weight;
+        let BufferSizes { input: i, room: r, output: o, held: h } = &self.buffers;
         for (place, now) in [(i, input), (r, room), (o, output), (h, held)] {
             place.store(now, Ordering::Relaxed);
         }
@@ -310,18 +310,18 @@ impl Client {
         details.name.clear();
         self.set_protocol(Protocol::Resp2);
         self.set_db(0);
-        (details.keeps_memory, details.touches_nothing) = (false, false);
+        (details.no_evict, details.no_touch) = (false, false);
     }
 
     /// Sets the `CLIENT NO-EVICT` flag. It only shows in `CLIENT LIST`, and prevents no eviction.
-    pub(super) fn keep_memory(&self, on: bool) {
-        self.details().keeps_memory = on;
+    pub(super) fn set_no_evict(&self, on: bool) {
+        self.details().no_evict = on;
     }
 
     /// Sets the `CLIENT NO-TOUCH` flag. It only shows in `CLIENT LIST`: access times are not
     /// tracked.
-    pub(super) fn touch_nothing(&self, on: bool) {
-        self.details().touches_nothing = on;
+    pub(super) fn set_no_touch(&self, on: bool) {
+        self.details().no_touch = on;
     }
 
     /// Sets the library's name or version, for `CLIENT SETINFO`.
@@ -344,13 +344,11 @@ impl Client {
         let Client { number, peer, local, descriptor, since, .. } = self;
         let details = self.details();
         let load = |bytes: &AtomicUsize| bytes.load(Ordering::Relaxed);
-        let Weight { input, room, output, held } = &self.weight;
+        let BufferSizes { input, room, output, held } = &self.buffers;
         let (input, room, output, held) = (load(input), load(room), load(output), load(held));
         let mut flags = String::new();
         let listens = self.listens.load(Ordering::Relaxed);
-        for (flag, is_set) in
-            [('P', listens), ('e', details.keeps_memory), ('T', details.touches_nothing)]
-        {
+        for (flag, is_set) in [('P', listens), ('e', details.no_evict), ('T', details.no_touch)] {
             if is_set {
                 flags.push(flag);
             }

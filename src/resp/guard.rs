@@ -7,7 +7,7 @@
 //! client disconnected before the reply.
 //!
 //! Neither the delay nor the hashing time reveals whether a user exists. A randomly keyed hash
-//! divides user names into a few [`LANES`], and attempts from one address in one bucket wait for
+//! divides user names into a few [`BUCKETS`], and attempts from one address in one bucket wait for
 //! each other. So a program with a wrong password delays few others on its machine, and inventing
 //! names gives no more guesses.
 //!
@@ -16,7 +16,7 @@
 //! for each.
 
 use super::client::{Client, Clients};
-use super::password::{Fingerprinter, of_each_cost};
+use super::password::{Fingerprinter, one_per_cost};
 use super::users::{DEFAULT, Refusal, User};
 use chainring_commands::Reply;
 use std::collections::HashMap;
@@ -33,7 +33,7 @@ const FIRST_WAIT: Duration = Duration::from_millis(50);
 const LONGEST_WAIT: Duration = Duration::from_secs(1);
 
 /// Time without a failed login after which the backoff starts over.
-const FORGIVEN: Duration = Duration::from_secs(600);
+const BACKOFF_RESET: Duration = Duration::from_secs(600);
 
 /// Maximum time that a login waits for its verification to start.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -42,7 +42,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const ORIGINS: usize = 4096;
 
 /// Number of buckets of user names per address, each with its own backoff.
-const LANES: u64 = 8;
+const BUCKETS: u64 = 8;
 
 /// Burst of password cache misses allowed per address, refilled at one per second. Beyond it, the
 /// address's logins bypass the cache and are throttled.
@@ -59,10 +59,10 @@ struct GuardState {
     clients: Arc<Clients>,
     fingerprinter: Fingerprinter,
     /// Lets one password be hashed at a time.
-    turn: Arc<Semaphore>,
+    permit: Arc<Semaphore>,
     /// Hashes user names to buckets.
-    lanes: RandomState,
-    origins: Mutex<HashMap<Origin, Arc<tokio::sync::Mutex<Tries>>>>,
+    buckets: RandomState,
+    origins: Mutex<HashMap<Origin, Arc<tokio::sync::Mutex<Backoff>>>>,
     /// Each address's recent password cache misses, and the time of the last one.
     guesses: Mutex<HashMap<IpAddr, (u32, Instant)>>,
     denied: Denied,
@@ -73,7 +73,7 @@ type Origin = (IpAddr, u64);
 
 /// The login backoff of one [`Origin`].
 #[derive(Debug)]
-struct Tries {
+struct Backoff {
     /// Number of failed logins since the last long pause.
     wrong: u32,
     /// Earliest time at which the next password is verified.
@@ -119,8 +119,8 @@ impl Guard {
             users: RwLock::new(or_anybody(users)),
             clients: Arc::default(),
             fingerprinter: Fingerprinter::default(),
-            turn: Arc::new(Semaphore::new(1)),
-            lanes: RandomState::new(),
+            permit: Arc::new(Semaphore::new(1)),
+            buckets: RandomState::new(),
             origins: Mutex::default(),
             guesses: Mutex::default(),
             denied: Denied::default(),
@@ -147,7 +147,7 @@ impl Guard {
         // The write lock keeps clients from logging in during the change.
         let mut known = self.0.users.write().unwrap_or_else(PoisonError::into_inner);
         let kept = |user: Arc<User>| {
-            let same = known.iter().find(|known| known.is_as(&user));
+            let same = known.iter().find(|known| known.same_as(&user));
             same.map_or(user, Arc::clone)
         };
         let newer: Vec<_> = users.into_iter().map(kept).collect();
@@ -165,10 +165,10 @@ impl Guard {
                 Some(newer)
                     if client.listens.load(Ordering::Relaxed) && !newer.receives_all_of(&user) =>
                 {
-                    client.is(Some(Arc::clone(newer)));
+                    client.set_user(Some(Arc::clone(newer)));
                     client.kill();
                 }
-                Some(newer) => client.is(Some(Arc::clone(newer))),
+                Some(newer) => client.set_user(Some(Arc::clone(newer))),
                 None => client.kill(),
             }
         });
@@ -203,7 +203,7 @@ impl Guard {
     /// Logs a client in as `default` if that user has no password, and otherwise logs it out.
     pub(super) fn log_in_default(&self, client: &Client) {
         let users = self.users();
-        client.is(open_to_all(&users).cloned());
+        client.set_user(open_to_all(&users).cloned());
     }
 
     /// Returns whether clients are logged in without `AUTH`.
@@ -212,9 +212,14 @@ impl Guard {
     }
 
     /// Looks credentials up in the password cache, unless the address has missed too often.
-    pub(super) fn look(&self, client: &Client, name: &[u8], password: &[u8]) -> CacheLookup {
+    pub(super) fn lookup_cached(
+        &self,
+        client: &Client,
+        name: &[u8],
+        password: &[u8],
+    ) -> CacheLookup {
         let address = network(client.peer.ip());
-        if self.has_guessed(address, false) {
+        if self.is_throttled(address, false) {
             return CacheLookup::Miss;
         }
         let users = self.users();
@@ -224,7 +229,7 @@ impl Guard {
         match named(&users, name).find(fits) {
             Some(user) => CacheLookup::Hit(Arc::clone(user)),
             None => {
-                self.has_guessed(address, true);
+                self.is_throttled(address, true);
                 CacheLookup::Miss
             }
         }
@@ -234,7 +239,7 @@ impl Guard {
     /// more.
     ///
     /// The miss is counted before any await, so that disconnecting early does not avoid it.
-    fn has_guessed(&self, address: IpAddr, misses: bool) -> bool {
+    fn is_throttled(&self, address: IpAddr, misses: bool) -> bool {
         let mut guesses = self.0.guesses.lock().unwrap_or_else(PoisonError::into_inner);
         let left = |(wrong, since): &(u32, Instant)| {
             wrong.saturating_sub(u32::try_from(since.elapsed().as_secs()).unwrap_or(u32::MAX))
@@ -261,7 +266,7 @@ impl Guard {
         if !users.iter().any(|known| Arc::ptr_eq(known, user)) {
             return Err(WRONG_PASS);
         }
-        client.is(Some(Arc::clone(user)));
+        client.set_user(Some(Arc::clone(user)));
         Ok(())
     }
 
@@ -277,28 +282,30 @@ impl Guard {
     ) -> Result<(), Reply> {
         let own: Vec<_> = named(&self.users(), name).cloned().collect();
         let origin = self.origin(client.peer.ip(), name);
-        let tries = self.tries(origin);
-        let turn = async {
-            let tries = tries.lock_owned().await;
-            sleep_until(tries.next.into()).await;
-            let turn = Arc::clone(&self.0.turn).acquire_owned().await;
+        let backoff = self.backoff(origin);
+        let permit = async {
+            let backoff = backoff.lock_owned().await;
+            sleep_until(backoff.next.into()).await;
+            let permit = Arc::clone(&self.0.permit).acquire_owned().await;
             // The semaphore is never closed.
-            turn.ok().map(|turn| (tries, turn))
+            permit.ok().map(|permit| (backoff, permit))
         };
-        let Ok(Some((mut tries, turn))) = timeout(TIMEOUT, turn).await else { return Err(BUSY) };
+        let Ok(Some((mut backoff, permit))) = timeout(TIMEOUT, permit).await else {
+            return Err(BUSY);
+        };
         // Verification finishes and counts even if the client disconnects.
         let guard = self.clone();
-        let judged = tokio::task::spawn_blocking(move || {
+        let verified = tokio::task::spawn_blocking(move || {
             // A wrong password takes as long for every name, however many passwords that has.
             let are_two = guard.users().windows(2).any(|pair| pair[0].name() == pair[1].name());
             let mut tried =
                 (0..own.len().max(1 + usize::from(are_two))).map(|place| own.get(place));
             let right = tried.find(|user| guard.is_right(user.map(|user| &**user), &password));
-            drop(turn);
-            guard.count(origin.0, own.first().map(|user| &**user), &mut tries, right.is_some());
+            drop(permit);
+            guard.count(origin.0, own.first().map(|user| &**user), &mut backoff, right.is_some());
             right.flatten().cloned()
         });
-        match judged.await {
+        match verified.await {
             Ok(Some(user)) => self.admit(client, &user),
             Ok(None) | Err(_) => Err(WRONG_PASS),
         }
@@ -311,8 +318,8 @@ impl Guard {
             return true; // another client came in by it while this one waited
         }
         let own = user.and_then(User::password);
-        let hashes = of_each_cost(own, self.users().iter().filter_map(|user| user.password()));
-        let mut right = hashes.iter().filter(|hash| hash.is_of(password));
+        let hashes = one_per_cost(own, self.users().iter().filter_map(|user| user.password()));
+        let mut right = hashes.iter().filter(|hash| hash.verify(password));
         let fits = right.any(|hash| own == Some(hash));
         if let Some(user) = user.filter(|_| fits) {
             user.known.learn(password, &self.0.fingerprinter);
@@ -326,16 +333,16 @@ impl Guard {
     ///
     /// A successful login does not reset the backoff. Other names share its bucket, so a client
     /// could use its own password to guess theirs without delay.
-    fn count(&self, address: IpAddr, user: Option<&User>, tries: &mut Tries, right: bool) {
+    fn count(&self, address: IpAddr, user: Option<&User>, backoff: &mut Backoff, right: bool) {
         if right {
             return;
         }
         let now = Instant::now();
         self.0.denied.passwords.fetch_add(1, Ordering::Relaxed);
-        let is_first = now.duration_since(tries.next) > FORGIVEN;
-        let wrong = if is_first { 1 } else { tries.wrong.saturating_add(1) };
+        let is_first = now.duration_since(backoff.next) > BACKOFF_RESET;
+        let wrong = if is_first { 1 } else { backoff.wrong.saturating_add(1) };
         let wait = FIRST_WAIT * 2_u32.saturating_pow((wrong - 1).min(10));
-        *tries = Tries { wrong, next: now + wait.min(LONGEST_WAIT) };
+        *backoff = Backoff { wrong, next: now + wait.min(LONGEST_WAIT) };
         if wrong.is_power_of_two() {
             match user.map(User::name) {
                 Some(user) => {
@@ -350,22 +357,22 @@ impl Guard {
 
     /// Returns the backoff key for a login. It does not depend on which users exist.
     fn origin(&self, address: IpAddr, name: &[u8]) -> Origin {
-        (network(address), self.0.lanes.hash_one(name) % LANES)
+        (network(address), self.0.buckets.hash_one(name) % BUCKETS)
     }
 
     /// Returns the backoff state of an origin, creating it if needed.
-    fn tries(&self, origin: Origin) -> Arc<tokio::sync::Mutex<Tries>> {
+    fn backoff(&self, origin: Origin) -> Arc<tokio::sync::Mutex<Backoff>> {
         let mut origins = self.0.origins.lock().unwrap_or_else(PoisonError::into_inner);
         if origins.len() >= ORIGINS {
             let now = Instant::now();
-            let matters = |tries: &Arc<tokio::sync::Mutex<Tries>>| {
-                tries.try_lock().map_or(true, |tries| tries.next > now)
+            let matters = |backoff: &Arc<tokio::sync::Mutex<Backoff>>| {
+                backoff.try_lock().map_or(true, |backoff| backoff.next > now)
             };
-            origins.retain(|_, tries| Arc::strong_count(tries) > 1 || matters(tries));
+            origins.retain(|_, backoff| Arc::strong_count(backoff) > 1 || matters(backoff));
         }
-        let new = || Tries { wrong: 0, next: Instant::now() };
-        let tries = origins.entry(origin);
-        Arc::clone(tries.or_insert_with(|| Arc::new(tokio::sync::Mutex::new(new()))))
+        let new = || Backoff { wrong: 0, next: Instant::now() };
+        let backoff = origins.entry(origin);
+        Arc::clone(backoff.or_insert_with(|| Arc::new(tokio::sync::Mutex::new(new()))))
     }
 
     /// Counts a denied command, and returns its error reply.
@@ -429,17 +436,21 @@ mod tests {
         let client = guard.clients().register(1, 0, (at, at));
         let origin = |name: &str| guard.origin(at.ip(), name.as_bytes());
         let mut names = (0..).map(|number| format!("no-user-{number}"));
-        let stranger = names.find(|name| origin(name) == origin("app")).unwrap();
-        let wrong = async || guard.tries(origin("app")).lock().await.wrong;
+        let unknown = names.find(|name| origin(name) == origin("app")).unwrap();
+        let wrong = async || guard.backoff(origin("app")).lock().await.wrong;
         for (name, password, is_right, expected) in [
-            (stranger.as_str(), "a", false, 1),
+            (unknown.as_str(), "a", false, 1),
             ("app", "b", false, 2),
             ("app", "a", true, 2),
-            (stranger.as_str(), "a", false, 3),
+            (unknown.as_str(), "a", false, 3),
         ] {
-            let judged =
+            let verified =
                 guard.verify_password(&client, name.as_bytes(), password.as_bytes().to_vec()).await;
-            assert_eq!((judged.is_ok(), wrong().await), (is_right, expected), "{name} {password}");
+            assert_eq!(
+                (verified.is_ok(), wrong().await),
+                (is_right, expected),
+                "{name} {password}"
+            );
         }
     }
 
@@ -448,8 +459,8 @@ mod tests {
         let (guard, [one, other]) =
             (Guard::default(), [[127, 0, 0, 1], [10, 0, 0, 1]].map(IpAddr::from));
         for _ in 0..GUESSES {
-            assert!(!guard.has_guessed(one, true));
+            assert!(!guard.is_throttled(one, true));
         }
-        assert!(guard.has_guessed(one, false) && !guard.has_guessed(other, false));
+        assert!(guard.is_throttled(one, false) && !guard.is_throttled(other, false));
     }
 }

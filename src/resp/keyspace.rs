@@ -12,7 +12,7 @@ use chainring_model::kv::Key;
 use std::collections::BTreeMap;
 
 /// The source and scope of a listing of keys.
-pub(super) struct Listed<'a> {
+pub(super) struct Listing<'a> {
     pub(super) service: &'a dyn DynService,
     /// The chains, or the ring.
     pub(super) chains: Option<&'a Chains>,
@@ -21,7 +21,7 @@ pub(super) struct Listed<'a> {
     pub(super) kind: Option<&'a [u8]>,
 }
 
-impl Listed<'_> {
+impl Listing<'_> {
     /// See [`Service::scan`](super::Service::scan).
     pub(super) async fn page(&self, from: Position, limit: usize) -> Option<ScanPage> {
         let Some(chains) = self.chains.filter(|chains| !chains.is_ring()) else {

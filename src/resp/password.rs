@@ -87,13 +87,13 @@ impl PasswordHash {
         self.1.clone().map(|newer| PasswordHash(newer, None))
     }
 
-    /// Splits this into single hashes, oldest first. `is_of` and `cost` need a single hash.
+    /// Splits this into single hashes, oldest first. `verify` and `cost` need a single hash.
     pub(super) fn each(&self) -> impl Iterator<Item = Self> + use<> {
         [PasswordHash(self.0.clone(), None)].into_iter().chain(self.newer())
     }
 
     /// Verifies a password, which is slow by design.
-    pub(super) fn is_of(&self, password: &[u8]) -> bool {
+    pub(super) fn verify(&self, password: &[u8]) -> bool {
         let Ok(hash) = phc::PasswordHash::new(&self.0) else { return false };
         Argon2::default().verify_password(password, &hash).is_ok()
     }
@@ -108,7 +108,7 @@ impl PasswordHash {
 
 /// Picks one hash for each distinct cost, preferring `own`. Checking a password against all of them
 /// takes equally long for every user, and for an unknown one.
-pub(super) fn of_each_cost<'a>(
+pub(super) fn one_per_cost<'a>(
     own: Option<&'a PasswordHash>,
     all: impl Iterator<Item = &'a PasswordHash>,
 ) -> Vec<PasswordHash> {
@@ -185,7 +185,7 @@ mod tests {
         let hash = PasswordHash::of(b"open sesame").unwrap();
         assert_eq!(check(&hash), Ok(()));
         assert!(hash.0.starts_with("$argon2id$v=19$m=19456,t=2,p=1$"), "{}", hash.0);
-        assert!(hash.is_of(b"open sesame") && !hash.is_of(b"open barley"));
+        assert!(hash.verify(b"open sesame") && !hash.verify(b"open barley"));
         assert_ne!(hash, PasswordHash::of(b"open sesame").unwrap(), "each has a salt of its own");
         assert_eq!(format!("{hash:?}"), "PasswordHash(…)");
         assert!(PasswordHash::of(b"").is_err() && PasswordHash::of(&[b'x'; 1025]).is_err());
@@ -210,7 +210,7 @@ mod tests {
         let (cheap, dear) = ("m=4096,t=3,p=1", "m=19456,t=2,p=1");
         let all = [of(cheap, "c29tZXNhbHQ"), of(dear, "c29tZXNhbHQ"), of(dear, "b3RoZXJzYWx0")];
         let costs = |own| {
-            let hashes = of_each_cost(own, all.iter());
+            let hashes = one_per_cost(own, all.iter());
             assert!(own.is_none_or(|own| hashes.contains(own)));
             hashes.iter().map(PasswordHash::cost).collect::<Vec<_>>()
         };
@@ -230,8 +230,8 @@ mod tests {
             (format!("$argon2id$v=19$m=4194304,t=1,p=1{end}"), "4194304 KiB"),
             (format!("$argon2id$v=19$m=262144,t=64,p=1{end}"), "64 passes"),
         ] {
-            let reply_to = check(&PasswordHash(text.clone(), None)).expect_err(&text);
-            assert!(reply_to.contains(why), "{text}: {reply_to}");
+            let message = check(&PasswordHash(text.clone(), None)).expect_err(&text);
+            assert!(message.contains(why), "{text}: {message}");
         }
         assert_eq!(
             check(&PasswordHash(format!("$argon2id$v=19$m=4096,t=3,p=1{end}"), None)),

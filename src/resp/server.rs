@@ -27,7 +27,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(300);
 
 /// Maximum number of accepted clients waiting for a connection slot. Each holds a file descriptor,
 /// and the last descriptors are reserved for the node's stores.
-const ENTERING: usize = 64;
+const MAX_PENDING: usize = 64;
 
 /// How many connections may wait to be accepted: as many as `net.core.somaxconn` allows. When a
 /// node dies, all of its clients come at once.
@@ -43,7 +43,7 @@ pub struct Server<S> {
     service: S,
     shared: Arc<Shared>,
     /// The runtimes that serve connections, round-robin. If empty, the accepting runtime does.
-    elsewhere: Vec<Handle>,
+    workers: Vec<Handle>,
 }
 
 // A server was released with these auto traits. Tokio's mutex in its budget lacks them, and guards
@@ -65,12 +65,12 @@ impl<S: Service> Server<S> {
         let listener = TcpListener::bind(addr).await?;
         rustix::net::listen(&listener, BACKLOG)?;
         let shared = Arc::new(Shared::new(terms.into(), service.chains()));
-        Ok(Server { listener, service, shared, elsewhere: Vec::new() })
+        Ok(Server { listener, service, shared, workers: Vec::new() })
     }
 
     /// Distributes connections round-robin over these runtimes.
     pub fn on(self, runtimes: Vec<Handle>) -> Self {
-        Server { elsewhere: runtimes, ..self }
+        Server { workers: runtimes, ..self }
     }
 
     /// Returns a handle that reads the server's figures while it runs.
@@ -89,14 +89,14 @@ impl<S: Service> Server<S> {
     /// Serves connections until `shutdown` ends; then accepts and reads no more, lets operations in
     /// flight answer for [`Limits::drain_time`](super::Limits::drain_time), and closes.
     pub async fn serve(self, shutdown: impl Future<Output = ()>) {
-        let Server { listener, service, shared, elsewhere } = self;
+        let Server { listener, service, shared, workers } = self;
         let (stop, stopped) = oneshot::channel();
         let signal = async {
             shutdown.await;
             // Sending cannot fail, since the receiver waits for this signal.
             let _ = stop.send(());
         };
-        tokio::join!(signal, serve(listener, Arc::new(service), shared, elsewhere, stopped));
+        tokio::join!(signal, serve(listener, Arc::new(service), shared, workers, stopped));
     }
 }
 
@@ -105,19 +105,19 @@ async fn serve(
     listener: TcpListener,
     service: Arc<dyn DynService>,
     shared: Arc<Shared>,
-    elsewhere: Vec<Handle>,
+    workers: Vec<Handle>,
     mut shutdown: oneshot::Receiver<()>,
 ) {
-    let mut elsewhere = elsewhere.iter().cycle().peekable();
+    let mut workers = workers.iter().cycle().peekable();
     let stop = watch::Sender::new(());
-    let (mut look, mut was_cut_off) = (interval(POLL_INTERVAL), false);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut ticks, mut was_cut_off) = (interval(POLL_INTERVAL), false);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut connections = JoinSet::new();
-    let admissions = Arc::new(Semaphore::new(ENTERING));
+    let admissions = Arc::new(Semaphore::new(MAX_PENDING));
     loop {
         tokio::select! {
             _ = &mut shutdown => break,
-            _ = look.tick() => {
+            _ = ticks.tick() => {
                 let is_cut_off = service.is_cut_off();
                 if !std::mem::replace(&mut was_cut_off, is_cut_off) && is_cut_off {
                     stop.send_replace(());
@@ -128,7 +128,7 @@ async fn serve(
                     tracing::error!(%error, "a connection's task failed");
                 }
             }
-            accepted = accept(&listener, elsewhere.peek().copied()) => match accepted {
+            accepted = accept(&listener, workers.peek().copied()) => match accepted {
                 Ok((stream, peer)) => {
                     // The semaphore is never closed.
                     let entering = Arc::clone(&admissions).acquire_owned().await.ok();
@@ -139,7 +139,7 @@ async fn serve(
                         shared.clone(),
                         stop.subscribe(),
                     );
-                    match elsewhere.next() {
+                    match workers.next() {
                         Some(runtime) => connections.spawn_on(serve, runtime),
                         None => connections.spawn(serve),
                     };
@@ -164,27 +164,27 @@ async fn serve(
 /// Accepts a connection, and registers its socket with the runtime that will serve it.
 async fn accept(
     listener: &TcpListener,
-    elsewhere: Option<&Handle>,
+    workers: Option<&Handle>,
 ) -> io::Result<(TcpStream, SocketAddr)> {
     let (stream, peer) = listener.accept().await?;
-    let Some(runtime) = elsewhere else { return Ok((stream, peer)) };
+    let Some(runtime) = workers else { return Ok((stream, peer)) };
     let (stream, _within) = (stream.into_std()?, runtime.enter());
     Ok((TcpStream::from_std(stream)?, peer))
 }
 
 /// Acquires a connection slot. If all are taken, the oldest unauthenticated client loses its own,
 /// so that such clients cannot lock users out.
-async fn place(shared: &Shared) -> Option<OwnedSemaphorePermit> {
-    if let Ok(place) = Arc::clone(&shared.places).try_acquire_owned() {
-        return Some(place);
+async fn slot(shared: &Shared) -> Option<OwnedSemaphorePermit> {
+    if let Ok(slot) = Arc::clone(&shared.slots).try_acquire_owned() {
+        return Some(slot);
     }
     if !shared.clients.close_unauthenticated() {
         return None;
     }
     shared.rejected.fetch_add(1, Ordering::Relaxed);
     // The killed connection frees its slot when its task next runs.
-    let place = Arc::clone(&shared.places).acquire_owned();
-    tokio::time::timeout(LINGER, place).await.ok()?.ok()
+    let slot = Arc::clone(&shared.slots).acquire_owned();
+    tokio::time::timeout(LINGER, slot).await.ok()?.ok()
 }
 
 /// Serves an accepted connection, or refuses it if there is no slot.
@@ -196,7 +196,7 @@ async fn admit(
     stopped: watch::Receiver<()>,
 ) {
     let number = shared.connections.fetch_add(1, Ordering::Relaxed) + 1;
-    let Some(_place) = place(&shared).await else {
+    let Some(_slot) = slot(&shared).await else {
         shared.rejected.fetch_add(1, Ordering::Relaxed);
         let error = b"-ERR max number of clients reached\r\n";
         // The connection closes whether or not the client reads the error.

@@ -107,7 +107,7 @@ pub(super) struct Shared {
     pub(super) is_stopping: AtomicBool,
     /// The memory budget of all connections.
     pub(super) budget: Arc<Budget>,
-    pub(super) places: Arc<Semaphore>,
+    pub(super) slots: Arc<Semaphore>,
     cursors: Mutex<Cursors>,
 }
 
@@ -165,7 +165,7 @@ impl Shared {
             stats: Stats::default(),
             is_stopping: AtomicBool::new(false),
             budget: Arc::new(Budget::new(limits.memory_bytes, limits.reply_bytes)),
-            places: Arc::new(Semaphore::new(limits.connections)),
+            slots: Arc::new(Semaphore::new(limits.connections)),
             cursors: Mutex::new(Cursors::new(limits.cursors)),
             limits,
         }
@@ -182,7 +182,7 @@ impl Shared {
     }
 
     pub(super) fn connected(&self) -> usize {
-        self.limits.connections - self.places.available_permits()
+        self.limits.connections - self.slots.available_permits()
     }
 
     pub(super) fn cursors(&self) -> MutexGuard<'_, Cursors> {

@@ -45,7 +45,7 @@ struct Socket<'a> {
     output: WriteHalf<'a>,
     encryption: Encryption,
     /// Since when the login or the TLS handshake has been pending.
-    unknown: Option<Instant>,
+    login_pending_since: Option<Instant>,
     /// How much of the connection's `out` is written; the rest is kept in place, so that a slow
     /// reader costs no copying.
     written: usize,
@@ -61,7 +61,7 @@ struct Socket<'a> {
 
 /// The kinds of timeout on a connection.
 #[derive(Clone, Copy, Debug)]
-enum Due {
+enum Timeout {
     Stall,
     Login,
     Permit,
@@ -88,7 +88,7 @@ pub(super) async fn serve_socket(
         input,
         output,
         encryption,
-        unknown: None,
+        login_pending_since: None,
         written: 0,
         clean: true,
         received: now,
@@ -100,14 +100,16 @@ pub(super) async fn serve_socket(
         let ended = tokio::select! {
             biased;
             // On eviction, the connection's memory is freed before the error is sent.
-            () = account.told() => false,
+            () = account.eviction() => false,
             ended = here.run(&account, limits, stopped) => { ended?; true }
         };
         match ended {
             true => here.end().await,
             // An unauthenticated client is closed without an error, since its slot may be needed
             // too.
-            false if here.unknown.is_some() => Err(io::ErrorKind::ConnectionAborted.into()),
+            false if here.login_pending_since.is_some() => {
+                Err(io::ErrorKind::ConnectionAborted.into())
+            }
             false => here.evicted(limits).await,
         }
     };
@@ -145,18 +147,18 @@ impl Socket<'_> {
             }
             connection.advance(began.into_std());
             worked += began.elapsed();
-            let hides = self.encryption.wants_write();
-            if connection.out.is_empty() && connection.is_finished() && !hides {
+            let has_tls_output = self.encryption.wants_write();
+            if connection.out.is_empty() && connection.is_finished() && !has_tls_output {
                 if connection.is_sent_away {
                     self.await_next_command().await;
                 }
                 return Ok(());
             }
-            let is_unknown = self.encryption.is_beginning() || connection.needs_login();
-            if is_unknown != self.unknown.is_some() {
-                self.unknown = is_unknown.then(Instant::now);
-                shared.clients.note(&client, is_unknown);
-                account.set_needs_login(is_unknown);
+            let is_login_pending = self.encryption.is_negotiating() || connection.needs_login();
+            if is_login_pending != self.login_pending_since.is_some() {
+                self.login_pending_since = is_login_pending.then(Instant::now);
+                shared.clients.note(&client, is_login_pending);
+                account.set_needs_login(is_login_pending);
             }
             account.note(connection.weight() + self.encryption.weight());
             let reads = connection.wants_input() || self.discards_input;
@@ -186,7 +188,7 @@ impl Socket<'_> {
                     _ => connection.closing = true,
                 },
                 result = self.encryption.write(&mut self.output, &connection.out[self.written..]),
-                    if writes || hides =>
+                    if writes || has_tls_output =>
                 {
                     let bytes = result?;
                     self.wrote(bytes, &shared);
@@ -204,8 +206,8 @@ impl Socket<'_> {
                     return Err(io::ErrorKind::ConnectionReset.into());
                 }
                 () = std::future::ready(()), if paused => {}
-                due = pass(due), if due.is_some() => {
-                    if self.fall_due(due, limits) {
+                due = sleep_until_due(due), if due.is_some() => {
+                    if self.handle_timeout(due, limits) {
                         return Err(io::ErrorKind::TimedOut.into());
                     }
                 }
@@ -253,7 +255,7 @@ impl Socket<'_> {
                 return Ok(0);
             }
             Err(error) => {
-                self.encryption.complain(&self.output);
+                self.encryption.send_alert(&self.output);
                 return Err(error);
             }
             Ok(bytes) => bytes,
@@ -266,31 +268,41 @@ impl Socket<'_> {
     }
 
     /// Returns the earliest pending timeout.
-    fn due(&self, limits: &Limits) -> Option<(Instant, Due)> {
+    fn due(&self, limits: &Limits) -> Option<(Instant, Timeout)> {
         let connection = &self.connection;
         let writes = self.written < connection.out.len();
-        let at = |holds: bool, since: Instant, after: Duration, due: Due| {
+        let at = |holds: bool, since: Instant, after: Duration, due: Timeout| {
             holds.then(|| (since + after, due))
         };
         let stalls = writes && connection.is_held_up() && !connection.stalled;
         let keeps_permit = writes && connection.keeps_permit();
-        let unknown = self.unknown.filter(|_| !connection.closing);
-        let login = |since| (since + limits.unfinished_time, Due::Login);
+        let login_pending_since = self.login_pending_since.filter(|_| !connection.closing);
+        let login = |since| (since + limits.unfinished_time, Timeout::Login);
         [
-            unknown.map(login),
-            at(stalls, self.taken, STALL, Due::Stall),
+            login_pending_since.map(login),
+            at(stalls, self.taken, STALL, Timeout::Stall),
             connection
                 .intake_since()
-                .map(|since| (Instant::from_std(since) + PERMIT_TIMEOUT, Due::Intake)),
-            at(keeps_permit, self.taken, PERMIT_TIMEOUT, Due::Permit),
-            at(writes && connection.is_overrun(), self.taken, OVERRUN, Due::Overrun),
-            at(connection.is_unfinished(), self.received, limits.unfinished_time, Due::Unfinished),
-            at(connection.ended && connection.is_listing(), self.received, LISTING, Due::Listing),
+                .map(|since| (Instant::from_std(since) + PERMIT_TIMEOUT, Timeout::Intake)),
+            at(keeps_permit, self.taken, PERMIT_TIMEOUT, Timeout::Permit),
+            at(writes && connection.is_overrun(), self.taken, OVERRUN, Timeout::Overrun),
+            at(
+                connection.is_unfinished(),
+                self.received,
+                limits.unfinished_time,
+                Timeout::Unfinished,
+            ),
+            at(
+                connection.ended && connection.is_listing(),
+                self.received,
+                LISTING,
+                Timeout::Listing,
+            ),
             at(
                 (writes || self.encryption.wants_write()) && connection.closing,
                 self.taken,
                 limits.unfinished_time,
-                Due::Cut,
+                Timeout::Cut,
             ),
         ]
         .into_iter()
@@ -299,18 +311,18 @@ impl Socket<'_> {
     }
 
     /// Handles a timeout. Returns whether to drop the connection at once.
-    fn fall_due(&mut self, due: Due, limits: &Limits) -> bool {
+    fn handle_timeout(&mut self, due: Timeout, limits: &Limits) -> bool {
         let connection = &mut self.connection;
         match due {
-            Due::Stall => connection.stalled = true,
-            Due::Login if self.encryption.is_beginning() => return true,
-            Due::Login => connection.close(format!(
+            Timeout::Stall => connection.stalled = true,
+            Timeout::Login if self.encryption.is_negotiating() => return true,
+            Timeout::Login => connection.close(format!(
                 "NOAUTH the client did not log in within {} s",
                 limits.unfinished_time.as_secs_f32()
             )),
-            Due::Permit => connection.release_permit(),
-            Due::Intake => connection.give_up_intake(),
-            Due::Overrun => {
+            Timeout::Permit => connection.release_permit(),
+            Timeout::Intake => connection.give_up_intake(),
+            Timeout::Overrun => {
                 connection.close(format!(
                     "ERR {} bytes of commands and as many of unread replies are buffered: read \
                      replies while sending; no further commands are executed",
@@ -319,11 +331,11 @@ impl Socket<'_> {
                 // Discard further input, so that the client can finish sending and read the error.
                 self.discards_input = true;
             }
-            Due::Unfinished => connection.close(format!(
+            Timeout::Unfinished => connection.close(format!(
                 "ERR Protocol error: a command was incomplete and no more input arrived for {} s",
                 limits.unfinished_time.as_secs_f32()
             )),
-            Due::Listing | Due::Cut => return true,
+            Timeout::Listing | Timeout::Cut => return true,
         }
         false
     }
@@ -386,7 +398,7 @@ async fn gone(input: &ReadHalf<'_>) {
 }
 
 /// Sleeps until the timeout, or forever if there is none.
-async fn pass(due: Option<(Instant, Due)>) -> Due {
+async fn sleep_until_due(due: Option<(Instant, Timeout)>) -> Timeout {
     match due {
         Some((when, due)) => {
             Box::pin(sleep_until(when)).await; // as in `gone`

@@ -58,10 +58,10 @@ struct Current {
 const HANDSHAKE: u8 = 22;
 
 /// Maximum encrypted bytes read in one call, so that other connections get the thread.
-const ENOUGH: usize = 64 << 10;
+const MAX_READ_BYTES: usize = 64 << 10;
 
 /// Maximum encrypted output buffered ahead of the socket.
-const AHEAD: usize = 32 << 10;
+const MAX_BUFFERED_BYTES: usize = 32 << 10;
 
 impl Tls {
     /// Reads certificate and key.
@@ -145,7 +145,7 @@ pub(super) enum Encryption {
     Unknown(Tls),
     /// A TLS session, and the bytes received since it last produced plaintext. It buffers those,
     /// for example during a handshake.
-    Sealed(Box<ServerConnection>, usize),
+    Active(Box<ServerConnection>, usize),
 }
 
 /// The error for a client that does not speak TLS where it has to.
@@ -159,11 +159,11 @@ impl Encryption {
     }
 
     /// Returns whether the first byte or the end of the handshake is still awaited.
-    pub(super) fn is_beginning(&self) -> bool {
+    pub(super) fn is_negotiating(&self) -> bool {
         match self {
             Encryption::None => false,
             Encryption::Unknown(_) => true,
-            Encryption::Sealed(tls, _) => tls.is_handshaking(),
+            Encryption::Active(tls, _) => tls.is_handshaking(),
         }
     }
 
@@ -172,13 +172,13 @@ impl Encryption {
         match self {
             Encryption::None | Encryption::Unknown(_) => 0,
             // Small changes are not worth counting.
-            Encryption::Sealed(_, held) => held / 4096 * 4096,
+            Encryption::Active(_, held) => held / 4096 * 4096,
         }
     }
 
     /// Returns whether the TLS session has buffered records to send.
     pub(super) fn wants_write(&self) -> bool {
-        matches!(self, Encryption::Sealed(tls, _) if tls.wants_write())
+        matches!(self, Encryption::Active(tls, _) if tls.wants_write())
     }
 
     /// Appends the available plaintext to `into`, and returns its length; 0 at the end of input.
@@ -196,7 +196,7 @@ impl Encryption {
             // `read_buf` clears readiness after a short read, which saves a system call.
             Encryption::None => (input.read_buf(into).now_or_never())
                 .unwrap_or_else(|| Err(io::ErrorKind::WouldBlock.into())),
-            Encryption::Sealed(tls, held) => unseal(tls, held, &mut Raw(&*input), into)
+            Encryption::Active(tls, held) => decrypt(tls, held, &mut NonBlocking(&*input), into)
                 .inspect_err(|error| log_refusal(input, error)),
             Encryption::Unknown(tls) => {
                 let mut first = [0; 4096];
@@ -205,15 +205,15 @@ impl Encryption {
                 match first.first() {
                     None => Ok(0),
                     Some(&HANDSHAKE) => {
-                        let (mut begun, mut held) = (begin(tls)?, 0);
-                        let taken = unseal(&mut begun, &mut held, &mut Begun(first), into);
-                        *self = Encryption::Sealed(Box::new(begun), held);
+                        let (mut session, mut held) = (begin(tls)?, 0);
+                        let taken = decrypt(&mut session, &mut held, &mut FirstBytes(first), into);
+                        *self = Encryption::Active(Box::new(session), held);
                         taken
                     }
                     Some(_) => {
-                        let is_welcome = tls.0.files.also_plain;
+                        let allows_plain = tls.0.files.also_plain;
                         *self = Encryption::None;
-                        if !is_welcome {
+                        if !allows_plain {
                             return Err(io::ErrorKind::Unsupported.into());
                         }
                         into.extend_from_slice(first);
@@ -249,14 +249,14 @@ impl Encryption {
         output: &mut WriteHalf<'_>,
         bytes: &[u8],
     ) -> io::Result<usize> {
-        let Encryption::Sealed(tls, _) = self else {
+        let Encryption::Active(tls, _) = self else {
             return match output.write(bytes).await? {
                 0 => Err(io::ErrorKind::WriteZero.into()),
                 written => Ok(written),
             };
         };
         loop {
-            match seal(tls, &mut Raw(&*output), bytes) {
+            match encrypt(tls, &mut NonBlocking(&*output), bytes) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     // Boxed to keep this future small: plaintext connections create it in each
                     // iteration too.
@@ -282,7 +282,7 @@ impl Encryption {
 
     /// Closes the sending half, after TLS's `close_notify` if there is a session.
     pub(super) async fn shutdown(&mut self, output: &mut WriteHalf<'_>) -> io::Result<()> {
-        if let Encryption::Sealed(tls, _) = self {
+        if let Encryption::Active(tls, _) = self {
             tls.send_close_notify();
             self.write_all(output, &[]).await?;
         }
@@ -290,38 +290,38 @@ impl Encryption {
     }
 
     /// Sends the TLS alert for a failed [`read`](Self::read), if that needs no waiting.
-    pub(super) fn complain(&mut self, output: &WriteHalf<'_>) {
-        if let Encryption::Sealed(tls, _) = self {
+    pub(super) fn send_alert(&mut self, output: &WriteHalf<'_>) {
+        if let Encryption::Active(tls, _) = self {
             // The connection closes whether or not the alert is sent.
-            let _ = tls.write_tls(&mut Raw(output));
+            let _ = tls.write_tls(&mut NonBlocking(output));
         }
     }
 }
 
 fn begin(tls: &Tls) -> io::Result<ServerConnection> {
-    let mut begun =
+    let mut session =
         ServerConnection::new(Arc::clone(&tls.current().config)).map_err(io::Error::other)?;
-    begun.set_buffer_limit(Some(AHEAD));
-    Ok(begun)
+    session.set_buffer_limit(Some(MAX_BUFFERED_BYTES));
+    Ok(session)
 }
 
 /// Decrypts input from `raw` and appends it to `into`. `held` counts the bytes received since the
 /// last plaintext.
-fn unseal(
+fn decrypt(
     tls: &mut ServerConnection,
     held: &mut usize,
     raw: &mut dyn Read,
     into: &mut Vec<u8>,
 ) -> io::Result<usize> {
-    let (mut sealed, mut taken) = (0, 0);
-    while sealed < ENOUGH {
+    let (mut encrypted, mut taken) = (0, 0);
+    while encrypted < MAX_READ_BYTES {
         match tls.read_tls(raw) {
             // End of input. If plaintext is returned now, the next read reports the end.
             Ok(0) => return Ok(taken),
             Ok(bytes) => {
-                sealed += bytes;
+                encrypted += bytes;
                 // rustls never buffers more than this.
-                *held = (*held + bytes).min(ENOUGH);
+                *held = (*held + bytes).min(MAX_READ_BYTES);
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock && taken > 0 => break,
             Err(error) => return Err(error),
@@ -341,7 +341,7 @@ fn unseal(
 }
 
 /// Encrypts and writes some of `bytes`, and returns how many were consumed.
-fn seal(tls: &mut ServerConnection, raw: &mut dyn Write, bytes: &[u8]) -> io::Result<usize> {
+fn encrypt(tls: &mut ServerConnection, raw: &mut dyn Write, bytes: &[u8]) -> io::Result<usize> {
     let taken = tls.writer().write(bytes)?;
     while tls.wants_write() {
         match tls.write_tls(raw) {
@@ -355,9 +355,9 @@ fn seal(tls: &mut ServerConnection, raw: &mut dyn Write, bytes: &[u8]) -> io::Re
 }
 
 /// Replays the first bytes of a connection, which were read to detect TLS.
-struct Begun<'a>(&'a [u8]);
+struct FirstBytes<'a>(&'a [u8]);
 
-impl Read for Begun<'_> {
+impl Read for FirstBytes<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         // Running out of these bytes is not the end of the connection.
         if self.0.is_empty() {
@@ -369,15 +369,15 @@ impl Read for Begun<'_> {
 }
 
 /// Adapts half of a socket to nonblocking `Read` or `Write`.
-struct Raw<'a, H>(&'a H);
+struct NonBlocking<'a, H>(&'a H);
 
-impl Read for Raw<'_, ReadHalf<'_>> {
+impl Read for NonBlocking<'_, ReadHalf<'_>> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         self.0.try_read(buffer)
     }
 }
 
-impl Write for Raw<'_, WriteHalf<'_>> {
+impl Write for NonBlocking<'_, WriteHalf<'_>> {
     fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
         self.0.try_write(buffer)
     }

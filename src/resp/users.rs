@@ -225,7 +225,7 @@ impl User {
     }
 
     /// Returns whether both users have the same name, password, rights and patterns.
-    pub(super) fn is_as(&self, other: &User) -> bool {
+    pub(super) fn same_as(&self, other: &User) -> bool {
         (&self.name, &self.password, self.rights) == (&other.name, &other.password, other.rights)
             && self.keys.texts() == other.keys.texts()
             && self.channels.texts() == other.channels.texts()

@@ -13,7 +13,7 @@ use std::time::Duration;
 #[derive(Debug, Default)]
 pub(crate) struct Hearing {
     /// When each node's last message arrived.
-    heard: BTreeMap<u32, Duration>,
+    last_message: BTreeMap<u32, Duration>,
     /// The nodes that are suspected, and since when.
     suspected: BTreeMap<u32, Duration>,
 }
@@ -29,7 +29,7 @@ impl Hearing {
         if let Event::Deliver { src, .. } = step.event
             && let Some(node) = of.node_of(*src)
         {
-            self.heard.insert(node, step.now);
+            self.last_message.insert(node, step.now);
         }
         let suspects = suspects.into_iter().filter_map(|replica| of.node_of(*replica));
         for change in self.changes(step.now, suspects.collect()) {
@@ -45,7 +45,7 @@ impl Hearing {
                     "node {node} is suspected: no message from it since this node started, or \
                      another node reports it as failed"
                 ),
-                Change::Back { node } => {
+                Change::Recovered { node } => {
                     tracing::info!(
                         node,
                         "node {node} is heard again, and is not suspected any more"
@@ -59,13 +59,16 @@ impl Hearing {
     fn changes(&mut self, now: Duration, suspects: BTreeSet<u32>) -> Vec<Change> {
         let mut changes = Vec::new();
         for node in suspects.iter().filter(|node| !self.suspected.contains_key(node)) {
-            let silence = self.heard.get(node).map(|heard| now.saturating_sub(*heard));
+            let silence =
+                self.last_message.get(node).map(|last_message| now.saturating_sub(*last_message));
             changes.push(Change::Suspected { node: *node, silence });
         }
         for (node, since) in &self.suspected {
             // A suspicion also ends when the node is removed from the view, without any message.
-            if !suspects.contains(node) && self.heard.get(node).is_some_and(|heard| heard > since) {
-                changes.push(Change::Back { node: *node });
+            if !suspects.contains(node)
+                && self.last_message.get(node).is_some_and(|last_message| last_message > since)
+            {
+                changes.push(Change::Recovered { node: *node });
             }
         }
         self.suspected.retain(|node, _| suspects.contains(node));
@@ -82,7 +85,7 @@ enum Change {
     /// The node became suspected. `silence` is the time since its last message, if any.
     Suspected { node: u32, silence: Option<Duration> },
     /// A suspected node has sent a message and is no longer suspected.
-    Back { node: u32 },
+    Recovered { node: u32 },
 }
 
 #[cfg(test)]
@@ -93,16 +96,16 @@ mod tests {
     fn silence_is_said_once_and_so_is_its_end() {
         let ms = Duration::from_millis;
         let mut hearing = Hearing::default();
-        hearing.heard.insert(2, ms(1_000));
+        hearing.last_message.insert(2, ms(1_000));
         assert_eq!(hearing.changes(ms(1_200), [].into()), []);
         let suspected = Change::Suspected { node: 2, silence: Some(ms(310)) };
         assert_eq!(hearing.changes(ms(1_310), [2].into()), [suspected]);
         assert_eq!(hearing.changes(ms(1_400), [2].into()), []);
         let never = Change::Suspected { node: 3, silence: None };
         assert_eq!(hearing.changes(ms(1_500), [2, 3].into()), [never]);
-        hearing.heard.insert(2, ms(1_600));
+        hearing.last_message.insert(2, ms(1_600));
         // Node 3 was left out of the view, and no node has heard it.
-        assert_eq!(hearing.changes(ms(1_600), [].into()), [Change::Back { node: 2 }]);
+        assert_eq!(hearing.changes(ms(1_600), [].into()), [Change::Recovered { node: 2 }]);
         assert_eq!(hearing.changes(ms(1_700), [].into()), []);
     }
 }

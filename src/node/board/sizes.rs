@@ -20,14 +20,14 @@ const ROWS: usize = 8;
 /// Finds large values in the replica's messages and store.
 pub(super) struct Survey<P: Traffic> {
     sizes: Arc<Sizes>,
-    is_begun: bool,
+    has_started: bool,
     /// The thread that scans a slice of the store. It returns its last key if rows remain.
     reading: Option<JoinHandle<Option<P::Key>>>,
 }
 
 impl<P: Traffic> Survey<P> {
     pub fn new(sizes: Arc<Sizes>) -> Self {
-        Survey { sizes, is_begun: false, reading: None }
+        Survey { sizes, has_started: false, reading: None }
     }
 
     /// Returns whether a message carries a large value.
@@ -43,7 +43,7 @@ impl<P: Traffic> Survey<P> {
         if let Event::Deliver { msg, .. } = step.event {
             P::values(msg, |key, bytes| note(&self.sizes, key, bytes));
         }
-        let from = if std::mem::replace(&mut self.is_begun, true) {
+        let from = if std::mem::replace(&mut self.has_started, true) {
             // A damaged page panics the thread. The replica detects such damage by itself.
             let ended = self.reading.take_if(|reading| reading.is_finished());
             let Some(Ok(Some(last))) = ended.map(JoinHandle::join) else { return };

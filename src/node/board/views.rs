@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// How many views are kept.
-const KEPT: usize = 50;
+const MAX_VIEWS: usize = 50;
 
 /// A view, and when this node learned of it.
 #[derive(Clone, Debug, Serialize)]
@@ -20,10 +20,10 @@ pub(crate) struct SeenView {
 
 /// The last views of all chains, the newest first.
 #[derive(Default)]
-pub(crate) struct Views(Mutex<Seen>);
+pub(crate) struct Views(Mutex<History>);
 
 #[derive(Default)]
-struct Seen {
+struct History {
     views: VecDeque<SeenView>,
     /// The newest epoch of each chain.
     epochs: BTreeMap<u32, u64>,
@@ -32,19 +32,19 @@ struct Seen {
 impl Views {
     /// Records a view, unless its epoch or a later one is already recorded.
     pub(super) fn note(&self, chain: u32, epoch: u64, words: impl FnOnce() -> String) {
-        let mut seen = self.lock();
-        if seen.epochs.get(&chain).is_some_and(|newest| *newest >= epoch) {
+        let mut history = self.lock();
+        if history.epochs.get(&chain).is_some_and(|newest| *newest >= epoch) {
             return;
         }
-        seen.epochs.insert(chain, epoch);
+        history.epochs.insert(chain, epoch);
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        seen.views.push_front(SeenView {
+        history.views.push_front(SeenView {
             chain,
             epoch,
             at_ms: now.as_millis() as u64,
             words: words(),
         });
-        seen.views.truncate(KEPT);
+        history.views.truncate(MAX_VIEWS);
     }
 
     /// Returns the recorded views, newest first.
@@ -52,7 +52,7 @@ impl Views {
         self.lock().views.iter().cloned().collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Seen> {
+    fn lock(&self) -> MutexGuard<'_, History> {
         // After a panic under the lock, at worst one view is missing.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

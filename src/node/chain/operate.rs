@@ -1,6 +1,5 @@
 //! The chain's implementation of [`Operate`].
 
-mod aloud;
 mod audit;
 mod chains;
 mod digests;
@@ -9,6 +8,7 @@ mod handover;
 mod leave;
 mod reform;
 mod status;
+mod warnings;
 
 use crate::node::chain::ChainProtocol;
 use crate::node::operate::{AuditLink, Context, Operate};
@@ -35,7 +35,7 @@ impl Operate for ChainProtocol {
         match order {
             Order::Belong(wanted) => leave::order(node, wanted),
             Order::Reform(epoch, named) => reform::order(node, epoch, &named),
-            Order::BeginAnew(epoch) => reform::begin_anew(node, epoch),
+            Order::BeginAnew(epoch) => reform::rebootstrap(node, epoch),
         }
     }
 
@@ -68,6 +68,6 @@ impl Operate for ChainProtocol {
     }
 
     async fn attend(node: Arc<Context<Self>>) {
-        aloud::tell(&node).await;
+        warnings::run(&node).await;
     }
 }

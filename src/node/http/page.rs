@@ -7,7 +7,7 @@ use serde_json::json;
 use std::time::Duration;
 
 /// How long a request for the state waits for the other nodes' answers.
-const PATIENCE: Duration = Duration::from_millis(60);
+const TIMEOUT: Duration = Duration::from_millis(60);
 
 /// Number of evenly spaced ring positions whose owner the page draws.
 const POSITIONS: u64 = 720;
@@ -27,7 +27,7 @@ pub(super) fn file(path: &str) -> Option<Response> {
 
 /// Asks the other nodes for their figures.
 pub(super) async fn refresh(peers: &Peers) {
-    peers.ask(PATIENCE, |others| others.values().all(|peer| peer.silent_since.is_none())).await;
+    peers.ask(TIMEOUT, |others| others.values().all(|peer| peer.silent_since.is_none())).await;
 }
 
 /// Renders `/state.json`. Only the page reads it, so it may change with the page.

@@ -24,7 +24,7 @@ const FIELD_CHARS: usize = 400;
 
 /// Minimum interval between requests to the other nodes, and between rebuilds of this node's
 /// answer, however many pages are open.
-const PAUSE: Duration = Duration::from_millis(100);
+const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Bounds of the window over which rates and percentiles are computed.
 const SHORTEST_WINDOW: Duration = Duration::from_secs(1);
@@ -57,14 +57,14 @@ const SHOWN: [&str; 22] = [
 ];
 
 /// The messages of other nodes, each with its sender.
-pub(in crate::node) struct Heard(mpsc::Receiver<(u32, Vec<u8>)>);
+pub(in crate::node) struct PeerMessages(mpsc::Receiver<(u32, Vec<u8>)>);
 
 /// Exchanges figures with the other nodes, and caches their answers.
 pub(super) struct Peers {
     source: Arc<Source>,
     others: watch::Sender<BTreeMap<u32, Peer>>,
     asked: Mutex<Option<Instant>>,
-    own: Mutex<Own>,
+    own: Mutex<OwnFigures>,
 }
 
 /// The latest figures from another node.
@@ -78,7 +78,7 @@ pub(super) struct Peer {
 
 /// This node's cached answer, and the totals from which its rates are computed.
 #[derive(Default)]
-struct Own {
+struct OwnFigures {
     answer: Option<(Instant, Fields)>,
     totals: Option<Totals>,
     rates: Fields,
@@ -91,8 +91,8 @@ struct Totals {
 }
 
 /// Queues the questions and answers of other nodes.
-pub(in crate::node) fn hear_peers() -> (Listener, Heard) {
-    let (queue, heard) = mpsc::channel(QUEUE);
+pub(in crate::node) fn hear_peers() -> (Listener, PeerMessages) {
+    let (queue, messages) = mpsc::channel(QUEUE);
     let listener = move |src, bytes: &[u8]| {
         if bytes.len() <= MESSAGE_BYTES
             && let Ok(((_, message), _)) = codec::decode_message::<(u8, Vec<u8>)>(bytes)
@@ -100,7 +100,7 @@ pub(in crate::node) fn hear_peers() -> (Listener, Heard) {
             _ = queue.try_send((NodeConfig::of_witness(src), message));
         }
     };
-    (Box::new(listener), Heard(heard))
+    (Box::new(listener), PeerMessages(messages))
 }
 
 impl Peers {
@@ -110,8 +110,8 @@ impl Peers {
     }
 
     /// Answers questions and keeps answers, until the node ends.
-    pub async fn attend(&self, Heard(mut heard): Heard) {
-        while let Some((other, message)) = heard.recv().await {
+    pub async fn run(&self, PeerMessages(mut messages): PeerMessages) {
+        while let Some((other, message)) = messages.recv().await {
             if message.is_empty() {
                 // A map of strings always has a JSON form.
                 let answer = serde_json::to_vec(&self.own()).unwrap_or_default();
@@ -127,15 +127,15 @@ impl Peers {
     }
 
     /// Requests the other nodes' figures, unless that was just done. Returns whether `is_enough`
-    /// came to hold within `patience`.
+    /// came to hold within `max_wait`.
     pub async fn ask(
         &self,
-        patience: Duration,
+        max_wait: Duration,
         is_enough: impl FnMut(&BTreeMap<u32, Peer>) -> bool,
     ) -> bool {
         self.send_questions();
         let mut others = self.others.subscribe();
-        tokio::time::timeout(patience, others.wait_for(is_enough)).await.is_ok()
+        tokio::time::timeout(max_wait, others.wait_for(is_enough)).await.is_ok()
     }
 
     /// Returns the latest figures of the other nodes.
@@ -143,17 +143,19 @@ impl Peers {
         self.others.borrow().clone()
     }
 
-    /// Returns this node's figures, cached for [`PAUSE`].
+    /// Returns this node's figures, cached for [`REFRESH_INTERVAL`].
     pub fn own(&self) -> Fields {
         // After a panic under the lock, at worst one rate is wrong.
         let mut own = self.own.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, answer)) = own.answer.as_ref().filter(|(at, _)| at.elapsed() < PAUSE) {
+        if let Some((_, answer)) =
+            own.answer.as_ref().filter(|(at, _)| at.elapsed() < REFRESH_INTERVAL)
+        {
             return answer.clone();
         }
         let fields = self.source.fields().into_iter().filter(|(name, _)| SHOWN.contains(&&**name));
         let cut = |(name, text): (_, String)| (name, text.chars().take(FIELD_CHARS).collect());
         let mut answer: Fields = fields.map(cut).collect();
-        own.follow_rates(&self.source);
+        own.update_rates(&self.source);
         answer.extend(own.rates.clone());
         own.answer = Some((Instant::now(), answer.clone()));
         answer
@@ -162,7 +164,7 @@ impl Peers {
     fn send_questions(&self) {
         let now = Instant::now();
         let mut asked = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
-        if asked.is_some_and(|asked| now - asked < PAUSE) {
+        if asked.is_some_and(|asked| now - asked < REFRESH_INTERVAL) {
             return;
         }
         *asked = Some(now);
@@ -179,9 +181,9 @@ impl Peers {
     }
 }
 
-impl Own {
+impl OwnFigures {
     /// Recomputes the rates once a window has passed. Clears them if the last totals are too old.
-    fn follow_rates(&mut self, source: &Source) {
+    fn update_rates(&mut self, source: &Source) {
         if self.totals.as_ref().is_some_and(|totals| totals.at.elapsed() < SHORTEST_WINDOW) {
             return;
         }

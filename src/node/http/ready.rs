@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 
 /// How long a check waits. Probes commonly give up after a second.
-const PATIENCE: Duration = Duration::from_millis(800);
+const TIMEOUT: Duration = Duration::from_millis(800);
 
 /// For how long the result of a check is given to later probes too.
-const FRESH: Duration = Duration::from_millis(100);
+const CACHE_TIME: Duration = Duration::from_millis(100);
 
 /// The result of a readiness check, with the reason if the node is not ready.
 type Checked = Result<(), &'static str>;
@@ -29,7 +29,7 @@ impl Readiness {
             return Err("the node is shutting down");
         }
         let mut last = self.0.lock().await;
-        if let Some((_, checked)) = last.filter(|(at, _)| at.elapsed() < FRESH) {
+        if let Some((_, checked)) = last.filter(|(at, _)| at.elapsed() < CACHE_TIME) {
             return checked;
         }
         let fields = source.node.fields();
@@ -49,7 +49,7 @@ async fn check_chain(fields: &Fields, commit: impl Future<Output = bool>) -> Che
     match field(fields, "chain_role") {
         "learner" => Err("the node is still copying the data of its chain"),
         "not a member" => Err("the node is not a member of its chain"),
-        _ if tokio::time::timeout(PATIENCE, commit).await == Ok(true) => Ok(()),
+        _ if tokio::time::timeout(TIMEOUT, commit).await == Ok(true) => Ok(()),
         _ => Err("its chain did not commit an entry in time"),
     }
 }
@@ -68,7 +68,7 @@ async fn check_ring(fields: &Fields, own: u32, peers: &Peers) -> Checked {
         };
         members.iter().flatten().filter(answers).count() > members.len() / 2
     };
-    match peers.ask(PATIENCE, is_majority).await {
+    match peers.ask(TIMEOUT, is_majority).await {
         true => Ok(()),
         false => Err("no majority of the ring's members answered in time"),
     }

@@ -13,13 +13,13 @@ pub(super) type Fields = BTreeMap<String, String>;
 
 /// The sources of figures: the node, its Redis server and its sync durations.
 pub(super) struct Source {
-    pub node: Arc<dyn Watched>,
+    pub node: Arc<dyn NodeInfo>,
     pub server: Monitor,
     pub syncs: Arc<Histogram>,
 }
 
 /// The HTTP port's interface to a node of either protocol.
-pub(super) trait Watched: Send + Sync {
+pub(super) trait NodeInfo: Send + Sync {
     fn config(&self) -> &NodeConfig;
     /// Returns the fields of `INFO` that Redis does not have.
     fn fields(&self) -> Fields;
@@ -46,7 +46,7 @@ impl Source {
     }
 }
 
-impl<P: Operate> Watched for Context<P> {
+impl<P: Operate> NodeInfo for Context<P> {
     fn config(&self) -> &NodeConfig {
         &self.node
     }

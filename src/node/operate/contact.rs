@@ -44,10 +44,10 @@ pub(crate) async fn watch_contact<P: Operate>(node: Arc<Context<P>>) {
     let rounds = silence.as_millis().div_ceil(ROUND.as_millis()) as u64; // of 32 bits, twice
     let mut tick = interval(ROUND);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut hearing = Hearing::default();
+    let mut contact = Contact::default();
     loop {
         tick.tick().await;
-        let minority = hearing.round(&node, rounds);
+        let minority = contact.round(&node, rounds);
         let is_cut_off = minority.is_some();
         let was_cut_off = std::mem::replace(&mut *node.minority(), minority).is_some();
         if is_cut_off && !was_cut_off {
@@ -65,7 +65,7 @@ pub(crate) async fn watch_contact<P: Operate>(node: Arc<Context<P>>) {
 
 /// The probe rounds in which signs of contact were last seen.
 #[derive(Default)]
-struct Hearing {
+struct Contact {
     round: u64,
     /// The round of each node's last answer.
     answered: BTreeMap<u32, u64>,
@@ -75,7 +75,7 @@ struct Hearing {
     coordinators: BTreeMap<u32, Vec<Id>>,
 }
 
-impl Hearing {
+impl Contact {
     /// Collects answers and sends new probes. If this node is cut off, returns the nodes that still
     /// answer.
     fn round<P: Operate>(&mut self, node: &Context<P>, rounds: u64) -> Option<BTreeSet<u32>> {
@@ -109,11 +109,11 @@ impl Hearing {
                 is_in_contact |= groups.is_empty();
                 let mut asked = BTreeMap::new();
                 for group in groups {
-                    is_in_contact |= self.hears_majority(&group, rounds);
+                    is_in_contact |= self.reaches_majority(&group, rounds);
                     let others = group.iter().filter(|other| other.id != node.node.id);
                     asked.extend(others.filter_map(|other| P::probe(other, epoch)));
                     // The members of a ring are many, and asked only when coordinators are silent.
-                    if self.hears_majority(&group, 1) {
+                    if self.reaches_majority(&group, 1) {
                         break;
                     }
                 }
@@ -127,15 +127,15 @@ impl Hearing {
         if is_in_contact || self.round - self.written <= rounds {
             return None;
         }
-        Some(self.answered.keys().copied().filter(|other| self.hears(*other, rounds)).collect())
+        Some(self.answered.keys().copied().filter(|other| self.reaches(*other, rounds)).collect())
     }
 
-    fn hears(&self, node: u32, rounds: u64) -> bool {
+    fn reaches(&self, node: u32, rounds: u64) -> bool {
         self.answered.get(&node).is_some_and(|round| self.round - round <= rounds)
     }
 
-    fn hears_majority(&self, group: &[&NodeConfig], rounds: u64) -> bool {
-        group.iter().filter(|node| self.hears(node.id, rounds)).count() > group.len() / 2
+    fn reaches_majority(&self, group: &[&NodeConfig], rounds: u64) -> bool {
+        group.iter().filter(|node| self.reaches(node.id, rounds)).count() > group.len() / 2
     }
 }
 

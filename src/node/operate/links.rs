@@ -14,12 +14,12 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 /// Minimum time before the same warning about a peer is logged again.
-const AGAIN: Duration = Duration::from_secs(600);
+const REPEAT_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Number of checks that must find a member missing from the cluster file before a warning. An
 /// updated file is read within a second; a member that this node cannot hear is removed after about
 /// three.
-const LOOKS: u32 = 2;
+const CHECKS_BEFORE_WARNING: u32 = 2;
 
 /// Maximum number of characters shown of a peer's setting.
 const LONGEST_VALUE: usize = 64;
@@ -128,12 +128,12 @@ impl<P: Operate> Context<P> {
     pub fn differences(&self) -> Vec<DifferenceStatus> {
         let greetings = self.transport.get().map(Transport::greetings).unwrap_or_default();
         let here = self.settings();
-        let said = greetings
+        let reported = greetings
             .iter()
             .filter_map(|(at, greeting)| Some(differences(self.node_at(*at)?, &here, greeting)));
-        let mut said: Vec<_> = said.flatten().collect();
-        said.sort_by(|one, other| (one.node, &one.setting).cmp(&(other.node, &other.setting)));
-        said
+        let mut reported: Vec<_> = reported.flatten().collect();
+        reported.sort_by(|one, other| (one.node, &one.setting).cmp(&(other.node, &other.setting)));
+        reported
     }
 
     /// Returns this node's values of the settings that must match on all nodes. Encryption keys
@@ -147,15 +147,15 @@ impl<P: Operate> Context<P> {
     }
 
     /// Returns the members of known views that are missing from this node's cluster file.
-    fn strangers(&self) -> BTreeSet<Id> {
+    fn unknown_members(&self) -> BTreeSet<Id> {
         let views = self.board.actors().iter();
         let views = views.filter_map(|actor| Some((actor.config.chain, actor.view()?)));
         self.with_roster(|cluster| {
-            let strangers = views.flat_map(|(chain, view)| {
+            let unknown_members = views.flat_map(|(chain, view)| {
                 let members = view.members().into_iter();
                 members.filter(move |member| !cluster.knows(chain, *member))
             });
-            strangers.collect()
+            unknown_members.collect()
         })
     }
 
@@ -170,15 +170,15 @@ impl<P: Operate> Context<P> {
 
 /// The link warnings already logged, so that they are not repeated.
 #[derive(Default)]
-pub(crate) struct Notes {
+pub(crate) struct LinkWarnings {
     /// For each peer and kind of trouble: the last count, and when it was last logged.
     troubles: BTreeMap<(Option<SocketAddr>, Trouble), (u64, Option<Instant>)>,
     differences: BTreeSet<DifferenceStatus>,
     /// Members that the cluster file lacks, with the number of checks that found each.
-    strangers: BTreeMap<Id, u32>,
+    unknown_members: BTreeMap<Id, u32>,
 }
 
-impl Notes {
+impl LinkWarnings {
     /// Logs persistent link trouble, differing settings and members missing from the file, each
     /// once. A single dropped datagram is not logged.
     pub fn look<P: Operate>(&mut self, node: &Context<P>) {
@@ -193,7 +193,7 @@ impl Notes {
             let DifferenceStatus { node, setting, .. } = &difference;
             tracing::warn!(node, setting, "{difference}: use the same value in all files");
         }
-        for member in self.lacking(node.strangers()) {
+        for member in self.lacking(node.unknown_members()) {
             tracing::warn!(
                 actor = usize::from(member),
                 "a member is missing from this node's cluster file, and cannot be heard, and no \
@@ -203,12 +203,12 @@ impl Notes {
     }
 
     /// Counts the members missing from the cluster file, and returns those to warn of now.
-    fn lacking(&mut self, strangers: impl IntoIterator<Item = Id>) -> Vec<Id> {
+    fn lacking(&mut self, unknown_members: impl IntoIterator<Item = Id>) -> Vec<Id> {
         let mut news = Vec::new();
-        for member in strangers {
-            let looks = self.strangers.entry(member).or_default();
-            *looks = looks.saturating_add(1);
-            news.extend((*looks == LOOKS).then_some(member));
+        for member in unknown_members {
+            let checks = self.unknown_members.entry(member).or_default();
+            *checks = checks.saturating_add(1);
+            news.extend((*checks == CHECKS_BEFORE_WARNING).then_some(member));
         }
         news
     }
@@ -219,12 +219,13 @@ impl Notes {
         for troubled in troubles {
             let key = (troubled.peer, troubled.trouble);
             let before = self.troubles.get(&key).copied();
-            let said = before.and_then(|(_, said)| said);
+            let reported = before.and_then(|(_, reported)| reported);
             let goes_on = before.is_some_and(|(count, _)| troubled.count > count);
-            let is_news = goes_on && said.is_none_or(|said| said.elapsed() >= AGAIN);
+            let is_news =
+                goes_on && reported.is_none_or(|reported| reported.elapsed() >= REPEAT_INTERVAL);
             news.extend(is_news.then_some(troubled));
-            let said = if is_news { Some(Instant::now()) } else { said };
-            self.troubles.insert(key, (troubled.count, said));
+            let reported = if is_news { Some(Instant::now()) } else { reported };
+            self.troubles.insert(key, (troubled.count, reported));
         }
         self.troubles.retain(|key, _| troubles.iter().any(|it| (it.peer, it.trouble) == *key));
         news
@@ -275,10 +276,10 @@ mod tests {
     /// The member may be removed and rejoin repeatedly, since this node does not hear it.
     #[test]
     fn a_member_that_the_file_lacks_is_named_once() {
-        let mut notes = Notes::default();
-        let mut named = |is_there: bool| notes.lacking(is_there.then_some(Id::from(7))).len();
-        let looks = [true, false, true, true, false, true];
-        assert_eq!(looks.map(&mut named), [0, 0, 1, 0, 0, 0]);
+        let mut warnings = LinkWarnings::default();
+        let mut named = |is_there: bool| warnings.lacking(is_there.then_some(Id::from(7))).len();
+        let checks = [true, false, true, true, false, true];
+        assert_eq!(checks.map(&mut named), [0, 0, 1, 0, 0, 0]);
     }
 
     #[test]
@@ -291,8 +292,8 @@ mod tests {
             last: at,
             ago: Duration::ZERO,
         };
-        let mut notes = Notes::default();
-        let mut said = |count| notes.news(&[troubled(count)]).len();
-        assert_eq!([1, 1, 2, 3, 9].map(&mut said), [0, 0, 1, 0, 0]);
+        let mut warnings = LinkWarnings::default();
+        let mut reported = |count| warnings.news(&[troubled(count)]).len();
+        assert_eq!([1, 1, 2, 3, 9].map(&mut reported), [0, 0, 1, 0, 0]);
     }
 }

@@ -20,36 +20,36 @@ use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
 /// Interval between checks of the free space.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Free bytes below which a disk is nearly full. Acknowledged writes reach the stores within four
 /// seconds, and all nodes learn of a full disk within another. The reserve must hold the writes of
 /// that time, and the deletes that follow.
-const LEAST: u64 = 256 << 20;
+const MIN_FREE_BYTES: u64 = 256 << 20;
 
 /// Checks and announces the free space periodically, until the node stops.
 pub(crate) async fn watch_disks<P: Operate>(node: Arc<Context<P>>) {
-    let mut look = interval(LOOK);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut is_full, mut said) = (false, None);
+    let mut ticks = interval(POLL_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut is_full, mut announced) = (false, None);
     loop {
-        look.tick().await;
+        ticks.tick().await;
         is_full = is_nearly_full(node.room.bytes(), is_full);
-        node.greet(is_full, &mut said);
-        node.look_at_disks(is_full);
+        node.greet(is_full, &mut announced);
+        node.update_full_disks(is_full);
     }
 }
 
 /// Returns whether a disk is nearly full, with hysteresis, so that alternating writes and deletes
 /// do not make the state flap.
 fn is_nearly_full(room: u64, was: bool) -> bool {
-    room < if was { ENOUGH_ROOM } else { LEAST }
+    room < if was { ENOUGH_ROOM } else { MIN_FREE_BYTES }
 }
 
 /// Returns whether a greeting announces a nearly full disk.
-fn says_so(greeting: &[u8]) -> bool {
-    let said = codec::decode_message::<Settings>(greeting);
-    said.is_ok_and(|(said, _)| said.get(DISK.0).is_some_and(|disk| disk == DISK.1))
+fn announces_full_disk(greeting: &[u8]) -> bool {
+    let announced = codec::decode_message::<Settings>(greeting);
+    announced.is_ok_and(|(announced, _)| announced.get(DISK.0).is_some_and(|disk| disk == DISK.1))
 }
 
 impl<P: Operate> Context<P> {
@@ -68,14 +68,14 @@ impl<P: Operate> Context<P> {
     }
 
     /// Updates the set of nearly full disks, and logs any change.
-    fn look_at_disks(&self, is_own: bool) {
+    fn update_full_disks(&self, is_own: bool) {
         let greetings = self.transport.get().map(Transport::greetings).unwrap_or_default();
-        let others = greetings.iter().filter(|(_, greeting)| says_so(greeting));
+        let others = greetings.iter().filter(|(_, greeting)| announces_full_disk(greeting));
         let others = others.filter_map(|(at, _)| self.node_at(*at));
-        let said: BTreeSet<_> = others.chain(is_own.then_some(self.node.id)).collect();
+        let announced: BTreeSet<_> = others.chain(is_own.then_some(self.node.id)).collect();
         let mut full = Vec::new();
-        if !said.is_empty() {
-            full.extend((0..self.doors.len()).map(|door| self.members_among(&said, door)));
+        if !announced.is_empty() {
+            full.extend((0..self.doors.len()).map(|door| self.members_among(&announced, door)));
         }
         let before = self.full_disks();
         *self.lock_full() = full;
@@ -123,18 +123,23 @@ mod tests {
     #[test]
     fn a_disk_is_not_full_again_at_once() {
         let mut is_full = false;
-        let seen = [LEAST, LEAST - 1, LEAST, ENOUGH_ROOM, LEAST].map(|room| {
-            is_full = is_nearly_full(room, is_full);
-            is_full
-        });
+        let seen =
+            [MIN_FREE_BYTES, MIN_FREE_BYTES - 1, MIN_FREE_BYTES, ENOUGH_ROOM, MIN_FREE_BYTES].map(
+                |room| {
+                    is_full = is_nearly_full(room, is_full);
+                    is_full
+                },
+            );
         assert_eq!(seen, [false, true, true, false, false]);
     }
 
     #[test]
     fn a_full_disk_is_said_beside_the_settings() {
-        let mut said = Settings::from([("lease".to_string(), "250 ms".to_string())]);
-        assert!(!says_so(&greeting(&said)) && !says_so(b"no greeting"));
-        said.insert(DISK.0.to_string(), DISK.1.to_string());
-        assert!(says_so(&greeting(&said)));
+        let mut announced = Settings::from([("lease".to_string(), "250 ms".to_string())]);
+        assert!(
+            !announces_full_disk(&greeting(&announced)) && !announces_full_disk(b"no greeting")
+        );
+        announced.insert(DISK.0.to_string(), DISK.1.to_string());
+        assert!(announces_full_disk(&greeting(&announced)));
     }
 }

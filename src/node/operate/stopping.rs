@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 /// Interval between announcements of a shutdown.
-const AGAIN: Duration = Duration::from_millis(20);
+const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Nodes whose shutdowns begin within this time count as stopping together.
 const TOGETHER: Duration = Duration::from_millis(100);
@@ -24,20 +24,20 @@ const TOGETHER: Duration = Duration::from_millis(100);
 pub(crate) struct Stopping {
     heartbeats: Heartbeats,
     /// When another node last announced its shutdown.
-    heard: watch::Receiver<Option<Instant>>,
+    peer_stopping_at: watch::Receiver<Option<Instant>>,
 }
 
 impl Stopping {
     /// Creates a listener for other nodes' shutdown announcements, which have no payload.
     pub fn hear(heartbeats: Heartbeats) -> (Listener, Self) {
-        let (tell, heard) = watch::channel(None);
-        let listener = move |_, _: &[u8]| _ = tell.send_replace(Some(Instant::now()));
-        (Box::new(listener), Stopping { heartbeats, heard })
+        let (sender, peer_stopping_at) = watch::channel(None);
+        let listener = move |_, _: &[u8]| _ = sender.send_replace(Some(Instant::now()));
+        (Box::new(listener), Stopping { heartbeats, peer_stopping_at })
     }
 
     /// Hands over, unless or until another node stops too.
     pub async fn hand_over<P: Operate>(&mut self, node: &Context<P>) {
-        let Stopping { heartbeats, heard } = self;
+        let Stopping { heartbeats, peer_stopping_at } = self;
         let alone = async {
             sleep(TOGETHER).await;
             P::hand_over(node, heartbeats).await;
@@ -46,7 +46,7 @@ impl Stopping {
         tokio::select! {
             biased;
             never = announce(node) => match never {},
-            _ = heard.wait_for(is_recent) => {}
+            _ = peer_stopping_at.wait_for(is_recent) => {}
             () = alone => {}
         }
     }
@@ -64,6 +64,6 @@ async fn announce<P: Operate>(node: &Context<P>) -> Infallible {
             others.iter().for_each(|other| post.send(node.node.witness(), *other, STOPPING));
             post.flush();
         }
-        sleep(AGAIN).await;
+        sleep(ANNOUNCE_INTERVAL).await;
     }
 }

@@ -8,7 +8,7 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 /// The deadline in a trace whose header has none: version 0.1.0 wrote it.
-const UNSAID_DEADLINE: Duration = Duration::from_secs(5);
+const LEGACY_DEADLINE: Duration = Duration::from_secs(5);
 
 /// Adapts a protocol's actors to trace recording and replay.
 pub(crate) struct Trace<P>(PhantomData<P>);
@@ -41,7 +41,7 @@ impl<P: Protocol> Traced for Trace<P> {
         }
         let node = cluster.node(node).map_err(|error| error.to_string())?;
         let tuning = Tuning::parse(file).map_err(|error| error.to_string())?;
-        let deadline = tuning.explicit_deadline().unwrap_or(UNSAID_DEADLINE);
+        let deadline = tuning.explicit_deadline().unwrap_or(LEGACY_DEADLINE);
         let actors = actors_with::<P>(&cluster, node, deadline).into_iter();
         Ok(actors.map(|(config, actor)| (config.id, actor, config.door)).collect())
     }

@@ -63,18 +63,18 @@ pub(crate) struct Notes {
     /// A cached handle to the replica's [`Status::deadlines`].
     deadlines: Option<Deadlines>,
     /// The last epoch for which the coordinator's vote to force-remove nodes was logged.
-    gave_up_in: Option<u64>,
+    vote_logged_in: Option<u64>,
 }
 
 impl Notes {
     /// Logs, once per epoch, that the coordinator votes to force-remove failed nodes.
-    fn tell_of_giving_up(&mut self, step: &StepOf<'_>, view: &View, gone: &BTreeSet<Id>) {
+    fn log_force_remove_vote(&mut self, step: &StepOf<'_>, view: &View, gone: &BTreeSet<Id>) {
         let epoch = view.epoch;
         let is_due = matches!(
             step.event,
             Event::Timeout { timer: Timer::Views(coordinator::Timer::GiveUp) }
         );
-        if !is_due || self.gave_up_in.replace(epoch) == Some(epoch) {
+        if !is_due || self.vote_logged_in.replace(epoch) == Some(epoch) {
             return;
         }
         let ranges = view.without_majority(gone).len();
@@ -151,7 +151,7 @@ impl Observe for RingProtocol {
                         | Report::Stay => {}
                     }
                 }
-                notes.tell_of_giving_up(step, &coordinator.decided, &status.gone);
+                notes.log_force_remove_vote(step, &coordinator.decided, &status.gone);
                 actor.update(|shown| *shown = status);
             }
             RingState::Member(member) => {

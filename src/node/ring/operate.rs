@@ -75,8 +75,8 @@ impl Operate for RingProtocol {
             }
             Order::Reform(epoch, named) => {
                 let lost: BTreeSet<_> = named.iter().map(|id| Id::from(*id as usize)).collect();
-                if let Some(stranger) = lost.difference(&view.old.members()).next() {
-                    return Err(format!("{stranger} is not the replica of a member of the ring"));
+                if let Some(non_member) = lost.difference(&view.old.members()).next() {
+                    return Err(format!("{non_member} is not the replica of a member of the ring"));
                 }
                 Report::Reform { epoch, lost }
             }

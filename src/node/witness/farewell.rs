@@ -9,17 +9,17 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 /// How long a node stays at least, to answer other nodes that stop at the same time.
-const SHORTEST: Duration = Duration::from_millis(100);
+const MIN_WAIT: Duration = Duration::from_millis(100);
 
 /// Maximum wait for acknowledgements, since another node may be down.
-const LONGEST: Duration = Duration::from_millis(400);
+const MAX_WAIT: Duration = Duration::from_millis(400);
 
 /// Time allowed for the detector's thread to send its last messages.
-const SENDING: Duration = Duration::from_millis(10);
+const FLUSH_TIME: Duration = Duration::from_millis(10);
 
 /// The rollback detector's progress in announcing this node's disk position.
 #[derive(Clone, Copy, Default, PartialEq)]
-pub(super) struct Told {
+pub(super) struct Announced {
     /// The number of journal records that the detector knows of.
     pub records: u64,
     /// Whether all other nodes have saved that position, except those that never answered.
@@ -31,26 +31,27 @@ pub(in crate::node) struct Farewell {
     pub(super) witness: Inbox<Msg>,
     pub(super) id: Id,
     pub(super) journal: Length,
-    pub(super) told: watch::Receiver<Told>,
+    pub(super) announced: watch::Receiver<Announced>,
 }
 
 impl Farewell {
     /// Announces the disk position and waits for answers. The node must keep receiving meanwhile.
     pub async fn tell_and_wait(&mut self) {
-        tokio::join!(self.tell_until(|told| told.is_seen), sleep(SHORTEST));
+        tokio::join!(self.announce_until(|announced| announced.is_seen), sleep(MIN_WAIT));
     }
 
     /// Announces the final position after the actors have stopped, when no answer can be received.
     pub async fn tell(&mut self) {
-        self.tell_until(|_| true).await;
-        sleep(SENDING).await;
+        self.announce_until(|_| true).await;
+        sleep(FLUSH_TIME).await;
     }
 
-    async fn tell_until(&mut self, is_done: impl Fn(&Told) -> bool) {
+    async fn announce_until(&mut self, is_done: impl Fn(&Announced) -> bool) {
         let records = self.journal.records();
         self.witness.try_deliver(self.id, Msg::Grown(records));
-        let done = self.told.wait_for(|told| told.records >= records && is_done(told));
+        let done =
+            self.announced.wait_for(|announced| announced.records >= records && is_done(announced));
         // After a timeout the other nodes keep a position about a second old, as after a crash.
-        let _ = timeout(LONGEST, done).await;
+        let _ = timeout(MAX_WAIT, done).await;
     }
 }

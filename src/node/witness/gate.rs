@@ -11,11 +11,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Minimum interval between requests for confirmation to an ignored node that sends messages.
-const AGAIN: Duration = Duration::from_millis(50);
+const ASK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Maximum time for which a node that keeps sending is ignored. Its detector cannot answer while
 /// its disk is full, and the cluster may need the node.
-const LONGEST: Duration = Duration::from_secs(3);
+const MAX_WAIT: Duration = Duration::from_secs(3);
 
 /// The filter's state for one other node.
 #[derive(Default)]
@@ -26,9 +26,9 @@ struct Peer {
 }
 
 /// The other nodes of the cluster file, by the ids of all their actors.
-pub(super) struct Gate(BTreeMap<Id, Arc<Peer>>);
+pub(super) struct PeerFilter(BTreeMap<Id, Arc<Peer>>);
 
-impl Gate {
+impl PeerFilter {
     /// Creates a filter that ignores no node yet: messages wait in the inboxes until the actors
     /// start.
     pub fn new<'a>(others: impl Iterator<Item = &'a NodeConfig>) -> Self {
@@ -36,7 +36,7 @@ impl Gate {
             let peer = Arc::<Peer>::default();
             node.actors().map(move |actor| (actor, Arc::clone(&peer)))
         });
-        Gate(actors.collect())
+        PeerFilter(actors.collect())
     }
 
     /// Ignores exactly the nodes of these rollback detectors from now on.
@@ -57,13 +57,13 @@ impl Gate {
 impl Peer {
     fn has_waited(&self, now: Instant, ask: impl FnOnce()) -> bool {
         let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
-        let recent = heard.filter(|(_, asked)| now - *asked < LONGEST);
+        let recent = heard.filter(|(_, asked)| now - *asked < MAX_WAIT);
         let since = recent.map_or(now, |(since, _)| since);
-        if recent.is_none_or(|(_, asked)| now - asked >= AGAIN) {
+        if recent.is_none_or(|(_, asked)| now - asked >= ASK_INTERVAL) {
             *heard = Some((since, now));
             ask();
         }
-        now - since >= LONGEST
+        now - since >= MAX_WAIT
     }
 }
 

@@ -70,7 +70,8 @@ impl Login {
         reply: impl FnOnce(&Client) -> Reply + Send + 'static,
     ) -> CommandResult {
         let guard: &Guard = &call.shared.guard;
-        if let CacheLookup::Hit(user) = guard.look(call.client, &self.user, &self.password) {
+        if let CacheLookup::Hit(user) = guard.lookup_cached(call.client, &self.user, &self.password)
+        {
             guard.admit(call.client, &user)?;
             return Ok(Action::Reply(reply(call.client)));
         }

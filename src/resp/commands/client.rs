@@ -103,7 +103,7 @@ const NO_EVICT: Command = Command {
         use too much memory.",
     arguments: &[ON_OR_OFF],
     run: |call| {
-        call.client.keep_memory(on_or_off(call)?);
+        call.client.set_no_evict(on_or_off(call)?);
         Ok(Action::Reply(Reply::OK))
     },
     ..ROW
@@ -116,7 +116,7 @@ const NO_TOUCH: Command = Command {
     summary: "Sets a flag that CLIENT LIST shows. Chainring does not track key access times.",
     arguments: &[ON_OR_OFF],
     run: |call| {
-        call.client.touch_nothing(on_or_off(call)?);
+        call.client.set_no_touch(on_or_off(call)?);
         Ok(Action::Reply(Reply::OK))
     },
     ..ROW
@@ -221,14 +221,14 @@ fn info(call: &mut Call<'_>) -> CommandResult {
 }
 
 fn list(call: &mut Call<'_>) -> CommandResult {
-    let choice = to_list(&call.words[2..])?;
-    Ok(Action::Reply(Reply::verbatim(call.shared.clients.list(&choice))))
+    let selection = parse_list(&call.words[2..])?;
+    Ok(Action::Reply(Reply::verbatim(call.shared.clients.list(&selection))))
 }
 
 fn kill(call: &mut Call<'_>) -> CommandResult {
     let own = call.client.number;
-    let (choice, by_address) = to_kill(&call.words[2..], own, &call.shared.guard.names())?;
-    let (killed, itself) = call.shared.clients.kill(&choice, own);
+    let (selection, by_address) = parse_kill(&call.words[2..], own, &call.shared.guard.names())?;
+    let (killed, itself) = call.shared.clients.kill(&selection, own);
     let reply = match (by_address, killed) {
         (true, 0) => return Err(Reply::error("ERR No such client")),
         (true, _) => Reply::OK,
@@ -260,34 +260,34 @@ fn on_or_off(call: &Call<'_>) -> Result<bool, Reply> {
 }
 
 /// Parses the arguments of `CLIENT LIST`.
-fn to_list(words: &Words<'_>) -> Result<Filter, Reply> {
-    let mut choice = Filter::default();
+fn parse_list(words: &Words<'_>) -> Result<Filter, Reply> {
+    let mut selection = Filter::default();
     match words {
         [] => {}
         [word, kind] if word.eq_ignore_ascii_case(b"type") => {
-            choose_type(&mut choice, kind)?;
+            choose_type(&mut selection, kind)?;
         }
         [word, numbers @ ..] if word.eq_ignore_ascii_case(b"id") && !numbers.is_empty() => {
             let numbers: Option<BTreeSet<_>> = numbers
                 .iter()
                 .map(|word| number(word).and_then(|number| u64::try_from(number).ok()))
                 .collect();
-            choice.numbers = Some(numbers.ok_or(Reply::error("ERR Invalid client ID"))?);
+            selection.numbers = Some(numbers.ok_or(Reply::error("ERR Invalid client ID"))?);
         }
         _ => return Err(SYNTAX),
     }
-    Ok(choice)
+    Ok(selection)
 }
 
 /// Parses the arguments of `CLIENT KILL`. Also returns whether they have the old form, a lone
 /// address.
-fn to_kill(words: &Words<'_>, own: u64, users: &[String]) -> Result<(Filter, bool), Reply> {
-    let mut choice = Filter::default();
+fn parse_kill(words: &Words<'_>, own: u64, users: &[String]) -> Result<(Filter, bool), Reply> {
+    let mut selection = Filter::default();
     if let [peer] = words {
-        choice.peer = Some(peer.to_vec());
-        return Ok((choice, true));
+        selection.peer = Some(peer.to_vec());
+        return Ok((selection, true));
     }
-    choice.skips = Some(own);
+    selection.skips = Some(own);
     for pair in words.chunks(2) {
         let [option, value] = pair else {
             return Err(SYNTAX);
@@ -298,32 +298,32 @@ fn to_kill(words: &Words<'_>, own: u64, users: &[String]) -> Result<(Filter, boo
                 let number = number.filter(|number| *number > 0);
                 let number =
                     number.ok_or(Reply::error("ERR client-id should be greater than 0"))?;
-                choice.numbers = Some(BTreeSet::from([number]));
+                selection.numbers = Some(BTreeSet::from([number]));
             }
-            b"type" => choose_type(&mut choice, value)?,
-            b"addr" => choice.peer = Some(value.to_vec()),
-            b"laddr" => choice.local = Some(value.to_vec()),
+            b"type" => choose_type(&mut selection, value)?,
+            b"addr" => selection.peer = Some(value.to_vec()),
+            b"laddr" => selection.local = Some(value.to_vec()),
             b"user" if users.iter().any(|user| user.as_bytes() == *value) => {
-                choice.user = Some(value.to_vec());
+                selection.user = Some(value.to_vec());
             }
             b"user" => {
                 let user = printable(value, 128);
                 return Err(Reply::Error(format!("ERR No such user '{user}'").into()));
             }
-            b"skipme" if value.eq_ignore_ascii_case(b"yes") => choice.skips = Some(own),
-            b"skipme" if value.eq_ignore_ascii_case(b"no") => choice.skips = None,
+            b"skipme" if value.eq_ignore_ascii_case(b"yes") => selection.skips = Some(own),
+            b"skipme" if value.eq_ignore_ascii_case(b"no") => selection.skips = None,
             _ => return Err(SYNTAX),
         }
     }
-    Ok((choice, false))
+    Ok((selection, false))
 }
 
 /// Narrows a filter to one client type. No client here is a master or a replica.
-fn choose_type(choice: &mut Filter, kind: &[u8]) -> Result<(), Reply> {
+fn choose_type(selection: &mut Filter, kind: &[u8]) -> Result<(), Reply> {
     match &kind.to_ascii_lowercase()[..] {
-        b"normal" => choice.listens = Some(false),
-        b"pubsub" => choice.listens = Some(true),
-        b"master" | b"replica" | b"slave" => choice.is_none = true,
+        b"normal" => selection.listens = Some(false),
+        b"pubsub" => selection.listens = Some(true),
+        b"master" | b"replica" | b"slave" => selection.is_none = true,
         _ => {
             let kind = printable(kind, 128);
             return Err(Reply::Error(format!("ERR Unknown client type '{kind}'").into()));

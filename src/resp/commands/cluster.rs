@@ -120,7 +120,7 @@ struct Nodes {
 
 impl Nodes {
     fn of(call: &Call<'_>) -> Self {
-        let mut nodes = Nodes::there(own(call), others(call), &call.service.gone());
+        let mut nodes = Nodes::live(own(call), others(call), &call.service.gone());
         if call.service.is_cut_off() {
             nodes.is_cut_off = true;
             nodes.all.retain(|node| *node != nodes.own);
@@ -129,7 +129,7 @@ impl Nodes {
     }
 
     /// Lists this node and the others that are not in `gone`, sorted by address.
-    fn there(own: Address, others: Vec<(u32, Address)>, gone: &BTreeSet<u32>) -> Self {
+    fn live(own: Address, others: Vec<(u32, Address)>, gone: &BTreeSet<u32>) -> Self {
         let others = others.into_iter().filter(|(node, _)| !gone.contains(node));
         let mut all: Vec<_> = others.map(|(_, address)| address).chain([own.clone()]).collect();
         all.sort_unstable();
@@ -230,16 +230,17 @@ mod tests {
     }
 
     /// Returns the topology that node 2 of three reports when the nodes in `gone` have failed.
-    fn told(gone: &[u32]) -> Nodes {
+    fn reported(gone: &[u32]) -> Nodes {
         let others = [(1, "10.0.0.1:6379"), (3, "10.0.0.3:6379")];
         let others = others.map(|(node, at)| (node, address(at))).to_vec();
-        Nodes::there(address("10.0.0.2:6379"), others, &gone.iter().copied().collect())
+        Nodes::live(address("10.0.0.2:6379"), others, &gone.iter().copied().collect())
     }
 
     #[test]
     fn the_lowest_address_is_the_master_until_it_is_gone() {
-        let all =
-            |gone: &[u32]| -> Vec<String> { told(gone).all.iter().map(|at| at.host()).collect() };
+        let all = |gone: &[u32]| -> Vec<String> {
+            reported(gone).all.iter().map(|at| at.host()).collect()
+        };
         assert_eq!(all(&[]), ["10.0.0.1", "10.0.0.2", "10.0.0.3"]);
         assert_eq!(all(&[1]), ["10.0.0.2", "10.0.0.3"]);
         assert_eq!(all(&[1, 3]), ["10.0.0.2"]);

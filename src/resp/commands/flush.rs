@@ -33,7 +33,7 @@ pub(super) const FLUSHALL: Command = Command {
         "atomic only in a transaction or a script, which is refused whole if the keys exceed the \
          limits of one command",
     )),
-    arguments: &[FLUSH_HOW],
+    arguments: &[FLUSH_MODE],
     run: start,
     ..Command::NEW
 };
@@ -44,7 +44,7 @@ pub(super) const FLUSHDB: Command = Command {
     flags: FLUSH,
     group: "server",
     summary: "The same as FLUSHALL, for the current database.",
-    arguments: &[FLUSH_HOW],
+    arguments: &[FLUSH_MODE],
     run: start,
     ..Command::NEW
 };
@@ -53,7 +53,7 @@ pub(super) const FLUSHDB: Command = Command {
 const FLUSH: Flags =
     Flags::new(&["write"], Rights::WRITE.and(Rights::ADMIN).and(Rights::EVERY_KEY));
 
-pub(super) const FLUSH_HOW: Argument = Argument::new(
+pub(super) const FLUSH_MODE: Argument = Argument::new(
     "flush-type",
     Kind::OneOf(&[Argument::word("async", "ASYNC"), Argument::word("sync", "SYNC")]),
 )
@@ -71,14 +71,14 @@ struct Tally {
 }
 
 /// Returns whether the arguments are `ASYNC`, `SYNC` or nothing.
-pub(super) fn is_how(words: &Words<'_>) -> bool {
+pub(super) fn is_flush_mode(words: &Words<'_>) -> bool {
     let is_known =
         |how: &[u8]| how.eq_ignore_ascii_case(b"async") || how.eq_ignore_ascii_case(b"sync");
     words.len() <= 1 && words.iter().all(|how| is_known(how))
 }
 
 fn start(call: &mut Call<'_>) -> CommandResult {
-    if !is_how(&call.words[1..]) {
+    if !is_flush_mode(&call.words[1..]) {
         return Err(SYNTAX);
     }
     let db = (call.command.name == FLUSHDB.name).then_some(call.settings.db);

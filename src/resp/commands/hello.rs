@@ -51,7 +51,7 @@ const NO_AUTH: Reply = Reply::error(
 fn hello(call: &mut Call<'_>) -> CommandResult {
     // Parse all options first, so that none is applied if one is invalid.
     let HelloOptions { protocol, login, name } = HelloOptions::of(&call.words[1..])?;
-    let log_in_default = move |client: &Client| {
+    let apply = move |client: &Client| {
         if let Some(name) = name {
             client.rename(name);
         }
@@ -61,9 +61,9 @@ fn hello(call: &mut Call<'_>) -> CommandResult {
         about(client)
     };
     match login {
-        Some(login) => login.then(call, log_in_default),
+        Some(login) => login.then(call, apply),
         None if !call.client.rights().has(Rights::LOGIN) => Err(NO_AUTH),
-        None => Ok(Action::Reply(log_in_default(call.client))),
+        None => Ok(Action::Reply(apply(call.client))),
     }
 }
 

@@ -48,20 +48,20 @@ pub(super) const INFO: Command = Command {
 };
 
 /// The Redis version whose behaviour clients may expect.
-const REDIS_DIALECT: &str = "7.2.0";
+const REDIS_VERSION: &str = "7.2.0";
 
 /// How long `INFO` waits for a key count before it reports the previous one.
 const COUNT_TIME: Duration = Duration::from_millis(500);
 
 /// Minimum time for which a key count is cached.
-const FRESH: Duration = Duration::from_secs(1);
+const MIN_CACHE_TIME: Duration = Duration::from_secs(1);
 
 /// A count of keys is cached for this multiple of the time that it took.
 const CACHE_FACTOR: u32 = 20;
 
 /// Which sections are wanted.
 #[derive(Clone, Debug)]
-struct Wanted {
+struct Sections {
     /// The requested section names, in lower case.
     names: Vec<String>,
 }
@@ -79,7 +79,7 @@ fn info(call: &mut Call<'_>) -> CommandResult {
     if call.words.len() > MAX_SECTIONS {
         return Err(Reply::error("ERR too many sections; `INFO all` has all of them"));
     }
-    let (wanted, local) = (Wanted::of(&call.words[1..]), call.client.local);
+    let (wanted, local) = (Sections::of(&call.words[1..]), call.client.local);
     if wanted.has("keyspace") && !call.settings.transaction.is_running {
         return Action::exclusive(move |service, shared| async move {
             let keys = match &shared.chains {
@@ -102,14 +102,14 @@ fn info(call: &mut Call<'_>) -> CommandResult {
     )))
 }
 
-impl Wanted {
+impl Sections {
     /// Parses the arguments of `INFO`.
     fn of(words: &Words<'_>) -> Self {
         // Truncate to bound memory while the command waits. No section has a longer name.
         let kept = words.iter().map(|word| &word[..word.len().min(LONGEST)]);
         let names: Vec<_> =
             kept.map(|word| String::from_utf8_lossy(word).to_ascii_lowercase()).collect();
-        Wanted { names }
+        Sections { names }
     }
 
     fn has(&self, section: &str) -> bool {
@@ -146,11 +146,18 @@ async fn count(service: &Arc<dyn DynService>, shared: &Arc<Shared>) -> Option<u6
         let now = Instant::now();
         let is_due = count.is_none_or(|count| {
             let age = now.duration_since(count.at);
-            !count.is_counting && (!count.is_known || age > FRESH.max(CACHE_FACTOR * count.took))
+            !count.is_counting
+                && (!count.is_known || age > MIN_CACHE_TIME.max(CACHE_FACTOR * count.took))
         });
         if is_due {
             begins = true;
-            let none = Count { keys: 0, at: now, took: FRESH, is_counting: true, is_known: false };
+            let none = Count {
+                keys: 0,
+                at: now,
+                took: MIN_CACHE_TIME,
+                is_counting: true,
+                is_known: false,
+            };
             count.get_or_insert(none).is_counting = true;
         }
         false // clients that wait wait for the count
@@ -181,7 +188,7 @@ async fn count(service: &Arc<dyn DynService>, shared: &Arc<Shared>) -> Option<u6
 
 /// Builds the reply to `INFO`.
 fn reply(
-    wanted: &Wanted,
+    wanted: &Sections,
     service: &dyn DynService,
     shared: &Shared,
     local: SocketAddr,
@@ -245,7 +252,7 @@ fn server(shared: &Shared, local: SocketAddr) -> Lines {
     let os = format!("{} {} {}", std::env::consts::OS, os.trim(), std::env::consts::ARCH);
     let executable = std::env::current_exe().unwrap_or_default();
     vec![
-        line("redis_version", REDIS_DIALECT),
+        line("redis_version", REDIS_VERSION),
         line("redis_mode", "standalone"),
         line("chainring_version", env!("CARGO_PKG_VERSION")),
         line("os", os),
@@ -299,7 +306,7 @@ fn memory() -> Lines {
     for (name, bytes) in figures {
         // Without `/proc` the field is omitted, since zero would be wrong.
         let Some(bytes) = bytes else { continue };
-        all.extend([line(name, bytes), line(&format!("{name}_human"), people(bytes))]);
+        all.extend([line(name, bytes), line(&format!("{name}_human"), human_size(bytes))]);
     }
     all
 }
@@ -307,14 +314,14 @@ fn memory() -> Lines {
 fn memory_settings(shared: &Shared) -> Lines {
     let chains = shared.executor();
     let limit = chains.map_or(0, |chains| chains.memory().get());
-    let mut all = vec![line("maxmemory", limit), line("maxmemory_human", people(limit))];
+    let mut all = vec![line("maxmemory", limit), line("maxmemory_human", human_size(limit))];
     all.push(line("number_of_cached_scripts", chains.map_or(0, |it| it.scripts().count())));
     all.extend(lines(&[("maxmemory_policy", "noeviction"), ("mem_allocator", "mimalloc")]));
     all
 }
 
 /// Formats a size as in Redis's `_human` fields.
-fn people(bytes: u64) -> String {
+fn human_size(bytes: u64) -> String {
     let units = [("T", 40), ("G", 30), ("M", 20), ("K", 10)];
     match units.iter().find(|(_, power)| bytes >= 1 << power) {
         Some((unit, power)) => format!("{:.2}{unit}", bytes as f64 / (1_u64 << power) as f64),
@@ -406,7 +413,7 @@ mod tests {
     fn sections_are_chosen_by_name_whatever_the_case() {
         let wanted = |words: &[&'static str]| {
             let words: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
-            Wanted::of(&words)
+            Sections::of(&words)
         };
         assert!(wanted(&[]).has("CPU") && wanted(&[]).has("keyspace"));
         assert!(wanted(&["wat", "EVERYTHING"]).has("Keyspace"));
@@ -425,7 +432,7 @@ mod tests {
         assert!(figure(memory(), "used_memory").parse::<u64>().unwrap() > 100_000);
         assert!(figure(memory(), "used_memory_rss").parse::<u64>().unwrap() > 100_000);
         assert!(figure(cpu(), "used_cpu_user").parse::<f64>().unwrap() >= 0.0);
-        assert_eq!(people(1_572_864), "1.50M");
-        assert_eq!(people(1023), "1023B");
+        assert_eq!(human_size(1_572_864), "1.50M");
+        assert_eq!(human_size(1023), "1023B");
     }
 }

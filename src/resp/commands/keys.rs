@@ -1,10 +1,10 @@
 //! `KEYS`: every key that matches, if they are not too many.
 
-use super::scan::{Wanted, matching};
+use super::scan::{KeyFilter, matching};
 use crate::resp::Position;
 use crate::resp::command::{Action, Command, READ_SLOW};
 use crate::resp::item::UNAVAILABLE;
-use crate::resp::keyspace::Listed;
+use crate::resp::keyspace::Listing;
 use crate::resp::service::DynService;
 use crate::resp::shared::Shared;
 use crate::resp::syntax::PATTERN;
@@ -20,22 +20,22 @@ pub(super) const KEYS: Command = Command {
     differs: Some(("KEYS", "refused if too many keys match")),
     arguments: &[PATTERN],
     run: |call| {
-        let wanted = Wanted::of(call, Some(pattern(call.words[1])?));
+        let wanted = KeyFilter::of(call, Some(pattern(call.words[1])?));
         Action::exclusive(|service, shared| async move { list(&*service, &shared, &wanted).await })
     },
     ..Command::NEW
 };
 
-async fn list(service: &dyn DynService, shared: &Shared, wanted: &Wanted) -> Reply {
+async fn list(service: &dyn DynService, shared: &Shared, wanted: &KeyFilter) -> Reply {
     let limits = &shared.limits;
-    let Some(_turn) = shared.budget.permit().await else {
+    let Some(_permit) = shared.budget.permit().await else {
         return Reply::error("TRYAGAIN other large replies are being read; use SCAN");
     };
     let (mut keys, mut bytes) = (Vec::new(), 0);
     let mut from = Position::default();
-    let listed = Listed { service, chains: shared.executor(), db: wanted.db, kind: None };
+    let listing = Listing { service, chains: shared.executor(), db: wanted.db, kind: None };
     loop {
-        let Some(page) = listed.page(from, limits.scan_page).await else {
+        let Some(page) = listing.page(from, limits.scan_page).await else {
             return UNAVAILABLE;
         };
         let before = keys.len();

@@ -2,7 +2,7 @@
 
 use crate::resp::command::{Action, Call, Command, READ_SLOW};
 use crate::resp::item::UNAVAILABLE;
-use crate::resp::keyspace::Listed;
+use crate::resp::keyspace::Listing;
 use crate::resp::service::DynService;
 use crate::resp::shared::Shared;
 use crate::resp::syntax::{Argument, Kind};
@@ -47,7 +47,7 @@ pub(super) const SCAN: Command = Command {
 #[derive(Debug)]
 struct Page {
     cursor: u64,
-    wanted: Wanted,
+    wanted: KeyFilter,
     /// The number of keys to examine.
     count: usize,
     /// The name of the type that is asked for.
@@ -56,7 +56,7 @@ struct Page {
 
 /// Selects the keys that a listing returns.
 #[derive(Debug)]
-pub(super) struct Wanted {
+pub(super) struct KeyFilter {
     /// The database to list.
     pub(super) db: u8,
     /// The pattern that keys must match.
@@ -65,9 +65,9 @@ pub(super) struct Wanted {
     user: Option<Arc<User>>,
 }
 
-impl Wanted {
+impl KeyFilter {
     pub(super) fn of(call: &Call<'_>, pattern: Option<Pattern>) -> Self {
-        Wanted { db: call.settings.db, pattern, user: call.client.user() }
+        KeyFilter { db: call.settings.db, pattern, user: call.client.user() }
     }
 
     fn has(&self, key: &[u8]) -> bool {
@@ -89,7 +89,7 @@ impl Page {
         let cursor = cursor.filter(|cursor| cursor.bytes().all(|digit| digit.is_ascii_digit()));
         let cursor = cursor.and_then(|cursor| cursor.parse::<u64>().ok());
         let cursor = cursor.ok_or(Reply::error("ERR invalid cursor"))?;
-        let wanted = Wanted::of(call, None);
+        let wanted = KeyFilter::of(call, None);
         let mut page = Page { cursor, wanted, count: 10, kind: None };
         let mut pattern = None;
         for (at, pair) in call.words[2..].chunks(2).enumerate() {
@@ -126,7 +126,7 @@ impl Page {
             },
         };
         let (chains, db, kind) = (shared.executor(), self.wanted.db, self.kind.as_deref());
-        let Some(page) = Listed { service, chains, db, kind }.page(from, self.count).await else {
+        let Some(page) = Listing { service, chains, db, kind }.page(from, self.count).await else {
             return UNAVAILABLE;
         };
         let next = page.next.clone().map_or(0, |at| shared.cursors().remember(at));
@@ -137,7 +137,7 @@ impl Page {
 }
 
 /// Appends the keys of a page that pass the filter.
-pub(super) async fn matching(page: &ScanPage, wanted: &Wanted, into: &mut Vec<Reply>) {
+pub(super) async fn matching(page: &ScanPage, wanted: &KeyFilter, into: &mut Vec<Reply>) {
     let mut end = Instant::now() + SLICE;
     for key in &page.keys {
         if wanted.has(key) {

@@ -50,7 +50,7 @@ const FLUSH: Command = Command {
     arity: -2,
     flags: Flags::new(LOCAL.words, Rights::WRITE),
     summary: "Forgets the scripts of this node.",
-    arguments: &[super::flush::FLUSH_HOW],
+    arguments: &[super::flush::FLUSH_MODE],
     run: flush,
     ..ROW
 };
@@ -67,7 +67,7 @@ const KILL: Command = Command {
 const SHA: usize = 40;
 
 fn flush(call: &mut Call<'_>) -> CommandResult {
-    if !super::flush::is_how(&call.words[2..]) {
+    if !super::flush::is_flush_mode(&call.words[2..]) {
         return Err(Reply::error("ERR SCRIPT FLUSH only support SYNC|ASYNC option"));
     }
     call.chains()?.scripts().flush();

@@ -126,9 +126,9 @@ pub(super) fn own(call: &Call<'_>) -> Address {
 
 /// Returns the id and address of each other node whose address is not a wildcard.
 pub(super) fn others(call: &Call<'_>) -> Vec<(u32, Address)> {
-    let told = |node, at| call.service.announced(Some(node)).unwrap_or(at);
+    let advertised = |node, at| call.service.announced(Some(node)).unwrap_or(at);
     let others = call.service.doors().others.into_iter();
-    let others = others.map(|(node, at)| (node, told(node, at.into())));
+    let others = others.map(|(node, at)| (node, advertised(node, at.into())));
     others.filter(|(_, address)| address.is_specified()).collect()
 }
 

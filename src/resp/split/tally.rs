@@ -179,34 +179,34 @@ mod tests {
             let (done, unknown) = (count(&DONE), count(&UNKNOWN));
             let (refused, away) = (count(&REFUSED), count(&UNAVAILABLE));
             for kind in [Kind::Delete, Kind::Set] {
-                let reply_to = reply(kind, &outcomes);
+                let message = reply(kind, &outcomes);
                 let changed = done + unknown > 0;
                 if done == 3 {
                     let whole = [r#"Integer(3)"#, r#"Simple("OK")"#];
-                    assert!(whole.contains(&reply_to.as_str()), "{reply_to}");
+                    assert!(whole.contains(&message.as_str()), "{message}");
                     continue;
                 }
                 assert_eq!(
-                    reply_to.contains("nothing was changed"),
+                    message.contains("nothing was changed"),
                     !changed,
-                    "{outcomes:?} {reply_to}"
+                    "{outcomes:?} {message}"
                 );
-                assert_eq!(reply_to.starts_with("UNKNOWN "), changed, "{outcomes:?} {reply_to}");
+                assert_eq!(message.starts_with("UNKNOWN "), changed, "{outcomes:?} {message}");
                 let again = !changed && refused == 0;
-                assert_eq!(reply_to.starts_with("TRYAGAIN "), again, "{outcomes:?} {reply_to}");
+                assert_eq!(message.starts_with("TRYAGAIN "), again, "{outcomes:?} {message}");
                 if changed {
                     let counts = format!(
                         "of 3 keys: {done} carried out, {} not carried out, {unknown} unknown;",
                         refused + away
                     );
-                    assert!(reply_to.contains(&counts), "{outcomes:?} {reply_to}");
+                    assert!(message.contains(&counts), "{outcomes:?} {message}");
                     let why = format!("({refused} refused: ERR a key is longer");
-                    assert_eq!(reply_to.contains(&why), refused > 0, "{outcomes:?} {reply_to}");
+                    assert_eq!(message.contains(&why), refused > 0, "{outcomes:?} {message}");
                 } else {
                     let which = if refused > 0 { refused } else { away };
                     assert!(
-                        reply_to.contains(&format!("{which} of 3 keys")),
-                        "{outcomes:?} {reply_to}"
+                        message.contains(&format!("{which} of 3 keys")),
+                        "{outcomes:?} {message}"
                     );
                 }
             }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use tokio::net::tcp::ReadHalf;
 
 /// How long the same cause is not logged again: any client can cause these lines.
-const AGAIN: Duration = Duration::from_secs(60);
+const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Logs the cause of a connection's error, if that is a certificate.
 pub(super) fn log_refusal(input: &ReadHalf<'_>, error: &io::Error) {
@@ -17,7 +17,7 @@ pub(super) fn log_refusal(input: &ReadHalf<'_>, error: &io::Error) {
         return;
     };
     let mut logged = LOGGED.lock().unwrap_or_else(PoisonError::into_inner);
-    if logged.get(cause).is_none_or(|at| at.elapsed() >= AGAIN) {
+    if logged.get(cause).is_none_or(|at| at.elapsed() >= REPEAT_INTERVAL) {
         logged.insert(cause, Instant::now());
         let peer = input.peer_addr().ok().map(tracing::field::display);
         tracing::warn!(peer, "a TLS handshake failed: {cause}");

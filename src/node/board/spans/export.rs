@@ -18,10 +18,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 const QUEUE: usize = 4096;
 
 /// For how long spans are gathered for a request.
-const GATHERING: Duration = Duration::from_millis(250);
+const BATCH_DELAY: Duration = Duration::from_millis(250);
 
 /// How long the collector may take to accept, to read, and to answer.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum number of bytes read from the collector's response.
 const RESPONSE_BYTES: usize = 16 << 10;
@@ -30,10 +30,10 @@ const RESPONSE_BYTES: usize = 16 << 10;
 const RETRIES: u32 = 3;
 
 /// A finished span, with its trace id and its end time.
-type Ended = (u128, Span, SystemTime);
+type FinishedSpan = (u128, Span, SystemTime);
 
 /// The queue to the exporting thread, which exits when this is dropped.
-pub(super) struct Exporter(SyncSender<Ended>);
+pub(super) struct Exporter(SyncSender<FinishedSpan>);
 
 impl Exporter {
     pub fn start(otlp: Otlp, cluster: u64, node: u32) -> Self {
@@ -51,11 +51,11 @@ impl Exporter {
     }
 }
 
-fn run(otlp: &Otlp, resource: &Value, spans: &Receiver<Ended>) {
+fn run(otlp: &Otlp, resource: &Value, spans: &Receiver<FinishedSpan>) {
     let headers = headers();
     let mut has_failed = false;
     while let Ok(first) = spans.recv() {
-        thread::sleep(GATHERING);
+        thread::sleep(BATCH_DELAY);
         let all = std::iter::once(first).chain(spans.try_iter().take(QUEUE));
         let all: Vec<_> = all.map(encode).collect();
         let request = json!({ "resourceSpans": [{
@@ -129,7 +129,7 @@ fn resource(cluster: u64, node: u32) -> Value {
     json!({ "attributes": all.collect::<Vec<_>>() })
 }
 
-fn encode((trace, span, end): Ended) -> Value {
+fn encode((trace, span, end): FinishedSpan) -> Value {
     const SERVER: u8 = 2;
     const ERROR: u8 = 2;
     let nanos = |time: SystemTime| time.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
@@ -164,7 +164,7 @@ fn export(otlp: &Otlp, headers: &str, body: &str) -> io::Result<()> {
                 path = format!("{}/v1/traces", path.trim_end_matches('/'));
             }
             429 | 502..=504 if retries < RETRIES => {
-                thread::sleep((GATHERING * (1 << retries)).mul_f64(1.0 + fastrand::f64()));
+                thread::sleep((BATCH_DELAY * (1 << retries)).mul_f64(1.0 + fastrand::f64()));
                 retries += 1;
             }
             code => return Err(io::Error::other(format!("it answers {path} with status {code}"))),
@@ -176,11 +176,11 @@ fn export(otlp: &Otlp, headers: &str, body: &str) -> io::Result<()> {
 fn post(authority: &str, path: &str, headers: &str, body: &str) -> io::Result<u16> {
     let mut connected = Err(io::Error::other("its name has no address"));
     for address in authority.to_socket_addrs()? {
-        connected = connected.or_else(|_| TcpStream::connect_timeout(&address, PATIENCE));
+        connected = connected.or_else(|_| TcpStream::connect_timeout(&address, TIMEOUT));
     }
     let mut stream = connected?;
-    stream.set_write_timeout(Some(PATIENCE))?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_write_timeout(Some(TIMEOUT))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     let request = format!(
         "POST {path} HTTP/1.1\r\nHost: {authority}\r\nContent-Type: application/json\r\n\
          {headers}Content-Length: {}\r\nConnection: close\r\n\r\n{body}",

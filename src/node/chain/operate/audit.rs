@@ -25,14 +25,14 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 /// How long a round lasts at least.
 const ROUND: Duration = Duration::from_secs(1);
 
-/// A round lasts at least this multiple of its read's CPU time, up to [`LONGEST`]. Reading a range
-/// costs most under heavy writes, which is when clients need the CPU most.
-const THRIFT: u32 = 2000;
-const LONGEST: Duration = Duration::from_secs(10);
+/// A round lasts at least this multiple of its read's CPU time, up to [`MAX_ROUND`]. Reading a
+/// range costs most under heavy writes, which is when clients need the CPU most.
+const CPU_TIME_FACTOR: u32 = 2000;
+const MAX_ROUND: Duration = Duration::from_secs(10);
 
 /// After how many rounds of agreement about its range a dispute is over. One would not do: a write
 /// may hide the bucket that differs.
-const CLEARING: u8 = 5;
+const ROUNDS_TO_CLEAR: u8 = 5;
 
 /// The messages at the address of a node's rollback detector, where auditors send theirs.
 type NodePacket = Packet<witness::Msg>;
@@ -67,7 +67,7 @@ pub(super) async fn run(
                 audit.answered = Default::default();
                 if Instant::now() >= next {
                     let took = audit.next_round().await.unwrap_or_default();
-                    next = Instant::now() + LONGEST.min(took * THRIFT).saturating_sub(ROUND);
+                    next = Instant::now() + MAX_ROUND.min(took * CPU_TIME_FACTOR).saturating_sub(ROUND);
                 }
             }
             Some((src, bytes)) = audit.link.heard.recv() => {
@@ -92,9 +92,9 @@ impl Audit<'_> {
             return None;
         }
         let read = move || {
-            let began = processor_time();
+            let began = cpu_time();
             let read = Range::next(&snapshot.store, number, snapshot.committed, after);
-            (read, processor_time().saturating_sub(began))
+            (read, cpu_time().saturating_sub(began))
         };
         // A damaged page panics the reading thread. The store's own checks then stop the node.
         let ((range, digests), took) = spawn_blocking(read).await.ok()?;
@@ -103,7 +103,7 @@ impl Audit<'_> {
                 (view.epoch, range.clone());
             self.send(*other, Extension::AuditQuestion { epoch, round, committed, after, upto });
         }
-        self.tell_auditor(own, audit::Msg::Round { number, others, digests });
+        self.deliver(own, audit::Msg::Round { number, others, digests });
         self.round = Some((view, range));
         Some(took)
     }
@@ -114,7 +114,7 @@ impl Audit<'_> {
         let was_disputed = self.disputed > 0;
         self.disputed = match (&round, finding) {
             (None, _) => 0,
-            (Some(_), Finding::Disputed | Finding::Outvoted) => CLEARING,
+            (Some(_), Finding::Disputed | Finding::Outvoted) => ROUNDS_TO_CLEAR,
             (Some(_), Finding::Agreed) => self.disputed.saturating_sub(1),
             (Some(_), _) => self.disputed,
         };
@@ -134,7 +134,7 @@ impl Audit<'_> {
                 self.answer(src, epoch, Range { seed, committed, after, upto }).await;
             }
             Extension::AuditAnswer { round: number, digests } if digests.len() == BUCKETS => {
-                self.tell_auditor(src, audit::Msg::Answer { number, digests });
+                self.deliver(src, audit::Msg::Answer { number, digests });
                 // A resync needs coordinators, because the replica must leave the chain and rejoin.
                 let resyncs = |(view, _): &mut (View, Range)| {
                     self.state.finding() == Finding::Outvoted && !view.coordinators.is_empty()
@@ -170,7 +170,7 @@ impl Audit<'_> {
         timeout(ROUND / 2, lookout.snapshot()).await.ok()?
     }
 
-    fn tell_auditor(&mut self, src: Id, msg: audit::Msg) {
+    fn deliver(&mut self, src: Id, msg: audit::Msg) {
         let mut state = Cow::Owned(std::mem::take(&mut self.state));
         Auditor::default().on_msg(self.replica.config.id, &mut state, src, msg, &mut Out::new());
         self.state = state.into_owned();
@@ -192,7 +192,7 @@ impl Audit<'_> {
 }
 
 /// Returns the CPU time that this thread has used.
-fn processor_time() -> Duration {
+fn cpu_time() -> Duration {
     clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }
 

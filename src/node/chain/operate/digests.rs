@@ -14,19 +14,19 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 pub(super) const BUCKETS: usize = 128;
 
 /// Maximum number of rows in a range.
-const ROWS: usize = 4096;
+const MAX_ROWS: usize = 4096;
 
 /// After how many bytes of keys and values a range ends.
-const BYTES: usize = 1 << 20;
+const MAX_BYTES: usize = 1 << 20;
 
 /// How many rows are read at a time: values may be long.
 const PAGE: usize = 16;
 
 /// Maximum number of log entries by which a member may be ahead of the asker and still answer.
-const AHEAD: u64 = 16_384;
+const MAX_ENTRIES_AHEAD: u64 = 16_384;
 
 /// Maximum number of rows written since the asker's commit index for a member to answer.
-const WRITTEN: usize = 1 << 17;
+const MAX_ROWS_WRITTEN: usize = 1 << 17;
 
 /// A range of data rows as of one commit index. Its bounds are [`Key::Data`].
 #[derive(Clone, Debug)]
@@ -69,7 +69,10 @@ impl Range {
         };
         let is_ordered = self.upto.is_none() || self.after < self.upto;
         let ahead = committed.checked_sub(self.committed)?;
-        if ahead > AHEAD || !is_ordered || !self.after.iter().chain(&self.upto).all(fits) {
+        if ahead > MAX_ENTRIES_AHEAD
+            || !is_ordered
+            || !self.after.iter().chain(&self.upto).all(fits)
+        {
             return None;
         }
         let mut digests = vec![Some(0); BUCKETS];
@@ -82,7 +85,7 @@ impl Range {
                     digests[self.bucket(key).0] = None;
                 }
             }
-            if written > WRITTEN || digests.iter().all(Option::is_none) {
+            if written > MAX_ROWS_WRITTEN || digests.iter().all(Option::is_none) {
                 return None;
             }
         }
@@ -102,18 +105,18 @@ impl Range {
     }
 
     /// Hashes rows into the buckets that have a digest. Returns the last key if it stopped at
-    /// [`ROWS`] or [`BYTES`].
+    /// [`MAX_ROWS`] or [`MAX_BYTES`].
     fn add_rows(&self, store: &impl Store<Key, Row>, digests: &mut [Option<u64>]) -> Option<Key> {
         let (mut rows, mut bytes) = (0, 0);
         let all = rows_after(store, self.after.clone());
-        for (place, row) in all.take_while(|(place, _)| self.contains(place)) {
-            let (Key::Data(key), Row::Data { value, .. }) = (&place, row) else { continue };
+        for (row_key, row) in all.take_while(|(row_key, _)| self.contains(row_key)) {
+            let (Key::Data(key), Row::Data { value, .. }) = (&row_key, row) else { continue };
             let (bucket, hash) = self.bucket(key);
             if let Some(digest) = &mut digests[bucket] {
                 *digest = digest.wrapping_add(xxh3_64_with_seed(&value, hash));
                 (rows, bytes) = (rows + 1, bytes + key.len() + value.len());
-                if rows >= ROWS || bytes >= BYTES {
-                    return Some(place);
+                if rows >= MAX_ROWS || bytes >= MAX_BYTES {
+                    return Some(row_key);
                 }
             }
         }
@@ -175,8 +178,8 @@ mod tests {
     #[test]
     fn ranges_are_bounded_and_follow_each_other() {
         for (store, ends) in [
-            (store(ROWS + 1, 1), [Some("04095"), None]),
-            (store(3, BYTES / 2), [Some("00001"), None]),
+            (store(MAX_ROWS + 1, 1), [Some("04095"), None]),
+            (store(3, MAX_BYTES / 2), [Some("00001"), None]),
         ] {
             let mut after = None;
             for end in ends {
@@ -217,7 +220,7 @@ mod tests {
         let at = |table, key: &str| kv::Key::of(table, key.as_bytes().into());
         let row = |value: &[u8]| Row::Data { index: 1, value: value.to_vec().into() };
         let mut sound = store(3, 1);
-        sound.put(Key::Data(at(Table::Keys, "a")), row(&[0; BYTES]));
+        sound.put(Key::Data(at(Table::Keys, "a")), row(&[0; MAX_BYTES]));
         sound.put(Key::Data(at(Table::Parts, "a")), row(b"1"));
         sound.put(Key::Tombstone(at(Table::Parts, "b")), Row::Tombstone { index: 1 });
         let (first, _) = Range::next(&sound, 1, 7, None);

@@ -18,7 +18,7 @@ pub(super) async fn take(lookout: &Lookout, has_lease: impl Fn() -> bool) -> Opt
     Some(snapshot)
 }
 
-fn place(table: Table, key: &[u8]) -> Key {
+fn row_key(table: Table, key: &[u8]) -> Key {
     Key::Data(kv::Key::of(crate::node::chain::machine::table(table), key.into()))
 }
 
@@ -29,7 +29,7 @@ fn data(row: chain::Row) -> Option<Row> {
 
 impl Rows for Snapshot {
     fn get(&self, table: Table, key: &[u8]) -> Option<Row> {
-        self.store.get(&place(table, key)).and_then(data)
+        self.store.get(&row_key(table, key)).and_then(data)
     }
 
     fn scan(
@@ -41,14 +41,14 @@ impl Rows for Snapshot {
         limit: usize,
     ) -> Vec<(Bytes, Row)> {
         let from = if from == Unbounded { Included(&[][..]) } else { from };
-        let from = from.map(|key| place(table, key));
+        let from = from.map(|key| row_key(table, key));
         let to = match (to, table) {
             (Unbounded, Table::Strings) => Excluded(Key::Views(coordinator::Key::Decided)),
-            (Unbounded, Table::Keys) => Excluded(place(Table::Parts, &[])),
+            (Unbounded, Table::Keys) => Excluded(row_key(Table::Parts, &[])),
             (Unbounded, Table::Parts) => {
                 Excluded(Key::Tombstone(kv::Key::of(kv::Table::Keys, Bytes::default())))
             }
-            (to, _) => to.map(|key| place(table, key)),
+            (to, _) => to.map(|key| row_key(table, key)),
         };
         let rows = match order {
             Order::Ascending => self.store.scan(from.as_ref(), to.as_ref(), limit),

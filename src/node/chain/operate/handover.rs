@@ -22,10 +22,10 @@ const MARGIN: Duration = Duration::from_millis(10);
 const LONGEST_GRANT: Duration = Duration::from_secs(5);
 
 /// Maximum wait for the new view. The coordinators may have no majority.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Interval between requests for the new view.
-const AGAIN: Duration = Duration::from_millis(10);
+const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Removes the node's replica from its chain. Returns once it has left, or if it cannot leave.
 pub(super) async fn run(node: &Context<ChainProtocol>, heartbeats: &Heartbeats) {
@@ -48,13 +48,13 @@ pub(super) async fn run(node: &Context<ChainProtocol>, heartbeats: &Heartbeats) 
         return;
     }
     sleep_until(heartbeats.mute() + grant + MARGIN).await;
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while let Some(view) = view().filter(|view| can_leave(view) && Instant::now() < end) {
         let report = Report::Reform { epoch: view.epoch, lost: [replica].into() };
         for coordinator in view.coordinators {
             door.send(coordinator, Msg::Views(coordinator::Msg::Report(report.clone())));
         }
-        sleep(AGAIN).await;
+        sleep(RETRY_INTERVAL).await;
     }
     if view().is_some_and(|view| view.chain.contains(&replica)) {
         tracing::warn!("could not hand over: the chain waits for this node, or for its removal");

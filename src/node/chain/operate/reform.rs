@@ -18,10 +18,10 @@ pub(super) fn order(
     epoch: u64,
     named: &[u32],
 ) -> Result<(), String> {
-    let place = (node.node.chain as usize).saturating_sub(1);
-    let door = node.doors.get(place).ok_or("the node has no gateway")?; // every node has one
+    let index = (node.node.chain as usize).saturating_sub(1);
+    let door = node.doors.get(index).ok_or("the node has no gateway")?; // every node has one
     let view = node
-        .gateway(place)
+        .gateway(index)
         .and_then(ActorStatus::view)
         .ok_or("the node's gateway has not started")?;
     if view.coordinators.is_empty() {
@@ -35,8 +35,8 @@ pub(super) fn order(
         ));
     }
     let lost: BTreeSet<_> = named.iter().map(|id| Id::from(*id as usize)).collect();
-    if let Some(stranger) = lost.iter().find(|id| !view.chain.contains(id)) {
-        return Err(format!("{stranger} is not the replica of a member of the chain"));
+    if let Some(non_member) = lost.iter().find(|id| !view.chain.contains(id)) {
+        return Err(format!("{non_member} is not the replica of a member of the chain"));
     }
     if lost.is_empty() || view.chain.iter().all(|member| lost.contains(member)) {
         return Err("name the replicas to remove: at least one member of the chain, and not all"
@@ -60,9 +60,9 @@ pub(super) fn order(
 ///
 /// # Errors
 /// When the epoch is not current, or the chain cannot be re-bootstrapped from this node.
-pub(super) fn begin_anew(node: &Context<ChainProtocol>, epoch: u64) -> Result<(), String> {
-    let place = (node.node.chain as usize).saturating_sub(1);
-    let door = node.doors.get(place).ok_or("the node has no gateway")?; // every node has one
+pub(super) fn rebootstrap(node: &Context<ChainProtocol>, epoch: u64) -> Result<(), String> {
+    let index = (node.node.chain as usize).saturating_sub(1);
+    let door = node.doors.get(index).ok_or("the node has no gateway")?; // every node has one
     let actor = node.board.with_role(Role::Replica).next().ok_or("the node has no replica")?;
     let view = actor.view().ok_or("the node's replica has not started")?;
     let replica = node.node.replica();

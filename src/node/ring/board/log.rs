@@ -21,7 +21,7 @@ use tracing::Level;
 const TARGET: &str = "chainring::operations";
 
 /// Number of remembered ballots at which all of them are dropped.
-const REMEMBERED: usize = 8192;
+const MAX_BALLOTS: usize = 8192;
 
 /// Details of operations in flight, kept until their outcome is logged.
 #[derive(Default)]
@@ -29,7 +29,7 @@ pub(crate) struct Notes {
     /// The sequence number, key and operation in each of the gateway's request slots.
     invoked: HashMap<u32, (u64, Key, Op)>,
     /// Whether the key existed when the replica promised each ballot.
-    was_there: HashMap<Ballot, bool>,
+    existed: HashMap<Ballot, bool>,
 }
 
 impl Notes {
@@ -86,12 +86,12 @@ impl Notes {
                 self.promised(*ballot, content);
             }
             (Msg::Accept(Accept { ballot, content, rider, .. }), Some(Msg::Accepted(_))) => {
-                let was_there = self.was_there.remove(ballot);
+                let existed = self.existed.remove(ballot);
                 if let Some(rider) = rider {
                     self.promised(*rider, content);
                 }
                 let is_its_own = content.recent.last().is_some_and(|(last, _)| last == id);
-                match (is_its_own, was_there, &content.value) {
+                match (is_its_own, existed, &content.value) {
                     (true, _, None) => done("delete"),
                     (true, Some(false), Some(_)) => done("create"),
                     (true, Some(true), Some(_)) => done("update"),
@@ -108,10 +108,10 @@ impl Notes {
 
     /// Records whether the key existed when the replica promised `ballot`.
     fn promised(&mut self, ballot: Ballot, content: &Content) {
-        if self.was_there.len() >= REMEMBERED {
-            self.was_there.clear();
+        if self.existed.len() >= MAX_BALLOTS {
+            self.existed.clear();
         }
-        self.was_there.insert(ballot, content.value.is_some());
+        self.existed.insert(ballot, content.value.is_some());
     }
 }
 

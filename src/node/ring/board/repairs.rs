@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::{Duration, Instant};
 
 /// Number of missing keys at which tracking stops and the count saturates.
-const COUNTED: usize = 100_000;
+const MAX_MISSING: usize = 100_000;
 
 /// The results of a replica's anti-entropy rounds.
 #[derive(Clone, Debug, Default)]
@@ -41,7 +41,7 @@ pub(super) struct Round {
     asked: BTreeMap<Id, i64>,
     /// Keys of which another replica has a newer version that has not arrived yet.
     missing: HashSet<Key>,
-    is_told: bool,
+    is_published: bool,
 }
 
 impl Round {
@@ -50,12 +50,12 @@ impl Round {
         &mut self,
         step: &StepOf<'_>,
         node: &NodeState<StoreOf<RingProtocol>>,
-        known: &mut Repairs,
+        results: &mut Repairs,
     ) {
         match step.event {
             Event::Timeout { timer: Timer::Repair, .. } => {
                 if node.walk.begins_round() {
-                    self.tell(known);
+                    self.publish(results);
                     let began = node.view.is_stable().then(Instant::now);
                     *self = Round { began, ..Round::default() };
                 }
@@ -68,13 +68,13 @@ impl Round {
                         let held = node.register(position(&row.key), &row.key);
                         held.accepted == Ballot::default()
                     };
-                    if is_kept_out && self.missing.len() < COUNTED {
+                    if is_kept_out && self.missing.len() < MAX_MISSING {
                         self.missing.insert(row.key.clone());
                     }
                 }
             }
             Event::Deliver { msg: Msg::Copies(Copies { rows, .. }), .. } => {
-                known.copied += rows.len() as u64;
+                results.copied += rows.len() as u64;
                 for row in rows {
                     self.missing.remove(&row.key);
                 }
@@ -91,16 +91,18 @@ impl Round {
                 Command::Send(dst, Msg::Compare(_)) => {
                     *self.asked.entry(*dst).or_default() += 1;
                 }
-                Command::Send(_, Msg::Want(Want { keys, .. })) if self.missing.len() < COUNTED => {
+                Command::Send(_, Msg::Want(Want { keys, .. }))
+                    if self.missing.len() < MAX_MISSING =>
+                {
                     self.missing.extend(keys.iter().cloned());
                 }
                 _ => {}
             }
         }
-        known.behind = self.missing.len();
+        results.behind = self.missing.len();
         let is_answered = self.asked.values().all(|left| *left <= 0);
         if node.walk.upto.is_none() && !node.walk.copied && is_answered && self.missing.is_empty() {
-            self.tell(known);
+            self.publish(results);
         }
     }
 
@@ -110,11 +112,11 @@ impl Round {
     }
 
     /// Publishes the round's results once, when it ends or the next one starts.
-    fn tell(&mut self, known: &mut Repairs) {
-        let Some(began) = self.began.filter(|_| !self.is_told) else { return };
-        self.is_told = true;
+    fn publish(&mut self, results: &mut Repairs) {
+        let Some(began) = self.began.filter(|_| !self.is_published) else { return };
+        self.is_published = true;
         let left = self.asked.iter().filter(|(_, left)| **left > 0);
-        known.unheard = left.map(|(id, _)| *id).collect();
-        (known.ended, known.took) = (Some(Instant::now()), began.elapsed());
+        results.unheard = left.map(|(id, _)| *id).collect();
+        (results.ended, results.took) = (Some(Instant::now()), began.elapsed());
     }
 }

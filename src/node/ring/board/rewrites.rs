@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Maximum number of queued keys. The replica requests dropped ones again in its next round.
-const WAITING: usize = 16_384;
+const MAX_QUEUED: usize = 16_384;
 
 /// Keys that wait to be written again. Clones are the same set.
 #[derive(Clone, Debug, Default)]
@@ -15,7 +15,7 @@ impl Rewrites {
     /// Queues a key, unless the queue is full.
     pub(super) fn add(&self, key: &Key) {
         let mut keys = self.keys();
-        if keys.len() < WAITING {
+        if keys.len() < MAX_QUEUED {
             keys.insert(key.clone());
         }
     }

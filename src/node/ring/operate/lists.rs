@@ -29,7 +29,7 @@ const PAGE: usize = 1000;
 const SPARE: usize = 8;
 
 /// Maximum number of concurrent reads of keys on which replicas disagree.
-const SIDE_BY_SIDE: usize = 64;
+const CONCURRENCY: usize = 64;
 
 /// Lists a page of keys after `from`, with their expiry times.
 pub(super) async fn stored(
@@ -43,7 +43,7 @@ pub(super) async fn stored(
     let merge = Merge { gateway, after, limit, view: None, answers: BTreeMap::new() };
     let ((found, end), deadlines) = door.enquire(merge).await?;
     // Read each disputed key to learn whether it exists. One failed read fails the page.
-    let look = async |(key, is_agreed): (Key, bool)| {
+    let resolve = async |(key, is_agreed): (Key, bool)| {
         if is_agreed {
             return Ok(Some((key.clone(), deadlines.get(&key).copied())));
         }
@@ -53,9 +53,9 @@ pub(super) async fn stored(
             outcome => Err(outcome),
         }
     };
-    let looked = stream::iter(found).map(look).buffered(SIDE_BY_SIDE).try_collect();
-    let looked: Vec<_> = looked.await.ok()?;
-    let keys = looked.into_iter().flatten().collect();
+    let resolved = stream::iter(found).map(resolve).buffered(CONCURRENCY).try_collect();
+    let resolved: Vec<_> = resolved.await.ok()?;
+    let keys = resolved.into_iter().flatten().collect();
     let next = end.map(|key| Position { part: 0, after: Some(key) });
     Some(Stored { keys, next })
 }

@@ -3,7 +3,7 @@
 //! In each round, a group's messages share datagrams and a replica saves them with one sync. Only a
 //! few groups are in flight at a time, and batches that become ready meanwhile form the next. A
 //! lone command is thus sent at once. A group counts as in flight until its first batch finishes,
-//! or for [`PATIENCE`], so that keys without a quorum do not hold up the others.
+//! or for [`TIMEOUT`], so that keys without a quorum do not hold up the others.
 
 use chainring_model::kv::Key;
 use std::time::Duration;
@@ -12,35 +12,35 @@ use tokio::time::Instant;
 /// Maximum number of groups in flight.
 const GROUPS: usize = 2;
 
-const PATIENCE: Duration = Duration::from_millis(10);
+const TIMEOUT: Duration = Duration::from_millis(10);
 
 /// The keys waiting to be sent, and the groups in flight. Its send time identifies a group.
 #[derive(Default)]
 pub(super) struct Pace {
     pub(super) ready: Vec<Key>,
     /// Send times of the groups in flight, oldest first.
-    under_way: Vec<Instant>,
+    in_flight: Vec<Instant>,
 }
 
 impl Pace {
     /// Takes the keys to send now as one group; none if too many groups are in flight.
     pub(super) fn next_group(&mut self, now: Instant) -> Vec<Key> {
-        self.under_way.retain(|left| now < *left + PATIENCE);
-        if self.ready.is_empty() || self.under_way.len() >= GROUPS {
+        self.in_flight.retain(|left| now < *left + TIMEOUT);
+        if self.ready.is_empty() || self.in_flight.len() >= GROUPS {
             return Vec::new();
         }
-        self.under_way.push(now);
+        self.in_flight.push(now);
         std::mem::take(&mut self.ready)
     }
 
     /// Stops counting a group as in flight, because one of its batches has finished.
     pub(super) fn end(&mut self, group: Instant) {
-        self.under_way.retain(|left| *left != group);
+        self.in_flight.retain(|left| *left != group);
     }
 
     /// Returns the latest time at which the waiting keys are sent, if there are any.
     pub(super) fn due(&self) -> Option<Instant> {
-        self.under_way.first().filter(|_| !self.ready.is_empty()).map(|left| *left + PATIENCE)
+        self.in_flight.first().filter(|_| !self.ready.is_empty()).map(|left| *left + TIMEOUT)
     }
 }
 
@@ -59,7 +59,7 @@ mod tests {
         assert_eq!([1, 2, 3, 4].map(|micros| add(&mut pace, at(micros))), [1, 1, 0, 0]);
         pace.end(at(2));
         assert_eq!((add(&mut pace, at(5)), pace.due()), (3, None));
-        assert_eq!((add(&mut pace, at(6)), pace.due()), (0, Some(at(1) + PATIENCE)));
-        assert_eq!(pace.next_group(at(1) + PATIENCE).len(), 1);
+        assert_eq!((add(&mut pace, at(6)), pace.due()), (0, Some(at(1) + TIMEOUT)));
+        assert_eq!(pace.next_group(at(1) + TIMEOUT).len(), 1);
     }
 }

@@ -19,7 +19,7 @@ use std::time::Duration;
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Maximum number of concurrent rewrites.
-const SIDE_BY_SIDE: usize = 32;
+const CONCURRENCY: usize = 32;
 
 /// Rewrites the keys that the replica requests, until the node stops.
 pub(super) async fn attend(node: Arc<Context<RingProtocol>>) {
@@ -28,7 +28,7 @@ pub(super) async fn attend(node: Arc<Context<RingProtocol>>) {
     loop {
         let keys = replica.status().rewrites.take();
         tokio::time::sleep(PAUSE).await;
-        stream::iter(keys).for_each_concurrent(SIDE_BY_SIDE, |key| rewrite(door, key)).await;
+        stream::iter(keys).for_each_concurrent(CONCURRENCY, |key| rewrite(door, key)).await;
     }
 }
 

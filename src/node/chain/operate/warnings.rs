@@ -10,33 +10,33 @@ use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 /// Interval of the checks. It equals that of the node's other checks, so one wakeup serves all.
-const LOOK: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Time without a lease before a member warns. It is longer than any view change.
 const LEASELESS: Duration = Duration::from_secs(5);
 
 /// Minimum time between two warnings about a missing lease.
-const AGAIN: Duration = Duration::from_secs(60);
+const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Number of new false suspicions that triggers a warning.
-const WRONG: u64 = 3;
+const FALSE_SUSPICIONS: u64 = 3;
 
 /// Number of consecutive checks with pending writes and no commit that triggers a warning.
-const STALLED: u32 = 4;
+const STALLED_CHECKS: u32 = 4;
 
 /// State kept between checks, so that warnings are not repeated.
 #[derive(Default)]
-struct Notes {
+struct Warnings {
     leaseless: Option<Instant>,
-    said_leaseless: Option<Instant>,
-    few: Option<u64>,
+    lease_warned_at: Option<Instant>,
+    degraded_epoch: Option<u64>,
     wrong: u64,
     /// The commit index, and the number of consecutive checks that found writes pending at it.
     waiting: (u64, u32),
 }
 
 /// Runs the checks periodically until the node stops.
-pub(super) async fn tell(node: &Context<ChainProtocol>) {
+pub(super) async fn run(node: &Context<ChainProtocol>) {
     let chain = node.node.chain;
     let copies = node.with_roster(|cluster| cluster.copies(chain));
     if copies == 1 {
@@ -46,39 +46,39 @@ pub(super) async fn tell(node: &Context<ChainProtocol>) {
              then on one disk"
         );
     }
-    let mut look = interval(LOOK);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut notes = Notes::default();
+    let mut ticks = interval(CHECK_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut warnings = Warnings::default();
     loop {
-        look.tick().await;
-        notes.leases(node);
-        notes.copies(node, copies);
+        ticks.tick().await;
+        warnings.leases(node);
+        warnings.copies(node, copies);
         // A stalled chain causes suspicions, so they do not show that timeouts are too short.
-        if !notes.stalls(node) {
-            notes.suspicions(node);
+        if !warnings.stalls(node) {
+            warnings.suspicions(node);
         }
     }
 }
 
-impl Notes {
+impl Warnings {
     /// Warns if this member has long had no lease, and so reaches no majority of coordinators.
     fn leases(&mut self, node: &Context<ChainProtocol>) {
         let Some(actor) = node.board.with_role(Role::Replica).next() else { return };
         let Some(view) = actor.view() else { return };
         let needs = view.chain.contains(&actor.config.id) && !view.coordinators.is_empty();
         if !needs || actor.status().lease {
-            if self.said_leaseless.take().is_some() && needs {
+            if self.lease_warned_at.take().is_some() && needs {
                 tracing::info!("a majority of the chain's coordinators is reachable again");
             }
             self.leaseless = None;
             return;
         }
         let since = *self.leaseless.get_or_insert_with(Instant::now);
-        let is_said = self.said_leaseless.is_some_and(|said| said.elapsed() < AGAIN);
-        if since.elapsed() < LEASELESS || is_said {
+        let has_warned = self.lease_warned_at.is_some_and(|at| at.elapsed() < REPEAT_INTERVAL);
+        if since.elapsed() < LEASELESS || has_warned {
             return;
         }
-        self.said_leaseless = Some(Instant::now());
+        self.lease_warned_at = Some(Instant::now());
         tracing::warn!(
             coordinators = coordinators(node, &view),
             "no majority of the chain's coordinators has answered for {} s: linearizable reads \
@@ -92,8 +92,9 @@ impl Notes {
     fn copies(&mut self, node: &Context<ChainProtocol>, copies: usize) {
         let Some(actor) = node.board.with_role(Role::Replica).next() else { return };
         let Some(view) = actor.view() else { return };
-        let few = (view.chain.len() < copies && !view.chain.is_empty()).then_some(view.epoch);
-        if few.is_some() && few != self.few {
+        let degraded_epoch =
+            (view.chain.len() < copies && !view.chain.is_empty()).then_some(view.epoch);
+        if degraded_epoch.is_some() && degraded_epoch != self.degraded_epoch {
             let (members, epoch) = (view.chain.len(), view.epoch);
             if view.has_copies(copies) {
                 tracing::warn!(
@@ -111,7 +112,7 @@ impl Notes {
                 );
             }
         }
-        self.few = few;
+        self.degraded_epoch = degraded_epoch;
     }
 
     /// Returns whether writes are pending with no commit since the last check. Warns if that lasts.
@@ -122,7 +123,7 @@ impl Notes {
         let (committed, received) = (status.committed, status.received);
         let waits = is_member && received > committed && committed == self.waiting.0;
         self.waiting = (committed, if waits { self.waiting.1.saturating_add(1) } else { 0 });
-        if self.waiting.1 == STALLED {
+        if self.waiting.1 == STALLED_CHECKS {
             tracing::warn!(committed, received, "writes are stalled: the chain commits nothing");
         }
         waits
@@ -136,7 +137,7 @@ impl Notes {
             let status = actor.status();
             (status.wrong, status.doubt)
         };
-        if wrong >= self.wrong + WRONG {
+        if wrong >= self.wrong + FALSE_SUSPICIONS {
             self.wrong = wrong;
             let suspect = node.with_roster(|cluster| cluster.timeouts.views().suspect.start);
             tracing::warn!(
