@@ -98,17 +98,23 @@ pub use chains::Chains;
 pub(crate) use chains::{Backend, Events, Frozen};
 #[doc(hidden)]
 pub use chains::{Failure, Run};
-pub use guard::Guard;
+pub use guard::Authenticator;
 pub use manual::commands_md;
 pub(crate) use monitor::Monitor;
 pub use password::PasswordHash;
 pub(crate) use ring::{Registers, Stored};
 pub use server::Server;
-pub use shared::{Limits, Terms};
+pub use shared::{Limits, ServerOptions};
 pub(crate) use stats::{Histogram, Latencies};
 pub use tls::{Tls, TlsFiles};
-pub use users::{May, User};
+pub use users::{Permission, User};
 pub(crate) use window::{LARGE, Share, Window};
+
+// The names of earlier releases.
+pub use self::{
+    Authenticator as Guard, ClientAddresses as Doors, MembershipRequest as Order,
+    Permission as May, ServerOptions as Terms,
+};
 
 use crate::address::Address;
 use chainring_model::chain::Reads;
@@ -187,8 +193,8 @@ pub trait Service: Clone + Send + Sync + 'static {
     fn info(&self) -> Vec<(String, Lines)>;
 
     /// Returns the nodes' client addresses, for `SENTINEL` and `CLUSTER`. The default has none.
-    fn doors(&self) -> Doors {
-        Doors::default()
+    fn doors(&self) -> ClientAddresses {
+        ClientAddresses::default()
     }
 
     /// Returns the address to advertise for another node, or for this one (`None`), instead of the
@@ -213,7 +219,7 @@ pub trait Service: Clone + Send + Sync + 'static {
     ///
     /// # Errors
     /// When the request is refused, with the reason for the operator.
-    fn order(&self, order: Order) -> Result<(), String> {
+    fn order(&self, order: MembershipRequest) -> Result<(), String> {
         let _ = order;
         Err("this server is not attached to a cluster node".to_string())
     }
@@ -238,9 +244,9 @@ pub trait Service: Clone + Send + Sync + 'static {
 /// The lines of a section of `INFO`: names and values.
 pub type Lines = Vec<(String, String)>;
 
-/// An operator's request to change the membership. Also named [`MembershipRequest`].
+/// An operator's request to change the membership.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub enum Order {
+pub enum MembershipRequest {
     /// Makes the node join (`true`) or leave (`false`).
     Belong(bool),
     /// Force-removes failed nodes from the view of this epoch: the replicas with these ids, or on a
@@ -251,9 +257,9 @@ pub enum Order {
     BeginAnew(u64),
 }
 
-/// The addresses at which a cluster's nodes serve clients. Also named [`ClientAddresses`].
+/// The addresses at which a cluster's nodes serve clients.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
-pub struct Doors {
+pub struct ClientAddresses {
     /// This node's address in the cluster file.
     pub own: Option<SocketAddr>,
     /// The id and address of each other node.

@@ -6,7 +6,9 @@
 use crate::address::Address;
 use crate::node::operate::{Context, Operate};
 use crate::node::session::door::Door;
-use crate::resp::{Chains, DEADLINE, Doors, Lines, Order, Position, ScanPage, Service, Stored};
+use crate::resp::{
+    Chains, ClientAddresses, DEADLINE, Lines, Order, Position, ScanPage, Service, Stored,
+};
 use chainring_model::chain::Reads;
 use chainring_model::coordinator::View as _;
 use chainring_model::kv::{Key, Op, Outcome, Refusal};
@@ -75,12 +77,12 @@ impl<P: Operate> Service for Front<P> {
         self.0.sections()
     }
 
-    fn doors(&self) -> Doors {
+    fn doors(&self) -> ClientAddresses {
         let own = &self.0.node;
         self.0.with_roster(|cluster| {
             let others = cluster.nodes.iter().filter(|node| node.id != own.id);
             let others = others.map(|node| (node.id, node.resp)).collect();
-            Doors { own: Some(own.resp), others }
+            ClientAddresses { own: Some(own.resp), others }
         })
     }
 

@@ -3,7 +3,7 @@
 use super::{NodeError, descriptors};
 use crate::config::{Cluster, DoorConfig, NodeConfig, Tuning};
 use crate::node::operate::{Access, Unapplied};
-use crate::resp::{Guard, Limits, Terms, Tls, TlsFiles};
+use crate::resp::{Authenticator, Limits, ServerOptions, Tls, TlsFiles};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -22,7 +22,7 @@ pub(super) fn of(
     node: &NodeConfig,
     base: &Path,
     stores: usize,
-) -> Result<Terms, NodeError> {
+) -> Result<ServerOptions, NodeError> {
     let users = cluster.users_with(node, tuning).map_err(NodeError::Door)?;
     let tls = cluster.tls.as_ref().map(|tls| Tls::read(tls.at(base).files()));
     let tls = tls.transpose().map_err(NodeError::Door)?;
@@ -30,7 +30,7 @@ pub(super) fn of(
     if is_open && !users.is_empty() && !node.resp.ip().is_loopback() {
         tracing::warn!(resp = %node.resp, "passwords cross the network in plaintext: see [tls]");
     }
-    Ok(Terms { limits: limits(cluster, stores), guard: Guard::of(users), tls })
+    Ok(ServerOptions { limits: limits(cluster, stores), guard: Authenticator::of(users), tls })
 }
 
 /// Returns the configured limits, with fewer connections if file descriptors are short.
@@ -57,7 +57,7 @@ pub(super) struct Follower {
     node: NodeConfig,
     /// The directory of the file, as an absolute path.
     base: PathBuf,
-    guard: Guard,
+    guard: Authenticator,
     /// Whether any file has had users since the start.
     had_users: bool,
     pub access: Arc<Access>,
@@ -69,7 +69,7 @@ impl Follower {
         started: &Cluster,
         node: &NodeConfig,
         base: &Path,
-        terms: &Terms,
+        terms: &ServerOptions,
         access: &Arc<Access>,
     ) -> Self {
         Follower {

@@ -48,13 +48,12 @@ const BUCKETS: u64 = 8;
 /// address's logins bypass the cache and are throttled.
 const GUESSES: u32 = 100;
 
-/// A server's users and login checks. Clones share their state. Also named
-/// [`Authenticator`](super::Authenticator).
+/// A server's users and login checks. Clones share their state.
 #[derive(Clone, Debug)]
-pub struct Guard(Arc<GuardState>);
+pub struct Authenticator(Arc<AuthState>);
 
 #[derive(Debug)]
-struct GuardState {
+struct AuthState {
     users: RwLock<Vec<Arc<User>>>,
     clients: Arc<Clients>,
     fingerprinter: Fingerprinter,
@@ -105,17 +104,17 @@ const WRONG_PASS: Reply =
 const BUSY: Reply =
     Reply::error("TRYAGAIN too many logins are waiting, or recent ones from this address failed");
 
-impl Default for Guard {
+impl Default for Authenticator {
     /// Lets every client do everything.
     fn default() -> Self {
-        Guard::of(Vec::new())
+        Authenticator::of(Vec::new())
     }
 }
 
-impl Guard {
+impl Authenticator {
     /// Creates an authenticator for these users. Without any, every client may do everything.
     pub fn of(users: Vec<User>) -> Self {
-        Guard(Arc::new(GuardState {
+        Authenticator(Arc::new(AuthState {
             users: RwLock::new(or_anybody(users)),
             clients: Arc::default(),
             fingerprinter: Fingerprinter::default(),
@@ -431,7 +430,7 @@ mod tests {
     #[tokio::test]
     async fn how_long_a_password_waits_does_not_tell_which_users_there_are() {
         let hash = PasswordHash::of(b"a").unwrap();
-        let guard = Guard::of(vec![User::new("app", Some(&hash), &[], &[]).unwrap()]);
+        let guard = Authenticator::of(vec![User::new("app", Some(&hash), &[], &[]).unwrap()]);
         let at = SocketAddr::from(([127, 0, 0, 1], 1));
         let client = guard.clients().register(1, 0, (at, at));
         let origin = |name: &str| guard.origin(at.ip(), name.as_bytes());
@@ -457,7 +456,7 @@ mod tests {
     #[test]
     fn an_address_that_has_guessed_too_often_waits_and_others_do_not() {
         let (guard, [one, other]) =
-            (Guard::default(), [[127, 0, 0, 1], [10, 0, 0, 1]].map(IpAddr::from));
+            (Authenticator::default(), [[127, 0, 0, 1], [10, 0, 0, 1]].map(IpAddr::from));
         for _ in 0..GUESSES {
             assert!(!guard.is_throttled(one, true));
         }

@@ -4,7 +4,7 @@ use super::Service;
 use super::connection::Connection;
 use super::monitor::Monitor;
 use super::service::DynService;
-use super::shared::{Shared, Terms};
+use super::shared::{ServerOptions, Shared};
 use super::socket::{LINGER, serve_socket};
 use super::tls::Encryption;
 use std::future::Future;
@@ -60,7 +60,7 @@ impl<S: Service> Server<S> {
     pub async fn bind(
         addr: impl ToSocketAddrs,
         service: S,
-        terms: impl Into<Terms>,
+        terms: impl Into<ServerOptions>,
     ) -> io::Result<Self> {
         let listener = TcpListener::bind(addr).await?;
         rustix::net::listen(&listener, BACKLOG)?;

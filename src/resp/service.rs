@@ -1,6 +1,6 @@
 //! The cluster as a command sees it.
 
-use super::{Doors, Lines, Order, Position, ScanPage, Service};
+use super::{ClientAddresses, Lines, Order, Position, ScanPage, Service};
 use crate::address::Address;
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Op, Outcome};
@@ -18,7 +18,7 @@ pub(super) trait DynService: Send + Sync {
     fn scan(&self, from: Position, limit: usize) -> BoxFuture<'_, Option<ScanPage>>;
     fn size(&self) -> BoxFuture<'_, Option<u64>>;
     fn info(&self) -> Vec<(String, Lines)>;
-    fn doors(&self) -> Doors;
+    fn doors(&self) -> ClientAddresses;
     fn announced(&self, node: Option<u32>) -> Option<Address>;
     fn gone(&self) -> BTreeSet<u32>;
     fn is_cut_off(&self) -> bool;
@@ -61,7 +61,7 @@ impl<S: Service> DynService for S {
         Service::info(self)
     }
 
-    fn doors(&self) -> Doors {
+    fn doors(&self) -> ClientAddresses {
         Service::doors(self)
     }
 

@@ -4,7 +4,7 @@ use super::budget::Budget;
 use super::chains::Chains;
 use super::client::Clients;
 use super::cursor::Cursors;
-use super::guard::Guard;
+use super::guard::Authenticator;
 use super::memo::Memo;
 use super::stats::Stats;
 use super::tls::Tls;
@@ -61,20 +61,20 @@ pub struct Limits {
     pub drain_time: Duration,
 }
 
-/// A server's limits, users and TLS settings. Also named [`ServerOptions`](super::ServerOptions).
+/// A server's limits, users and TLS settings.
 #[derive(Clone, Debug, Default)]
-pub struct Terms {
+pub struct ServerOptions {
     /// The resource limits.
     pub limits: Limits,
     /// The users. By default every client may do everything.
-    pub guard: Guard,
+    pub guard: Authenticator,
     /// The certificate and key, if the server uses TLS.
     pub tls: Option<Tls>,
 }
 
-impl From<Limits> for Terms {
+impl From<Limits> for ServerOptions {
     fn from(limits: Limits) -> Self {
-        Terms { limits, ..Terms::default() }
+        ServerOptions { limits, ..ServerOptions::default() }
     }
 }
 
@@ -96,7 +96,7 @@ pub(super) struct Shared {
     /// Total bytes received from clients, and sent to them.
     pub(super) bytes_in: AtomicU64,
     pub(super) bytes_out: AtomicU64,
-    pub(super) guard: Guard,
+    pub(super) guard: Authenticator,
     pub(super) tls: Option<Tls>,
     /// The clients that are connected.
     pub(super) clients: Arc<Clients>,
@@ -141,7 +141,10 @@ impl Limits {
 }
 
 impl Shared {
-    pub(super) fn new(Terms { mut limits, guard, tls }: Terms, chains: Option<Chains>) -> Self {
+    pub(super) fn new(
+        ServerOptions { mut limits, guard, tls }: ServerOptions,
+        chains: Option<Chains>,
+    ) -> Self {
         // A limit of zero would prevent all progress.
         limits.operations = limits.operations.max(1);
         limits.buffered_bytes = limits.buffered_bytes.max(1);

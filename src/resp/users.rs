@@ -9,10 +9,10 @@ use chainring_commands::glob::Pattern;
 use chainring_commands::{Reply, channel};
 use serde::{Deserialize, Serialize};
 
-/// A user's permission in the cluster file. Also named [`Permission`](super::Permission).
+/// A user's permission in the cluster file.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum May {
+pub enum Permission {
     /// Allows reading values and listing keys.
     Read,
     /// Allows writing and deleting.
@@ -129,7 +129,7 @@ impl User {
     pub fn new(
         name: &str,
         password: Option<&PasswordHash>,
-        may: &[May],
+        may: &[Permission],
         keys: &[String],
     ) -> Result<Self, String> {
         let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_.@".contains(byte);
@@ -150,9 +150,9 @@ impl User {
         }
         let keys = if keys.is_empty() { Patterns::ALL } else { Patterns::new(keys)? };
         let rights = may.iter().map(|may| match may {
-            May::Read => Rights::READ,
-            May::Write => Rights::WRITE,
-            May::Admin => Rights::ADMIN,
+            Permission::Read => Rights::READ,
+            Permission::Write => Rights::WRITE,
+            Permission::Admin => Rights::ADMIN,
         });
         Ok(User {
             name: name.to_string(),

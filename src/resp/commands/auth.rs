@@ -6,7 +6,7 @@
 
 use crate::resp::client::Client;
 use crate::resp::command::{Action, Call, Command, CommandResult, OPEN};
-use crate::resp::guard::{CacheLookup, Guard};
+use crate::resp::guard::{Authenticator, CacheLookup};
 use crate::resp::password::LONGEST;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::DEFAULT;
@@ -69,7 +69,7 @@ impl Login {
         call: &Call<'_>,
         reply: impl FnOnce(&Client) -> Reply + Send + 'static,
     ) -> CommandResult {
-        let guard: &Guard = &call.shared.guard;
+        let guard: &Authenticator = &call.shared.guard;
         if let CacheLookup::Hit(user) = guard.lookup_cached(call.client, &self.user, &self.password)
         {
             guard.admit(call.client, &user)?;
