@@ -56,14 +56,17 @@ pub struct Connection {
     is_open: bool,
 }
 
-/// How to come in at a front door; with nothing in it, as a client that gives no name.
+/// The login and TLS settings of a connection. The default has neither.
 #[derive(Clone, Debug, Default)]
-pub struct Way {
-    /// The user to come in as.
+pub struct ConnectOptions {
+    /// The user to log in as.
     pub login: Option<Login>,
-    /// What TLS needs, if the door speaks it.
+    /// The TLS settings, if the server uses TLS.
     pub tls: Option<Tls>,
 }
+
+// The name of earlier releases.
+pub use ConnectOptions as Way;
 
 /// A user and the password.
 #[derive(Clone)]
@@ -93,7 +96,7 @@ enum Stream {
 /// # Errors
 /// When no process listens there, or none answers in time.
 pub fn connect(address: SocketAddr, patience: Duration) -> RedisResult<Connection> {
-    connect_by(&Way::default(), address, patience)
+    connect_by(&ConnectOptions::default(), address, patience)
 }
 
 /// The same, at a door that has users, or that speaks TLS.
@@ -101,7 +104,11 @@ pub fn connect(address: SocketAddr, patience: Duration) -> RedisResult<Connectio
 /// # Errors
 /// When no process listens there or answers in time, its certificate is not to be believed, or it
 /// does not let this user in.
-pub fn connect_by(way: &Way, address: SocketAddr, patience: Duration) -> RedisResult<Connection> {
+pub fn connect_by(
+    way: &ConnectOptions,
+    address: SocketAddr,
+    patience: Duration,
+) -> RedisResult<Connection> {
     let stream = TcpStream::connect_timeout(&address, patience)?;
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(patience))?;
