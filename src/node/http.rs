@@ -11,7 +11,7 @@ mod ready;
 mod server;
 mod source;
 
-pub(super) use peers::{PeerMessages, hear_peers};
+pub(super) use peers::{Heard, hear_peers};
 
 use super::NodeError;
 use super::operate::{Context, Operate};
@@ -80,12 +80,7 @@ impl Port {
 
     /// Connects the port to the started node. The node answers other nodes' requests for figures
     /// even if its own port is disabled.
-    pub fn attach<P: Operate>(
-        &mut self,
-        node: Arc<Context<P>>,
-        server: Monitor,
-        messages: PeerMessages,
-    ) {
+    pub fn attach<P: Operate>(&mut self, node: Arc<Context<P>>, server: Monitor, messages: Heard) {
         let source = Arc::new(Source::new(node, server, self.syncs()));
         let peers = Peers::new(Arc::clone(&source));
         let running = Arc::new(Running { source, peers, readiness: Readiness::default() });
