@@ -17,14 +17,12 @@ pub(super) fn hash_tags(
         return Ok(false);
     }
     match (stores::recorded_hash_tags(node, base), tuning.hash_tags()) {
-        (Some(recorded), Some(configured)) if recorded != configured => {
-            Err(NodeError::Door(format!(
-                "the stores in {} were created with hash-tags = {recorded}, but the cluster file says \
-             {configured}. That would look for keys in the wrong chain: write `hash-tags = {recorded}`. \
+        (Some(recorded), Some(file)) if recorded != file => Err(NodeError::Door(format!(
+            "the stores in {} were created with hash-tags = {recorded}, but the cluster file says \
+             {file}. That would look for keys in the wrong chain: write `hash-tags = {recorded}`. \
              To change the rule, export the keys and import them into a new cluster",
-                node.directory(base).display()
-            )))
-        }
+            node.directory(base).display()
+        ))),
         (Some(true), None) => {
             tracing::warn!(
                 "this cluster places keys by hash tags, but its file does not say so: write \
@@ -33,6 +31,6 @@ pub(super) fn hash_tags(
             Ok(true)
         }
         // If the store cannot be read, opening it says why.
-        (recorded, configured) => Ok(recorded.or(configured).unwrap_or(false)),
+        (recorded, file) => Ok(recorded.or(file).unwrap_or(false)),
     }
 }

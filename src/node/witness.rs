@@ -267,8 +267,8 @@ impl Running {
                         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
                         ticks.reset();
                     }
-                    let grown = Msg::Grown(records);
-                    if announced != Some(records) && self.witness.inbox().try_deliver(self.id, grown) {
+                    let (inbox, grown) = (self.witness.inbox(), Msg::Grown(records));
+                    if announced != Some(records) && inbox.try_deliver(self.id, grown) {
                         announced = Some(records);
                     }
                 }

@@ -67,7 +67,8 @@ pub(super) async fn run(
                 audit.answered = Default::default();
                 if Instant::now() >= next {
                     let took = audit.next_round().await.unwrap_or_default();
-                    next = Instant::now() + MAX_ROUND.min(took * CPU_TIME_FACTOR).saturating_sub(ROUND);
+                    let length = MAX_ROUND.min(took * CPU_TIME_FACTOR);
+                    next = Instant::now() + length.saturating_sub(ROUND);
                 }
             }
             Some((src, bytes)) = audit.link.heard.recv() => {
