@@ -129,6 +129,13 @@ impl Stats {
         }
     }
 
+    /// Counts an error that a script has returned. The codes of an outage count as `OTHER`, so that
+    /// a script cannot raise the alert that rests on them.
+    pub(super) fn count_script_error(&self, text: &str) {
+        let is_outage = matches!(text.split(' ').next(), Some("TRYAGAIN" | "UNKNOWN"));
+        self.count_error(if is_outage { OTHER } else { text });
+    }
+
     /// Returns the number of error replies, by code.
     pub(super) fn errors(&self) -> BTreeMap<String, u64> {
         lock(&self.errors).clone()

@@ -191,3 +191,19 @@ async fn a_backup_without_a_snapshot_may_read_until_its_own_user_changes() {
     guard.replace(users(&[], "*", "*"));
     assert!(client.ask("GET k").await.starts_with("-NOPERM"));
 }
+
+#[tokio::test]
+async fn a_script_cannot_pass_its_error_off_as_an_outage() {
+    let (server, ..) = start(Vec::new()).await;
+    let mut client = server.connect().await;
+    let real = client.ask("EVAL 'return 1' 1 unknown:k").await;
+    assert!(real.starts_with("-UNKNOWN "), "{real}");
+    let script = "EVAL 'return redis.error_reply(ARGV[1])' 0";
+    for error in [&real[1..], "TRYAGAIN later", "ERR other"] {
+        assert_eq!(client.ask(&format!("{script} '{error}'")).await, format!("-{error}"));
+    }
+    let piped = client.ask(&format!("SET k v\n{script} 'TRYAGAIN later'")).await;
+    assert!(piped.starts_with("+OK -UNKNOWN in a pipeline"), "{piped}");
+    let counts = client.ask("INFO errorstats").await.replace("errorstat_", "");
+    assert!(counts.ends_with("Errorstats ERR:count=1 OTHER:count=3 UNKNOWN:count=1"), "{counts}");
+}

@@ -316,6 +316,9 @@ impl Connection {
             let was_forced = std::mem::take(&mut first.needs_write);
             match answer {
                 Answer::Reply(bytes) => {
+                    if bytes.starts_with(b"-") && !first.item.scripts().is_empty() {
+                        self.timing.note_script_error(first.slot);
+                    }
                     self.window.note(bytes.len(), self.shared.limits.operations);
                     if !self.keeps_blocking(chain, bytes) {
                         self.answer(chain, item::reply(&answers, bytes));

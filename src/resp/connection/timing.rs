@@ -36,6 +36,8 @@ struct Timed {
     /// How many bytes of `words` are its own.
     bytes: u32,
     is_rejected: bool,
+    /// Whether the reply is an error whose code a script may have chosen.
+    is_script_error: bool,
 }
 
 impl Timing {
@@ -51,7 +53,14 @@ impl Timing {
         let before = self.words.len();
         pack(words, &mut self.words);
         let bytes = (self.words.len() - before) as u32; // a few KiB at the most
-        self.commands.push_back(Timed { slot, id, since, bytes, is_rejected: false });
+        self.commands.push_back(Timed {
+            slot,
+            id,
+            since,
+            bytes,
+            is_rejected: false,
+            is_script_error: false,
+        });
     }
 
     /// A blocked command, which is the last one, has stopped waiting. The wait is no latency.
@@ -64,9 +73,12 @@ impl Timing {
     /// The reply in this slot is an error.
     #[cold]
     pub(super) fn fail(&mut self, slot: u64, error: &str, stats: &Stats) {
-        stats.count_error(error);
-        let Ok(at) = self.commands.binary_search_by_key(&slot, |timed| timed.slot) else { return };
-        let timed = &mut self.commands[at];
+        let Some(timed) = self.find(slot) else { return stats.count_error(error) };
+        if timed.is_script_error {
+            stats.count_script_error(error)
+        } else {
+            stats.count_error(error)
+        }
         timed.is_rejected = REJECTIONS.iter().any(|start| error.starts_with(start));
         if let Some(counters) = stats.counters(timed.id) {
             let counter = if timed.is_rejected { &counters.rejected } else { &counters.failed };
@@ -119,6 +131,18 @@ impl Timing {
     /// About how many bytes it holds beyond those of an idle connection.
     pub(super) fn weight(&self) -> usize {
         self.words.capacity().saturating_sub(IDLE_BYTES)
+    }
+
+    /// Records that the script in this slot was executed, and has returned an error.
+    pub(super) fn note_script_error(&mut self, slot: u64) {
+        if let Some(timed) = self.find(slot) {
+            timed.is_script_error = true;
+        }
+    }
+
+    fn find(&mut self, slot: u64) -> Option<&mut Timed> {
+        let at = self.commands.binary_search_by_key(&slot, |timed| timed.slot).ok()?;
+        self.commands.get_mut(at)
     }
 
     fn pop_before(&mut self, end: u64) -> Option<Timed> {
