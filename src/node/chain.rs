@@ -10,7 +10,7 @@ use crate::node::protocol::followers;
 use crate::node::protocol::{ActorConfig, Heard, Protocol, Role, StoreOf};
 use crate::node::protocol::{Has, has};
 use chainring_model::chain::encoding::Message;
-use chainring_model::chain::msg::{Invoke, Opened, Return, Scanned};
+use chainring_model::chain::msg::{Invoke, Opened, Return};
 use chainring_model::chain::{
     ChainActor, ChainState, Gateway, GatewayState, Key, Msg, Nested, Reads, Replica, ReplicaState,
     Row, Timer, View,
@@ -40,8 +40,8 @@ impl Protocol for ChainProtocol {
     type State = ChainState<StoreOf<Self>>;
     type Actor = ChainActor<StoreOf<Self>, Has>;
     type View = View;
-    /// Keys of a replica, and how many it has in all.
-    type Page = (Vec<kv::Key>, u64);
+    /// A chain's keys are listed by batches, so no page ever arrives.
+    type Page = std::convert::Infallible;
 
     fn actor(of: &ActorConfig, cluster: &Cluster, node: &NodeConfig) -> Self::Actor {
         let mut timeouts = cluster.timeouts.of_chain();
@@ -49,7 +49,7 @@ impl Protocol for ChainProtocol {
         let chain = of.chain;
         let actors = ChainActors::new(timeouts, cluster.copies(chain), cluster.retains(), has());
         match of.role {
-            // A chain has no members: its file is refused if it names one.
+            // `Role::Member` never occurs: a chain's cluster file is rejected if it has one.
             Role::Replica | Role::Member => {
                 let door = node.doors().zip(cluster.chains()).find(|(_, its)| *its == chain);
                 let replica = actors.executing(&Redis).replica();
@@ -112,8 +112,8 @@ impl Protocol for ChainProtocol {
     }
 
     fn digest(state: &Self::State, step: u64) -> u64 {
-        /// How often everything is in it.
-        const WHOLE: u64 = 256;
+        /// The whole state is hashed once in this many steps.
+        const FULL_DIGEST_INTERVAL: u64 = 256;
         match state {
             ChainState::Replica(ReplicaState {
                 store,
@@ -130,7 +130,7 @@ impl Protocol for ChainProtocol {
                 resent,
                 unheard,
                 lease,
-            }) if !step.is_multiple_of(WHOLE) => {
+            }) if !step.is_multiple_of(FULL_DIGEST_INTERVAL) => {
                 let window = (window.iter().next().map(|(index, _)| index), window.last());
                 let transfer = (retained, held, transfer);
                 let resent = (resent, unheard);
@@ -138,7 +138,7 @@ impl Protocol for ChainProtocol {
                 digest_of(&(store, view, committed, keys, window, transfer, early, resent, lease))
             }
             ChainState::Gateway(GatewayState { store, incarnation, view, lanes })
-                if !step.is_multiple_of(WHOLE) =>
+                if !step.is_multiple_of(FULL_DIGEST_INTERVAL) =>
             {
                 digest_of(&(store, incarnation, view, lanes.len()))
             }
@@ -172,7 +172,6 @@ impl Protocol for ChainProtocol {
         Some(match msg {
             Msg::Opened(Opened { incarnation }) => Heard::Opened(incarnation),
             Msg::Return(Return { id, outcome }) => Heard::Returned(id, outcome),
-            Msg::Scanned(Scanned { ticket, keys, total }) => Heard::Listed(ticket, (keys, total)),
             msg => match Message::decode(msg, Route::ToClient) {
                 Message::CommitNotice { index, entry, .. } => Heard::Committed(index, entry.op),
                 _ => return None,
@@ -186,7 +185,7 @@ mod tests {
     use super::*;
     use chainring_runtime::codec::{decode, encode};
 
-    /// A view is written as it was before an operator could allow fewer copies, where none has.
+    /// A view without `allowed` keeps the encoding that it had before that field existed.
     #[test]
     fn views_are_written_as_before() {
         let old = |learner: Option<(Id, u64)>| {

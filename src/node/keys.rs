@@ -1,4 +1,4 @@
-//! Notices another key in the key file while the node runs.
+//! Reloads the cluster's key file while the node runs.
 
 use crate::config::{Cluster, KeysError};
 use chainring_runtime::transport::{Key, Transport};
@@ -7,33 +7,33 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// How often the file is looked at.
-const LOOK: Duration = Duration::from_secs(1);
+/// Interval between reads of the key file.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Looks at the key file again and again, and seals links with what is in it. A file that is wrong
-/// is said once, and the node goes on with the keys that it has.
+/// Polls the key file and gives its keys to the transport. An invalid file is logged once, and the
+/// current keys stay in use.
 pub(super) async fn follow(cluster: Cluster, base: PathBuf, transport: Arc<OnceLock<Transport>>) {
     if !cluster.sealed {
         return;
     }
-    let mut look = interval(LOOK);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut said = None;
+    let mut ticks = interval(POLL_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut logged = None;
     loop {
-        look.tick().await;
+        ticks.tick().await;
         let (cluster, base) = (cluster.clone(), base.clone());
         let read = tokio::task::spawn_blocking(move || cluster.keys(&base)).await;
         let (Ok(read), Some(transport)) = (read, transport.get()) else { continue };
-        let wrong = read.as_ref().err().map(KeysError::to_string);
+        let error = read.as_ref().err().map(KeysError::to_string);
         if let Ok(keys) = read {
             renew(transport, &keys);
         }
-        if said != wrong
-            && let Some(wrong) = &wrong
+        if logged != error
+            && let Some(error) = &error
         {
-            tracing::warn!("this node keeps its current keys: {wrong}");
+            tracing::warn!("this node keeps its current keys: {error}");
         }
-        said = wrong;
+        logged = error;
     }
 }
 

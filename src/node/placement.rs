@@ -5,8 +5,8 @@ use super::{NodeError, stores};
 use crate::config::{Cluster, NodeConfig, Tuning};
 use std::path::Path;
 
-/// The rule of the node's stores. They decide where the file does not say it, because a program
-/// that writes the file from a [`Cluster`] alone leaves the key out.
+/// Returns whether keys are placed by hash tags. The stores decide if the file has no `hash-tags`,
+/// because a program that writes the file from a [`Cluster`] alone omits it.
 pub(super) fn hash_tags(
     cluster: &Cluster,
     tuning: &Tuning,
@@ -17,9 +17,9 @@ pub(super) fn hash_tags(
         return Ok(false);
     }
     match (stores::recorded_hash_tags(node, base), tuning.hash_tags()) {
-        (Some(recorded), Some(said)) if recorded != said => Err(NodeError::Door(format!(
+        (Some(recorded), Some(file)) if recorded != file => Err(NodeError::Door(format!(
             "the stores in {} were created with hash-tags = {recorded}, but the cluster file says \
-             {said}. That would look for keys in the wrong chain: write `hash-tags = {recorded}`. \
+             {file}. That would look for keys in the wrong chain: write `hash-tags = {recorded}`. \
              To change the rule, export the keys and import them into a new cluster",
             node.directory(base).display()
         ))),
@@ -31,6 +31,6 @@ pub(super) fn hash_tags(
             Ok(true)
         }
         // If the store cannot be read, opening it says why.
-        (recorded, said) => Ok(recorded.or(said).unwrap_or(false)),
+        (recorded, file) => Ok(recorded.or(file).unwrap_or(false)),
     }
 }

@@ -49,7 +49,7 @@ impl Protocol for RingProtocol {
         timeouts.deadline = Some(of.deadline);
         let actors = RingActors::new(timeouts, cluster.ring.recent, has());
         match of.role {
-            // A node of a ring has one client, which writes keys again for it.
+            // A ring node has one gateway client, which rewrites keys for the replica.
             Role::Replica => RingActor::Node(actors.node(node.doors().last())),
             Role::Member => {
                 let seeds = cluster.nodes.iter();
@@ -120,8 +120,8 @@ impl Protocol for RingProtocol {
     }
 
     fn digest(state: &Self::State, step: u64) -> u64 {
-        /// How often everything is in it.
-        const WHOLE: u64 = 256;
+        /// The whole state is hashed once in this many steps.
+        const FULL_DIGEST_INTERVAL: u64 = 256;
         match state {
             RingState::Node(NodeState {
                 store,
@@ -131,13 +131,13 @@ impl Protocol for RingProtocol {
                 sweeping,
                 unswept,
                 walk,
-            }) if !step.is_multiple_of(WHOLE) => {
+            }) if !step.is_multiple_of(FULL_DIGEST_INTERVAL) => {
                 let transfers = (transfers.len(), transfers.first_key_value());
                 let sweeps = (sweeping.len(), unswept);
                 digest_of(&(store, view.epoch, floors, transfers, sweeps, walk))
             }
             RingState::Gateway(GatewayState { store, incarnation, view, n, lanes, kept })
-                if !step.is_multiple_of(WHOLE) =>
+                if !step.is_multiple_of(FULL_DIGEST_INTERVAL) =>
             {
                 digest_of(&(store, incarnation, view.epoch, n, lanes.len(), kept.len()))
             }
@@ -151,7 +151,7 @@ impl Protocol for RingProtocol {
         }
     }
 
-    /// Every read is a quorum's, whatever the client's policy.
+    /// Ignores the client's read policy, because a ring always reads from a quorum.
     fn invoke(id: OpId, key: kv::Key, op: Op, _: Reads) -> Msg {
         Msg::Invoke(Invoke { id, key, op })
     }
@@ -202,7 +202,7 @@ mod tests {
         assert!(!again(&View::joint(2, ring(0..10), ring(1..10))));
     }
 
-    /// The largest that nodes send.
+    /// A joint view of 100 nodes is the largest message that nodes send.
     #[test]
     fn honest_messages_are_light_enough() {
         let tokens = |from: u64| {

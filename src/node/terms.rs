@@ -1,28 +1,28 @@
-//! On which terms a node serves clients, and how these change while it runs.
+//! Builds the Redis server's options from the cluster file, and reloads users and certificates.
 
 use super::{NodeError, descriptors};
 use crate::config::{Cluster, DoorConfig, NodeConfig, Tuning};
 use crate::node::operate::{Access, Unapplied};
-use crate::resp::{Guard, Limits, Terms, Tls, TlsFiles};
+use crate::resp::{Authenticator, Limits, ServerOptions, Tls, TlsFiles};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::{MissedTickBehavior, interval};
 
-/// How often certificates are looked at.
-const LOOK: Duration = Duration::from_secs(1);
+/// Interval between checks of the TLS files.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often the log repeats that a certificate ends soon, or has ended.
-const REMIND: Duration = Duration::from_secs(6 * 60 * 60);
+/// Interval between repeated warnings that a certificate expires soon, or has expired.
+const WARNING_INTERVAL: Duration = Duration::from_secs(6 * 60 * 60);
 
-/// What the cluster file says of the front door of a node with so many stores.
+/// Builds the server's limits, users and TLS settings for a node with `stores` stores.
 pub(super) fn of(
     cluster: &Cluster,
     tuning: &Tuning,
     node: &NodeConfig,
     base: &Path,
     stores: usize,
-) -> Result<Terms, NodeError> {
+) -> Result<ServerOptions, NodeError> {
     let users = cluster.users_with(node, tuning).map_err(NodeError::Door)?;
     let tls = cluster.tls.as_ref().map(|tls| Tls::read(tls.at(base).files()));
     let tls = tls.transpose().map_err(NodeError::Door)?;
@@ -30,10 +30,10 @@ pub(super) fn of(
     if is_open && !users.is_empty() && !node.resp.ip().is_loopback() {
         tracing::warn!(resp = %node.resp, "passwords cross the network in plaintext: see [tls]");
     }
-    Ok(Terms { limits: limits(cluster, stores), guard: Guard::of(users), tls })
+    Ok(ServerOptions { limits: limits(cluster, stores), guard: Authenticator::of(users), tls })
 }
 
-/// Fewer connections than the cluster file allows where there are too few open files.
+/// Returns the configured limits, with fewer connections if file descriptors are short.
 fn limits(cluster: &Cluster, stores: usize) -> Limits {
     let mut limits = cluster.door.limits();
     let files = descriptors::raise();
@@ -50,26 +50,26 @@ fn limits(cluster: &Cluster, stores: usize) -> Limits {
     limits
 }
 
-/// Applies what a newer cluster file says of a node's clients, and reports what it cannot apply.
+/// Applies the client settings of a changed cluster file, and reports those that it cannot apply.
 pub(super) struct Follower {
     /// The file that the node was started with.
     started: Cluster,
     node: NodeConfig,
     /// The directory of the file, as an absolute path.
     base: PathBuf,
-    guard: Guard,
+    guard: Authenticator,
     /// Whether any file has had users since the start.
     had_users: bool,
     pub access: Arc<Access>,
 }
 
 impl Follower {
-    /// Of a node that starts on these terms.
+    /// Remembers the cluster file and server options that the node starts with.
     pub fn new(
         started: &Cluster,
         node: &NodeConfig,
         base: &Path,
-        terms: &Terms,
+        terms: &ServerOptions,
         access: &Arc<Access>,
     ) -> Self {
         Follower {
@@ -83,7 +83,7 @@ impl Follower {
         }
     }
 
-    /// Takes the users of a newer file.
+    /// Applies the users of a changed file, and reports settings that need a restart.
     pub fn follow(&mut self, newer: &Cluster, tuning: &Tuning) {
         let is_locked = self.follow_users(newer, tuning);
         self.access.set_users(newer.users_fingerprint_with(tuning));
@@ -100,11 +100,11 @@ impl Follower {
         self.access.set_unapplied(Unapplied::Settings, why);
     }
 
-    /// Whether no client is let in from now on. A file that loses its last user revokes that user,
-    /// and does not open the node to all: it may be one that an editor has half written.
+    /// Replaces the users, and returns whether all clients are now locked out. A file that loses
+    /// its last user does not open the node to everyone, since it may be half written.
     fn follow_users(&mut self, newer: &Cluster, tuning: &Tuning) -> bool {
         self.had_users |= !newer.users.is_empty();
-        // Users were checked when the file was parsed, so an error says that there have to be some.
+        // Parsing has validated the users, so an error means that users are required and missing.
         let users = newer.users_with(&self.node, tuning).ok();
         let Some(users) = users.filter(|users| !users.is_empty() || !self.had_users) else {
             self.guard.revoke_all();
@@ -116,7 +116,7 @@ impl Follower {
         false
     }
 
-    /// That a newer file has other settings than the node's start took, if so.
+    /// Returns a warning if the file has changed in settings that are read only at startup.
     fn needs_restart(&self, newer: &Cluster) -> Option<String> {
         let started = &self.started;
         let files = |cluster: &Cluster| -> Option<TlsFiles> {
@@ -138,42 +138,46 @@ impl Follower {
     }
 }
 
-/// Looks at the certificates again and again, shows newer ones to clients that come from then on,
-/// and logs that the one that is shown ends soon, or is not valid.
+/// Polls the TLS files, uses changed ones for new connections, and warns if the certificate is
+/// invalid or expires soon.
 pub(super) async fn renew(tls: Tls, access: Arc<Access>) {
-    let mut look = interval(LOOK);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut wrong_before, mut reminded) = (None, None);
+    let mut ticks = interval(POLL_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut last_failure, mut reminded) = (None, None);
     loop {
-        look.tick().await;
+        ticks.tick().await;
         let tls = tls.clone();
         let Ok(renewed) = tokio::task::spawn_blocking(move || tls.renew()).await else { continue };
         if renewed == Ok(true) {
             tracing::info!("reloaded the TLS files; they apply to new connections");
         }
-        let wrong = renewed.err();
-        // Certificate and key may be written one after the other: what is wrong twice is.
-        if wrong.is_none() || wrong == wrong_before {
-            let said = |why| format!("this node keeps its previous TLS files: {why}");
-            access.set_unapplied(Unapplied::Certificate, wrong.as_ref().map(said));
+        let failure = renewed.err();
+        // Certificate and key may be written one after the other, so only an error seen twice in a
+        // row is reported.
+        if failure.is_none() || failure == last_failure {
+            let message = |why| format!("this node keeps its previous TLS files: {why}");
+            access.set_unapplied(Unapplied::Certificate, failure.as_ref().map(message));
         }
-        wrong_before = wrong;
+        last_failure = failure;
         remind(&access, &mut reminded);
     }
 }
 
-/// Logs what there is to say of the certificate's dates, unless that was logged lately.
+/// Logs that the certificate is invalid or expires soon, unless that was logged recently.
 fn remind(access: &Access, last: &mut Option<(String, Instant)>) {
     let invalid = access.invalid_certificate();
     let is_invalid = invalid.is_some();
-    let Some(said) = invalid.or_else(|| access.expiring_certificate()) else { return };
-    if last.as_ref().is_some_and(|(before, at)| *before == said && at.elapsed() < REMIND) {
+    let Some(message) = invalid.or_else(|| access.expiring_certificate()) else { return };
+    if last
+        .as_ref()
+        .is_some_and(|(before, at)| *before == message && at.elapsed() < WARNING_INTERVAL)
+    {
         return;
     }
     if is_invalid {
-        tracing::error!("{said}");
+        tracing::error!("{message}");
     } else {
-        tracing::warn!("{said}");
+        tracing::warn!("{message}");
     }
-    *last = Some((said, Instant::now()));
+    *last = Some((message, Instant::now()));
 }

@@ -1,16 +1,17 @@
-//! The witness of a node: whether other nodes have seen more of its disk than there is.
+//! Runs a node's rollback detector, which finds out whether other nodes have seen a newer state of
+//! its disk.
 //!
-//! [`witness`](chainring_model::witness) has the protocol. Here it gets what a process has: the
-//! journal, whose length says how far the disk is; a small file for what it remembers of others; a
-//! thread of its own. The node's other actors start when it says that they may.
+//! The protocol is in [`witness`](chainring_model::witness). This module supplies the journal's
+//! length as the disk's position, a small file for other nodes' positions, and a thread. The node's
+//! other actors start only after the detector's verdict.
 
 mod farewell;
 mod gate;
 
 pub(super) use farewell::Farewell;
 
-use self::farewell::Told;
-use self::gate::Gate;
+use self::farewell::Announced;
+use self::gate::PeerFilter;
 use super::NodeError;
 use crate::config::{Cluster, NodeConfig};
 use chainring_model::witness::{Mark, Memory, Msg, Past, Start, Timeouts, Verdict, Witness};
@@ -32,74 +33,74 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
-/// How often the witness is told how far the disk is.
-const LOOK: Duration = Duration::from_secs(1);
+/// Interval between reports of the journal's length to the rollback detector.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How soon it is told of the first records of a start: others name what they have seen by the last
-/// start that had any.
-const FIRST_LOOK: Duration = Duration::from_millis(20);
+/// Polling interval until the first records after a start are reported. Other nodes identify a disk
+/// position by the last start that wrote any records.
+const FIRST_REPORT_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How long the node's thread sleeps between two looks at its socket, before its actors start.
-const NAP: Duration = Duration::from_millis(1);
+/// Interval between polls of the socket before the node's actors start.
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// The file, in the node's directory, with what its witness remembers.
+/// Name of the rollback detector's file in the node's directory.
 const FILE: &str = "past";
 
-/// What a witness remembers, in a file. The rest of its [`Memory`] the journal knows.
+/// The contents of the detector's file. The rest of its [`Memory`] comes from the journal.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct Kept {
+struct Positions {
     /// The last starts of the node.
     starts: Vec<Start>,
-    /// How far it has seen the disks of others.
+    /// The latest known disk position of each other node.
     seen: BTreeMap<Id, Mark>,
 }
 
-/// The disk of a witness. How far the node's own disk is, the journal says.
-struct Remembered {
-    /// The number of this start, which no other start of the node has.
+/// The rollback detector's storage: its file, and the journal for this node's own position.
+struct DetectorDisk {
+    /// A random id that distinguishes this start of the node from all others.
     start: u64,
-    file: WholeDisk<Kept>,
-    saved: Kept,
+    file: WholeDisk<Positions>,
+    saved: Positions,
     journal: Length,
 }
 
-impl Disk for Remembered {
+impl Disk for DetectorDisk {
     type Storage = Memory;
 
     fn load(&mut self) -> Result<Option<Memory>, DiskError> {
-        let Kept { starts, seen } = self.file.load()?.unwrap_or_default();
+        let Positions { starts, seen } = self.file.load()?.unwrap_or_default();
         let (store, records) = (self.journal.journal().0, self.journal.records());
         let mut own = Past { store, starts, records };
         own.start(self.start);
-        self.saved = Kept { starts: own.starts.clone(), seen };
+        self.saved = Positions { starts: own.starts.clone(), seen };
         self.file.commit(self.saved.clone())?;
         Ok(Some(Memory { own, seen: self.saved.seen.clone() }))
     }
 
-    /// Stores and journal have their room already, so a node outlives a disk that is full for a
-    /// while. What its witness has seen needs room anew each time: the witness waits, and says
-    /// nothing meanwhile.
+    /// Saves other nodes' positions. Stores and journal are preallocated, so a node survives a full
+    /// disk for a while, but this file needs new space for each save. The detector waits for that
+    /// space, and sends nothing meanwhile.
     fn commit(&mut self, save: Memory) -> Result<(), DiskError> {
         if save.seen != self.saved.seen {
             self.saved.seen = save.seen;
             let (file, saved) = (&mut self.file, &self.saved);
-            when_there_is_room(|| file.commit(saved.clone()), || thread::sleep(LOOK))?;
+            retry_while_full(|| file.commit(saved.clone()), || thread::sleep(REPORT_INTERVAL))?;
         }
         Ok(())
     }
 }
 
-/// Saves, and does so again as long as there is no room for it. A save writes all of its file anew,
-/// so nothing rests on one that has failed.
-fn when_there_is_room(
+/// Retries `save` while the disk is full. Each save rewrites the whole file, so a failed one does
+/// no harm.
+fn retry_while_full(
     mut save: impl FnMut() -> Result<(), DiskError>,
     mut wait: impl FnMut(),
 ) -> Result<(), DiskError> {
-    let mut is_said = false;
+    let mut has_warned = false;
     loop {
         match save() {
             Err(DiskError::Full { path, what }) => {
-                if !std::mem::replace(&mut is_said, true) {
+                if !std::mem::replace(&mut has_warned, true) {
                     tracing::warn!(
                         path = %path.display(),
                         "this node's disk is full, and the node will stop when a store has to \
@@ -113,53 +114,53 @@ fn when_there_is_room(
     }
 }
 
-/// Shows what a witness has found out.
-struct Shown {
+/// Publishes the rollback detector's verdict and progress after each step.
+struct Publisher {
     witness: Witness,
-    gate: Arc<Gate>,
+    gate: Arc<PeerFilter>,
     verdict: watch::Sender<Verdict>,
-    told: watch::Sender<Told>,
+    announced: watch::Sender<Announced>,
 }
 
-impl Observer<Witness> for Shown {
+impl Observer<Witness> for Publisher {
     fn step(&mut self, step: Step<'_, Witness>, _: &mut Vec<u8>) {
         let (state, verdict) = (step.state, step.state.verdict);
         if verdict != Verdict::Open {
             self.gate.ignore(&self.witness.ignored(state));
         }
-        self.verdict.send_if_modified(|shown| std::mem::replace(shown, verdict) != verdict);
+        self.verdict.send_if_modified(|published| std::mem::replace(published, verdict) != verdict);
         let is_seen = state.ignorant.is_subset(&state.silent);
-        self.told.send_replace(Told { records: state.memory.own.records, is_seen });
+        self.announced.send_replace(Announced { records: state.memory.own.records, is_seen });
     }
 }
 
-/// Whether an actor is the witness of some node.
+/// Returns whether `id` belongs to some node's rollback detector.
 fn is_witness(id: Id) -> bool {
     usize::from(id) > u32::MAX as usize
 }
 
-/// The witness of a node, before it starts.
+/// A rollback detector that has not started yet.
 pub(super) struct Prepared {
-    driver: Driver<Witness, Vec<Remembered>>,
+    driver: Driver<Witness, Vec<DetectorDisk>>,
     witness: Witness,
-    gate: Arc<Gate>,
+    gate: Arc<PeerFilter>,
     journal: Length,
     id: Id,
 }
 
-/// The witness of a node, which runs.
+/// A running rollback detector.
 pub(super) struct Running {
     witness: Handle<Msg>,
     verdict: watch::Receiver<Verdict>,
-    told: watch::Receiver<Told>,
+    announced: watch::Receiver<Announced>,
     journal: Length,
-    /// How many records there were before the node's other actors started.
+    /// Number of journal records before the node's other actors started.
     begun: u64,
     id: Id,
 }
 
 impl Prepared {
-    /// Opens the file of a node's witness, and makes it where the node never had one.
+    /// Opens the rollback detector's file, or creates it if it is missing.
     pub fn new(
         cluster: &Cluster,
         node: &NodeConfig,
@@ -171,19 +172,20 @@ impl Prepared {
         let file = if path.exists() { WholeDisk::open(path) } else { WholeDisk::init(path) };
         let file = file.map_err(failed)?;
         let others = cluster.nodes.iter().filter(|other| other.id != node.id);
-        let gate = Arc::new(Gate::new(others.clone()));
+        let gate = Arc::new(PeerFilter::new(others.clone()));
         let witness = Witness::new(others.map(NodeConfig::witness), Timeouts::default());
         let start =
             getrandom::u64().map_err(|why| TransportError::Random(io::Error::other(why)))?;
-        let disk = Remembered { start, file, saved: Kept::default(), journal: journal.clone() };
+        let disk =
+            DetectorDisk { start, file, saved: Positions::default(), journal: journal.clone() };
         let id = node.witness();
         Ok(Prepared { driver: Driver::new(id, witness.clone(), disk), witness, gate, journal, id })
     }
 
-    /// Takes what comes for it from the wire.
+    /// Returns a callback that decodes network messages and delivers them to the detector.
     pub fn listener(&self) -> impl Fn(Id, &[u8]) + Send + Sync + use<> {
         let (inbox, admits): (Inbox<Msg>, _) = (self.driver.inbox(), self.filter());
-        // What cannot be taken is lost, as any other message may be.
+        // A malformed message or a full inbox counts as message loss, which the protocol tolerates.
         move |src, bytes| {
             if is_witness(src)
                 && let Ok((msg, _)) = codec::decode_message(bytes)
@@ -196,36 +198,36 @@ impl Prepared {
         }
     }
 
-    /// Says whether the node's other actors get a message of this actor.
+    /// Returns a predicate for the senders whose messages may reach the node's other actors.
     pub fn filter(&self) -> impl Fn(Id) -> bool + Send + Sync + use<> {
         let (inbox, gate, id) = (self.driver.inbox(), Arc::clone(&self.gate), self.id);
-        // A disk that has not grown makes the witness ask again.
+        // Reporting no growth makes the detector repeat its questions.
         move |src| gate.admits(src, || _ = inbox.try_deliver(id, Msg::Grown(0)))
     }
 
-    /// Starts it.
+    /// Starts the detector on its own thread.
     pub fn start(self, post: Post<Msg>) -> Result<Running, NodeError> {
         let Prepared { driver, witness, gate, journal, id } = self;
-        let (verdict, told) = (watch::Sender::new(Verdict::Open), watch::Sender::default());
-        let shown = Shown { witness, gate, verdict, told };
-        let (verdict, told) = (shown.verdict.subscribe(), shown.told.subscribe());
-        let witness = driver.observed(shown, io::sink()).spawn(post)?;
+        let (verdict, announced) = (watch::Sender::new(Verdict::Open), watch::Sender::default());
+        let published = Publisher { witness, gate, verdict, announced };
+        let (verdict, announced) = (published.verdict.subscribe(), published.announced.subscribe());
+        let witness = driver.observed(published, io::sink()).spawn(post)?;
         let begun = journal.records();
-        Ok(Running { witness, verdict, told, journal, begun, id })
+        Ok(Running { witness, verdict, announced, journal, begun, id })
     }
 }
 
 impl Running {
-    /// What the node needs of its witness when it stops.
+    /// Returns the handle that announces the final disk position at shutdown.
     pub fn farewell(&self) -> Farewell {
-        let (journal, told) = (self.journal.clone(), self.told.clone());
-        Farewell { witness: self.witness.inbox(), id: self.id, journal, told }
+        let (journal, announced) = (self.journal.clone(), self.announced.clone());
+        Farewell { witness: self.witness.inbox(), id: self.id, journal, announced }
     }
 
-    /// Waits until the witness says that the node may serve; receives for it meanwhile.
+    /// Receives datagrams until the detector decides that the node may serve.
     ///
     /// # Errors
-    /// When the disk went back in time, or the witness ended.
+    /// When the disk was rolled back, or the detector has stopped.
     pub async fn judge<M>(&self, receiver: &mut Receiver<M>) -> Result<(), NodeError>
     where
         M: DeserializeOwned,
@@ -235,39 +237,39 @@ impl Running {
             let verdict = *self.verdict.borrow();
             match verdict {
                 Verdict::Open if self.witness.is_finished() => return Err(NodeError::EndedEarly),
-                Verdict::Open => sleep(NAP).await,
+                Verdict::Open => sleep(POLL_INTERVAL).await,
                 Verdict::Sound => return Ok(()),
                 Verdict::WentBack { witness, seen } => return Err(self.refused(witness, seen)),
             }
         }
     }
 
-    /// Tells the witness how far the disk is, for as long as the node lives.
+    /// Reports the journal's length to the detector while the node runs.
     ///
     /// # Errors
-    /// When another node has seen more of the disk after all, or the witness ended.
+    /// When another node reveals a rollback later, or the detector has stopped.
     pub async fn attend(mut self) -> NodeError {
         let began = Instant::now();
-        let mut look = interval(FIRST_LOOK);
-        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        // To tell the same again would wake the witness for nothing.
-        let mut told = None;
+        let mut ticks = interval(FIRST_REPORT_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // Reporting an unchanged length would wake the detector needlessly.
+        let mut announced = None;
         loop {
             tokio::select! {
-                _ = look.tick() => {
+                _ = ticks.tick() => {
                     let records = self.journal.records();
-                    let is_first = look.period() == FIRST_LOOK;
-                    if is_first && records == self.begun && began.elapsed() < LOOK {
+                    let is_first = ticks.period() == FIRST_REPORT_INTERVAL;
+                    if is_first && records == self.begun && began.elapsed() < REPORT_INTERVAL {
                         continue;
                     }
                     if is_first {
-                        look = interval(LOOK);
-                        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-                        look.reset();
+                        ticks = interval(REPORT_INTERVAL);
+                        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+                        ticks.reset();
                     }
-                    let grown = Msg::Grown(records);
-                    if told != Some(records) && self.witness.inbox().try_deliver(self.id, grown) {
-                        told = Some(records);
+                    let (inbox, grown) = (self.witness.inbox(), Msg::Grown(records));
+                    if announced != Some(records) && inbox.try_deliver(self.id, grown) {
+                        announced = Some(records);
                     }
                 }
                 changed = self.verdict.changed() => {
@@ -302,7 +304,7 @@ mod tests {
         let failed = |kind: io::ErrorKind| DiskError::io("write", Path::new("past"), kind.into());
         for (kind, expected) in [(io::ErrorKind::StorageFull, 2), (io::ErrorKind::Other, 0)] {
             let (mut errors, mut waited) = (vec![failed(kind), failed(kind)], 0);
-            let saved = when_there_is_room(|| errors.pop().map_or(Ok(()), Err), || waited += 1);
+            let saved = retry_while_full(|| errors.pop().map_or(Ok(()), Err), || waited += 1);
             assert_eq!((saved.is_ok(), waited), (expected > 0, expected), "{kind}");
         }
     }

@@ -4,7 +4,7 @@ use super::Service;
 use super::connection::Connection;
 use super::monitor::Monitor;
 use super::service::DynService;
-use super::shared::{Shared, Terms};
+use super::shared::{ServerOptions, Shared};
 use super::socket::{LINGER, serve_socket};
 use super::tls::Encryption;
 use std::future::Future;
@@ -22,12 +22,12 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// After how long an idle client's machine is asked whether it is there, as Redis does.
+/// Idle time before TCP keepalive probes start, as in Redis.
 const KEEP_ALIVE: Duration = Duration::from_secs(300);
 
-/// How many clients may look for a place at a time. Each has a descriptor, and the last ones are
-/// for the node's stores.
-const ENTERING: usize = 64;
+/// Maximum number of accepted clients waiting for a connection slot. Each holds a file descriptor,
+/// and the last descriptors are reserved for the node's stores.
+const MAX_PENDING: usize = 64;
 
 /// How many connections may wait to be accepted: as many as `net.core.somaxconn` allows. When a
 /// node dies, all of its clients come at once.
@@ -36,14 +36,14 @@ const BACKLOG: i32 = 65_535;
 /// How often the service is asked whether it is cut off.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A front door that is bound to its address.
+/// A Redis server that is bound to its address.
 #[derive(Debug)]
 pub struct Server<S> {
     listener: TcpListener,
     service: S,
     shared: Arc<Shared>,
-    /// Where connections are served, in turn; without any, where they are accepted.
-    elsewhere: Vec<Handle>,
+    /// The runtimes that serve connections, round-robin. If empty, the accepting runtime does.
+    workers: Vec<Handle>,
 }
 
 // A server was released with these auto traits. Tokio's mutex in its budget lacks them, and guards
@@ -60,28 +60,28 @@ impl<S: Service> Server<S> {
     pub async fn bind(
         addr: impl ToSocketAddrs,
         service: S,
-        terms: impl Into<Terms>,
+        terms: impl Into<ServerOptions>,
     ) -> io::Result<Self> {
         let listener = TcpListener::bind(addr).await?;
         rustix::net::listen(&listener, BACKLOG)?;
         let shared = Arc::new(Shared::new(terms.into(), service.chains()));
-        Ok(Server { listener, service, shared, elsewhere: Vec::new() })
+        Ok(Server { listener, service, shared, workers: Vec::new() })
     }
 
-    /// The same, where these runtimes take the connections in turn.
+    /// Distributes connections round-robin over these runtimes.
     pub fn on(self, runtimes: Vec<Handle>) -> Self {
-        Server { elsewhere: runtimes, ..self }
+        Server { workers: runtimes, ..self }
     }
 
-    /// Reads its figures, also while it serves.
+    /// Returns a handle that reads the server's figures while it runs.
     pub(crate) fn monitor(&self) -> Monitor {
         Monitor(Arc::clone(&self.shared))
     }
 
-    /// Where it listens; tells the port if 0 was asked for.
+    /// Returns the listening address, with the actual port if 0 was requested.
     ///
     /// # Errors
-    /// When the operating system does not know.
+    /// When the operating system cannot report the address.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }
@@ -89,14 +89,14 @@ impl<S: Service> Server<S> {
     /// Serves connections until `shutdown` ends; then accepts and reads no more, lets operations in
     /// flight answer for [`Limits::drain_time`](super::Limits::drain_time), and closes.
     pub async fn serve(self, shutdown: impl Future<Output = ()>) {
-        let Server { listener, service, shared, elsewhere } = self;
+        let Server { listener, service, shared, workers } = self;
         let (stop, stopped) = oneshot::channel();
         let signal = async {
             shutdown.await;
-            // The receiver lives until it has got this.
+            // Sending cannot fail, since the receiver waits for this signal.
             let _ = stop.send(());
         };
-        tokio::join!(signal, serve(listener, Arc::new(service), shared, elsewhere, stopped));
+        tokio::join!(signal, serve(listener, Arc::new(service), shared, workers, stopped));
     }
 }
 
@@ -105,19 +105,19 @@ async fn serve(
     listener: TcpListener,
     service: Arc<dyn DynService>,
     shared: Arc<Shared>,
-    elsewhere: Vec<Handle>,
+    workers: Vec<Handle>,
     mut shutdown: oneshot::Receiver<()>,
 ) {
-    let mut elsewhere = elsewhere.iter().cycle().peekable();
+    let mut workers = workers.iter().cycle().peekable();
     let stop = watch::Sender::new(());
-    let (mut look, mut was_cut_off) = (interval(POLL_INTERVAL), false);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut ticks, mut was_cut_off) = (interval(POLL_INTERVAL), false);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut connections = JoinSet::new();
-    let admissions = Arc::new(Semaphore::new(ENTERING));
+    let admissions = Arc::new(Semaphore::new(MAX_PENDING));
     loop {
         tokio::select! {
             _ = &mut shutdown => break,
-            _ = look.tick() => {
+            _ = ticks.tick() => {
                 let is_cut_off = service.is_cut_off();
                 if !std::mem::replace(&mut was_cut_off, is_cut_off) && is_cut_off {
                     stop.send_replace(());
@@ -128,7 +128,7 @@ async fn serve(
                     tracing::error!(%error, "a connection's task failed");
                 }
             }
-            accepted = accept(&listener, elsewhere.peek().copied()) => match accepted {
+            accepted = accept(&listener, workers.peek().copied()) => match accepted {
                 Ok((stream, peer)) => {
                     // The semaphore is never closed.
                     let entering = Arc::clone(&admissions).acquire_owned().await.ok();
@@ -139,13 +139,13 @@ async fn serve(
                         shared.clone(),
                         stop.subscribe(),
                     );
-                    match elsewhere.next() {
+                    match workers.next() {
                         Some(runtime) => connections.spawn_on(serve, runtime),
                         None => connections.spawn(serve),
                     };
                 }
                 Err(error) => {
-                    // Out of descriptors, say: connected clients go on meanwhile.
+                    // For example, descriptors have run out. Connected clients are still served.
                     tracing::warn!(%error, "a connection could not be accepted");
                     tokio::time::sleep(Duration::from_millis(50)).await;
                 }
@@ -161,33 +161,33 @@ async fn serve(
     }
 }
 
-/// The next connection. The runtime that is to serve it waits for its socket, too.
+/// Accepts a connection, and registers its socket with the runtime that will serve it.
 async fn accept(
     listener: &TcpListener,
-    elsewhere: Option<&Handle>,
+    workers: Option<&Handle>,
 ) -> io::Result<(TcpStream, SocketAddr)> {
     let (stream, peer) = listener.accept().await?;
-    let Some(runtime) = elsewhere else { return Ok((stream, peer)) };
+    let Some(runtime) = workers else { return Ok((stream, peer)) };
     let (stream, _within) = (stream.into_std()?, runtime.enter());
     Ok((TcpStream::from_std(stream)?, peer))
 }
 
-/// A place for one more connection. Where all are taken, the stranger that came first gives up its
-/// own: however many strangers there are, users come in, and stay.
-async fn place(shared: &Shared) -> Option<OwnedSemaphorePermit> {
-    if let Ok(place) = Arc::clone(&shared.places).try_acquire_owned() {
-        return Some(place);
+/// Acquires a connection slot. If all are taken, the oldest unauthenticated client loses its own,
+/// so that such clients cannot lock users out.
+async fn slot(shared: &Shared) -> Option<OwnedSemaphorePermit> {
+    if let Ok(slot) = Arc::clone(&shared.slots).try_acquire_owned() {
+        return Some(slot);
     }
     if !shared.clients.close_unauthenticated() {
         return None;
     }
     shared.rejected.fetch_add(1, Ordering::Relaxed);
-    // It ends when it has the thread.
-    let place = Arc::clone(&shared.places).acquire_owned();
-    tokio::time::timeout(LINGER, place).await.ok()?.ok()
+    // The killed connection frees its slot when its task next runs.
+    let slot = Arc::clone(&shared.slots).acquire_owned();
+    tokio::time::timeout(LINGER, slot).await.ok()?.ok()
 }
 
-/// Serves a connection that may enter, if there is a place for it.
+/// Serves an accepted connection, or refuses it if there is no slot.
 async fn admit(
     (mut stream, entering): (TcpStream, Option<OwnedSemaphorePermit>),
     peer: SocketAddr,
@@ -196,17 +196,17 @@ async fn admit(
     stopped: watch::Receiver<()>,
 ) {
     let number = shared.connections.fetch_add(1, Ordering::Relaxed) + 1;
-    let Some(_place) = place(&shared).await else {
+    let Some(_slot) = slot(&shared).await else {
         shared.rejected.fetch_add(1, Ordering::Relaxed);
         let error = b"-ERR max number of clients reached\r\n";
-        // Whether it hears that is its own matter.
+        // The connection closes whether or not the client reads the error.
         let _ = tokio::time::timeout(LINGER, stream.write_all(error)).await;
         return;
     };
     drop(entering);
     let served = async {
         stream.set_nodelay(true)?;
-        // A client whose machine has gone is found out, and its descriptor given back.
+        // Keepalive detects a client whose machine has died, and so frees its descriptor.
         rustix::net::sockopt::set_socket_keepalive(&stream, true)?;
         rustix::net::sockopt::set_tcp_keepidle(&stream, KEEP_ALIVE)?;
         let at = (plain(peer), plain(stream.local_addr()?));
@@ -221,9 +221,8 @@ async fn admit(
     }
 }
 
-/// An address as the client knows it: at a door for both families, those of IPv4 look like ones of
-/// IPv6. `SENTINEL` and `CLUSTER` tell clients the address that they came to, which may have no
-/// other family.
+/// Converts the IPv4-mapped addresses of a dual-stack listener to IPv4. `SENTINEL` and `CLUSTER`
+/// report these addresses to clients, which may lack IPv6.
 fn plain(address: SocketAddr) -> SocketAddr {
     match address.ip().to_canonical() {
         IpAddr::V4(ip) => SocketAddr::from((ip, address.port())),

@@ -22,11 +22,11 @@ const MESSAGE_BYTES: usize = 8 << 10;
 /// How many characters of a field are sent.
 const FIELD_CHARS: usize = 400;
 
-/// However many pages are open, the others are asked at most so often, and a node puts its answer
-/// together at most so often.
-const PAUSE: Duration = Duration::from_millis(100);
+/// Minimum interval between requests to the other nodes, and between rebuilds of this node's
+/// answer, however many pages are open.
+const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Over how long rates and percentiles are taken, at least and at most.
+/// Bounds of the window over which rates and percentiles are computed.
 const SHORTEST_WINDOW: Duration = Duration::from_secs(1);
 const LONGEST_WINDOW: Duration = Duration::from_secs(5);
 
@@ -59,26 +59,26 @@ const SHOWN: [&str; 22] = [
 /// The messages of other nodes, each with its sender.
 pub(in crate::node) struct Heard(mpsc::Receiver<(u32, Vec<u8>)>);
 
-/// What this node knows of the others, and tells them.
+/// Exchanges figures with the other nodes, and caches their answers.
 pub(super) struct Peers {
     source: Arc<Source>,
     others: watch::Sender<BTreeMap<u32, Peer>>,
     asked: Mutex<Option<Instant>>,
-    own: Mutex<Own>,
+    own: Mutex<OwnFigures>,
 }
 
-/// Another node.
+/// The latest figures from another node.
 #[derive(Clone, Default)]
 pub(super) struct Peer {
-    /// Its last answer.
+    /// The fields of the peer's last answer.
     pub fields: Fields,
-    /// When it was first asked since that answer.
+    /// When the oldest unanswered request to the peer was sent.
     pub silent_since: Option<Instant>,
 }
 
-/// This node's last answer, and what its rates are taken from.
+/// This node's cached answer, and the totals from which its rates are computed.
 #[derive(Default)]
-struct Own {
+struct OwnFigures {
     answer: Option<(Instant, Fields)>,
     totals: Option<Totals>,
     rates: Fields,
@@ -92,7 +92,7 @@ struct Totals {
 
 /// Queues the questions and answers of other nodes.
 pub(in crate::node) fn hear_peers() -> (Listener, Heard) {
-    let (queue, heard) = mpsc::channel(QUEUE);
+    let (queue, messages) = mpsc::channel(QUEUE);
     let listener = move |src, bytes: &[u8]| {
         if bytes.len() <= MESSAGE_BYTES
             && let Ok(((_, message), _)) = codec::decode_message::<(u8, Vec<u8>)>(bytes)
@@ -100,7 +100,7 @@ pub(in crate::node) fn hear_peers() -> (Listener, Heard) {
             _ = queue.try_send((NodeConfig::of_witness(src), message));
         }
     };
-    (Box::new(listener), Heard(heard))
+    (Box::new(listener), Heard(messages))
 }
 
 impl Peers {
@@ -110,8 +110,8 @@ impl Peers {
     }
 
     /// Answers questions and keeps answers, until the node ends.
-    pub async fn attend(&self, Heard(mut heard): Heard) {
-        while let Some((other, message)) = heard.recv().await {
+    pub async fn run(&self, Heard(mut messages): Heard) {
+        while let Some((other, message)) = messages.recv().await {
             if message.is_empty() {
                 // A map of strings always has a JSON form.
                 let answer = serde_json::to_vec(&self.own()).unwrap_or_default();
@@ -126,34 +126,36 @@ impl Peers {
         }
     }
 
-    /// Asks the others, unless that has just been done. Waits until `is_enough` holds for them, or
-    /// until `patience` has passed, and says whether it holds.
+    /// Requests the other nodes' figures, unless that was just done. Returns whether `is_enough`
+    /// came to hold within `max_wait`.
     pub async fn ask(
         &self,
-        patience: Duration,
+        max_wait: Duration,
         is_enough: impl FnMut(&BTreeMap<u32, Peer>) -> bool,
     ) -> bool {
         self.send_questions();
         let mut others = self.others.subscribe();
-        tokio::time::timeout(patience, others.wait_for(is_enough)).await.is_ok()
+        tokio::time::timeout(max_wait, others.wait_for(is_enough)).await.is_ok()
     }
 
-    /// The other nodes, as of their last answers.
+    /// Returns the latest figures of the other nodes.
     pub fn others(&self) -> BTreeMap<u32, Peer> {
         self.others.borrow().clone()
     }
 
-    /// What this node answers.
+    /// Returns this node's figures, cached for [`REFRESH_INTERVAL`].
     pub fn own(&self) -> Fields {
-        // At worst a rate is wrong once.
+        // After a panic under the lock, at worst one rate is wrong.
         let mut own = self.own.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, answer)) = own.answer.as_ref().filter(|(at, _)| at.elapsed() < PAUSE) {
+        if let Some((_, answer)) =
+            own.answer.as_ref().filter(|(at, _)| at.elapsed() < REFRESH_INTERVAL)
+        {
             return answer.clone();
         }
         let fields = self.source.fields().into_iter().filter(|(name, _)| SHOWN.contains(&&**name));
         let cut = |(name, text): (_, String)| (name, text.chars().take(FIELD_CHARS).collect());
         let mut answer: Fields = fields.map(cut).collect();
-        own.follow_rates(&self.source);
+        own.update_rates(&self.source);
         answer.extend(own.rates.clone());
         own.answer = Some((Instant::now(), answer.clone()));
         answer
@@ -162,7 +164,7 @@ impl Peers {
     fn send_questions(&self) {
         let now = Instant::now();
         let mut asked = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
-        if asked.is_some_and(|asked| now - asked < PAUSE) {
+        if asked.is_some_and(|asked| now - asked < REFRESH_INTERVAL) {
             return;
         }
         *asked = Some(now);
@@ -179,9 +181,9 @@ impl Peers {
     }
 }
 
-impl Own {
-    /// Takes the rates again if a window has passed. There are none if nobody has asked lately.
-    fn follow_rates(&mut self, source: &Source) {
+impl OwnFigures {
+    /// Recomputes the rates once a window has passed. Clears them if the last totals are too old.
+    fn update_rates(&mut self, source: &Source) {
         if self.totals.as_ref().is_some_and(|totals| totals.at.elapsed() < SHORTEST_WINDOW) {
             return;
         }

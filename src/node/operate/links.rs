@@ -1,7 +1,6 @@
-//! What a node knows of its links to others: which peers' datagrams do not come through, and whose
-//! file says other things.
+//! Diagnoses a node's links: peers whose datagrams are dropped, and peers whose settings differ.
 //!
-//! It tells, in the log, in `INFO` and in `CHAINRING STATUS`, and changes nothing.
+//! The results appear in the log, `INFO` and `CHAINRING STATUS`. They change no behaviour.
 
 use super::{Context, Operate};
 use crate::config::Settings;
@@ -14,22 +13,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-/// How long the same of a peer is not said again.
-const AGAIN: Duration = Duration::from_secs(600);
+/// Minimum time before the same warning about a peer is logged again.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(600);
 
-/// At how many looks a member is in a view and not in the cluster file before that is said. A copy
-/// that arrives with the member is read within a second; a member that this node does not hear is
-/// left out after about three.
-const LOOKS: u32 = 2;
+/// Number of checks that must find a member missing from the cluster file before a warning. An
+/// updated file is read within a second; a member that this node cannot hear is removed after about
+/// three.
+const CHECKS_BEFORE_WARNING: u32 = 2;
 
-/// As much of a setting's value as is shown.
+/// Maximum number of characters shown of a peer's setting.
 const LONGEST_VALUE: usize = 64;
 
-/// What a node greets others with: its settings, as far as they fit.
+/// Encodes the greeting that a node sends its peers: as many of its settings as fit.
 pub(crate) fn greeting(settings: &Settings) -> Vec<u8> {
     let mut settings = settings.clone();
     loop {
-        // Short words: they can be written.
+        // Encoding a map of short strings cannot fail.
         let bytes = codec::encode(&settings).unwrap_or_default();
         if bytes.len() <= LONGEST_GREETING || settings.pop_last().is_none() {
             return bytes;
@@ -37,8 +36,8 @@ pub(crate) fn greeting(settings: &Settings) -> Vec<u8> {
     }
 }
 
-/// What a greeting says of these settings otherwise than this node's file. Others, and what is no
-/// greeting, are ignored.
+/// Returns the settings in a peer's greeting that differ from `here`. Ignores unknown settings and
+/// malformed greetings.
 fn differences(node: u32, here: &Settings, greeting: &[u8]) -> Vec<DifferenceStatus> {
     let Ok((mut there, _)) = codec::decode_message::<Settings>(greeting) else {
         return Vec::new();
@@ -52,7 +51,7 @@ fn differences(node: u32, here: &Settings, greeting: &[u8]) -> Vec<DifferenceSta
     differing.collect()
 }
 
-/// What to do about it, in the words of the cluster file.
+/// Returns the advice to an operator for a kind of link trouble.
 fn remedy(of: Trouble) -> &'static str {
     match of {
         Trouble::Foreign => {
@@ -99,7 +98,7 @@ fn remedy(of: Trouble) -> &'static str {
 }
 
 impl<P: Operate> Context<P> {
-    /// The peers whose datagrams do not come through; none in a healthy cluster.
+    /// Returns the peers whose datagrams are dropped; none in a healthy cluster.
     pub fn links(&self) -> Vec<LinkStatus> {
         let troubles = self.transport.get().map(Transport::troubles).unwrap_or_default();
         troubles.iter().map(|troubled| self.link(troubled)).collect()
@@ -125,19 +124,20 @@ impl<P: Operate> Context<P> {
         }
     }
 
-    /// What other nodes' files say otherwise than this node's, as far as they have greeted it.
+    /// Returns the settings in which other nodes' greetings differ from this node.
     pub fn differences(&self) -> Vec<DifferenceStatus> {
         let greetings = self.transport.get().map(Transport::greetings).unwrap_or_default();
         let here = self.settings();
-        let said = greetings
+        let reported = greetings
             .iter()
             .filter_map(|(at, greeting)| Some(differences(self.node_at(*at)?, &here, greeting)));
-        let mut said: Vec<_> = said.flatten().collect();
-        said.sort_by(|one, other| (one.node, &one.setting).cmp(&(other.node, &other.setting)));
-        said
+        let mut reported: Vec<_> = reported.flatten().collect();
+        reported.sort_by(|one, other| (one.node, &one.setting).cmp(&(other.node, &other.setting)));
+        reported
     }
 
-    /// What all files have to say alike, and this node's say; of the keys, their names.
+    /// Returns this node's values of the settings that must match on all nodes. Encryption keys
+    /// appear by name only.
     pub fn settings(&self) -> Settings {
         let mut settings = self.with_roster(|cluster| cluster.settings_with(self.hash_tags));
         let keys = self.transport.get().map(Transport::keys).unwrap_or_default();
@@ -146,20 +146,20 @@ impl<P: Operate> Context<P> {
         settings
     }
 
-    /// The members of the views that this node knows, as far as its cluster file lacks them.
-    fn strangers(&self) -> BTreeSet<Id> {
+    /// Returns the members of known views that are missing from this node's cluster file.
+    fn unknown_members(&self) -> BTreeSet<Id> {
         let views = self.board.actors().iter();
         let views = views.filter_map(|actor| Some((actor.config.chain, actor.view()?)));
         self.with_roster(|cluster| {
-            let strangers = views.flat_map(|(chain, view)| {
+            let unknown_members = views.flat_map(|(chain, view)| {
                 let members = view.members().into_iter();
                 members.filter(move |member| !cluster.knows(chain, *member))
             });
-            strangers.collect()
+            unknown_members.collect()
         })
     }
 
-    /// The number of the node with this UDP address.
+    /// Returns the id of the node with this UDP address.
     pub(super) fn node_at(&self, at: SocketAddr) -> Option<u32> {
         self.with_roster(|cluster| {
             let is_there = |udp: SocketAddr| (udp.ip(), udp.port()) == (at.ip(), at.port());
@@ -168,19 +168,19 @@ impl<P: Operate> Context<P> {
     }
 }
 
-/// What was said.
+/// The link warnings already logged, so that they are not repeated.
 #[derive(Default)]
-pub(crate) struct Notes {
-    /// Of each peer and kind: how many there were, and when that was said.
+pub(crate) struct LinkWarnings {
+    /// For each peer and kind of trouble: the last count, and when it was last logged.
     troubles: BTreeMap<(Option<SocketAddr>, Trouble), (u64, Option<Instant>)>,
     differences: BTreeSet<DifferenceStatus>,
-    /// Members that the cluster file lacks, and at how many looks they were seen.
-    strangers: BTreeMap<Id, u32>,
+    /// Members that the cluster file lacks, with the number of checks that found each.
+    unknown_members: BTreeMap<Id, u32>,
 }
 
-impl Notes {
-    /// Says in the log, once a peer and kind, what goes on not to come through, and which files
-    /// differ, or lack a node. A single datagram is no reason for a word.
+impl LinkWarnings {
+    /// Logs persistent link trouble, differing settings and members missing from the file, each
+    /// once. A single dropped datagram is not logged.
     pub fn look<P: Operate>(&mut self, node: &Context<P>) {
         let troubles = node.transport.get().map(Transport::troubles).unwrap_or_default();
         for troubled in self.news(&troubles) {
@@ -193,7 +193,7 @@ impl Notes {
             let DifferenceStatus { node, setting, .. } = &difference;
             tracing::warn!(node, setting, "{difference}: use the same value in all files");
         }
-        for member in self.lacking(node.strangers()) {
+        for member in self.lacking(node.unknown_members()) {
             tracing::warn!(
                 actor = usize::from(member),
                 "a member is missing from this node's cluster file, and cannot be heard, and no \
@@ -202,35 +202,36 @@ impl Notes {
         }
     }
 
-    /// Which of the members that the cluster file lacks are to be named now: each once.
-    fn lacking(&mut self, strangers: impl IntoIterator<Item = Id>) -> Vec<Id> {
+    /// Counts the members missing from the cluster file, and returns those to warn of now.
+    fn lacking(&mut self, unknown_members: impl IntoIterator<Item = Id>) -> Vec<Id> {
         let mut news = Vec::new();
-        for member in strangers {
-            let looks = self.strangers.entry(member).or_default();
-            *looks = looks.saturating_add(1);
-            news.extend((*looks == LOOKS).then_some(member));
+        for member in unknown_members {
+            let checks = self.unknown_members.entry(member).or_default();
+            *checks = checks.saturating_add(1);
+            news.extend((*checks == CHECKS_BEFORE_WARNING).then_some(member));
         }
         news
     }
 
-    /// What there is more of than at the last look, and was not said lately.
+    /// Returns the troubles whose count has grown since the last check, unless recently logged.
     fn news<'a>(&mut self, troubles: &'a [Troubled]) -> Vec<&'a Troubled> {
         let mut news = Vec::new();
         for troubled in troubles {
             let key = (troubled.peer, troubled.trouble);
             let before = self.troubles.get(&key).copied();
-            let said = before.and_then(|(_, said)| said);
+            let reported = before.and_then(|(_, reported)| reported);
             let goes_on = before.is_some_and(|(count, _)| troubled.count > count);
-            let is_news = goes_on && said.is_none_or(|said| said.elapsed() >= AGAIN);
+            let is_news =
+                goes_on && reported.is_none_or(|reported| reported.elapsed() >= REPEAT_INTERVAL);
             news.extend(is_news.then_some(troubled));
-            let said = if is_news { Some(Instant::now()) } else { said };
-            self.troubles.insert(key, (troubled.count, said));
+            let reported = if is_news { Some(Instant::now()) } else { reported };
+            self.troubles.insert(key, (troubled.count, reported));
         }
         self.troubles.retain(|key, _| troubles.iter().any(|it| (it.peer, it.trouble) == *key));
         news
     }
 
-    /// The differences that are new; those that are over are said to be.
+    /// Returns the new differences in settings, and logs those that are resolved.
     fn differ(&mut self, now: BTreeSet<DifferenceStatus>) -> Vec<DifferenceStatus> {
         for over in self.differences.difference(&now) {
             let is_other =
@@ -272,13 +273,13 @@ mod tests {
         assert!((500..=LONGEST_GREETING).contains(&greeting(&huge).len()));
     }
 
-    /// It may be left out and come in again and again, since this node does not hear it.
+    /// The member may be removed and rejoin repeatedly, since this node does not hear it.
     #[test]
     fn a_member_that_the_file_lacks_is_named_once() {
-        let mut notes = Notes::default();
-        let mut named = |is_there: bool| notes.lacking(is_there.then_some(Id::from(7))).len();
-        let looks = [true, false, true, true, false, true];
-        assert_eq!(looks.map(&mut named), [0, 0, 1, 0, 0, 0]);
+        let mut warnings = LinkWarnings::default();
+        let mut named = |is_there: bool| warnings.lacking(is_there.then_some(Id::from(7))).len();
+        let checks = [true, false, true, true, false, true];
+        assert_eq!(checks.map(&mut named), [0, 0, 1, 0, 0, 0]);
     }
 
     #[test]
@@ -291,8 +292,8 @@ mod tests {
             last: at,
             ago: Duration::ZERO,
         };
-        let mut notes = Notes::default();
-        let mut said = |count| notes.news(&[troubled(count)]).len();
-        assert_eq!([1, 1, 2, 3, 9].map(&mut said), [0, 0, 1, 0, 0]);
+        let mut warnings = LinkWarnings::default();
+        let mut reported = |count| warnings.news(&[troubled(count)]).len();
+        assert_eq!([1, 1, 2, 3, 9].map(&mut reported), [0, 0, 1, 0, 0]);
     }
 }

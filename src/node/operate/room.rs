@@ -1,10 +1,10 @@
-//! What a node does when a disk is nearly full: its own, or another member's.
+//! Refuses writes that add data while any member's disk is nearly full.
 //!
-//! A node whose store has to grow ends where there is no room. All members of a chain hold the
-//! same, so equal disks would end all of them, and then no key could be deleted. So each node adds
-//! to its greeting that its disk is nearly full, and every front door refuses what adds as long as
-//! a member says so. Reads and deletes go on: the room for them is kept. No actor knows of it, as
-//! with other bounds of a front door: what is refused there never was an operation.
+//! A node stops if its store cannot grow. All members of a chain hold the same data, so disks of
+//! equal size would stop them all, and then no key could be deleted. Each node therefore announces
+//! a nearly full disk in its greeting, and all Redis servers refuse to add data while a member
+//! does. Reads and deletes continue in the reserved space. The actors are not involved: a command
+//! that the server refuses never becomes an operation.
 
 use super::greeting::DISK;
 use super::{Context, Operate};
@@ -19,62 +19,63 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// How often it looks.
-const LOOK: Duration = Duration::from_millis(250);
+/// Interval between checks of the free space.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A disk with less room than this is nearly full. Stores follow what is acknowledged within four
-/// seconds, and every node knows of it within another. What clients add until then has to fit, and
-/// afterwards what deletes need.
-const LEAST: u64 = 256 << 20;
+/// Free bytes below which a disk is nearly full. Acknowledged writes reach the stores within four
+/// seconds, and all nodes learn of a full disk within another. The reserve must hold the writes of
+/// that time, and the deletes that follow.
+const MIN_FREE_BYTES: u64 = 256 << 20;
 
-/// Looks at the disks again and again; ends with the node.
+/// Checks and announces the free space periodically, until the node stops.
 pub(crate) async fn watch_disks<P: Operate>(node: Arc<Context<P>>) {
-    let mut look = interval(LOOK);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut is_full, mut said) = (false, None);
+    let mut ticks = interval(POLL_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut is_full, mut announced) = (false, None);
     loop {
-        look.tick().await;
+        ticks.tick().await;
         is_full = is_nearly_full(node.room.bytes(), is_full);
-        node.greet(is_full, &mut said);
-        node.look_at_disks(is_full);
+        node.greet(is_full, &mut announced);
+        node.update_full_disks(is_full);
     }
 }
 
-/// More than [`LEAST`] has to be there before a disk is not nearly full any more: what is added and
-/// deleted in turns is not to be refused in turns.
+/// Returns whether a disk is nearly full, with hysteresis, so that alternating writes and deletes
+/// do not make the state flap.
 fn is_nearly_full(room: u64, was: bool) -> bool {
-    room < if was { ENOUGH_ROOM } else { LEAST }
+    room < if was { ENOUGH_ROOM } else { MIN_FREE_BYTES }
 }
 
-/// Whether a node says that its disk is nearly full.
-fn says_so(greeting: &[u8]) -> bool {
-    let said = codec::decode_message::<Settings>(greeting);
-    said.is_ok_and(|(said, _)| said.get(DISK.0).is_some_and(|disk| disk == DISK.1))
+/// Returns whether a greeting announces a nearly full disk.
+fn announces_full_disk(greeting: &[u8]) -> bool {
+    let announced = codec::decode_message::<Settings>(greeting);
+    announced.is_ok_and(|(announced, _)| announced.get(DISK.0).is_some_and(|disk| disk == DISK.1))
 }
 
 impl<P: Operate> Context<P> {
-    /// Why nothing can be added under this key: see [`Service::full`](crate::resp::Service::full).
+    /// Returns why no data may be added under `key`, if a disk is nearly full: see
+    /// [`Service::full`](crate::resp::Service::full).
     pub fn full(&self, key: &[u8]) -> Option<String> {
         let full = self.lock_full();
-        // Mostly none is, and then no key has to be hashed.
+        // Usually no disk is full, and then the key need not be hashed.
         let nodes = if full.is_empty() { None } else { full.get(self.place(key)) };
         nodes.filter(|nodes| !nodes.is_empty()).map(nearly_full)
     }
 
-    /// The nodes whose disks are nearly full, so that this node refuses what adds.
+    /// Returns the nodes whose nearly full disks make this node refuse writes.
     pub fn full_disks(&self) -> BTreeSet<u32> {
         self.lock_full().iter().flatten().copied().collect()
     }
 
-    /// Keeps which disks are nearly full, and says in the log when others are than before.
-    fn look_at_disks(&self, is_own: bool) {
+    /// Updates the set of nearly full disks, and logs any change.
+    fn update_full_disks(&self, is_own: bool) {
         let greetings = self.transport.get().map(Transport::greetings).unwrap_or_default();
-        let others = greetings.iter().filter(|(_, greeting)| says_so(greeting));
+        let others = greetings.iter().filter(|(_, greeting)| announces_full_disk(greeting));
         let others = others.filter_map(|(at, _)| self.node_at(*at));
-        let said: BTreeSet<_> = others.chain(is_own.then_some(self.node.id)).collect();
+        let announced: BTreeSet<_> = others.chain(is_own.then_some(self.node.id)).collect();
         let mut full = Vec::new();
-        if !said.is_empty() {
-            full.extend((0..self.doors.len()).map(|door| self.members_among(&said, door)));
+        if !announced.is_empty() {
+            full.extend((0..self.doors.len()).map(|door| self.members_among(&announced, door)));
         }
         let before = self.full_disks();
         *self.lock_full() = full;
@@ -87,8 +88,8 @@ impl<P: Operate> Context<P> {
         }
     }
 
-    /// Those of these nodes that hold what is added through a door. One that is gone does not, and
-    /// neither does a learner.
+    /// Returns those of `nodes` that store the writes of the gateway with this index. Failed nodes
+    /// and learners do not count.
     fn members_among(&self, nodes: &BTreeSet<u32>, door: usize) -> BTreeSet<u32> {
         let Some(view) = self.gateway(door).and_then(ActorStatus::view) else {
             return BTreeSet::new();
@@ -109,7 +110,7 @@ impl<P: Operate> Context<P> {
     }
 
     fn lock_full(&self) -> MutexGuard<'_, Vec<BTreeSet<u32>>> {
-        // It is replaced, never changed half.
+        // Poisoning is harmless, since the value is only replaced whole.
         self.full.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -122,18 +123,23 @@ mod tests {
     #[test]
     fn a_disk_is_not_full_again_at_once() {
         let mut is_full = false;
-        let seen = [LEAST, LEAST - 1, LEAST, ENOUGH_ROOM, LEAST].map(|room| {
-            is_full = is_nearly_full(room, is_full);
-            is_full
-        });
+        let seen =
+            [MIN_FREE_BYTES, MIN_FREE_BYTES - 1, MIN_FREE_BYTES, ENOUGH_ROOM, MIN_FREE_BYTES].map(
+                |room| {
+                    is_full = is_nearly_full(room, is_full);
+                    is_full
+                },
+            );
         assert_eq!(seen, [false, true, true, false, false]);
     }
 
     #[test]
     fn a_full_disk_is_said_beside_the_settings() {
-        let mut said = Settings::from([("lease".to_string(), "250 ms".to_string())]);
-        assert!(!says_so(&greeting(&said)) && !says_so(b"no greeting"));
-        said.insert(DISK.0.to_string(), DISK.1.to_string());
-        assert!(says_so(&greeting(&said)));
+        let mut announced = Settings::from([("lease".to_string(), "250 ms".to_string())]);
+        assert!(
+            !announces_full_disk(&greeting(&announced)) && !announces_full_disk(b"no greeting")
+        );
+        announced.insert(DISK.0.to_string(), DISK.1.to_string());
+        assert!(announces_full_disk(&greeting(&announced)));
     }
 }

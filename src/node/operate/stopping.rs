@@ -1,8 +1,8 @@
-//! Whether a node stops alone, as in a rolling restart, or together with others.
+//! Detects whether a node stops alone, as in a rolling restart, or together with others.
 //!
-//! One that stops alone hands its work over first. Nodes that stop together must not: they would
-//! remove each other from the view, and have to join again. So a node that stops says so to all
-//! others, again and again.
+//! A node that stops alone hands its work over first. Nodes that stop together must not: they would
+//! remove each other from the view, and have to join again. So a stopping node keeps announcing its
+//! shutdown to the others.
 
 use super::{Context, Operate};
 use crate::config::NodeConfig;
@@ -14,30 +14,30 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-/// How often a node says that it stops.
-const AGAIN: Duration = Duration::from_millis(20);
+/// Interval between announcements of a shutdown.
+const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Signals that are at most this far apart stop nodes together.
+/// Nodes whose shutdowns begin within this time count as stopping together.
 const TOGETHER: Duration = Duration::from_millis(100);
 
-/// What a node needs when it stops.
+/// State for the handover at shutdown.
 pub(crate) struct Stopping {
     heartbeats: Heartbeats,
-    /// When another node last said that it stops.
-    heard: watch::Receiver<Option<Instant>>,
+    /// When another node last announced its shutdown.
+    peer_stopping_at: watch::Receiver<Option<Instant>>,
 }
 
 impl Stopping {
-    /// Listens for other nodes that stop. The topic is their whole message.
+    /// Creates a listener for other nodes' shutdown announcements, which have no payload.
     pub fn hear(heartbeats: Heartbeats) -> (Listener, Self) {
-        let (tell, heard) = watch::channel(None);
-        let listener = move |_, _: &[u8]| _ = tell.send_replace(Some(Instant::now()));
-        (Box::new(listener), Stopping { heartbeats, heard })
+        let (sender, peer_stopping_at) = watch::channel(None);
+        let listener = move |_, _: &[u8]| _ = sender.send_replace(Some(Instant::now()));
+        (Box::new(listener), Stopping { heartbeats, peer_stopping_at })
     }
 
     /// Hands over, unless or until another node stops too.
     pub async fn hand_over<P: Operate>(&mut self, node: &Context<P>) {
-        let Stopping { heartbeats, heard } = self;
+        let Stopping { heartbeats, peer_stopping_at } = self;
         let alone = async {
             sleep(TOGETHER).await;
             P::hand_over(node, heartbeats).await;
@@ -46,7 +46,7 @@ impl Stopping {
         tokio::select! {
             biased;
             never = announce(node) => match never {},
-            _ = heard.wait_for(is_recent) => {}
+            _ = peer_stopping_at.wait_for(is_recent) => {}
             () = alone => {}
         }
     }
@@ -64,6 +64,6 @@ async fn announce<P: Operate>(node: &Context<P>) -> Infallible {
             others.iter().for_each(|other| post.send(node.node.witness(), *other, STOPPING));
             post.flush();
         }
-        sleep(AGAIN).await;
+        sleep(ANNOUNCE_INTERVAL).await;
     }
 }

@@ -1,4 +1,4 @@
-//! How a node of a ring answers.
+//! The ring's implementation of [`Operate`].
 
 mod batches;
 mod lists;
@@ -52,7 +52,7 @@ impl Operate for RingProtocol {
                     me()
                 ));
             }
-            // One that is leaving already may be told again.
+            // The request may be repeated for a node that is already leaving.
             Order::Belong(false)
                 if [&view.old, &view.new].iter().all(|ring| ring.has(node.node.replica()))
                     && !view.can_spare_one() =>
@@ -75,8 +75,8 @@ impl Operate for RingProtocol {
             }
             Order::Reform(epoch, named) => {
                 let lost: BTreeSet<_> = named.iter().map(|id| Id::from(*id as usize)).collect();
-                if let Some(stranger) = lost.difference(&view.old.members()).next() {
-                    return Err(format!("{stranger} is not the replica of a member of the ring"));
+                if let Some(non_member) = lost.difference(&view.old.members()).next() {
+                    return Err(format!("{non_member} is not the replica of a member of the ring"));
                 }
                 Report::Reform { epoch, lost }
             }
@@ -100,7 +100,7 @@ impl Operate for RingProtocol {
     }
 }
 
-/// Why no node can leave.
+/// Explains to the operator why the ring is too small for a node to leave.
 fn cannot_spare(view: &View) -> String {
     let (members, replicas) = (view.old.members().len(), view.old.replicas);
     if members == 1 {

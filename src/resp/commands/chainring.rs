@@ -1,5 +1,4 @@
-//! `CHAINRING`: what only Chainring has. `STATUS` tells of the node; the others are an operator's
-//! orders.
+//! `CHAINRING`: a node's status and backups, and operators' requests to change the membership.
 
 use super::backup::BACKUP;
 use crate::resp::Order;
@@ -8,11 +7,11 @@ use crate::resp::syntax::{Argument, Kind};
 use crate::resp::words::{NO_NODE, NOT_AN_INTEGER};
 use chainring_commands::Reply;
 
+const ROW: Command = Command { flags: LOCAL, group: "server", ..Command::NEW };
+
 pub(super) const CHAINRING: Command = Command {
     name: "CHAINRING",
     arity: -2,
-    flags: LOCAL,
-    group: "server",
     summary: "Commands specific to Chainring.",
     subcommands: &[
         STATUS,
@@ -27,47 +26,41 @@ pub(super) const CHAINRING: Command = Command {
         RECOVER,
         HELP,
     ],
-    run: HELP.run,
-    ..Command::NEW
+    ..ROW
 };
 
 const STATUS: Command = Command {
     name: "STATUS",
     arity: 2,
-    flags: LOCAL,
-    group: "server",
     summary: "Returns this node's view of its chains or its ring, as JSON. `chainring status` \
         asks all nodes.",
     run: status,
-    ..Command::NEW
+    ..ROW
 };
 
 const JOIN: Command = Command {
     name: "JOIN",
     arity: 2,
     flags: ADMIN,
-    group: "server",
     summary: "Brings this node back into its chain or the ring. It fetches the data that it lacks.",
     run: |call| order(call, Order::Belong(true)),
-    ..Command::NEW
+    ..ROW
 };
 
 const LEAVE: Command = Command {
     name: "LEAVE",
     arity: 2,
     flags: ADMIN,
-    group: "server",
     summary: "Removes this node from its chain or the ring. `chainring leave` also hands its role \
               as a coordinator on.",
     run: |call| order(call, Order::Belong(false)),
-    ..Command::NEW
+    ..ROW
 };
 
 const FORCEREMOVE: Command = Command {
     name: "FORCEREMOVE",
     arity: -3,
     flags: ADMIN,
-    group: "server",
     summary: "Removes failed nodes from the view of this epoch: those with these replica ids, or \
               on a ring all. Writes that only they had are lost. `chainring force-remove` does \
               this with checks.",
@@ -76,7 +69,7 @@ const FORCEREMOVE: Command = Command {
         Argument::new("replica", Kind::Integer).optional().many(),
     ],
     run: reform,
-    ..Command::NEW
+    ..ROW
 };
 
 const REFORM: Command =
@@ -86,13 +79,12 @@ const REBOOTSTRAP: Command = Command {
     name: "REBOOTSTRAP",
     arity: 3,
     flags: ADMIN,
-    group: "server",
     summary: "Restarts a chain from this node's data, after its only member in the view of this \
               epoch was lost. Writes that only that member had are lost. `chainring force-remove \
               --from` does this with checks.",
     arguments: &[Argument::new("epoch", Kind::Integer)],
     run: |call| order(call, Order::BeginAnew(epoch(call)?)),
-    ..Command::NEW
+    ..ROW
 };
 
 const BEGINANEW: Command =
@@ -102,7 +94,6 @@ const COORDINATORS: Command = Command {
     name: "COORDINATORS",
     arity: -4,
     flags: ADMIN,
-    group: "server",
     summary: "Asks the coordinators of the view of this epoch to change their set to these actor \
               ids, by adding, removing or replacing one. `chainring coordinators` does this with \
               checks.",
@@ -111,7 +102,7 @@ const COORDINATORS: Command = Command {
         Argument::new("coordinator", Kind::Integer).many(),
     ],
     run: |call| done(call.service.change_coordinators(epoch(call)?, &actors(call)?)),
-    ..Command::NEW
+    ..ROW
 };
 
 const RECOVER: Command = Command {
@@ -132,7 +123,7 @@ fn reform(call: &mut Call<'_>) -> CommandResult {
     order(call, Order::Reform(epoch(call)?, actors(call)?))
 }
 
-/// The ids of actors after the epoch.
+/// Parses the actor ids that follow the epoch.
 fn actors(call: &Call<'_>) -> Result<Vec<u32>, Reply> {
     let actor = |at| u32::try_from(call.integer(at)?).map_err(|_| NOT_AN_INTEGER);
     (3..call.words.len()).map(actor).collect()
@@ -142,7 +133,7 @@ fn epoch(call: &Call<'_>) -> Result<u64, Reply> {
     u64::try_from(call.integer(2)?).map_err(|_| NOT_AN_INTEGER)
 }
 
-/// Passes on what an operator wants.
+/// Submits an operator's request to the service.
 fn order(call: &Call<'_>, order: Order) -> CommandResult {
     done(call.service.order(order))
 }

@@ -10,58 +10,50 @@ use crate::resp::words::{SYNTAX, number, printable};
 use chainring_commands::Reply;
 use std::collections::BTreeSet;
 
+const ROW: Command = Command { flags: LOCAL, group: "connection", ..Command::NEW };
+
 pub(super) const CLIENT: Command = Command {
     name: "CLIENT",
     arity: -2,
-    flags: LOCAL,
-    group: "connection",
     since: "2.4.0",
     summary: "Inspects and manages the connections of this node.",
     subcommands: &[
         GETNAME, ID, INFO, KILL, LIST, NO_EVICT, NO_TOUCH, REPLY, SETINFO, SETNAME, UNBLOCK, HELP,
     ],
-    run: HELP.run,
-    ..Command::NEW
+    ..ROW
 };
 
 const GETNAME: Command = Command {
     name: "GETNAME",
     arity: 2,
-    flags: LOCAL,
-    group: "connection",
     since: "2.6.9",
     summary: "Returns the connection's name.",
     run: name,
-    ..Command::NEW
+    ..ROW
 };
 
 const ID: Command = Command {
     name: "ID",
     arity: 2,
-    flags: LOCAL,
-    group: "connection",
     since: "5.0.0",
     summary: "Returns the connection's id.",
     run: |call| Ok(Action::Reply(integer(call.client.number))),
-    ..Command::NEW
+    ..ROW
 };
 
 const INFO: Command = Command {
     name: "INFO",
     arity: 2,
-    flags: LOCAL,
-    group: "connection",
     since: "6.2.0",
     summary: "Returns information about the connection.",
     run: info,
-    ..Command::NEW
+    ..ROW
 };
 
 const KILL: Command = Command {
     name: "KILL",
     arity: -3,
     flags: ADMIN,
-    group: "connection",
     since: "2.4.0",
     summary: "Closes connections of this node: the one from an address, or all that match the \
         filters (except this one, unless SKIPME no). Returns how many were closed.",
@@ -83,14 +75,13 @@ const KILL: Command = Command {
         ]),
     )],
     run: kill,
-    ..Command::NEW
+    ..ROW
 };
 
 const LIST: Command = Command {
     name: "LIST",
     arity: -2,
     flags: ADMIN,
-    group: "connection",
     since: "2.4.0",
     summary: "Lists the connections of this node: all of them, those of one type, or those with \
         the given ids.",
@@ -100,38 +91,35 @@ const LIST: Command = Command {
         Argument::new("client-id", Kind::Integer).token("ID").optional().many(),
     ],
     run: list,
-    ..Command::NEW
+    ..ROW
 };
 
 const NO_EVICT: Command = Command {
     name: "NO-EVICT",
     arity: 3,
     flags: ADMIN,
-    group: "connection",
     since: "7.0.0",
     summary: "Sets a flag that CLIENT LIST shows. The connection can still be closed when clients \
         use too much memory.",
     arguments: &[ON_OR_OFF],
     run: |call| {
-        call.client.keep_memory(on_or_off(call)?);
+        call.client.set_no_evict(on_or_off(call)?);
         Ok(Action::Reply(Reply::OK))
     },
-    ..Command::NEW
+    ..ROW
 };
 
 const NO_TOUCH: Command = Command {
     name: "NO-TOUCH",
     arity: 3,
-    flags: LOCAL,
-    group: "connection",
     since: "7.2.0",
     summary: "Sets a flag that CLIENT LIST shows. Chainring does not track key access times.",
     arguments: &[ON_OR_OFF],
     run: |call| {
-        call.client.touch_nothing(on_or_off(call)?);
+        call.client.set_no_touch(on_or_off(call)?);
         Ok(Action::Reply(Reply::OK))
     },
-    ..Command::NEW
+    ..ROW
 };
 
 const REPLY: Command = Command {
@@ -157,8 +145,6 @@ const REPLY: Command = Command {
 const SETINFO: Command = Command {
     name: "SETINFO",
     arity: 4,
-    flags: LOCAL,
-    group: "connection",
     since: "7.2.0",
     summary: "Records the name or version of the client library.",
     arguments: &[Argument::new(
@@ -169,14 +155,12 @@ const SETINFO: Command = Command {
         ]),
     )],
     run: |call| call.client.note(call.words[2], call.words[3]).map(Action::Reply),
-    ..Command::NEW
+    ..ROW
 };
 
 const SETNAME: Command = Command {
     name: "SETNAME",
     arity: 3,
-    flags: LOCAL,
-    group: "connection",
     since: "2.6.9",
     summary: "Names the connection.",
     differs: Some(("CLIENT SETNAME, CLIENT SETINFO", "names and versions up to 256 bytes long")),
@@ -185,14 +169,13 @@ const SETNAME: Command = Command {
         call.client.rename(client_name(call.words[2])?);
         Ok(Action::Reply(Reply::OK))
     },
-    ..Command::NEW
+    ..ROW
 };
 
 const UNBLOCK: Command = Command {
     name: "UNBLOCK",
     arity: -3,
     flags: ADMIN,
-    group: "connection",
     since: "5.0.0",
     summary: "Ends the blocking command of a connection of this node, as if its time were up or \
         with an error. Returns 1 if the connection was blocked.",
@@ -205,7 +188,7 @@ const UNBLOCK: Command = Command {
         .optional(),
     ],
     run: unblock,
-    ..Command::NEW
+    ..ROW
 };
 
 const CLIENT_TYPE: Argument = Argument::new(
@@ -238,14 +221,14 @@ fn info(call: &mut Call<'_>) -> CommandResult {
 }
 
 fn list(call: &mut Call<'_>) -> CommandResult {
-    let choice = to_list(&call.words[2..])?;
-    Ok(Action::Reply(Reply::verbatim(call.shared.clients.list(&choice))))
+    let selection = parse_list(&call.words[2..])?;
+    Ok(Action::Reply(Reply::verbatim(call.shared.clients.list(&selection))))
 }
 
 fn kill(call: &mut Call<'_>) -> CommandResult {
     let own = call.client.number;
-    let (choice, by_address) = to_kill(&call.words[2..], own, &call.shared.guard.names())?;
-    let (killed, itself) = call.shared.clients.kill(&choice, own);
+    let (selection, by_address) = parse_kill(&call.words[2..], own, &call.shared.guard.names())?;
+    let (killed, itself) = call.shared.clients.kill(&selection, own);
     let reply = match (by_address, killed) {
         (true, 0) => return Err(Reply::error("ERR No such client")),
         (true, _) => Reply::OK,
@@ -276,34 +259,35 @@ fn on_or_off(call: &Call<'_>) -> Result<bool, Reply> {
     }
 }
 
-/// The arguments of `CLIENT LIST`.
-fn to_list(words: &Words<'_>) -> Result<Filter, Reply> {
-    let mut choice = Filter::default();
+/// Parses the arguments of `CLIENT LIST`.
+fn parse_list(words: &Words<'_>) -> Result<Filter, Reply> {
+    let mut selection = Filter::default();
     match words {
         [] => {}
         [word, kind] if word.eq_ignore_ascii_case(b"type") => {
-            choose_type(&mut choice, kind)?;
+            choose_type(&mut selection, kind)?;
         }
         [word, numbers @ ..] if word.eq_ignore_ascii_case(b"id") && !numbers.is_empty() => {
             let numbers: Option<BTreeSet<_>> = numbers
                 .iter()
                 .map(|word| number(word).and_then(|number| u64::try_from(number).ok()))
                 .collect();
-            choice.numbers = Some(numbers.ok_or(Reply::error("ERR Invalid client ID"))?);
+            selection.numbers = Some(numbers.ok_or(Reply::error("ERR Invalid client ID"))?);
         }
         _ => return Err(SYNTAX),
     }
-    Ok(choice)
+    Ok(selection)
 }
 
-/// The arguments of `CLIENT KILL`, and whether they are of the old form, an address by itself.
-fn to_kill(words: &Words<'_>, own: u64, users: &[String]) -> Result<(Filter, bool), Reply> {
-    let mut choice = Filter::default();
+/// Parses the arguments of `CLIENT KILL`. Also returns whether they have the old form, a lone
+/// address.
+fn parse_kill(words: &Words<'_>, own: u64, users: &[String]) -> Result<(Filter, bool), Reply> {
+    let mut selection = Filter::default();
     if let [peer] = words {
-        choice.peer = Some(peer.to_vec());
-        return Ok((choice, true));
+        selection.peer = Some(peer.to_vec());
+        return Ok((selection, true));
     }
-    choice.skips = Some(own);
+    selection.skips = Some(own);
     for pair in words.chunks(2) {
         let [option, value] = pair else {
             return Err(SYNTAX);
@@ -314,32 +298,32 @@ fn to_kill(words: &Words<'_>, own: u64, users: &[String]) -> Result<(Filter, boo
                 let number = number.filter(|number| *number > 0);
                 let number =
                     number.ok_or(Reply::error("ERR client-id should be greater than 0"))?;
-                choice.numbers = Some(BTreeSet::from([number]));
+                selection.numbers = Some(BTreeSet::from([number]));
             }
-            b"type" => choose_type(&mut choice, value)?,
-            b"addr" => choice.peer = Some(value.to_vec()),
-            b"laddr" => choice.local = Some(value.to_vec()),
+            b"type" => choose_type(&mut selection, value)?,
+            b"addr" => selection.peer = Some(value.to_vec()),
+            b"laddr" => selection.local = Some(value.to_vec()),
             b"user" if users.iter().any(|user| user.as_bytes() == *value) => {
-                choice.user = Some(value.to_vec());
+                selection.user = Some(value.to_vec());
             }
             b"user" => {
                 let user = printable(value, 128);
                 return Err(Reply::Error(format!("ERR No such user '{user}'").into()));
             }
-            b"skipme" if value.eq_ignore_ascii_case(b"yes") => choice.skips = Some(own),
-            b"skipme" if value.eq_ignore_ascii_case(b"no") => choice.skips = None,
+            b"skipme" if value.eq_ignore_ascii_case(b"yes") => selection.skips = Some(own),
+            b"skipme" if value.eq_ignore_ascii_case(b"no") => selection.skips = None,
             _ => return Err(SYNTAX),
         }
     }
-    Ok((choice, false))
+    Ok((selection, false))
 }
 
-/// Narrows a choice to the clients of a type. None here is a master or a replica.
-fn choose_type(choice: &mut Filter, kind: &[u8]) -> Result<(), Reply> {
+/// Narrows a filter to one client type. No client here is a master or a replica.
+fn choose_type(selection: &mut Filter, kind: &[u8]) -> Result<(), Reply> {
     match &kind.to_ascii_lowercase()[..] {
-        b"normal" => choice.listens = Some(false),
-        b"pubsub" => choice.listens = Some(true),
-        b"master" | b"replica" | b"slave" => choice.is_none = true,
+        b"normal" => selection.listens = Some(false),
+        b"pubsub" => selection.listens = Some(true),
+        b"master" | b"replica" | b"slave" => selection.is_none = true,
         _ => {
             let kind = printable(kind, 128);
             return Err(Reply::Error(format!("ERR Unknown client type '{kind}'").into()));

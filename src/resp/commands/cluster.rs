@@ -1,4 +1,4 @@
-//! `CLUSTER`: how client libraries of cluster mode find a node that lives.
+//! `CLUSTER`: lets client libraries in cluster mode find a live node.
 //!
 //! Such a library asks which node has which of 16,384 slots, sends each command to the node that
 //! has its key's slot, and asks another node when that one dies. Here every node serves every key.
@@ -30,12 +30,11 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use xxhash_rust::xxh3::xxh3_128;
 
+const ROW: Command = Command { flags: LOCAL, group: "cluster", since: "3.0.0", ..Command::NEW };
+
 pub(super) const CLUSTER: Command = Command {
     name: "CLUSTER",
     arity: -2,
-    flags: LOCAL,
-    group: "cluster",
-    since: "3.0.0",
     summary: "Lets client libraries in cluster mode find a live node.",
     differs: Some((
         "CLUSTER",
@@ -43,106 +42,85 @@ pub(super) const CLUSTER: Command = Command {
          `MOVED` or `ASK`",
     )),
     subcommands: &[INFO, KEYSLOT, MYID, SHARDS, SLOTS, HELP],
-    run: HELP.run,
-    ..Command::NEW
+    ..ROW
 };
 
 const INFO: Command = Command {
     name: "INFO",
     arity: 2,
-    flags: LOCAL,
-    group: "cluster",
-    since: "3.0.0",
     summary: "Returns the cluster's state and size. The state is `fail` on a node that cannot \
         reach a majority.",
     run: |call| Ok(Action::Reply(Reply::verbatim(Nodes::of(call).info()))),
-    ..Command::NEW
+    ..ROW
 };
 
 const KEYSLOT: Command = Command {
     name: "KEYSLOT",
     arity: 3,
-    flags: LOCAL,
-    group: "cluster",
-    since: "3.0.0",
     summary: "Returns the hash slot that Redis would use for a key. Chainring does not use slots.",
     arguments: &[Argument::new("key", Kind::Text)],
     run: |call| {
         check_length("key", call.words[2], KEY_BYTES)?;
         Ok(Action::Reply(Reply::Integer(slot(call.words[2]).into())))
     },
-    ..Command::NEW
+    ..ROW
 };
 
 const MYID: Command = Command {
     name: "MYID",
     arity: 2,
-    flags: LOCAL,
-    group: "cluster",
-    since: "3.0.0",
     summary: "Returns this node's 40-digit id.",
     run: |call| Ok(Action::Reply(Reply::text(id(&own(call))))),
-    ..Command::NEW
+    ..ROW
 };
 
 const SHARDS: Command = Command {
     name: "SHARDS",
     arity: 2,
-    flags: LOCAL,
-    group: "cluster",
     since: "7.0.0",
     summary: "Returns the live nodes as one shard: a master with all slots, and its replicas.",
     run: |call| Ok(Action::Reply(Nodes::of(call).shards())),
-    ..Command::NEW
+    ..ROW
 };
 
 const SLOTS: Command = Command {
     name: "SLOTS",
     arity: 2,
-    flags: LOCAL,
-    group: "cluster",
-    since: "3.0.0",
     summary: "Returns the live nodes as the owners of slots 0 to 16383, the master first.",
     run: |call| Ok(Action::Reply(Nodes::of(call).slots())),
-    ..Command::NEW
+    ..ROW
 };
 
 pub(super) const READONLY: Command = Command {
     name: "READONLY",
-    flags: LOCAL,
-    group: "cluster",
-    since: "3.0.0",
     summary: "Returns `OK` and has no effect: every node accepts reads and writes.",
     run: |_| Ok(Action::Reply(Reply::OK)),
-    ..Command::NEW
+    ..ROW
 };
 
 pub(super) const READWRITE: Command = Command {
     name: "READWRITE",
-    flags: LOCAL,
-    group: "cluster",
-    since: "3.0.0",
     summary: "The same as READONLY.",
     run: |_| Ok(Action::Reply(Reply::OK)),
-    ..Command::NEW
+    ..ROW
 };
 
 /// How many slots Redis has.
 const SLOT_COUNT: u16 = 16_384;
 
-/// What a node tells of the cluster.
+/// The cluster's topology as this node reports it.
 #[derive(Clone, Debug, Eq, PartialEq)]
 struct Nodes {
     /// The node that was asked.
     own: Address,
-    /// All that are there, as far as it knows. The first one is the master.
+    /// The nodes believed to be alive. The first is reported as the master.
     all: Vec<Address>,
     is_cut_off: bool,
 }
 
 impl Nodes {
     fn of(call: &Call<'_>) -> Self {
-        let mut nodes = Nodes::there(own(call), others(call), &call.service.gone());
+        let mut nodes = Nodes::live(own(call), others(call), &call.service.gone());
         if call.service.is_cut_off() {
             nodes.is_cut_off = true;
             nodes.all.retain(|node| *node != nodes.own);
@@ -150,15 +128,15 @@ impl Nodes {
         nodes
     }
 
-    /// The node that was asked, and those of the others that are not gone.
-    fn there(own: Address, others: Vec<(u32, Address)>, gone: &BTreeSet<u32>) -> Self {
+    /// Lists this node and the others that are not in `gone`, sorted by address.
+    fn live(own: Address, others: Vec<(u32, Address)>, gone: &BTreeSet<u32>) -> Self {
         let others = others.into_iter().filter(|(node, _)| !gone.contains(node));
         let mut all: Vec<_> = others.map(|(_, address)| address).chain([own.clone()]).collect();
         all.sort_unstable();
         Nodes { own, all, is_cut_off: false }
     }
 
-    /// The reply to `CLUSTER SLOTS`.
+    /// Builds the reply to `CLUSTER SLOTS`.
     fn slots(&self) -> Reply {
         if self.all.is_empty() {
             return Reply::Array(Vec::new());
@@ -171,7 +149,7 @@ impl Nodes {
         Reply::Array(vec![Reply::Array(range.collect())])
     }
 
-    /// The reply to `CLUSTER SHARDS`.
+    /// Builds the reply to `CLUSTER SHARDS`.
     fn shards(&self) -> Reply {
         let node = |(number, node): (usize, &Address)| {
             map(vec![
@@ -189,7 +167,7 @@ impl Nodes {
         Reply::Array(vec![map(vec![("slots", slots), ("nodes", Reply::Array(nodes))])])
     }
 
-    /// The reply to `CLUSTER INFO`.
+    /// Builds the reply to `CLUSTER INFO`.
     fn info(&self) -> String {
         let (state, failed) = if self.is_cut_off { ("fail", SLOT_COUNT) } else { ("ok", 0) };
         let lines = [
@@ -205,7 +183,7 @@ impl Nodes {
     }
 }
 
-/// The first slot and the last one.
+/// Returns the first and the last slot.
 fn range() -> [Reply; 2] {
     [Reply::Integer(0), Reply::Integer((SLOT_COUNT - 1).into())]
 }
@@ -218,7 +196,7 @@ fn port(node: &Address) -> Reply {
     Reply::Integer(node.port().into())
 }
 
-/// What all nodes call a node, by 40 hexadecimal digits: its address.
+/// Derives a node's id of 40 hex digits from its address, so that all nodes agree on it.
 fn id(node: &Address) -> String {
     let host = match node.socket().map(|socket| socket.ip()) {
         Some(IpAddr::V4(ip)) => ip.to_ipv6_mapped().into(),
@@ -228,8 +206,8 @@ fn id(node: &Address) -> String {
     format!("{host:032x}{:08x}", node.port())
 }
 
-/// Redis' slot of a key: a checksum (CRC-16/XMODEM) of what stands in its first braces, or of the
-/// whole key where nothing does.
+/// Computes Redis's slot of a key: the CRC-16/XMODEM of its hash tag, or of the whole key if it has
+/// none.
 fn slot(key: &[u8]) -> u16 {
     let of_braces = || {
         let begin = key.iter().position(|byte| *byte == b'{')? + 1;
@@ -251,17 +229,18 @@ mod tests {
         text.parse().expect("an address")
     }
 
-    /// What node 2 of three tells, of which these are gone.
-    fn told(gone: &[u32]) -> Nodes {
+    /// Returns the topology that node 2 of three reports when the nodes in `gone` have failed.
+    fn reported(gone: &[u32]) -> Nodes {
         let others = [(1, "10.0.0.1:6379"), (3, "10.0.0.3:6379")];
         let others = others.map(|(node, at)| (node, address(at))).to_vec();
-        Nodes::there(address("10.0.0.2:6379"), others, &gone.iter().copied().collect())
+        Nodes::live(address("10.0.0.2:6379"), others, &gone.iter().copied().collect())
     }
 
     #[test]
     fn the_lowest_address_is_the_master_until_it_is_gone() {
-        let all =
-            |gone: &[u32]| -> Vec<String> { told(gone).all.iter().map(|at| at.host()).collect() };
+        let all = |gone: &[u32]| -> Vec<String> {
+            reported(gone).all.iter().map(|at| at.host()).collect()
+        };
         assert_eq!(all(&[]), ["10.0.0.1", "10.0.0.2", "10.0.0.3"]);
         assert_eq!(all(&[1]), ["10.0.0.2", "10.0.0.3"]);
         assert_eq!(all(&[1, 3]), ["10.0.0.2"]);

@@ -1,4 +1,4 @@
-//! `COMMAND`: the table of commands, told to programs and to people.
+//! `COMMAND`: describes the command table to clients.
 //!
 //! `redis-cli` takes its hints from `COMMAND DOCS` while one types.
 
@@ -9,74 +9,60 @@ use crate::resp::wire::Words;
 use crate::resp::words::{SYNTAX, few, pattern};
 use chainring_commands::Reply;
 
+const ROW: Command = Command { flags: LOCAL, group: "server", since: "2.8.13", ..Command::NEW };
+
 pub(super) const COMMAND: Command = Command {
     name: "COMMAND",
     arity: -1,
-    flags: LOCAL,
-    group: "server",
-    since: "2.8.13",
     summary: "Describes the commands.",
     differs: Some(("COMMAND", "the commands in the table below; no key specifications")),
     subcommands: &[COUNT, DOCS, INFO, GETKEYS, LIST, HELP],
     run: |call| Ok(Action::Reply(info(call.table, &[]))),
-    ..Command::NEW
+    ..ROW
 };
 
 const COUNT: Command = Command {
     name: "COUNT",
     arity: 2,
-    flags: LOCAL,
-    group: "server",
-    since: "2.8.13",
     summary: "Returns the number of commands.",
     run: count,
-    ..Command::NEW
+    ..ROW
 };
 
 const DOCS: Command = Command {
     name: "DOCS",
     arity: -2,
-    flags: LOCAL,
-    group: "server",
     since: "7.0.0",
     summary: "Returns the documentation of commands.",
     arguments: &[Argument::new("command-name", Kind::Text).optional().many()],
     run: |call| Ok(Action::Reply(docs(call.table, few(&call.words[2..])?))),
-    ..Command::NEW
+    ..ROW
 };
 
 const INFO: Command = Command {
     name: "INFO",
     arity: -2,
-    flags: LOCAL,
-    group: "server",
-    since: "2.8.13",
     summary: "Returns the arity, flags and key positions of commands.",
     arguments: &[Argument::new("command-name", Kind::Text).optional().many()],
     run: |call| Ok(Action::Reply(info(call.table, few(&call.words[2..])?))),
-    ..Command::NEW
+    ..ROW
 };
 
 const GETKEYS: Command = Command {
     name: "GETKEYS",
     arity: -3,
-    flags: LOCAL,
-    group: "server",
-    since: "2.8.13",
     summary: "Returns the arguments of a command that are keys.",
     arguments: &[
         Argument::new("command", Kind::Text),
         Argument::new("arg", Kind::Text).optional().many(),
     ],
     run: |call| keys_of(call, &call.words[2..]).map(Action::Reply),
-    ..Command::NEW
+    ..ROW
 };
 
 const LIST: Command = Command {
     name: "LIST",
     arity: -2,
-    flags: LOCAL,
-    group: "server",
     since: "7.0.0",
     summary: "Lists command names: all of them, those in a category, or those that match a \
         pattern. There are no modules.",
@@ -91,10 +77,10 @@ const LIST: Command = Command {
     .token("FILTERBY")
     .optional()],
     run: |call| list(call, &call.words[2..]).map(Action::Reply),
-    ..Command::NEW
+    ..ROW
 };
 
-/// What access control calls kinds of commands, in Redis' order. Of some there is no command here.
+/// Redis's ACL categories, in its order. Some have no command here.
 pub(super) const CATEGORIES: [&str; 21] = [
     "keyspace",
     "read",
@@ -123,7 +109,7 @@ fn count(call: &mut Call<'_>) -> CommandResult {
     Ok(Action::Reply(Reply::count(call.table.commands.len())))
 }
 
-/// `COMMAND LIST [FILTERBY …]`.
+/// Answers `COMMAND LIST [FILTERBY …]`.
 fn list(call: &Call<'_>, filter: &Words<'_>) -> Result<Reply, Reply> {
     let all = call.table.rows();
     let chosen: Vec<_> = match filter {
@@ -132,8 +118,8 @@ fn list(call: &Call<'_>, filter: &Words<'_>) -> Result<Reply, Reply> {
             match &kind.to_ascii_lowercase()[..] {
                 b"module" => Vec::new(),
                 b"aclcat" => {
-                    let category = String::from_utf8_lossy(value).to_lowercase();
-                    let is = |command: &Command| command.categories().contains(&&category[..]);
+                    let is_named = |name: &&str| name.as_bytes().eq_ignore_ascii_case(value);
+                    let is = |command: &Command| command.categories().iter().any(is_named);
                     all.filter(|(_, command)| is(command)).collect()
                 }
                 b"pattern" => {
@@ -148,7 +134,7 @@ fn list(call: &Call<'_>, filter: &Words<'_>) -> Result<Reply, Reply> {
     Ok(Reply::Array(chosen.into_iter().map(|(name, _)| Reply::text(&name)).collect()))
 }
 
-/// `COMMAND GETKEYS command [arg …]`.
+/// Answers `COMMAND GETKEYS command [arg …]`.
 fn keys_of(call: &Call<'_>, words: &Words<'_>) -> Result<Reply, Reply> {
     let (command, _) =
         find_full(call.table, words[0]).ok_or(Reply::error("ERR Invalid command specified"))?;
@@ -166,7 +152,7 @@ fn keys_of(call: &Call<'_>, words: &Words<'_>) -> Result<Reply, Reply> {
     Ok(Reply::bulks(keys))
 }
 
-/// `COMMAND INFO [name …]`, and `COMMAND` with no name.
+/// Answers `COMMAND INFO [name …]`, and plain `COMMAND`.
 fn info(table: &Table, names: &Words<'_>) -> Reply {
     if names.is_empty() {
         return Reply::Array(table.commands.iter().map(|command| command.info(None)).collect());
@@ -178,7 +164,7 @@ fn info(table: &Table, names: &Words<'_>) -> Reply {
     Reply::Array(names.iter().map(found).collect())
 }
 
-/// `COMMAND DOCS [name …]`; names that are not known are left out.
+/// Answers `COMMAND DOCS [name …]`, skipping unknown names.
 fn docs(table: &Table, names: &Words<'_>) -> Reply {
     if names.is_empty() {
         return Reply::Map(table.commands.iter().map(|command| command.docs(None)).collect());
@@ -187,7 +173,7 @@ fn docs(table: &Table, names: &Words<'_>) -> Reply {
     Reply::Map(found.map(|(command, container)| command.docs(container)).collect())
 }
 
-/// Finds `get` and `client|id`.
+/// Finds a row and its container's name by a full name, such as `get` or `client|id`.
 fn find_full(table: &Table, name: &[u8]) -> Option<(&'static Command, Option<&'static str>)> {
     let find = |name| table.find(name);
     match name.iter().position(|byte| *byte == b'|') {
@@ -201,7 +187,7 @@ fn find_full(table: &Table, name: &[u8]) -> Option<(&'static Command, Option<&'s
 }
 
 impl Command {
-    /// What access control calls its kind: those of [`CATEGORIES`] that it belongs to.
+    /// Returns the ACL [`CATEGORIES`] that the command belongs to.
     pub(super) fn categories(&self) -> Vec<&'static str> {
         let belongs = |category: &str| match category {
             "read" => self.flags.needs.has(Rights::READ),
@@ -218,7 +204,7 @@ impl Command {
         CATEGORIES.into_iter().filter(|category| belongs(category)).collect()
     }
 
-    /// The entry of `COMMAND` and `COMMAND INFO`.
+    /// Builds the command's entry in `COMMAND` and `COMMAND INFO`.
     fn info(&self, container: Option<&str>) -> Reply {
         let (first, last, step) = self.keys;
         let categories = self.categories().into_iter();
@@ -239,7 +225,7 @@ impl Command {
         ])
     }
 
-    /// The entry of `COMMAND DOCS`: a name and a map.
+    /// Builds the command's entry in `COMMAND DOCS`: a name and a map.
     fn docs(&self, container: Option<&str>) -> (Reply, Reply) {
         let mut docs = vec![
             ("summary", Reply::text(self.summary)),

@@ -14,12 +14,11 @@ use chainring_model::chain::Reads;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+const ROW: Command = Command { flags: LOCAL, group: "server", since: "2.0.0", ..Command::NEW };
+
 pub(super) const CONFIG: Command = Command {
     name: "CONFIG",
     arity: -2,
-    flags: LOCAL,
-    group: "server",
-    since: "2.0.0",
     summary: "Settings.",
     differs: Some((
         "CONFIG",
@@ -28,28 +27,21 @@ pub(super) const CONFIG: Command = Command {
          evicted",
     )),
     subcommands: &[GET, SET, RESETSTAT, HELP],
-    run: HELP.run,
-    ..Command::NEW
+    ..ROW
 };
 
 const GET: Command = Command {
     name: "GET",
     arity: -3,
-    flags: LOCAL,
-    group: "server",
-    since: "2.0.0",
     summary: "Returns the settings that match the patterns.",
     arguments: &[Argument::new("parameter", Kind::Pattern).many()],
     run: get,
-    ..Command::NEW
+    ..ROW
 };
 
 const SET: Command = Command {
     name: "SET",
     arity: -4,
-    flags: LOCAL,
-    group: "server",
-    since: "2.0.0",
     summary: "Changes read-policy (tail, any, eventual) for this connection. An `admin` can \
         change notify-keyspace-events for a cluster of one chain; and for a node until it \
         restarts, slowlog-log-slower-than, slowlog-max-len, and on a chain maxmemory.",
@@ -59,36 +51,33 @@ const SET: Command = Command {
     )
     .many()],
     run: set,
-    ..Command::NEW
+    ..ROW
 };
 
 const RESETSTAT: Command = Command {
     name: "RESETSTAT",
     arity: 2,
     flags: ADMIN,
-    group: "server",
-    since: "2.0.0",
     summary: "Sets the counters in the Redis sections of this node's INFO to 0. Its Prometheus \
         metrics go on counting.",
     run: |call| {
         super::info::reset(call.shared);
         Ok(Action::Reply(Reply::OK))
     },
-    ..Command::NEW
+    ..ROW
 };
 
-/// The settings that `CONFIG` knows. One that a connection chooses for itself is a field of
-/// [`Settings`](crate::resp::settings::Settings). Those of the slow log are the node's, and the
-/// others cannot be changed.
+/// The settings that `CONFIG` knows. The read policy belongs to a connection, and `maxmemory` and
+/// the slow log's settings to the node. The others are read-only.
 #[derive(Clone, Copy, Debug)]
 enum Parameter {
     /// Redis' append-only file. Every acknowledged write is on disk here, so it is on.
     AppendOnly,
-    /// How many there are.
+    /// The number of databases.
     Databases,
-    /// The most connections.
+    /// The maximum number of connections.
     MaxClients,
-    /// Above it, the node refuses commands that add data.
+    /// Memory use above which the node refuses commands that add data.
     MaxMemory,
     /// Nothing is evicted.
     MaxMemoryPolicy,
@@ -96,17 +85,17 @@ enum Parameter {
     MaxBulk,
     /// Which replica may answer the reads of this connection.
     ReadPolicy,
-    /// Redis' snapshots, which there are none of.
+    /// Redis's snapshot schedule, which is always empty.
     Save,
     /// From how many microseconds on a command is slow.
     SlowerThan,
     /// How many slow commands are kept.
     SlowLogLength,
-    /// Idle connections stay.
+    /// The idle timeout, always 0: idle connections stay open.
     Timeout,
 }
 
-/// What `read-policy` can be.
+/// The values of `read-policy`.
 const POLICIES: [(&str, Reads); 3] =
     [("tail", Reads::Tail), ("any", Reads::Any), ("eventual", Reads::Eventual)];
 
@@ -184,7 +173,7 @@ fn get(call: &mut Call<'_>) -> CommandResult {
         return Ok(Action::Reply(Reply::Map(pairs)));
     };
     Action::exclusive(|_, _| async move {
-        // The other settings are told while the chain is down, too.
+        // The timeout lets the other settings be returned while the chain is down.
         let flags = tokio::time::timeout(NOTIFY_TIME, notifications(&chains)).await;
         pairs.extend(flags.ok().flatten().map(|flags| (Reply::text(NOTIFY), flags)));
         Reply::Map(pairs)

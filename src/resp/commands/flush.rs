@@ -1,4 +1,4 @@
-//! `FLUSHALL`: every key is deleted, each by an operation of its own.
+//! `FLUSHALL` and `FLUSHDB`: delete all keys, a page at a time.
 //!
 //! No operation empties a cluster at one moment. A flush lists the keys page by page, and deletes
 //! the keys of a page side by side, a few at a time. So it deletes each key that was acknowledged
@@ -33,7 +33,7 @@ pub(super) const FLUSHALL: Command = Command {
         "atomic only in a transaction or a script, which is refused whole if the keys exceed the \
          limits of one command",
     )),
-    arguments: &[FLUSH_HOW],
+    arguments: &[FLUSH_MODE],
     run: start,
     ..Command::NEW
 };
@@ -44,7 +44,7 @@ pub(super) const FLUSHDB: Command = Command {
     flags: FLUSH,
     group: "server",
     summary: "The same as FLUSHALL, for the current database.",
-    arguments: &[FLUSH_HOW],
+    arguments: &[FLUSH_MODE],
     run: start,
     ..Command::NEW
 };
@@ -53,16 +53,16 @@ pub(super) const FLUSHDB: Command = Command {
 const FLUSH: Flags =
     Flags::new(&["write"], Rights::WRITE.and(Rights::ADMIN).and(Rights::EVERY_KEY));
 
-pub(super) const FLUSH_HOW: Argument = Argument::new(
+pub(super) const FLUSH_MODE: Argument = Argument::new(
     "flush-type",
     Kind::OneOf(&[Argument::word("async", "ASYNC"), Argument::word("sync", "SYNC")]),
 )
 .optional();
 
-/// How many keys are deleted side by side.
+/// Maximum number of concurrent deletes.
 const CONCURRENCY: usize = 64;
 
-/// What became of the keys so far.
+/// Counts of the deletes so far, by outcome.
 #[derive(Clone, Copy, Debug, Default)]
 struct Tally {
     deleted: u64,
@@ -70,15 +70,15 @@ struct Tally {
     unknown: u64,
 }
 
-/// Whether these words are `ASYNC`, `SYNC` or nothing.
-pub(super) fn is_how(words: &Words<'_>) -> bool {
+/// Returns whether the arguments are `ASYNC`, `SYNC` or nothing.
+pub(super) fn is_flush_mode(words: &Words<'_>) -> bool {
     let is_known =
         |how: &[u8]| how.eq_ignore_ascii_case(b"async") || how.eq_ignore_ascii_case(b"sync");
     words.len() <= 1 && words.iter().all(|how| is_known(how))
 }
 
 fn start(call: &mut Call<'_>) -> CommandResult {
-    if !is_how(&call.words[1..]) {
+    if !is_flush_mode(&call.words[1..]) {
         return Err(SYNTAX);
     }
     let db = (call.command.name == FLUSHDB.name).then_some(call.settings.db);
@@ -136,14 +136,14 @@ async fn flush(service: &dyn DynService, db: Option<u8>, page: usize) -> Reply {
 impl Tally {
     fn count(&mut self, outcome: &Outcome) {
         match outcome {
-            // One that another client deleted first is gone as well.
+            // A key that another client deleted first counts as deleted.
             Outcome::Done | Outcome::Refused(Refusal::Absent) => self.deleted += 1,
             Outcome::Unknown => self.unknown += 1,
             _ => self.refused += 1,
         }
     }
 
-    /// The reply where not all is done.
+    /// Builds the error for a flush that stopped early.
     fn stopped(self) -> Reply {
         let Tally { deleted, refused, unknown } = self;
         if deleted + unknown == 0 {

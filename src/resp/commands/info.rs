@@ -1,9 +1,8 @@
-//! `INFO`: what a node has to say about itself, in Redis' sections and words.
+//! `INFO`: a node's statistics, with Redis's section and field names.
 //!
-//! Monitoring knows the lines by name, and a line that is missing reads as zero there, or ends the
-//! program. So every section of Redis 7.2 has at least the lines that are asked for, each with what
-//! is true here; there is no line for what is not measured. Behind them come the sections of the
-//! service.
+//! Monitoring tools look fields up by name, and read a missing one as zero or crash. So each
+//! section of Redis 7.2 has at least the fields that such tools use, with true values; a field that
+//! is not measured is omitted. The service's own sections follow.
 //!
 //! `# Keyspace` counts the keys of the whole cluster. On a ring that is a walk through all of them,
 //! and monitoring asks every few seconds. So the count is remembered. It is taken again when it is
@@ -48,26 +47,26 @@ pub(super) const INFO: Command = Command {
     ..Command::NEW
 };
 
-/// The version of Redis whose manners clients may expect.
-const REDIS_DIALECT: &str = "7.2.0";
+/// The Redis version whose behaviour clients may expect.
+const REDIS_VERSION: &str = "7.2.0";
 
-/// How long `INFO` waits for a count of keys that is under way; an older one is told then.
+/// How long `INFO` waits for a key count before it reports the previous one.
 const COUNT_TIME: Duration = Duration::from_millis(500);
 
-/// How old a count may be at least.
-const FRESH: Duration = Duration::from_secs(1);
+/// Minimum time for which a key count is cached.
+const MIN_CACHE_TIME: Duration = Duration::from_secs(1);
 
 /// A count of keys is cached for this multiple of the time that it took.
 const CACHE_FACTOR: u32 = 20;
 
 /// Which sections are wanted.
 #[derive(Clone, Debug)]
-struct Wanted {
-    /// In lower case.
+struct Sections {
+    /// The requested section names, in lower case.
     names: Vec<String>,
 }
 
-/// How much of a name is looked at.
+/// Bytes kept of a requested section name.
 const LONGEST: usize = 64;
 
 /// The sections that `INFO` without arguments leaves out, as in Redis.
@@ -80,7 +79,7 @@ fn info(call: &mut Call<'_>) -> CommandResult {
     if call.words.len() > MAX_SECTIONS {
         return Err(Reply::error("ERR too many sections; `INFO all` has all of them"));
     }
-    let (wanted, local) = (Wanted::of(&call.words[1..]), call.client.local);
+    let (wanted, local) = (Sections::of(&call.words[1..]), call.client.local);
     if wanted.has("keyspace") && !call.settings.transaction.is_running {
         return Action::exclusive(move |service, shared| async move {
             let keys = match &shared.chains {
@@ -103,14 +102,14 @@ fn info(call: &mut Call<'_>) -> CommandResult {
     )))
 }
 
-impl Wanted {
-    /// The arguments of `INFO`.
+impl Sections {
+    /// Parses the arguments of `INFO`.
     fn of(words: &Words<'_>) -> Self {
-        // No section has a longer name, and they may wait.
+        // Truncate to bound memory while the command waits. No section has a longer name.
         let kept = words.iter().map(|word| &word[..word.len().min(LONGEST)]);
         let names: Vec<_> =
             kept.map(|word| String::from_utf8_lossy(word).to_ascii_lowercase()).collect();
-        Wanted { names }
+        Sections { names }
     }
 
     fn has(&self, section: &str) -> bool {
@@ -122,7 +121,7 @@ impl Wanted {
     }
 }
 
-/// The lines of `# Keyspace` in a cluster of chains; the last ones if that takes too long.
+/// Returns the `# Keyspace` fields of a cluster of chains, or the previous ones after a timeout.
 async fn databases(chains: &Chains, shared: &Shared) -> Lines {
     let _ = tokio::time::timeout(COUNT_TIME, count_databases(chains, shared)).await;
     shared.memo.databases().clone()
@@ -138,7 +137,8 @@ async fn count_databases(chains: &Chains, shared: &Shared) -> Option<u64> {
     Some(counts.values().map(|[keys, _]| keys).sum())
 }
 
-/// How many keys there are, as of a moment ago; `None` where that could not be found out yet.
+/// Returns the cached key count, after refreshing it if it is stale. `None` if no count has
+/// succeeded yet.
 async fn count(service: &Arc<dyn DynService>, shared: &Arc<Shared>) -> Option<u64> {
     let counted = &shared.memo.counted;
     let mut begins = false;
@@ -146,11 +146,18 @@ async fn count(service: &Arc<dyn DynService>, shared: &Arc<Shared>) -> Option<u6
         let now = Instant::now();
         let is_due = count.is_none_or(|count| {
             let age = now.duration_since(count.at);
-            !count.is_counting && (!count.is_known || age > FRESH.max(CACHE_FACTOR * count.took))
+            !count.is_counting
+                && (!count.is_known || age > MIN_CACHE_TIME.max(CACHE_FACTOR * count.took))
         });
         if is_due {
             begins = true;
-            let none = Count { keys: 0, at: now, took: FRESH, is_counting: true, is_known: false };
+            let none = Count {
+                keys: 0,
+                at: now,
+                took: MIN_CACHE_TIME,
+                is_counting: true,
+                is_known: false,
+            };
             count.get_or_insert(none).is_counting = true;
         }
         false // clients that wait wait for the count
@@ -174,20 +181,20 @@ async fn count(service: &Arc<dyn DynService>, shared: &Arc<Shared>) -> Option<u6
     }
     let mut counts = counted.subscribe();
     let done = counts.wait_for(|count| count.is_some_and(|count| !count.is_counting));
-    // Where it takes longer, what was known before is told.
+    // After a timeout, the previous count is returned.
     let _ = tokio::time::timeout(COUNT_TIME, done).await;
     (*counted.borrow()).filter(|count| count.is_known).map(|count| count.keys)
 }
 
-/// The reply to `INFO`.
+/// Builds the reply to `INFO`.
 fn reply(
-    wanted: &Wanted,
+    wanted: &Sections,
     service: &dyn DynService,
     shared: &Shared,
     local: SocketAddr,
     keys: &Lines,
 ) -> Reply {
-    // Only what is wanted is found out: some of it is in files of the kernel.
+    // Sections are computed lazily, since some read files in `/proc`.
     let sections: [(&str, &dyn Fn() -> Lines); 13] = [
         ("Server", &|| server(shared, local)),
         ("Clients", &|| clients(shared)),
@@ -220,7 +227,7 @@ fn reply(
     Reply::verbatim(text)
 }
 
-/// The fields that metrics and the live page are made of. Counters are totals since the start.
+/// Returns the fields for the metrics and the live page. Counters are totals since the start.
 pub(in crate::resp) fn figures(shared: &Shared) -> Lines {
     let process = vec![
         line("chainring_version", env!("CARGO_PKG_VERSION")),
@@ -245,7 +252,7 @@ fn server(shared: &Shared, local: SocketAddr) -> Lines {
     let os = format!("{} {} {}", std::env::consts::OS, os.trim(), std::env::consts::ARCH);
     let executable = std::env::current_exe().unwrap_or_default();
     vec![
-        line("redis_version", REDIS_DIALECT),
+        line("redis_version", REDIS_VERSION),
         line("redis_mode", "standalone"),
         line("chainring_version", env!("CARGO_PKG_VERSION")),
         line("os", os),
@@ -279,8 +286,8 @@ fn clients(shared: &Shared) -> Lines {
     all
 }
 
-/// What the process holds. (Pages of the store that the system keeps in memory count as resident,
-/// and not as used.)
+/// Returns the process's memory fields. Mapped pages of the store count as resident, but not as
+/// used.
 fn memory() -> Lines {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let system = fs::read_to_string("/proc/meminfo").unwrap_or_default();
@@ -297,24 +304,24 @@ fn memory() -> Lines {
     ];
     let mut all = Vec::new();
     for (name, bytes) in figures {
-        // Where there is no such file the line is missing: it is no zero.
+        // Without `/proc` the field is omitted, since zero would be wrong.
         let Some(bytes) = bytes else { continue };
-        all.extend([line(name, bytes), line(&format!("{name}_human"), people(bytes))]);
+        all.extend([line(name, bytes), line(&format!("{name}_human"), human_size(bytes))]);
     }
     all
 }
 
 fn memory_settings(shared: &Shared) -> Lines {
-    let chains = shared.chains.as_ref();
+    let chains = shared.executor();
     let limit = chains.map_or(0, |chains| chains.memory().get());
-    let mut all = vec![line("maxmemory", limit), line("maxmemory_human", people(limit))];
+    let mut all = vec![line("maxmemory", limit), line("maxmemory_human", human_size(limit))];
     all.push(line("number_of_cached_scripts", chains.map_or(0, |it| it.scripts().count())));
     all.extend(lines(&[("maxmemory_policy", "noeviction"), ("mem_allocator", "mimalloc")]));
     all
 }
 
-/// A number of bytes as Redis shows it to people.
-fn people(bytes: u64) -> String {
+/// Formats a size as in Redis's `_human` fields.
+fn human_size(bytes: u64) -> String {
     let units = [("T", 40), ("G", 30), ("M", 20), ("K", 10)];
     match units.iter().find(|(_, power)| bytes >= 1 << power) {
         Some((unit, power)) => format!("{:.2}{unit}", bytes as f64 / (1_u64 << power) as f64),
@@ -322,8 +329,8 @@ fn people(bytes: u64) -> String {
     }
 }
 
-/// What is acknowledged is on disk; there are no snapshots, and nothing is loaded before a node
-/// serves.
+/// Returns constant fields: acknowledged writes are on disk, there are no snapshots, and a node
+/// loads nothing before it serves.
 fn persistence() -> Lines {
     lines(&[
         ("loading", "0"),
@@ -347,14 +354,14 @@ fn stats(shared: &Shared) -> Lines {
     all
 }
 
-/// How many connections listen for messages, and to how many channels and patterns.
+/// Returns the numbers of subscribers, subscribed channels and subscribed patterns.
 fn subscribers(shared: &Shared) -> [usize; 3] {
     shared.chains.as_ref().map(|chains| chains.events().subscribers.totals()).unwrap_or_default()
 }
 
-/// Every node takes reads and writes of every key, so each is a master to clients, and none has
-/// replicas to which they could go instead. Which node replicates what is in the sections behind.
-/// A node that is cut off is a replica without a master, which clients leave.
+/// Reports the node as a master without replicas, since every node serves every key. The service's
+/// sections show the real replication. A node that is cut off reports itself as a replica without a
+/// master, so that clients leave it.
 fn replication(shared: &Shared, is_cut_off: bool) -> Lines {
     let mut all = match is_cut_off {
         true => lines(&[("role", "slave"), ("master_link_status", "down")]),
@@ -374,10 +381,10 @@ fn replication(shared: &Shared, is_cut_off: bool) -> Lines {
     all
 }
 
-/// Processor time, from the kernel's count of it.
+/// Returns the process's CPU times from `/proc`.
 fn cpu() -> Lines {
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // Behind the name of the program, which may have spaces in it, and ends with a bracket.
+    // Skip the program's name, which may contain spaces and ends with a parenthesis.
     let fields: Vec<&str> = stat.rsplit(") ").next().unwrap_or_default().split(' ').collect();
     let ticks = rustix::param::clock_ticks_per_second().max(1) as f64;
     let seconds = |at: usize| Some(fields.get(at)?.parse::<f64>().ok()? / ticks);
@@ -406,7 +413,7 @@ mod tests {
     fn sections_are_chosen_by_name_whatever_the_case() {
         let wanted = |words: &[&'static str]| {
             let words: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
-            Wanted::of(&words)
+            Sections::of(&words)
         };
         assert!(wanted(&[]).has("CPU") && wanted(&[]).has("keyspace"));
         assert!(wanted(&["wat", "EVERYTHING"]).has("Keyspace"));
@@ -425,7 +432,7 @@ mod tests {
         assert!(figure(memory(), "used_memory").parse::<u64>().unwrap() > 100_000);
         assert!(figure(memory(), "used_memory_rss").parse::<u64>().unwrap() > 100_000);
         assert!(figure(cpu(), "used_cpu_user").parse::<f64>().unwrap() >= 0.0);
-        assert_eq!(people(1_572_864), "1.50M");
-        assert_eq!(people(1023), "1023B");
+        assert_eq!(human_size(1_572_864), "1.50M");
+        assert_eq!(human_size(1023), "1023B");
     }
 }

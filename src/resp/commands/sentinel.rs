@@ -1,20 +1,17 @@
-//! `SENTINEL`: how client libraries find a node that lives.
+//! `SENTINEL`: lets client libraries find a live node.
 //!
-//! A library that is given several sentinels asks one after the other where the master is, until
-//! one of them answers, and asks again when its connection breaks. Here every node is a door to
-//! every key; so each is its own sentinel, and the master is the node that was asked: a node that
-//! answers lives. A client that lists all nodes as its sentinels therefore moves on to another node
-//! by itself when the one that it talks to dies. Whatever the master is called, the answer is the
-//! same; a client that asks for a list of all masters gets this node under each of
-//! [`memo::MASTERS`].
+//! A library with several sentinels asks each in turn for the master until one answers, and asks
+//! again when its connection breaks. Every node serves every key, so each acts as a sentinel and
+//! names itself as the master. A client that lists all nodes as sentinels thus fails over by
+//! itself. Any master name gets the same answer; a list of all masters shows this node under each
+//! of [`memo::MASTERS`].
 //!
 //! A node that is [cut off](crate::resp::Service::is_cut_off) knows no master, so that the library
 //! asks the next sentinel.
 //!
-//! Addresses are those of the cluster file, host names included, which clients have to be able to
-//! reach; where that says *any address of this machine*, it is the one at which the client is
-//! connected. A library that [subscribes](super::subscribe) to `+switch-master` hears when a node
-//! is gone.
+//! Addresses come from the cluster file, host names included, so clients must be able to reach
+//! them. A wildcard address is replaced by the one to which the client connected. A library that
+//! [subscribes](super::subscribe) to `+switch-master` is notified when a node fails.
 
 use crate::address::Address;
 use crate::resp::command::{Action, Call, Command, CommandResult, HELP, LOCAL};
@@ -23,12 +20,11 @@ use crate::resp::syntax::{Argument, Kind};
 use crate::resp::words::printable;
 use chainring_commands::Reply;
 
+const ROW: Command = Command { flags: LOCAL, group: "sentinel", since: "2.8.4", ..Command::NEW };
+
 pub(super) const SENTINEL: Command = Command {
     name: "SENTINEL",
     arity: -2,
-    flags: LOCAL,
-    group: "sentinel",
-    since: "2.8.4",
     summary: "Lets client libraries find a live node. Each node is its own sentinel and reports \
         itself as the master, for any master name.",
     differs: Some((
@@ -37,41 +33,31 @@ pub(super) const SENTINEL: Command = Command {
          it from each node that is gone",
     )),
     subcommands: &[CKQUORUM, GET_MASTER, MASTER, MASTERS, MYID, REPLICAS, SENTINELS, SLAVES, HELP],
-    run: HELP.run,
-    ..Command::NEW
+    ..ROW
 };
 
 const CKQUORUM: Command = Command {
     name: "CKQUORUM",
     arity: 3,
-    flags: LOCAL,
-    group: "sentinel",
-    since: "2.8.4",
     summary: "Reports the number of usable sentinels: each node counts as one.",
     arguments: &[MASTER_NAME],
     run: quorum,
-    ..Command::NEW
+    ..ROW
 };
 
 const GET_MASTER: Command = Command {
     name: "GET-MASTER-ADDR-BY-NAME",
     arity: 3,
-    flags: LOCAL,
-    group: "sentinel",
-    since: "2.8.4",
     summary: "Returns this node's address from the cluster file, or nil while the node cannot \
         reach a majority.",
     arguments: &[MASTER_NAME],
     run: address,
-    ..Command::NEW
+    ..ROW
 };
 
 const MASTER: Command = Command {
     name: "MASTER",
     arity: 3,
-    flags: LOCAL,
-    group: "sentinel",
-    since: "2.8.4",
     summary: "Describes this node as a master.",
     arguments: &[MASTER_NAME],
     run: |call| {
@@ -81,85 +67,72 @@ const MASTER: Command = Command {
             false => Ok(Action::Reply(master(call, call.words[2]))),
         }
     },
-    ..Command::NEW
+    ..ROW
 };
 
 const MASTERS: Command = Command {
     name: "MASTERS",
     arity: 2,
-    flags: LOCAL,
-    group: "sentinel",
-    since: "2.8.4",
     summary: "Lists this node as a master, under the names `mymaster` and `chainring`.",
     run: masters,
-    ..Command::NEW
+    ..ROW
 };
 
 const MYID: Command = Command {
     name: "MYID",
     arity: 2,
-    flags: LOCAL,
-    group: "sentinel",
     since: "6.2.0",
     summary: "Returns a 40-digit id that changes when this node restarts.",
     run: |call| Ok(Action::Reply(Reply::text(call.shared.memo.run()))),
-    ..Command::NEW
+    ..ROW
 };
 
 const REPLICAS: Command = Command {
     name: "REPLICAS",
     arity: 3,
-    flags: LOCAL,
-    group: "sentinel",
     since: "5.0.0",
     summary: "Returns an empty list: every node is a master.",
     arguments: &[MASTER_NAME],
     run: |_| Ok(Action::Reply(Reply::Array(Vec::new()))),
-    ..Command::NEW
+    ..ROW
 };
 
 const SENTINELS: Command = Command {
     name: "SENTINELS",
     arity: 3,
-    flags: LOCAL,
-    group: "sentinel",
-    since: "2.8.4",
     summary: "Lists the other nodes of the cluster file.",
     arguments: &[MASTER_NAME],
     run: sentinels,
-    ..Command::NEW
+    ..ROW
 };
 
 const SLAVES: Command = Command {
     name: "SLAVES",
     arity: 3,
-    flags: LOCAL,
-    group: "sentinel",
-    since: "2.8.4",
     summary: "The same as SENTINEL REPLICAS.",
     arguments: &[MASTER_NAME],
     run: |_| Ok(Action::Reply(Reply::Array(Vec::new()))),
-    ..Command::NEW
+    ..ROW
 };
 
 const MASTER_NAME: Argument = Argument::new("master-name", Kind::Text);
 
-/// The address of the node that was asked.
+/// Returns the address that this node advertises to the client.
 pub(super) fn own(call: &Call<'_>) -> Address {
     let own = call.service.announced(None).or_else(|| call.service.doors().own.map(Address::from));
-    // The port is the listener's own.
+    // For a wildcard address, use the address and port to which the client connected.
     own.filter(Address::is_specified).unwrap_or_else(|| call.client.local.into())
 }
 
-/// The other nodes that have an address to tell, by number.
+/// Returns the id and address of each other node whose address is not a wildcard.
 pub(super) fn others(call: &Call<'_>) -> Vec<(u32, Address)> {
-    let told = |node, at| call.service.announced(Some(node)).unwrap_or(at);
+    let advertised = |node, at| call.service.announced(Some(node)).unwrap_or(at);
     let others = call.service.doors().others.into_iter();
-    let others = others.map(|(node, at)| (node, told(node, at.into())));
+    let others = others.map(|(node, at)| (node, advertised(node, at.into())));
     others.filter(|(_, address)| address.is_specified()).collect()
 }
 
-/// The connection is one to a sentinel, and may have named its master.
+/// Marks the connection as a Sentinel client's, and records the master name that it uses.
 fn note(call: &mut Call<'_>) {
     call.settings.is_of_sentinel = true;
     if let Some(name) = call.words.get(2) {
@@ -185,7 +158,7 @@ fn masters(call: &mut Call<'_>) -> CommandResult {
     Ok(Action::Reply(Reply::Array(memo::MASTERS.map(|name| master(call, name.as_bytes())).into())))
 }
 
-/// This node, by the name that the client has for its master.
+/// Describes this node as the master called `name`.
 fn master(call: &Call<'_>, name: &[u8]) -> Reply {
     let others = call.service.doors().others.len().to_string();
     let quorum = "1";
@@ -203,7 +176,7 @@ fn master(call: &Call<'_>, name: &[u8]) -> Reply {
     Reply::Map(fields)
 }
 
-/// The other nodes.
+/// Describes the other nodes as sentinels.
 fn sentinels(call: &mut Call<'_>) -> CommandResult {
     note(call);
     let others = others(call).into_iter();

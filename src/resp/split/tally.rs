@@ -95,12 +95,12 @@ impl Tally {
         self.missing -= parts;
     }
 
-    /// Whether further parts need not be sent.
+    /// Returns whether the remaining parts need not be sent.
     pub fn is_given_up(&self) -> bool {
         self.error.is_some() || self.kind.is_read() && self.refused + self.unavailable > 0
     }
 
-    /// Whether each part has its reply or was skipped.
+    /// Returns whether each part has its reply or was skipped.
     pub fn is_whole(&self) -> bool {
         self.missing == 0
     }
@@ -169,7 +169,7 @@ mod tests {
         }
     }
 
-    /// What a reply for several keys must say: every way in which three operations can end.
+    /// Checks the merged reply for every combination of three outcomes.
     #[test]
     fn every_combination_says_what_was_changed_and_what_was_not() {
         let ends = [DONE, REFUSED, UNAVAILABLE, UNKNOWN];
@@ -179,34 +179,34 @@ mod tests {
             let (done, unknown) = (count(&DONE), count(&UNKNOWN));
             let (refused, away) = (count(&REFUSED), count(&UNAVAILABLE));
             for kind in [Kind::Delete, Kind::Set] {
-                let reply_to = reply(kind, &outcomes);
+                let message = reply(kind, &outcomes);
                 let changed = done + unknown > 0;
                 if done == 3 {
                     let whole = [r#"Integer(3)"#, r#"Simple("OK")"#];
-                    assert!(whole.contains(&reply_to.as_str()), "{reply_to}");
+                    assert!(whole.contains(&message.as_str()), "{message}");
                     continue;
                 }
                 assert_eq!(
-                    reply_to.contains("nothing was changed"),
+                    message.contains("nothing was changed"),
                     !changed,
-                    "{outcomes:?} {reply_to}"
+                    "{outcomes:?} {message}"
                 );
-                assert_eq!(reply_to.starts_with("UNKNOWN "), changed, "{outcomes:?} {reply_to}");
+                assert_eq!(message.starts_with("UNKNOWN "), changed, "{outcomes:?} {message}");
                 let again = !changed && refused == 0;
-                assert_eq!(reply_to.starts_with("TRYAGAIN "), again, "{outcomes:?} {reply_to}");
+                assert_eq!(message.starts_with("TRYAGAIN "), again, "{outcomes:?} {message}");
                 if changed {
                     let counts = format!(
                         "of 3 keys: {done} carried out, {} not carried out, {unknown} unknown;",
                         refused + away
                     );
-                    assert!(reply_to.contains(&counts), "{outcomes:?} {reply_to}");
+                    assert!(message.contains(&counts), "{outcomes:?} {message}");
                     let why = format!("({refused} refused: ERR a key is longer");
-                    assert_eq!(reply_to.contains(&why), refused > 0, "{outcomes:?} {reply_to}");
+                    assert_eq!(message.contains(&why), refused > 0, "{outcomes:?} {message}");
                 } else {
                     let which = if refused > 0 { refused } else { away };
                     assert!(
-                        reply_to.contains(&format!("{which} of 3 keys")),
-                        "{outcomes:?} {reply_to}"
+                        message.contains(&format!("{which} of 3 keys")),
+                        "{outcomes:?} {message}"
                     );
                 }
             }
@@ -247,7 +247,7 @@ mod tests {
         assert_eq!((tally.held(), tally.is_given_up()), (1, false));
         tally.take(2, UNAVAILABLE, 1 << 20);
         assert_eq!((tally.held(), tally.is_given_up()), (0, true));
-        // What was asked for already still comes.
+        // Replies to parts that were already sent still arrive.
         tally.take(1, value(), 1 << 20);
         tally.skip(57);
         assert!(tally.is_whole() && tally.held() == 0);

@@ -25,14 +25,14 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 /// How long a round lasts at least.
 const ROUND: Duration = Duration::from_secs(1);
 
-/// A round lasts at least so many times the processor time of its read, up to [`LONGEST`]. A range
-/// costs most to read where much is being written, and clients need the processor most then.
-const THRIFT: u32 = 2000;
-const LONGEST: Duration = Duration::from_secs(10);
+/// A round lasts at least this multiple of its read's CPU time, up to [`MAX_ROUND`]. Reading a
+/// range costs most under heavy writes, which is when clients need the CPU most.
+const CPU_TIME_FACTOR: u32 = 2000;
+const MAX_ROUND: Duration = Duration::from_secs(10);
 
 /// After how many rounds of agreement about its range a dispute is over. One would not do: a write
 /// may hide the bucket that differs.
-const CLEARING: u8 = 5;
+const ROUNDS_TO_CLEAR: u8 = 5;
 
 /// The messages at the address of a node's rollback detector, where auditors send theirs.
 type NodePacket = Packet<witness::Msg>;
@@ -42,11 +42,11 @@ struct Audit<'a> {
     replica: &'a ActorStatus<ChainProtocol>,
     link: AuditLink<Msg>,
     state: AuditorState,
-    /// Of the round under way.
+    /// The view and key range of the current round.
     round: Option<(View, Range)>,
-    /// How many more rounds have to agree before it goes on to the next range.
+    /// Agreeing rounds still needed before the audit moves on from a disputed range.
     disputed: u8,
-    /// The members whose first question it has answered in this round, and whose second.
+    /// The members answered at least once in this round, and those answered twice.
     answered: [BTreeSet<Id>; 2],
 }
 
@@ -67,7 +67,8 @@ pub(super) async fn run(
                 audit.answered = Default::default();
                 if Instant::now() >= next {
                     let took = audit.next_round().await.unwrap_or_default();
-                    next = Instant::now() + LONGEST.min(took * THRIFT).saturating_sub(ROUND);
+                    let length = MAX_ROUND.min(took * CPU_TIME_FACTOR);
+                    next = Instant::now() + length.saturating_sub(ROUND);
                 }
             }
             Some((src, bytes)) = audit.link.heard.recv() => {
@@ -80,8 +81,8 @@ pub(super) async fn run(
 }
 
 impl Audit<'_> {
-    /// Ends the round under way, and begins another one if there are other members. Returns the
-    /// processor time of its read.
+    /// Ends the current round, and starts another if there are other members. Returns the CPU time
+    /// spent reading the new range.
     async fn next_round(&mut self) -> Option<Duration> {
         let after = self.end_round();
         let snapshot = self.snapshot().await?;
@@ -92,29 +93,29 @@ impl Audit<'_> {
             return None;
         }
         let read = move || {
-            let began = processor_time();
+            let began = cpu_time();
             let read = Range::next(&snapshot.store, number, snapshot.committed, after);
-            (read, processor_time().saturating_sub(began))
+            (read, cpu_time().saturating_sub(began))
         };
-        // A damaged page unwinds that thread. The store's own checks end the node for it.
+        // A damaged page panics the reading thread. The store's own checks then stop the node.
         let ((range, digests), took) = spawn_blocking(read).await.ok()?;
         for other in &others {
             let (epoch, Range { seed: round, committed, after, upto }) =
                 (view.epoch, range.clone());
             self.send(*other, Extension::AuditQuestion { epoch, round, committed, after, upto });
         }
-        self.tell_auditor(own, audit::Msg::Round { number, others, digests });
+        self.deliver(own, audit::Msg::Round { number, others, digests });
         self.round = Some((view, range));
         Some(took)
     }
 
-    /// Shows what the round has found, and returns the key after which the next one begins.
+    /// Publishes the round's result, and returns the key after which the next round starts.
     fn end_round(&mut self) -> Option<Key> {
         let (round, finding) = (self.round.take(), self.state.finding());
         let was_disputed = self.disputed > 0;
         self.disputed = match (&round, finding) {
             (None, _) => 0,
-            (Some(_), Finding::Disputed | Finding::Outvoted) => CLEARING,
+            (Some(_), Finding::Disputed | Finding::Outvoted) => ROUNDS_TO_CLEAR,
             (Some(_), Finding::Agreed) => self.disputed.saturating_sub(1),
             (Some(_), _) => self.disputed,
         };
@@ -134,8 +135,8 @@ impl Audit<'_> {
                 self.answer(src, epoch, Range { seed, committed, after, upto }).await;
             }
             Extension::AuditAnswer { round: number, digests } if digests.len() == BUCKETS => {
-                self.tell_auditor(src, audit::Msg::Answer { number, digests });
-                // Without coordinators it could not leave the chain and join again.
+                self.deliver(src, audit::Msg::Answer { number, digests });
+                // A resync needs coordinators, because the replica must leave the chain and rejoin.
                 let resyncs = |(view, _): &mut (View, Range)| {
                     self.state.finding() == Finding::Outvoted && !view.coordinators.is_empty()
                 };
@@ -148,7 +149,8 @@ impl Audit<'_> {
         }
     }
 
-    /// Answers a member at most twice a round: its rounds are as long, but not in step.
+    /// Sends a member the digests of a range, at most twice per round: the member's rounds have the
+    /// same length but another phase.
     async fn answer(&mut self, src: Id, epoch: u64, range: Range) -> Option<()> {
         self.answered.iter_mut().find(|answered| !answered.contains(&src))?.insert(src);
         let snapshot = self.snapshot().await?;
@@ -162,13 +164,14 @@ impl Audit<'_> {
         Some(())
     }
 
-    /// A replica of an idle chain without coordinators takes no step, and gives none.
+    /// Waits for a snapshot from the replica's next step. Times out in an idle chain without
+    /// coordinators, whose replicas take no steps.
     async fn snapshot(&mut self) -> Option<Box<Snapshot>> {
         let lookout = self.replica.status().lookout;
         timeout(ROUND / 2, lookout.snapshot()).await.ok()?
     }
 
-    fn tell_auditor(&mut self, src: Id, msg: audit::Msg) {
+    fn deliver(&mut self, src: Id, msg: audit::Msg) {
         let mut state = Cow::Owned(std::mem::take(&mut self.state));
         Auditor::default().on_msg(self.replica.config.id, &mut state, src, msg, &mut Out::new());
         self.state = state.into_owned();
@@ -189,8 +192,8 @@ impl Audit<'_> {
     }
 }
 
-/// How long this thread has computed.
-fn processor_time() -> Duration {
+/// Returns the CPU time that this thread has used.
+fn cpu_time() -> Duration {
     clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }
 
@@ -203,7 +206,7 @@ fn dispute() -> String {
     )
 }
 
-/// Adds what the audit has found.
+/// Adds the audit's problems and warnings to `health`.
 pub(super) fn health(node: &Context<ChainProtocol>, health: &mut NodeHealth) {
     let Some(replica) = node.board.with_role(Role::Replica).next() else { return };
     let status = replica.status();

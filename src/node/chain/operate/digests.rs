@@ -13,20 +13,20 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 /// and a batch has many writes. This many digests still fit into one datagram.
 pub(super) const BUCKETS: usize = 128;
 
-/// How many rows a range has at the most.
-const ROWS: usize = 4096;
+/// Maximum number of rows in a range.
+const MAX_ROWS: usize = 4096;
 
 /// After how many bytes of keys and values a range ends.
-const BYTES: usize = 1 << 20;
+const MAX_BYTES: usize = 1 << 20;
 
 /// How many rows are read at a time: values may be long.
 const PAGE: usize = 16;
 
-/// By how many entries a member may be ahead of a question, and still answer it.
-const AHEAD: u64 = 16_384;
+/// Maximum number of log entries by which a member may be ahead of the asker and still answer.
+const MAX_ENTRIES_AHEAD: u64 = 16_384;
 
-/// How many rows those entries may have written together.
-const WRITTEN: usize = 1 << 17;
+/// Maximum number of rows written since the asker's commit index for a member to answer.
+const MAX_ROWS_WRITTEN: usize = 1 << 17;
 
 /// A range of data rows as of one commit index. Its bounds are [`Key::Data`].
 #[derive(Clone, Debug)]
@@ -34,14 +34,15 @@ pub(super) struct Range {
     /// Decides which key goes into which bucket.
     pub seed: u64,
     pub committed: u64,
-    /// It begins after this key; with the first key where there is none.
+    /// Exclusive lower bound, or `None` to start at the first key.
     pub after: Option<Key>,
-    /// It ends with this key; with the last key where there is none.
+    /// Inclusive upper bound, or `None` to end at the last key.
     pub upto: Option<Key>,
 }
 
 impl Range {
-    /// The next range after a key, and its digests, in a store that has committed so far.
+    /// Returns the range that starts after `after`, and its digests. `committed` is the store's
+    /// commit index.
     pub fn next(
         store: &impl Store<Key, Row>,
         seed: u64,
@@ -54,9 +55,10 @@ impl Range {
         (Range { upto, ..range }, digests.into_iter().flatten().collect())
     }
 
-    /// The digests of this range in a store that has committed as far, or further; none of a bucket
-    /// that has been written since. `None` if the store cannot tell which those are, or if that is
-    /// all of them.
+    /// Computes this range's digests in a store whose commit index is at least the range's.
+    ///
+    /// A bucket written since then has no digest. Returns `None` if the log cannot show which
+    /// buckets were written, or if all were.
     pub fn digests(
         &self,
         store: &impl Store<Key, Row>,
@@ -67,7 +69,10 @@ impl Range {
         };
         let is_ordered = self.upto.is_none() || self.after < self.upto;
         let ahead = committed.checked_sub(self.committed)?;
-        if ahead > AHEAD || !is_ordered || !self.after.iter().chain(&self.upto).all(fits) {
+        if ahead > MAX_ENTRIES_AHEAD
+            || !is_ordered
+            || !self.after.iter().chain(&self.upto).all(fits)
+        {
             return None;
         }
         let mut digests = vec![Some(0); BUCKETS];
@@ -80,7 +85,7 @@ impl Range {
                     digests[self.bucket(key).0] = None;
                 }
             }
-            if written > WRITTEN || digests.iter().all(Option::is_none) {
+            if written > MAX_ROWS_WRITTEN || digests.iter().all(Option::is_none) {
                 return None;
             }
         }
@@ -93,24 +98,25 @@ impl Range {
         self.after.as_ref() < Some(key) && self.upto.as_ref().is_none_or(|upto| key <= upto)
     }
 
-    /// The bucket of a key, and the hash of the key and its table.
+    /// Returns a key's bucket, and the hash of the key and its table.
     fn bucket(&self, key: &kv::Key) -> (usize, u64) {
         let hash = xxh3_64_with_seed(key, self.seed.wrapping_add(key.table() as u64));
         ((hash % BUCKETS as u64) as usize, hash)
     }
 
-    /// Adds rows to the buckets that have a digest. Returns the last key if a bound has ended that.
+    /// Hashes rows into the buckets that have a digest. Returns the last key if it stopped at
+    /// [`MAX_ROWS`] or [`MAX_BYTES`].
     fn add_rows(&self, store: &impl Store<Key, Row>, digests: &mut [Option<u64>]) -> Option<Key> {
         let (mut rows, mut bytes) = (0, 0);
         let all = rows_after(store, self.after.clone());
-        for (place, row) in all.take_while(|(place, _)| self.contains(place)) {
-            let (Key::Data(key), Row::Data { value, .. }) = (&place, row) else { continue };
+        for (row_key, row) in all.take_while(|(row_key, _)| self.contains(row_key)) {
+            let (Key::Data(key), Row::Data { value, .. }) = (&row_key, row) else { continue };
             let (bucket, hash) = self.bucket(key);
             if let Some(digest) = &mut digests[bucket] {
                 *digest = digest.wrapping_add(xxh3_64_with_seed(&value, hash));
                 (rows, bytes) = (rows + 1, bytes + key.len() + value.len());
-                if rows >= ROWS || bytes >= BYTES {
-                    return Some(place);
+                if rows >= MAX_ROWS || bytes >= MAX_BYTES {
+                    return Some(row_key);
                 }
             }
         }
@@ -118,8 +124,8 @@ impl Range {
     }
 }
 
-/// The data rows after a key: clients' plain keys, and then the machine's tables. Other rows stand
-/// between the two, and behind them.
+/// Iterates over the data rows after a key: plain keys, then the state machine's tables. Skips the
+/// other rows that sort between and after them.
 fn rows_after(
     store: &impl Store<Key, Row>,
     after: Option<Key>,
@@ -163,7 +169,7 @@ mod tests {
         store
     }
 
-    /// How many buckets differ, and how many are left out.
+    /// Counts the buckets that differ, and those without a digest.
     fn compare(own: &[u64], theirs: &[Option<u64>]) -> (usize, usize) {
         let differ = own.iter().zip(theirs).filter(|(own, it)| it.is_some_and(|it| it != **own));
         (differ.count(), theirs.iter().filter(|it| it.is_none()).count())
@@ -172,8 +178,8 @@ mod tests {
     #[test]
     fn ranges_are_bounded_and_follow_each_other() {
         for (store, ends) in [
-            (store(ROWS + 1, 1), [Some("04095"), None]),
-            (store(3, BYTES / 2), [Some("00001"), None]),
+            (store(MAX_ROWS + 1, 1), [Some("04095"), None]),
+            (store(3, MAX_BYTES / 2), [Some("00001"), None]),
         ] {
             let mut after = None;
             for end in ends {
@@ -214,7 +220,7 @@ mod tests {
         let at = |table, key: &str| kv::Key::of(table, key.as_bytes().into());
         let row = |value: &[u8]| Row::Data { index: 1, value: value.to_vec().into() };
         let mut sound = store(3, 1);
-        sound.put(Key::Data(at(Table::Keys, "a")), row(&[0; BYTES]));
+        sound.put(Key::Data(at(Table::Keys, "a")), row(&[0; MAX_BYTES]));
         sound.put(Key::Data(at(Table::Parts, "a")), row(b"1"));
         sound.put(Key::Tombstone(at(Table::Parts, "b")), Row::Tombstone { index: 1 });
         let (first, _) = Range::next(&sound, 1, 7, None);
@@ -228,7 +234,7 @@ mod tests {
         let mut other = sound;
         other.put(Key::Data(at(Table::Parts, "a")), row(b"2"));
         assert_eq!(compare(&own, &range.digests(&other, 7).unwrap()), (1, 0));
-        // A batch has written it, and a row before the range.
+        // Log a batch that wrote the differing row and a row before the range.
         let id = OpId { gateway: 4.into(), incarnation: 1, lane: 0, seq: 1 };
         let writes = [Table::Keys, Table::Parts].map(|table| (at(table, "a"), None));
         let op = kv::Op::of_effects(kv::Effects::new(writes.into(), 0, Vec::new()));

@@ -1,4 +1,4 @@
-//! What is said to a chain's coordinators on an operator's behalf.
+//! Handles an operator's requests to force-remove members and to re-bootstrap a chain.
 
 use crate::node::board::ActorStatus;
 use crate::node::chain::ChainProtocol;
@@ -12,16 +12,16 @@ use std::collections::BTreeSet;
 /// Tells the coordinators of this node's chain that these members will never come back.
 ///
 /// # Errors
-/// When that cannot be: a sentence.
+/// When the epoch is not current, or the named replicas cannot be removed.
 pub(super) fn order(
     node: &Context<ChainProtocol>,
     epoch: u64,
     named: &[u32],
 ) -> Result<(), String> {
-    let place = (node.node.chain as usize).saturating_sub(1);
-    let door = node.doors.get(place).ok_or("the node has no gateway")?; // every node has one
+    let index = (node.node.chain as usize).saturating_sub(1);
+    let door = node.doors.get(index).ok_or("the node has no gateway")?; // every node has one
     let view = node
-        .gateway(place)
+        .gateway(index)
         .and_then(ActorStatus::view)
         .ok_or("the node's gateway has not started")?;
     if view.coordinators.is_empty() {
@@ -35,8 +35,8 @@ pub(super) fn order(
         ));
     }
     let lost: BTreeSet<_> = named.iter().map(|id| Id::from(*id as usize)).collect();
-    if let Some(stranger) = lost.iter().find(|id| !view.chain.contains(id)) {
-        return Err(format!("{stranger} is not the replica of a member of the chain"));
+    if let Some(non_member) = lost.iter().find(|id| !view.chain.contains(id)) {
+        return Err(format!("{non_member} is not the replica of a member of the chain"));
     }
     if lost.is_empty() || view.chain.iter().all(|member| lost.contains(member)) {
         return Err("name the replicas to remove: at least one member of the chain, and not all"
@@ -55,14 +55,14 @@ pub(super) fn order(
     Ok(())
 }
 
-/// Tells this node's replica that the chain is to begin anew from what it holds. It decides whether
-/// that can be, and tells the coordinators, which decide in turn.
+/// Asks this node's replica to re-bootstrap the chain from its data. The replica checks the request
+/// and forwards it to the coordinators, which check it again.
 ///
 /// # Errors
-/// When that cannot be: a sentence.
-pub(super) fn begin_anew(node: &Context<ChainProtocol>, epoch: u64) -> Result<(), String> {
-    let place = (node.node.chain as usize).saturating_sub(1);
-    let door = node.doors.get(place).ok_or("the node has no gateway")?; // every node has one
+/// When the epoch is not current, or the chain cannot be re-bootstrapped from this node.
+pub(super) fn rebootstrap(node: &Context<ChainProtocol>, epoch: u64) -> Result<(), String> {
+    let index = (node.node.chain as usize).saturating_sub(1);
+    let door = node.doors.get(index).ok_or("the node has no gateway")?; // every node has one
     let actor = node.board.with_role(Role::Replica).next().ok_or("the node has no replica")?;
     let view = actor.view().ok_or("the node's replica has not started")?;
     let replica = node.node.replica();

@@ -1,5 +1,5 @@
-//! What a node of a chain says aloud in its log: that there are few copies, that no coordinator
-//! decides, that timeouts are too short. It tells, and changes nothing.
+//! Logs a chain's warnings: too few copies, no majority of coordinators, stalled writes, and
+//! timeouts that are too short.
 
 use crate::node::chain::ChainProtocol;
 use crate::node::operate::Context;
@@ -9,36 +9,34 @@ use stateright::actor::Id;
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-/// How often it looks: as often as all else that looks at something, so that a node wakes up for
-/// all of it at once.
-const LOOK: Duration = Duration::from_secs(1);
+/// Interval of the checks. It equals that of the node's other checks, so one wakeup serves all.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// For how long a member is without a lease before that is said: longer than any change of a view
-/// takes.
+/// Time without a lease before a member warns. It is longer than any view change.
 const LEASELESS: Duration = Duration::from_secs(5);
 
-/// How long the same is not said again.
-const AGAIN: Duration = Duration::from_secs(60);
+/// Minimum time between two warnings about a missing lease.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// How many false suspicions in a row are worth a word.
-const WRONG: u64 = 3;
+/// Number of new false suspicions that triggers a warning.
+const FALSE_SUSPICIONS: u64 = 3;
 
-/// At how many looks in a row writes wait and none is committed before that is said.
-const STALLED: u32 = 4;
+/// Number of consecutive checks with pending writes and no commit that triggers a warning.
+const STALLED_CHECKS: u32 = 4;
 
-/// What was said, and what was seen.
+/// State kept between checks, so that warnings are not repeated.
 #[derive(Default)]
-struct Notes {
+struct Warnings {
     leaseless: Option<Instant>,
-    said_leaseless: Option<Instant>,
-    few: Option<u64>,
+    lease_warned_at: Option<Instant>,
+    degraded_epoch: Option<u64>,
     wrong: u64,
-    /// The committed index, and at how many looks in a row writes have waited behind it.
+    /// The commit index, and the number of consecutive checks that found writes pending at it.
     waiting: (u64, u32),
 }
 
-/// Looks again and again; ends with the node.
-pub(super) async fn tell(node: &Context<ChainProtocol>) {
+/// Runs the checks periodically until the node stops.
+pub(super) async fn run(node: &Context<ChainProtocol>) {
     let chain = node.node.chain;
     let copies = node.with_roster(|cluster| cluster.copies(chain));
     if copies == 1 {
@@ -48,39 +46,39 @@ pub(super) async fn tell(node: &Context<ChainProtocol>) {
              then on one disk"
         );
     }
-    let mut look = interval(LOOK);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut notes = Notes::default();
+    let mut ticks = interval(CHECK_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut warnings = Warnings::default();
     loop {
-        look.tick().await;
-        notes.leases(node);
-        notes.copies(node, copies);
-        // Where a chain stands still, suspicions are a result of that.
-        if !notes.stalls(node) {
-            notes.suspicions(node);
+        ticks.tick().await;
+        warnings.leases(node);
+        warnings.copies(node, copies);
+        // A stalled chain causes suspicions, so they do not show that timeouts are too short.
+        if !warnings.stalls(node) {
+            warnings.suspicions(node);
         }
     }
 }
 
-impl Notes {
-    /// A member that lives and has no lease for long hears no majority of the coordinators.
+impl Warnings {
+    /// Warns if this member has long had no lease, and so reaches no majority of coordinators.
     fn leases(&mut self, node: &Context<ChainProtocol>) {
         let Some(actor) = node.board.with_role(Role::Replica).next() else { return };
         let Some(view) = actor.view() else { return };
         let needs = view.chain.contains(&actor.config.id) && !view.coordinators.is_empty();
         if !needs || actor.status().lease {
-            if self.said_leaseless.take().is_some() && needs {
+            if self.lease_warned_at.take().is_some() && needs {
                 tracing::info!("a majority of the chain's coordinators is reachable again");
             }
             self.leaseless = None;
             return;
         }
         let since = *self.leaseless.get_or_insert_with(Instant::now);
-        let is_said = self.said_leaseless.is_some_and(|said| said.elapsed() < AGAIN);
-        if since.elapsed() < LEASELESS || is_said {
+        let has_warned = self.lease_warned_at.is_some_and(|at| at.elapsed() < REPEAT_INTERVAL);
+        if since.elapsed() < LEASELESS || has_warned {
             return;
         }
-        self.said_leaseless = Some(Instant::now());
+        self.lease_warned_at = Some(Instant::now());
         tracing::warn!(
             coordinators = coordinators(node, &view),
             "no majority of the chain's coordinators has answered for {} s: linearizable reads \
@@ -90,13 +88,13 @@ impl Notes {
         );
     }
 
-    /// A chain of fewer members than copies are to be kept takes no writes, or does by an
-    /// operator's word.
+    /// Warns once per epoch if the chain has fewer members than `min-copies`.
     fn copies(&mut self, node: &Context<ChainProtocol>, copies: usize) {
         let Some(actor) = node.board.with_role(Role::Replica).next() else { return };
         let Some(view) = actor.view() else { return };
-        let few = (view.chain.len() < copies && !view.chain.is_empty()).then_some(view.epoch);
-        if few.is_some() && few != self.few {
+        let degraded_epoch =
+            (view.chain.len() < copies && !view.chain.is_empty()).then_some(view.epoch);
+        if degraded_epoch.is_some() && degraded_epoch != self.degraded_epoch {
             let (members, epoch) = (view.chain.len(), view.epoch);
             if view.has_copies(copies) {
                 tracing::warn!(
@@ -114,10 +112,10 @@ impl Notes {
                 );
             }
         }
-        self.few = few;
+        self.degraded_epoch = degraded_epoch;
     }
 
-    /// Whether this member has had writes since the last look, and committed none.
+    /// Returns whether writes are pending with no commit since the last check. Warns if that lasts.
     fn stalls(&mut self, node: &Context<ChainProtocol>) -> bool {
         let Some(actor) = node.board.with_role(Role::Replica).next() else { return false };
         let is_member = actor.view().is_some_and(|view| view.chain.contains(&actor.config.id));
@@ -125,21 +123,21 @@ impl Notes {
         let (committed, received) = (status.committed, status.received);
         let waits = is_member && received > committed && committed == self.waiting.0;
         self.waiting = (committed, if waits { self.waiting.1.saturating_add(1) } else { 0 });
-        if self.waiting.1 == STALLED {
+        if self.waiting.1 == STALLED_CHECKS {
             tracing::warn!(committed, received, "writes are stalled: the chain commits nothing");
         }
         waits
     }
 
-    /// A coordinator whose suspicions are false again and again has timeouts that are too short for
-    /// the machine.
+    /// Warns if this node's coordinator keeps suspecting live members, which means that its
+    /// timeouts are too short for the machines.
     fn suspicions(&mut self, node: &Context<ChainProtocol>) {
         let Some(actor) = node.coordinator() else { return };
         let (wrong, doubt) = {
             let status = actor.status();
             (status.wrong, status.doubt)
         };
-        if wrong >= self.wrong + WRONG {
+        if wrong >= self.wrong + FALSE_SUSPICIONS {
             self.wrong = wrong;
             let suspect = node.with_roster(|cluster| cluster.timeouts.views().suspect.start);
             tracing::warn!(
@@ -154,7 +152,7 @@ impl Notes {
     }
 }
 
-/// The nodes of a view's coordinators, as people number them.
+/// Formats a view's coordinators as `node 1, node 2`.
 fn coordinators(node: &Context<ChainProtocol>, view: &View) -> String {
     let node_of = |id: &Id| {
         node.with_roster(|cluster| {
