@@ -6,10 +6,10 @@
 //! passes them to its *successor*, and an update is *committed* when every replica has it. The
 //! *tail* is the first to know that. It replies, and acknowledgements travel back up.
 //!
-//! What differs from the paper: there a replica that fails never comes back, so it has an update as
-//! soon as it has received it. Here replicas come back with their disks, so a replica has an update
-//! when its disk has it. A write should not wait for one disk after the other. So updates travel
-//! ahead of the disks, and word of the disks follows them.
+//! In the paper a failed replica never returns, so it has an update as soon as it has received it.
+//! Here replicas restart with their disks, so an update counts only once it is synced. A write
+//! should not wait for one disk after the other. So updates are forwarded before they are synced,
+//! and confirmations of the syncs follow them.
 //!
 //! # Batches
 //!
@@ -26,7 +26,7 @@
 //!
 //! | message | from → to | purpose | source |
 //! |---|---|---|---|
-//! | [`Opened`](Msg::Opened) | gateway → client | a gateway has started; what was under way through it is unknown | |
+//! | [`Opened`](Msg::Opened) | gateway → client | a gateway has started; requests that were in flight have an unknown outcome | |
 //! | [`Invoke`](Msg::Invoke) / [`Return`](Msg::Return) | client ↔ gateway | a request and its outcome | |
 //! | [`WriteBatch`, `ReadBatch`, `Request`](Msg::Request) | gateway → head (writes), any replica (reads); replica → tail (dirty reads) | a batch, or one operation | OSDI '04 §3, ATC '09 §2.3 |
 //! | [`Reply`](Msg::Reply) | tail (writes), any replica (reads), head (duplicates) → gateway | its outcome | OSDI '04 §3 |
@@ -41,19 +41,18 @@
 //! | [`Committed`](Msg::Durable) | member → head | how far it has committed, and in which term | |
 //! | [`DataDiverged`](Msg::Resumed) | auditor → its replica | its data differs from that of a majority | |
 //! | [`Join`, `Leave`, `Rebootstrap`](Msg::Views) | operator → replica | be in the chain; leave it; start it again from this data | |
-//! | [`Scan`](Msg::Scan) / [`Scanned`](Msg::Scanned) | client ↔ replica | a page of keys, as of one moment | ATC '09 §2.3, for a stretch of keys |
-//! | [`ScanFor`](Msg::ScanFor) | replica → tail | the same, of a stretch with a dirty key | |
-//! | [`Fetch`](Msg::Fetch) / [`Rows`](Msg::Rows) | learner ↔ tail | the tail's rows, part after part | OSDI '04 §3.3, "extending a chain" |
+//! | [`Scan`](Msg::Scan) / [`Scanned`](Msg::Scanned) | client ↔ replica | a consistent page of keys | ATC '09 §2.3, for a range of keys |
+//! | [`ScanFor`](Msg::ScanFor) | replica → tail | forwards a scan whose range has a dirty key | |
+//! | [`Fetch`](Msg::Fetch) / [`Rows`](Msg::Rows) | learner ↔ tail | the tail's rows, page by page | OSDI '04 §3.3, "extending a chain" |
 //! | [`Caught`](Msg::Caught) / [`Changes`](Msg::Changes) | learner ↔ tail | what the tail has committed meanwhile | |
-//! | [`Resume`](Msg::Resume) / [`Resumed`](Msg::Resumed) | learner ↔ tail | whether that suffices, for a member that returns | |
-//! | [`Views`](Msg::Views) | replica, gateway ↔ coordinator | which view holds; which members live, may answer reads, want to join, are ready: the table of [`coordinator`] | OSDI '04 §3.1 |
+//! | [`Resume`](Msg::Resume) / [`Resumed`](Msg::Resumed) | learner ↔ tail | whether a returning member can skip the full copy | |
+//! | [`Views`](Msg::Views) | replica, gateway ↔ coordinator | views, heartbeats, leases and reports: see [`coordinator`] | OSDI '04 §3.1 |
 //!
-//! Messages may be lost, duplicated and reordered. Only a replica's messages to itself arrive
-//! surely, while it lives. `Update` and `Durable` carry the [`Term`] of the head that speaks,
-//! `Missing`, `Ack` and `CommitQuery` the epoch of their sender's view, and a replica takes them
-//! only in that same epoch. The messages between a learner and its tail carry the epoch that named
-//! the learner. Requests, replies and listings carry none: a replica answers by the view that it
-//! has.
+//! Messages may be lost, duplicated and reordered. Only a replica's messages to itself are
+//! reliable, until it crashes. `Update` and `Durable` carry the head's [`Term`], `Missing`, `Ack`
+//! and `CommitQuery` the epoch of their sender's view, and a replica accepts them only in that same
+//! epoch. The messages between a learner and its tail carry the epoch that named the learner.
+//! Requests, replies and listings carry none: a replica answers by the view that it has.
 //!
 //! # One write
 //!
@@ -61,17 +60,17 @@
 //!    head.
 //! 2. The head executes it, appends the effects to its log, sends an `Update` to its successor,
 //!    *and then* waits for its disk (`Synced`).
-//! 3. Each replica does the same, at the same index, until the tail has it. All disks sync side by
-//!    side.
+//! 3. Each replica does the same, at the same index, until the tail has it. All disks sync in
+//!    parallel.
 //! 4. When the head's disk has the entry, it says so to its successor (`Durable`). Each replica
 //!    passes that on when its own disk has the entry, too.
-//! 5. The tail has heard that every disk before it has the entry, and its own has: it is committed.
+//! 5. Once the tail knows that all disks have the entry, including its own, the entry is committed.
 //!    The tail applies it, sends the `Reply` to the gateway and an `Ack` to its predecessor.
 //! 6. Each replica that gets the `Ack` applies the entry, trims its log, and acknowledges in turn.
 //!
-//! After step 4 nothing waits for a disk: a committed entry is in every log, so no crash takes it
-//! back. `replica/updates.rs` says what that takes, and [`leaves_at_once`] which messages it is
-//! about.
+//! After step 4 nothing waits for a disk: a committed entry is in every log, so no crash loses it.
+//! `replica/updates.rs` has the rules behind this, and [`leaves_at_once`] lists the messages that
+//! do not wait for a sync.
 //!
 //! [`OpId`]: crate::kv::OpId
 //! [`coordinator`]: crate::coordinator

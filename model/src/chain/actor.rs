@@ -21,9 +21,9 @@ use std::ops::Bound;
 pub enum ChainActor<S, M = Intact> {
     /// A member of the chain.
     Replica(Replica<S, M>),
-    /// Where operations come in.
+    /// The entry point for clients' requests.
     Gateway(Gateway<S, M>),
-    /// A coordinator: one of those that decide views.
+    /// One of the actors that decide views.
     Coordinator(Coordinator<View, Nested<S>, M>),
     /// A client of a gateway, in models.
     Script(Script),
@@ -36,21 +36,21 @@ pub enum ChainActor<S, M = Intact> {
     reason = "there is one of these an actor, and it is not moved about"
 )]
 pub enum ChainState<S> {
-    /// Of an actor that refused to start without its store, of one that is down, and of a replica
-    /// that has found out that its disk went back in time.
+    /// An actor that is down or refused to start without its store, or a replica that has detected
+    /// a rollback of its disk.
     Stopped,
-    /// Of a replica.
+    /// A replica's state.
     Replica(ReplicaState<S>),
-    /// Of a gateway.
+    /// A gateway's state.
     Gateway(GatewayState<S>),
-    /// Of a coordinator.
+    /// A coordinator's state.
     Coordinator(CoordinatorState<View, Report, Nested<S>>),
-    /// Of a script.
+    /// A scripted client's state.
     Script(ScriptState),
 }
 
 impl<S> ChainState<S> {
-    /// The newest view that the actor knows, if it follows views.
+    /// Returns the newest view that the actor knows, if it follows views.
     pub fn view(&self) -> Option<&View> {
         match self {
             ChainState::Replica(replica) => Some(&replica.view),
@@ -61,13 +61,12 @@ impl<S> ChainState<S> {
     }
 }
 
-/// Whether a message of a chain's actor leaves at once.
+/// Tells whether a message may be sent before its sender's saves are synced.
 ///
-/// - An `Update` may tell of an entry before the disk has it: the receiver can live with another
-///   entry at that index.
-/// - A committed entry is in every log, so no crash takes it back. Nor does a crash take back what
-///   the disks already have, which a `Durable` tells the successor.
-/// - `Synced` waits: by it a replica learns that its disk has the entry.
+/// - An `Update` may carry an unsynced entry, because the receiver can replace that entry later.
+/// - An `Ack` or a `Reply` concerns committed entries, and a `Durable` synced ones. No crash loses
+///   either.
+/// - `Synced` waits, because its arrival tells a replica that its disk has the entry.
 pub fn leaves_at_once(src: Id, dst: Id, msg: &Msg) -> bool {
     match msg {
         Msg::Update(_)
@@ -77,7 +76,8 @@ pub fn leaves_at_once(src: Id, dst: Id, msg: &Msg) -> bool {
         | Msg::Scanned(_)
         | Msg::ScanFor(_) => true,
         Msg::Durable(_) => !encoding::is_synced(src, dst, msg),
-        // From a replica. A gateway's start has to be durable before the gateway asks for anything.
+        // A gateway's own requests wait, because its incarnation has to be durable before it is
+        // used.
         Msg::Request(Request { id, .. }) | Msg::Reply(Reply { id, .. }) => src != id.gateway,
         Msg::Opened(_)
         | Msg::Invoke(_)
@@ -94,9 +94,9 @@ pub fn leaves_at_once(src: Id, dst: Id, msg: &Msg) -> bool {
     }
 }
 
-/// Whether receiving a message is a barrier for a chain's actor. Two messages are: a new view,
-/// which may change the head or the tail, and the `Caught` at which a tail hands over to its
-/// learner.
+/// Tells whether the step that handles a message is a [barrier](crate::release). Two messages cause
+/// one: a new view, which may change the head or the tail, and the `Caught` at which a tail hands
+/// over to its learner.
 pub fn is_barrier(msg: &Msg) -> bool {
     matches!(msg, Msg::Views(coordinator::Msg::Install(_)) | Msg::Caught(Caught { done: true, .. }))
 }
@@ -135,7 +135,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Release for ChainActor<S, M> {
 }
 
 impl<S, M: Mechanisms> Keeps<Mechanism> for ChainActor<S, M> {
-    /// Asks a replica. No other actor has a mutant of its release rules.
+    /// Delegates to the replica, the only actor whose release rules have mutants.
     fn keeps(&self, mechanism: Mechanism) -> bool {
         !matches!(self, ChainActor::Replica(replica) if !replica.keeps(mechanism))
     }
@@ -180,7 +180,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Actor for ChainActor<S, M> {
                 if replica.detects_rollback(id, part, src, &msg) {
                     return *state = Cow::Owned(ChainState::Stopped);
                 }
-                // A read changes nothing, and need not take the state out and put it back.
+                // A read changes nothing, so it skips the cost of moving the state out and back.
                 if matches!(msg, Message::ReadBatch(_) | Message::Read(_)) {
                     return replica.on_msg(id, &mut Cow::Borrowed(part), src, msg, out);
                 }
@@ -335,7 +335,7 @@ mod tests {
         );
     }
 
-    /// Else the disks of a chain would sync one after the other.
+    /// Otherwise the disks of a chain would sync one after the other.
     #[test]
     fn what_a_replica_tells_others_of_a_write_waits_for_no_disk() {
         let actor: Tested = ChainActor::Replica(Replica::new(Timeouts::default()));

@@ -9,7 +9,7 @@
 //! 2. They [answer](Msg::Answer) for the same commit index. A member that is further on leaves out
 //!    the buckets that later entries have touched.
 //! 3. If a majority of the members agrees on another digest of some bucket, this member is
-//!    [outvoted](Finding::Outvoted). It is told to [`resync`].
+//!    [outvoted](Finding::Outvoted), and is told to [`resync`].
 //! 4. If digests differ and none has a majority, as with two members, no member can tell which is
 //!    right. That is [disputed](Finding::Disputed), and reported to the operator.
 //!
@@ -21,42 +21,42 @@ use stateright::actor::{Actor, Id, Out};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// The message by which a member is told, under its own id, that it was outvoted in this epoch. It
-/// stops serving, leaves the chain, and joins again with a full copy.
+/// Returns the message that tells a member that it was outvoted in `epoch`. Send it under the
+/// member's own id. The member stops serving, leaves the chain, and rejoins with a full copy.
 pub fn resync(epoch: u64) -> super::Msg {
     Message::DataDiverged { epoch }.encode()
 }
 
-/// What an auditor hears.
+/// A message to an auditor.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Msg {
-    /// When its own node begins a round. An auditor takes this under its own id only.
+    /// The auditor's node begins a round. Accepted only from the auditor's own id.
     Round {
-        /// No other round of this member has the same, in any start.
+        /// Round number, unique for this member even across restarts.
         number: u64,
         /// The other members.
         others: Vec<Id>,
-        /// Of each bucket.
+        /// This member's digest of each bucket.
         digests: Vec<u64>,
     },
-    /// When another member answers.
+    /// Another member's digests for a round.
     Answer {
-        /// Of the round.
+        /// Number of the round that is answered.
         number: u64,
-        /// Of each bucket, unless that has changed since the round's commit index.
+        /// Digest of each bucket, or `None` if it has changed since the round's commit index.
         digests: Vec<Option<u64>>,
     },
 }
 
-/// What a round has shown, from the best to the worst.
+/// The result of an audit round, ordered from best to worst.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 #[non_exhaustive]
 pub enum Finding {
     /// No bucket could be judged yet.
     #[default]
     Open,
-    /// A majority has the same as this member, in each bucket that could be judged.
+    /// A majority has this member's digest of each bucket that could be judged.
     Agreed,
     /// All members have answered for some bucket, and no digest has a majority.
     Disputed,
@@ -64,17 +64,17 @@ pub enum Finding {
     Outvoted,
 }
 
-/// What an auditor knows of the newest round.
+/// The digests that an auditor has collected in the newest round.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct AuditorState {
     number: u64,
     own: Vec<u64>,
-    /// Of each other member; empty until it has answered.
+    /// Each other member's digests; empty until it has answered.
     answers: BTreeMap<Id, Vec<Option<u64>>>,
 }
 
 impl AuditorState {
-    /// What the newest round has shown so far.
+    /// Returns the result of the newest round, given the answers so far.
     pub fn finding(&self) -> Finding {
         let buckets = self.own.iter().enumerate();
         buckets.map(|(bucket, own)| self.judge(bucket, *own)).max().unwrap_or_default()

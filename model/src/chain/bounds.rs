@@ -1,7 +1,7 @@
-//! What no actor of a chain sends: keys and values that no store takes, parts of a transfer that
-//! are out of order, views without members, numbers that no actor counts to.
+//! Validation of a chain's incoming messages.
 //!
-//! A message of that kind is not listened to. A handler may rely on the rest.
+//! Actors drop messages with oversized keys or values, unordered pages of rows, empty views or
+//! absurdly large indexes. Handlers may rely on these checks.
 
 use super::{Key, Msg, Row};
 use crate::chain::msg::{Changes, Fetch, Redirect, Request, Rows, Scan, ScanFor, Update};
@@ -9,10 +9,10 @@ use crate::coordinator;
 use crate::coordinator::msg::Install;
 use crate::kv::{self, Op, Refusal};
 
-/// No actor counts that far.
+/// Exclusive limit for received log indexes, so that adding to them cannot overflow.
 const BEYOND: u64 = u64::MAX / 2;
 
-/// Whether an actor of a chain can have sent this.
+/// Tells whether a message is well formed, so that a correct actor could have sent it.
 pub(super) fn is_believable(msg: &Msg) -> bool {
     match msg {
         Msg::Request(Request { key, op, .. }) => check_request(key, op).is_ok(),
@@ -30,8 +30,8 @@ pub(super) fn is_believable(msg: &Msg) -> bool {
         }
         Msg::Redirect(Redirect { view })
         | Msg::Views(coordinator::Msg::Install(Install { view })) => !view.chain.is_empty(),
-        // A gateway answers a client that asks for too much. The others have numbers in them that
-        // are compared, and never counted on.
+        // A gateway answers an oversized `Invoke` with a refusal. The numbers in the other messages
+        // are only compared, so they cannot overflow.
         Msg::Opened(_)
         | Msg::Invoke(_)
         | Msg::Return(_)
@@ -60,7 +60,7 @@ fn fits(key: &kv::Key) -> bool {
     kv::is_storable(key, None)
 }
 
-/// Whether rows of a transfer may have this key: a lane, or a client's key that a store takes.
+/// Tells whether a state transfer may carry this key: a lane, or a data key of a valid size.
 fn is_transferable(key: &Key) -> bool {
     match key {
         Key::Lane(..) => true,
@@ -75,8 +75,8 @@ fn is_transferable(key: &Key) -> bool {
     }
 }
 
-/// Whether these are rows that may follow `after`: of lanes and of data, in ascending order, and
-/// one at least unless it is the last part.
+/// Tells whether a page is well formed: lane and data rows that follow `after` in ascending order,
+/// and at least one unless it is the last page.
 fn is_part(Rows { after, rows, last, committed, .. }: &Rows) -> bool {
     let keys = || after.iter().chain(rows.iter().map(|(key, _)| key));
     keys().all(|key| is_transferable(key) && !matches!(key, Key::Tombstone(_)))
@@ -85,7 +85,8 @@ fn is_part(Rows { after, rows, last, committed, .. }: &Rows) -> bool {
         && *committed < BEYOND
 }
 
-/// Whether this is a row that an entry touched, the entry's own, or how far the tail is.
+/// Tells whether a row may appear in `Changes`: a written row, a log row, or the tail's commit
+/// index.
 fn is_change((key, row): &(Key, Row)) -> bool {
     match (key, row) {
         (Key::Log(_), Row::Touched { key, .. }) => fits(key),

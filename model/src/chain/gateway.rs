@@ -1,24 +1,23 @@
-//! The gateway: where operations come in, and where exactly-once begins.
+//! The gateway, which sends clients' requests to the chain so that each takes effect at most once.
 //!
-//! Replicated stores go wrong where clients retry, so the client's side is an actor too, and
-//! checked. A gateway gives an operation an identity that every retry of it shares, sends it to the
-//! replica that its view names, sends it again while nothing comes back, follows redirects, and,
-//! when its deadline has passed, says what is known: a read is *unavailable*, a write is *unknown*.
+//! Replicated stores go wrong where clients retry, so the client's side is a checked actor too.
+//! Each operation has an id that all its retries share. The gateway sends it to the replica that
+//! its view names, retries until a reply comes, and follows redirects. At the deadline it reports a
+//! read as *unavailable*, and a write as *unknown*.
 //!
-//! - **Lanes.** A lane has one operation outstanding; many operations at a time take many lanes. So
-//!   the replicas need to remember one outcome a lane, and the table is bounded.
-//! - **Incarnations.** A gateway counts its starts, durably, before it says anything. An operation
-//!   of an earlier start can never be taken for one of this start; its client was told that it is
-//!   unknown.
-//! - **Views.** A gateway follows the newest view that it hears of, durably: coordinators tell it,
-//!   replicas redirect it, and while neither does it asks. What is under way then goes to where the
-//!   new view says, under the same identity; so an operation whose head or tail died ends by
-//!   itself, exactly once.
-//! - **Copies.** While its view has fewer members than copies are to be kept, a gateway holds
-//!   updates back, for the head would not take them. What was never sent when its deadline passes
-//!   has not happened: it is *unavailable*.
-//! - **Clients** are told of a start with [`Msg::Opened`], and name operations after it. A late
-//!   [`Msg::Invoke`] of an earlier start, or a duplicate, is refused.
+//! - **Lanes.** A lane is a request slot that holds one operation at a time. So replicas need to
+//!   remember only one outcome per lane, and their table is bounded.
+//! - **Incarnations.** A gateway counts its starts, durably, before it sends anything. So an
+//!   operation of an earlier start, whose outcome is unknown to its client, is never mistaken for a
+//!   new one.
+//! - **Views.** A gateway saves and follows the newest view that it receives, from coordinators, in
+//!   a redirect, or by polling. It resends operations in flight by the new view, with the same ids.
+//!   So an operation whose head or tail has died still completes, exactly once.
+//! - **Copies.** While its view has fewer members than `min-copies`, a gateway holds writes back,
+//!   because the head would not accept them. A write that is still unsent at its deadline has not
+//!   happened, and is reported as *unavailable*.
+//! - **Clients** learn the incarnation from [`Msg::Opened`], and put it in their operations' ids. A
+//!   duplicate [`Msg::Invoke`], or one of an earlier incarnation, is ignored.
 
 mod mutants;
 
@@ -36,7 +35,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
 
-/// A gateway, as a value: what it is configured with. Its state is a [`GatewayState`].
+/// The configuration of a gateway actor. Its state is a [`GatewayState`].
 #[derive(Clone, Debug)]
 pub struct Gateway<S, M = Intact> {
     client: Id,
@@ -50,49 +49,50 @@ pub struct Gateway<S, M = Intact> {
 
 impl_keeps!(Gateway<S, M>);
 
-/// What a gateway knows.
+/// The state of a chain's gateway.
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub struct GatewayState<S> {
-    /// Holds the incarnation. Invariant: equal to what was last saved, after every handler.
+    /// Durable state: the incarnation and the view. Invariant: equal to what was last saved, after
+    /// every handler.
     pub store: S,
-    /// Which start this is. Invariant: greater than at any earlier start.
+    /// Number of this start of the gateway. Invariant: greater than at any earlier start.
     pub incarnation: u32,
-    /// The newest view that it heard of; mirrors [`Key::View`] where that is not the one that it is
-    /// configured with. Invariant: its epoch never goes back.
+    /// The newest known view. Mirrors [`Key::View`], unless it is the configured first view.
+    /// Invariant: its epoch never decreases.
     pub view: View,
-    /// The lanes in use.
+    /// The request slots in use, by lane number.
     pub lanes: BTreeMap<u32, RequestSlot>,
 }
 
-/// An operation that is under way: its key, what it does, and which replica may answer a read.
+/// An operation in flight, with its key and its read policy.
 pub type Pending = (kv::Key, Op, Reads);
 
-/// One lane of a gateway.
+/// One lane of a gateway, which holds one operation at a time.
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub struct RequestSlot {
-    /// The newest operation of this lane. Invariant: only grows.
+    /// Sequence number of the lane's newest operation. Invariant: only grows.
     pub seq: u64,
-    /// What it is, while it is under way.
+    /// The newest operation, while it is in flight.
     pub pending: Option<Pending>,
-    /// Whether that was ever sent. What was not has not happened, and never will.
+    /// Whether that operation was ever sent to a replica. If not, it cannot have taken effect.
     pub sent: bool,
 }
 
 impl<S: Store<Key, Row>> Gateway<S> {
-    /// A gateway for one client (a front door, or a script), which first starts with this view, and
-    /// reads from the `nearest` replica, or from the tail.
+    /// Creates a gateway for one client (a node's session, or a script). It begins with `view`, and
+    /// reads from the `nearest` replica, or else from the tail.
     pub fn new(client: Id, nearest: Option<Id>, view: View, timeouts: Timeouts) -> Self {
         Self::with(client, nearest, view, timeouts, Intact)
     }
 
-    /// Fills a new store, once in its life.
+    /// Initializes a new store. Call this only once for a store.
     pub fn init(store: &mut S) {
         store.put(Key::Started, Row::Incarnation(0));
     }
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
-    /// A gateway that has these mechanisms.
+    /// Creates a gateway with the given mechanisms, of which a mutant lacks one.
     pub fn with(
         client: Id,
         nearest: Option<Id>,
@@ -103,20 +103,19 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         Gateway { client, nearest, view, timeouts, copies: 1, mechanisms, store: PhantomData }
     }
 
-    /// The same, for a chain that keeps so many copies: it holds updates back while there are
-    /// fewer.
+    /// Sets `min-copies`. The gateway holds writes back while the chain has fewer members.
     pub fn copies(mut self, copies: usize) -> Self {
         self.copies = copies;
         self
     }
 
-    /// The view that the first start begins with.
+    /// Returns the configured first view.
     pub fn view(&self) -> &View {
         &self.view
     }
 
-    /// Counts the start, durably, and tells the client. A gateway without its store refuses to run:
-    /// it would use an incarnation again, and be given other operations' outcomes.
+    /// Increments the incarnation, durably, and tells the client. A gateway without its store
+    /// refuses to run: it would reuse an incarnation, and be given other operations' outcomes.
     pub(super) fn on_start(
         &self,
         storage: &Option<S>,
@@ -186,7 +185,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// The client wants something done.
+    /// Starts a client's operation, or refuses it if it exceeds the limits.
     fn on_invoke(
         &self,
         state: &mut Cow<'_, GatewayState<S>>,
@@ -212,7 +211,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// A replica answers. Only the first answer counts.
+    /// Passes a replica's reply to the client. Only the first reply counts.
     fn on_reply(
         &self,
         state: &mut Cow<'_, GatewayState<S>>,
@@ -227,8 +226,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         self.end(state.to_mut(), id, outcome, out);
     }
 
-    /// A replica or a coordinator knows a view: if it is newer, what is under way goes where it
-    /// says.
+    /// Installs a newer view, and resends the operations in flight to the replicas that it names.
     fn on_view(
         &self,
         id: Id,
@@ -269,7 +267,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             Timer::Retry(lane) => self.on_retry(id, state, *lane, out),
             Timer::Deadline(lane) => self.on_deadline(id, state, *lane, out),
             Timer::Follow => self.on_follow(state, out),
-            // Not a gateway's.
+            // Timers of other actors.
             Timer::Resend
             | Timer::Learn
             | Timer::Silence
@@ -279,7 +277,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// The actor that should have told this gateway of a view may be dead: asks all coordinators.
+    /// Asks all coordinators for a newer view, since the one that should announce it may be down.
     fn on_follow(&self, state: &GatewayState<S>, out: &mut Out<ChainActor<S, M>>) {
         if !self.keeps(Mechanism::GatewaysFollow) {
             return;
@@ -290,7 +288,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         out.set_timer(Timer::Follow, self.timeouts.follow.clone());
     }
 
-    /// No reply for a while: ask again; a read now at the tail, which answers whatever is dirty.
+    /// Resends an unanswered operation. A read now goes to the tail, which also answers dirty keys.
     fn on_retry(
         &self,
         id: Id,
@@ -316,8 +314,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// The operation has taken too long. A read changes nothing, and so does what was held back;
-    /// any other write may have happened, or still may.
+    /// Ends an operation at its deadline. A read or an unsent write has had no effect. Any other
+    /// write may have happened, or still may.
     fn on_deadline(
         &self,
         id: Id,
@@ -338,7 +336,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         self.end(state.to_mut(), op_id, outcome, out);
     }
 
-    /// Ends what is under way in a lane.
+    /// Frees an operation's lane, and returns its outcome to the client.
     fn end(
         &self,
         state: &mut GatewayState<S>,
@@ -352,7 +350,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         out.send(self.client, Msg::Return(Return { id, outcome }));
     }
 
-    /// Sends an operation to the chain, and makes sure that it is sent again.
+    /// Sends an operation to `target`, if there is one, and sets its retry timer.
     fn request(
         &self,
         target: Option<Id>,
@@ -366,8 +364,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         out.set_timer(Timer::Retry(id.lane), self.timeouts.retry.clone());
     }
 
-    /// Where an operation goes first: updates to the head, reads to the nearest member that may
-    /// answer.
+    /// Chooses the replica for a first attempt: the head for a write, and the nearest member that
+    /// may answer for a read.
     fn target(&self, state: &GatewayState<S>, op: &Op, reads: Reads) -> Option<Id> {
         if !op.is_read() {
             return self.head(state);
@@ -379,8 +377,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         nearest.or(state.view.tail())
     }
 
-    /// Where updates go, if anywhere: a head of fewer members than copies are to be kept takes
-    /// none.
+    /// Returns the head, or `None` while the chain has too few members to accept writes.
     fn head(&self, state: &GatewayState<S>) -> Option<Id> {
         let has_copies = state.view.has_copies(self.copies);
         let sends = has_copies || !self.keeps(Mechanism::CopiesAwaited);
@@ -408,7 +405,7 @@ mod tests {
 
     const CLIENT: usize = 5;
 
-    /// A gateway near replica 1, of a chain that keeps two copies.
+    /// Returns a gateway near replica 1, of a chain that keeps two copies.
     fn configured(view: View) -> ChainActor<Ours> {
         let gateway = Gateway::new(CLIENT.into(), Some(Id::from(1)), view, Timeouts::default());
         ChainActor::Gateway(gateway.copies(2))

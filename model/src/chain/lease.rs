@@ -8,55 +8,55 @@
 use stateright::actor::Id;
 use std::collections::BTreeSet;
 
-/// How many heartbeats may wait for their grants, or be the lease; more than are sent in a lease's
-/// time.
+/// Number of lease timers, and so of heartbeats that can count at once. It exceeds the number that
+/// are sent during one lease.
 const SLOTS: u8 = 8;
 
-/// What a replica knows of its lease. All of it is volatile, but for `boot`.
+/// A replica's lease, and the heartbeats that may renew it. Only `boot` survives a crash.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Lease {
-    /// Which start of the replica this is. Invariant: greater than at any earlier start. So grants
-    /// of an earlier start answer nothing.
+    /// Number of this start of the replica. Invariant: greater than at any earlier start, so grants
+    /// for an earlier start do not count.
     pub boot: u32,
-    /// The number of the newest heartbeat. Invariant: grows with each.
+    /// Number of the newest heartbeat. Invariant: grows with each heartbeat.
     pub n: u64,
-    /// Heartbeats whose time is not over, newer than the one that is held, by number. Invariant: no
-    /// two have the same slot.
+    /// Unexpired heartbeats that still lack a majority of grants, oldest first. All are newer than
+    /// `held`. Invariant: no two share a timer slot.
     pub asked: Vec<Heartbeat>,
-    /// The newest heartbeat that a majority has granted a lease for, while its time is not over.
+    /// The lease: the newest unexpired heartbeat that a majority of coordinators has granted.
     pub held: Option<Heartbeat>,
 }
 
-/// A heartbeat that was sent.
+/// A sent heartbeat, with the grants that it has received.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Heartbeat {
-    /// Its number.
+    /// Sequence number of the heartbeat.
     pub n: u64,
-    /// Which of the timers was set when it was sent.
+    /// Number of the `Lapse` timer that was set when the heartbeat was sent.
     pub slot: u8,
-    /// The coordinators that have granted it.
+    /// The coordinators that have granted a lease for this heartbeat.
     pub grants: BTreeSet<Id>,
 }
 
 impl Lease {
-    /// Whether reads may be answered.
+    /// Tells whether the replica holds a lease, and so may answer reads.
     pub fn is_live(&self) -> bool {
         self.held.is_some()
     }
 
-    /// Every heartbeat whose time is not over.
+    /// Returns all heartbeats whose timers still run.
     pub fn counted(&self) -> impl Iterator<Item = &Heartbeat> {
         self.held.iter().chain(&self.asked)
     }
 
-    /// A heartbeat is sent that asks for no lease: the number for it.
+    /// Allocates the next heartbeat number, without waiting for grants.
     pub(super) fn number(&mut self) -> u64 {
         self.n += 1;
         self.n
     }
 
-    /// A heartbeat is sent that may become the lease: the number for it, and the timer that counts
-    /// its time. Where all timers are taken, the oldest heartbeat that waits is given up for it.
+    /// Registers a heartbeat that may become the lease, and returns its number and timer slot. If
+    /// all slots are taken, it replaces the oldest waiting heartbeat.
     pub(super) fn ask(&mut self, has_own_timers: bool) -> (u64, u8) {
         let n = self.number();
         if !has_own_timers {
@@ -69,13 +69,13 @@ impl Lease {
         (n, slot)
     }
 
-    /// Whether a grant for this heartbeat would count.
+    /// Tells whether heartbeat `n` still waits for a grant from `src`.
     pub(super) fn awaits(&self, src: Id, n: u64) -> bool {
         self.asked.iter().any(|asked| asked.n == n && !asked.grants.contains(&src))
     }
 
-    /// Counts a grant that it [`awaits`](Self::awaits). With a majority the heartbeat becomes the
-    /// lease, and the timers of those before it are returned: they are not needed any more.
+    /// Counts an [awaited](Self::awaits) grant. With a majority the heartbeat becomes the lease.
+    /// Returns the timer slots of the older heartbeats that this supersedes.
     pub(super) fn count(&mut self, src: Id, n: u64, majority: usize) -> Vec<u8> {
         let Some(place) = self.asked.iter().position(|asked| asked.n == n) else {
             return Vec::new();
@@ -91,18 +91,18 @@ impl Lease {
         before.iter().chain(&older).map(|before| before.slot).collect()
     }
 
-    /// A timer ended: what it counted is over.
+    /// Expires the heartbeat or the lease that uses this timer slot.
     pub(super) fn lapse(&mut self, slot: u8) {
         self.asked.retain(|asked| asked.slot != slot);
         self.held = self.held.take().filter(|held| held.slot != slot);
     }
 
-    /// No grant counts for the heartbeats that wait; these timers counted them.
+    /// Drops the heartbeats that wait for grants, and returns their timer slots.
     pub(super) fn forget_asked(&mut self) -> Vec<u8> {
         self.asked.drain(..).map(|heartbeat| heartbeat.slot).collect()
     }
 
-    /// Everything is over; these timers counted it.
+    /// Drops the lease and all waiting heartbeats, and returns their timer slots.
     pub(super) fn end(&mut self) -> Vec<u8> {
         let slots = self.counted().map(|heartbeat| heartbeat.slot).collect();
         self.asked.clear();

@@ -1,4 +1,4 @@
-//! What the actors of a chain say to each other.
+//! The messages of a chain.
 
 use super::{Key, Report, Row, Term, View};
 use crate::coordinator;
@@ -8,20 +8,19 @@ use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
 use std::fmt::{self, Debug, Formatter};
 
-/// One update, as it stands in logs and travels down the chain: an operation, or the
-/// [effects](Op::effects) of a batch. An operation's outcome is a function of the entries before
-/// it, the same at every replica.
+/// A log entry: an operation, or the [effects](Op::effects) of a batch. An operation's outcome is a
+/// function of the entries before it, the same at every replica.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Entry {
-    /// Whose operation it is.
+    /// Id of the request that made this entry.
     pub id: OpId,
-    /// The key it works on.
+    /// The operation's key; empty for a batch.
     pub key: kv::Key,
-    /// What it does there.
+    /// The operation, or the effects of the batch.
     pub op: Op,
 }
 
-/// Which replica may answer a read.
+/// The read policy, which says which replica may answer a read.
 #[derive(
     Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize,
 )]
@@ -38,135 +37,132 @@ pub enum Reads {
     Eventual,
 }
 
-/// What the actors of a chain say to each other; the [module's table](super) tells which actor says
-/// it to which.
+/// A message between a chain's actors. The [module's table](super) lists senders and receivers, and
+/// the further meanings of some variants.
 #[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Msg {
-    /// When a gateway has started: clients begin, or give up what they had under way.
+    /// A gateway has started. Its client gives up any operations that were in flight.
     Opened(Opened),
-    /// When a client wants something done.
+    /// A client submits an operation to its gateway.
     Invoke(Invoke),
-    /// When an operation ended, for its client.
+    /// A gateway returns an operation's outcome to its client.
     Return(Return),
-    /// When a gateway has an operation for the chain, or a replica a read that it may not answer.
+    /// A gateway sends an operation to the chain, or a replica forwards a read to the tail.
     Request(Request),
-    /// When an operation is committed, or a read answered.
+    /// A replica sends the outcome of a committed write or of a read to the gateway.
     Reply(Reply),
-    /// When a request came to a replica that does not serve it.
+    /// A replica answers a misdirected request with its view.
     Redirect(Redirect),
-    /// When an entry goes to the successor, for the first time or again.
+    /// A replica sends a log entry to its successor.
     Update(Update),
-    /// When an update came too early, and when what it waited for has come.
+    /// A replica asks its predecessor to resend entries after a gap.
     Missing(Missing),
-    /// When the sender has committed entries.
+    /// A replica acknowledges that entries are committed.
     Ack(Ack),
-    /// When a client lists keys.
+    /// A client asks for a page of keys.
     Scan(Scan),
-    /// When a replica lists keys: those of one stretch, as they were at a moment since it was
-    /// asked.
+    /// A replica answers a `Scan` with a consistent page of keys.
     Scanned(Scanned),
-    /// When a learner asks its tail for the next part of its rows.
+    /// A learner asks the tail for the next page of rows.
     Fetch(Fetch),
-    /// When a tail answers that.
+    /// The tail answers a `Fetch`.
     Rows(Rows),
-    /// When a learner tells its tail how far it is, and asks for what has changed since.
+    /// A learner reports how far it has caught up, and asks for later changes.
     Caught(Caught),
-    /// When a tail has committed entries that its learner lacks.
+    /// The tail sends the rows written by committed entries that its learner lacks.
     Changes(Changes),
-    /// When views are decided, told, asked for and reported on: see [`coordinator`].
+    /// A message about views or leases: see [`coordinator`].
     Views(coordinator::Msg<View, Report>),
-    /// When a replica may not list a stretch of keys, because one of them is dirty: the tail
-    /// answers the client.
+    /// A replica forwards a `Scan` to the tail, because a key in its range is dirty.
     ScanFor(ScanFor),
-    /// When a learner that was a member, or had every row, asks its tail for no more than what came
-    /// since.
+    /// A learner that already has data asks whether it can skip the full copy.
     Resume(Resume),
-    /// When a tail answers that.
+    /// The tail answers a `Resume`.
     Resumed(Resumed),
-    /// When a replica's log is durable: it tells itself, and then its successor.
+    /// A replica tells itself, and then its successor, how far the log is synced.
     Durable(Durable),
-    /// When a replica does not know what becomes of its log.
+    /// A replica asks how far the log is committed.
     Unsure(Unsure),
 }
 
-/// A client to its gateway, when it wants something done. The gateway answers with a [`Return`].
+/// A client's request to its gateway, which answers with a [`Return`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Invoke {
-    /// Named by the client, from the gateway's incarnation and a lane that is free.
+    /// The operation's id, which the client forms from the gateway's incarnation and a free lane.
     pub id: OpId,
-    /// The key to work on.
+    /// The operation's key; empty for a batch.
     pub key: kv::Key,
-    /// What to do.
+    /// The operation or batch.
     pub op: Op,
-    /// Which replica may answer, if it is a read.
+    /// The read policy; ignored for a write.
     pub reads: Reads,
 }
 
-/// A gateway to the head (writes) or to any replica (reads), first and again while nothing comes
-/// back; a replica to the tail, for a read of a dirty key.
+/// An operation that a gateway sends to the head (a write) or any replica (a read), until it gets a
+/// reply. A replica forwards a read of a dirty key to the tail.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Request {
-    /// The reply goes to `id.gateway`, whichever actor sent the request.
+    /// The operation's id. The reply goes to `id.gateway`, whichever actor sent the request.
     pub id: OpId,
-    /// The key to work on.
+    /// The operation's key; empty for a batch.
     pub key: kv::Key,
-    /// What to do.
+    /// The operation or batch.
     pub op: Op,
-    /// Which replica may answer, if it is a read.
+    /// The read policy; ignored for a write.
     pub reads: Reads,
 }
 
-/// The tail (writes), a replica (reads) or the head (what it has seen before) to the operation's
-/// gateway, when the operation is committed, or the read answered.
+/// The answer to a [`Request`]. It comes from the tail for a committed write, from any replica for
+/// a read, and from the head for a duplicate write.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Reply {
-    /// Which one.
+    /// Id of the operation that is answered.
     pub id: OpId,
-    /// Its outcome.
+    /// The operation's outcome.
     pub outcome: Outcome,
 }
 
-/// A replica to a gateway whose request it does not serve.
+/// A replica's answer to a request that should have gone to another replica.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Redirect {
-    /// Which replicas serve it, as far as the sender knows.
+    /// The sender's view, which names the right replica.
     pub view: View,
 }
 
-/// A replica to its successor, when it logs the entry, before that is durable; and again while
-/// nothing is acknowledged. Also a replica to its [listener](super::Replica::telling), when it has
-/// committed a batch.
+/// A log entry for the successor. A replica sends it before syncing it, and again until it is
+/// acknowledged. It also notifies the replica's [listener](super::Replica::telling) of a committed
+/// batch.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Update {
     /// The head's term.
     pub term: Term,
-    /// The entry's place in the log.
+    /// The entry's index in the log.
     pub index: u64,
     /// The entry.
     pub entry: Entry,
 }
 
-/// A replica to itself, when the disk has what it has logged; to its successor, when the disks of
-/// all members up to itself have it; a head to a replica that is [unsure](Unsure), to tell its
-/// term.
+/// A confirmation that the log is synced. Sent by a replica to itself, it covers its own disk. Sent
+/// to the successor, it covers the disks from the head to the sender. The head also announces its
+/// term with it, in answer to [`Unsure`].
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Durable {
     /// The head's term.
     pub term: Term,
-    /// The log up to here, as it is in this term, is durable.
+    /// Highest index up to which this term's log is synced.
     pub index: u64,
 }
 
-/// A replica to the head, while it has entries in its log from before it started, or installed the
-/// view, and has not heard what becomes of them. The answers are an [`Ack`] and a [`Durable`].
+/// A question for the head's commit index and term, which an [`Ack`] and a [`Durable`] answer. A
+/// replica asks while its log has undecided entries from before its restart or its view.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Unsure {
     /// The sender's epoch.
     pub epoch: u64,
 }
 
-/// A replica to its predecessor, when an update came too early, and when what it waited for has
-/// come.
+/// A request to the predecessor to resend entries. It is sent when an update arrives out of order,
+/// and again for the dropped updates when the gap is filled.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Missing {
     /// The sender's epoch.
@@ -175,127 +171,125 @@ pub struct Missing {
     pub next: u64,
 }
 
-/// A replica to its predecessor, when it has committed entries, and for an update that it has
-/// already; a head to a replica that is [unsure](Unsure).
+/// An acknowledgement of committed entries. A replica sends it to its predecessor after a commit or
+/// a duplicate update. It also answers [`Unsure`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Ack {
     /// The sender's epoch.
     pub epoch: u64,
-    /// Everything up to here is committed.
+    /// The sender's commit index.
     pub index: u64,
 }
 
-/// A client to any replica, to list keys; the answer is a [`Scanned`].
+/// A client's request to any replica for a page of keys. The answer is a [`Scanned`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Scan {
     /// Chosen by the client, to tell answers apart.
     pub ticket: u64,
-    /// List keys after this one; from the first where there is none.
+    /// The page starts after this key, or with `None` at the first key.
     pub after: Option<kv::Key>,
-    /// At most so many.
+    /// Maximum number of keys in the page.
     pub limit: u32,
 }
 
-/// A replica to the client that lists: the keys of one stretch, as they were at a moment since it
-/// asked.
+/// The answer to a [`Scan`]: the keys of one range, as they were at one moment after the request.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Scanned {
-    /// Of the `Scan`.
+    /// The ticket of the `Scan`.
     pub ticket: u64,
-    /// In ascending order; empty at the end.
+    /// The keys in ascending order; empty if none are left.
     pub keys: Vec<kv::Key>,
-    /// How many keys there are in all: at that moment if none were asked for, else as far as the
-    /// replica has applied.
+    /// Total number of keys. It is linearizable only if the `Scan` had a limit of 0; otherwise it
+    /// reflects the entries that the replica has applied.
     pub total: u64,
 }
 
-/// A learner to its tail, for the next part of the tail's rows; the answer is [`Rows`].
+/// A learner's request for the next page of the tail's rows. The answer is [`Rows`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Fetch {
-    /// Which teaching: the epoch that named the learner.
+    /// The epoch that named the learner, which identifies the transfer.
     pub since: u64,
-    /// The rows after this key; from the first where there is none.
+    /// The page starts after this key, or with `None` at the first row.
     pub after: Option<Key>,
 }
 
-/// A tail to its learner: a part of its rows.
+/// A page of the tail's rows, for its learner.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Rows {
-    /// Of the `Fetch`.
+    /// The transfer's epoch, copied from the `Fetch`.
     pub since: u64,
-    /// Of the `Fetch`.
+    /// The key before this page, copied from the `Fetch`.
     pub after: Option<Key>,
-    /// Lanes and data, in ascending order of keys, without gaps.
+    /// Lane and data rows in ascending order of keys, without gaps.
     pub rows: Vec<(Key, Row)>,
-    /// Whether there are no others after these.
+    /// Whether this is the last page.
     pub last: bool,
-    /// Up to where the tail had committed when it read these.
+    /// The tail's commit index when it read this page.
     pub committed: u64,
 }
 
-/// A learner to its tail: how far it is. The answer, while it lacks anything, is [`Changes`].
+/// A learner's progress report. The tail answers with [`Changes`] while the learner is behind.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Caught {
-    /// Which teaching.
+    /// The epoch that named the learner, which identifies the transfer.
     pub since: u64,
-    /// It has the effects of every entry up to here.
+    /// The learner has the effects of every entry up to this index.
     pub upto: u64,
-    /// Whether it has every row, too.
+    /// Whether the learner has also finished copying the rows.
     pub done: bool,
 }
 
-/// A tail to its learner: what the entries touched that it has committed and the learner lacks.
+/// The rows written by entries that the tail has committed and its learner lacks.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Changes {
-    /// Which teaching.
+    /// The epoch that named the learner, which identifies the transfer.
     pub since: u64,
-    /// The index of the first of these entries; the others follow.
+    /// Index of the first entry in `changes`; the others are consecutive.
     pub from: u64,
-    /// For each entry, the rows that it touched, *as they are now*: never operations, for an
-    /// operation needs the row that it is applied to, and the learner may not have that yet. With
-    /// them, from a tail that retains for members that return, goes the entry's own row. Of a
-    /// batch only the rows go that no later entry has replaced, so a change is no larger than its
-    /// entry; and a [`Row::Committed`] says up to where those later entries go.
+    /// For each entry, the *current* contents of the rows that it wrote. Operations are never sent,
+    /// because the learner may still lack the row that one applies to. A tail that retains its log
+    /// for returning members adds the entry's log row. For a batch, rows that a later entry has
+    /// overwritten are left out, so that a change is no larger than its entry. A [`Row::Committed`]
+    /// then gives the index by which the learner will have those rows.
     pub changes: Vec<Vec<(Key, Row)>>,
 }
 
-/// A replica to the tail, for a [`Scan`] of a stretch with a dirty key; the tail answers the
-/// client.
+/// A [`Scan`] that a replica forwards to the tail, because its range has a dirty key.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct ScanFor {
-    /// The client; the answer goes there.
+    /// The client that the tail answers.
     pub client: Id,
-    /// Of the `Scan`.
+    /// The ticket of the `Scan`.
     pub ticket: u64,
-    /// Of the `Scan`.
+    /// The page starts after this key, or with `None` at the first key.
     pub after: Option<kv::Key>,
-    /// Of the `Scan`.
+    /// Maximum number of keys in the page.
     pub limit: u32,
 }
 
-/// A learner that was a member, or had every row, to its tail, to be sent what came since and no
-/// more; the answer is a [`Resumed`].
+/// A request to skip the full copy and get only the missed changes, from a learner that was a
+/// member or had finished a copy. The tail answers with [`Resumed`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Resume {
-    /// Which teaching.
+    /// The epoch that named the learner, which identifies the transfer.
     pub since: u64,
-    /// It has the effects of every entry up to here.
+    /// The learner has the effects of every entry up to this index.
     pub upto: u64,
-    /// Whose operation the last of these is: another one is of another history.
+    /// Id of the operation at `upto`. If the tail has another one there, their histories differ.
     pub last: OpId,
 }
 
-/// A tail to its learner: whether the learner may go on where it was.
+/// The tail's answer to a [`Resume`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Resumed {
-    /// Of the `Resume`.
+    /// The transfer's epoch, copied from the `Resume`.
     pub since: u64,
-    /// Whether the tail still has all that came since; else the learner begins anew.
+    /// Whether the tail retains all that the learner has missed. If not, a full copy follows.
     pub goes_on: bool,
 }
 
 impl Debug for Msg {
-    /// As the payload, which has the name of its variant.
+    /// Prints only the payload, since its type has the variant's name.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Msg::Opened(payload) => payload.fmt(f),
@@ -324,19 +318,19 @@ impl Debug for Msg {
 }
 
 impl Entry {
-    /// How many bytes of key and values it carries.
+    /// Returns the size of the entry's keys and values in bytes.
     pub fn bytes(&self) -> usize {
         self.key.len() + self.op.bytes()
     }
 
-    /// The keys of the rows that it touches.
+    /// Returns the keys of the rows that the entry may write.
     pub fn keys(&self) -> impl Iterator<Item = &kv::Key> {
         let writes = self.op.effects().into_iter().flat_map(|effects| &effects.writes);
         let own = self.op.is_plain().then_some(&self.key);
         writes.map(|(key, _)| key).chain(self.op.written().into_iter().flatten()).chain(own)
     }
 
-    /// What is retained of it when it is committed: which rows it has touched.
+    /// Returns the log row to retain after the commit, which has the keys but no values.
     pub(super) fn without_values(&self) -> Row {
         let (id, key) = (self.id, self.key.clone());
         if self.op.is_plain() {

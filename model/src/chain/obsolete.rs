@@ -1,4 +1,4 @@
-//! Which messages can matter to an actor of a chain no more. The checker alone asks.
+//! Rules for when a message can never again affect a chain's actor. Only the checker uses them.
 
 use super::encoding::{self, Message};
 use super::replica::Admission;
@@ -18,7 +18,7 @@ use crate::session::Sessions;
 use crate::store::Store;
 use stateright::actor::Id;
 
-/// Without one of these, what was said in a transfer may matter again.
+/// In a mutant that lacks one of these, an old message of a state transfer can matter again.
 const TRANSFERS: [Mechanism; 8] = [
     Mechanism::RowsOfThisSince,
     Mechanism::CaughtOfThisSince,
@@ -51,18 +51,19 @@ impl<S: Store<Key, Row>, M: Mechanisms> Prune for ChainActor<S, M> {
                 | ChainActor::Gateway(_)
                 | ChainActor::Coordinator(_)
                 | ChainActor::Script(_),
-                _, // it is down
+                _, // the actor is down
             ) => false,
         }
     }
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// Old epochs stay old, what is committed stays committed, and a stale operation stays stale.
+    /// Tells whether a message can never affect this replica. This relies on epochs, the commit
+    /// index and each lane's sequence number only growing.
     fn is_obsolete(&self, id: Id, state: &ReplicaState<S>, src: Id, msg: &Msg) -> bool {
         match msg {
             Msg::Request(Request { id: op_id, op, .. }) => {
-                // Where views change, it may be a head no longer one day, and redirect.
+                // With coordinators the head may change, and would then redirect the request.
                 !op.is_read()
                     && state.view.coordinators.is_empty()
                     && state.view.head() == Some(id)
@@ -116,13 +117,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Whether a term is over.
+    /// Tells whether a later epoch or term has superseded `term`.
     fn is_past_term(&self, state: &ReplicaState<S>, term: &Term) -> bool {
         term.epoch < state.view.epoch && self.keeps(Mechanism::EpochCheck)
             || term.epoch == state.view.epoch && self.is_over(state, term)
     }
 
-    /// Of what a coordinator says.
+    /// Tells whether a coordinator's message can never affect this replica.
     fn view_is_obsolete(
         &self,
         state: &ReplicaState<S>,
@@ -141,8 +142,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Of a message of a transfer: what began in a past epoch and is not going on never goes on
-    /// again, and places and indexes only advance.
+    /// Tells whether a message of a state transfer is obsolete. An ended transfer never resumes,
+    /// and cursors and indexes only advance.
     fn transfer_is_obsolete(&self, id: Id, state: &ReplicaState<S>, msg: &Msg) -> bool {
         if !TRANSFERS.iter().all(|mechanism| self.keeps(*mechanism)) {
             return false;
@@ -157,7 +158,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let learns = state.learns(id);
         match msg {
             Msg::Fetch(Fetch { since, .. }) => {
-                // Where tails report silence, it is heard all the same.
+                // If tails report silent learners, even a late `Fetch` resets their timer.
                 is_past(*since)
                     || is_transfer_source(*since)
                         && state.has_handed_over(id)
@@ -195,14 +196,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                     || learns
                         .is_some_and(|(this, place)| this == *since && *place != Cursor::Resuming)
             }
-            // Of no transfer.
+            // Not part of a state transfer.
             _ => false,
         }
     }
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
-    /// Lanes only move on, and a new start makes every older operation foreign.
+    /// Tells whether a message can never affect this gateway. Sequence numbers only grow, and a
+    /// restart ends all earlier operations.
     fn is_obsolete(&self, state: &GatewayState<S>, msg: &Msg) -> bool {
         if !self.keeps(Mechanism::IncarnationGrows) {
             return false;

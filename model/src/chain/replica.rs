@@ -12,39 +12,37 @@
 //! - **Entries apply when they commit, never before.** An entry is an operation, or the effects of
 //!   a batch. A replica's data is the outcome of a prefix of one history, so no replica ever rolls
 //!   data back, and an outcome is the same everywhere.
-//! - **Exactly once.** An operation's identity is `(gateway, incarnation, lane, seq)`. The head
-//!   admits it only if its `(incarnation, seq)` is greater than the newest of its lane in log *and*
-//!   operation table. What is committed is answered with its recorded outcome; what is in the log
-//!   is under way and needs nothing; all else is stale. (Lanes are compared one by one and are
-//!   never forgotten, so an operation of an older incarnation in a lane that the newer one has not
-//!   used may still be admitted, once. Its client was told that it is unknown, and so it is.)
+//! - **Exactly once.** An operation's id is `(gateway, incarnation, lane, seq)`. The head admits it
+//!   only if its `(incarnation, seq)` exceeds the newest of its lane in both the log and the
+//!   operation table. A committed duplicate gets its recorded outcome. A logged one will get its
+//!   reply later, and any other is stale. (Lanes are compared separately and never forgotten. So an
+//!   operation of an older incarnation may still be admitted once, in a lane that the newer one has
+//!   not used. Its client was told that the outcome is unknown.)
 //! - **Updates travel ahead of the disks.** An entry is passed on before the disk has it, and is
 //!   committed when the disks of all members have it. So a write waits for one sync, the slowest,
 //!   and not for the syncs of all replicas one after the other.
-//! - **Links lose, duplicate and reorder.** Updates are taken at the next index only. A gap is
-//!   asked for when it appears, and what came too early is asked for when the gap is filled, once
-//!   each; a duplicate is acknowledged with the receiver's *own* `committed`; and a timer sends the
-//!   window again, at growing intervals, while the successor is silent. Losing any one message
-//!   loses nothing.
-//! - **The window is bounded.** A head whose window is full logs nothing more. So a chain whose
-//!   tail is away for a day has not filled a disk, and what did not fit has not happened.
-//! - **Copies are awaited.** A head of fewer members than [copies](Replica::copies) are to be kept
-//!   logs nothing new: what is acknowledged is on so many disks, and what would have been on fewer
-//!   has not happened. (Coordinators decide a view with fewer members only if the chain began with
-//!   fewer, or an operator has said that fewer suffice.)
+//! - **Links lose, duplicate and reorder.** An update is accepted only at the next index. A replica
+//!   asks once for a gap when it appears, and once for the dropped updates when the gap is filled.
+//!   It acknowledges a duplicate with its *own* `committed`. While the successor is silent, a timer
+//!   resends the window at growing intervals. So any message may be lost.
+//! - **The window is bounded.** The *window* is the uncommitted part of the log. A head whose
+//!   window is full logs no more writes. So a tail that is away for a day fills no disk.
+//! - **Writes need enough copies.** A head logs nothing while its chain has fewer members than
+//!   [`min-copies`](Replica::copies), so each acknowledged write is on that many disks.
+//!   (Coordinators decide such a view only if the chain began with fewer members, or an operator
+//!   has allowed fewer.)
 //!
 //! Some guards are *defensive*: no property needs them among honest actors. They ask whether an
 //! `Update` is from the predecessor, a `Missing` from the successor, a `Durable` or a `CommitQuery`
 //! from a replica of the view, and `Rows` and `Changes` from the tail. They keep a node with a
 //! wrong cluster file from changing a replica.
 //!
-//! The rest of a replica is in `replica/`: `updates` has the way of an update from log to log, disk
-//! to disk and back; `reads` says which replica answers a read; `views` says what happens when the
-//! view changes; `teach` and `learn` say how a chain grows, at the tail and at the learner;
-//! `outage` says how it grows while a member is down; `rollback` and `resync` say what a member
-//! does whose disk went back, or whose rows differ; `rescue` says what one replica has where all
-//! others are lost; `batches` says how a [`Machine`] is executed, and `overlay` which rows it sees.
-//! `compat` has the requests that nodes no longer send.
+//! The other handlers are in `replica/`. `updates` logs, forwards and commits entries, `reads`
+//! chooses the replica that answers a read, and `views` installs views. `batches` runs a
+//! [`Machine`] on the rows of `overlay`. `teach` and `learn` are the tail's and the learner's side
+//! of a state transfer, and `outage` extends it to a chain with a member down. `leave` takes a
+//! member out. `rollback` and `resync` deal with a rolled-back disk and with diverged data, and
+//! `rescue` reads the last surviving replica. `compat` has the requests that nodes no longer send.
 //! `mutants` has the wrong code of mutants: skip calls into it as you read.
 //!
 //! A replica's *successor* is the next member of the chain. A tail that has handed over to a
@@ -85,38 +83,37 @@ use std::collections::VecDeque;
 use std::marker::PhantomData;
 use std::ops::Bound;
 
-/// How many entries are sent again at a time, so that a long window does not flood the link.
+/// Maximum number of entries in one resend, so that a long window does not flood the link.
 const RESEND_ENTRIES: usize = 256;
 
-/// How many bytes of keys and values are sent again at a time, beyond the first entry's.
+/// A resend stops after the entry that takes it past this many bytes of keys and values.
 const RESEND_BYTES: usize = 256 << 10;
 
-/// How many rows that were retained go with each that is committed, where there are too many.
+/// Number of retained log rows that each commit deletes while the retained log is over its limit.
 const TRIM_ROWS: usize = 2;
 
-/// Up to how many bytes of values an entry keeps when it is committed and retained: to leave its
-/// row as it is costs nothing.
+/// A retained entry keeps its values up to this size in bytes, which saves rewriting its row.
 const KEPT_BYTES: usize = 256;
 
-/// About how many bytes a store needs for a row, beside its key.
+/// Approximate size of a stored row in bytes, without its key.
 const ROW_BYTES: usize = 64;
 
-/// Into how many stretches what is retained is divided.
+/// Number of segments in which the size of a full retained log is tracked.
 const SEGMENTS: usize = 256;
 
-/// How many rows a tail sends, and a learner removes, at a time.
+/// Maximum number of rows that a tail sends, or a learner deletes, in one step.
 const PART_ROWS: usize = 4096;
 
-/// How many bytes of keys and values that is at the most, beyond the first row's.
+/// A page of rows ends with the row that takes it past this many bytes.
 const PART_BYTES: usize = 256 << 10;
 
-/// How many entries a replica logs before the first of them is committed.
+/// Default limit on the number of uncommitted entries in a log.
 const WINDOW_ENTRIES: usize = 4096;
 
-/// How many bytes of keys and values a replica logs before the first of them is committed.
+/// Limit on the bytes of keys and values in uncommitted entries.
 const WINDOW_BYTES: usize = 64 << 20;
 
-/// A replica of a chain, as a value: what it is configured with. Its state is a [`ReplicaState`].
+/// The configuration of a chain's replica actor. Its state is a [`ReplicaState`].
 #[derive(Clone, Debug)]
 pub struct Replica<S, M = Intact> {
     pub(super) timeouts: Timeouts,
@@ -135,104 +132,100 @@ pub struct Replica<S, M = Intact> {
 
 impl_keeps!(Replica<S, M>, rules);
 
-/// What a replica knows.
+/// The state of a chain's replica.
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub struct ReplicaState<S> {
-    /// All that survives a crash. Invariant: equal to what was last saved, after every handler.
+    /// The durable state. Invariant: equal to what was last saved, after every handler.
     pub store: S,
-    /// Mirrors [`Key::View`]. Invariant: its epoch never goes back.
+    /// The installed view. Mirrors [`Key::View`]. Invariant: its epoch never decreases.
     pub view: View,
-    /// Mirrors [`Key::Committed`]: the data is the outcome of the entries up to here. Invariants:
-    /// never goes back; not greater than the successor's.
+    /// The commit index, up to which entries are applied to the data. Mirrors [`Key::Committed`]. A
+    /// crash may take it back to its last synced value; the entries are then still in the log.
     pub committed: u64,
-    /// Mirrors [`Key::Committed`]: how many client keys are present.
+    /// Number of client keys. Mirrors [`Key::Committed`].
     pub keys: u64,
     /// Mirrors the log above `committed`. Invariants: no gaps; contains what the successor lacks.
     pub window: Window,
-    /// The lowest index of the log that is *retained*: committed, but not known to be caught up
-    /// with by the learner, or kept for a member that returns; `committed + 1` where there is none.
-    /// Invariant: what the learner lacks of what is committed is in the log. (What no member needs
-    /// is removed a part at a time.)
+    /// Lowest index of the *retained* log, or `committed + 1` if that is empty. Committed entries
+    /// are retained for the learner and for returning members, and are deleted gradually.
+    /// Invariant: the log has every committed entry that the learner lacks.
     pub retained: u64,
-    /// How much that is.
+    /// Size of the retained log.
     pub held: RetainedLog,
-    /// Mirrors [`Key::Transfer`].
+    /// This replica's part in a state transfer, if any. Mirrors [`Key::Transfer`].
     pub transfer: Option<Transfer>,
-    /// How far the log is that of the head's term, and on whose disks.
+    /// How far the log matches the head's in the current term, and how far it is synced.
     pub progress: Progress,
-    /// Where its log ended when it started, or installed its view, as long as some of that is
-    /// neither committed nor dropped: clients may have been told of it. 0 afterwards.
+    /// The last log index at the time of the start or the view change. Clients may have been told
+    /// that entries up to it are committed. There is no doubt left once `committed` reaches it.
     pub doubt: u64,
-    /// The highest update that came too early since the predecessor was last asked; 0 for none.
+    /// Highest index received out of order since the gap was reported, or 0.
     pub early: u64,
-    /// How often in a row the window was sent again with nothing acknowledged, up to
-    /// [`Timeouts::resend_doublings`].
+    /// Number of consecutive resends without progress, up to [`Timeouts::resend_doublings`].
     pub resent: u32,
-    /// How often in a row the window was sent again with nothing heard from the successor, up to
-    /// [`Timeouts::unheard`].
+    /// Number of consecutive resends without any message from the successor, up to
+    /// [`Timeouts::unheard`]. A learner counts its unanswered requests to the tail.
     pub unheard: u32,
     /// The right to answer reads.
     pub lease: Lease,
 }
 
-/// How much of what is committed a replica's log retains.
+/// The size and extent of the committed entries that a replica keeps in its log.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct RetainedLog {
-    /// In bytes, as [`retained_bytes`] counts them.
+    /// Total size in bytes, as [`retained_bytes`] counts it.
     pub bytes: usize,
-    /// From here on nothing is missing. (Something is before, where retaining was switched off for
-    /// a while.)
+    /// Index from which the retained log has no gap. Gaps arise while retention is switched off.
     whole: u64,
-    /// The last index of each stretch of the log, the oldest first, and how many bytes it takes: so
-    /// that no row is read when it goes.
+    /// Last index and size in bytes of each segment, oldest first. With these, trimming needs to
+    /// read no rows.
     segments: VecDeque<(u64, usize)>,
 }
 
-/// What an entry that is committed counts for where a bound says how many bytes are retained: its
-/// key, and about what a store needs for the rest.
+/// Returns the bytes that one key of a committed entry adds towards `retain-bytes`: its length,
+/// plus an estimate of the store's overhead.
 pub fn retained_bytes(key: &kv::Key) -> usize {
     ROW_BYTES + key.len()
 }
 
-/// What an entry counts for that touches these keys. One that touches none takes room, too.
+/// Returns the retained size of an entry with these keys. One without keys still takes a row.
 fn weight<'a>(keys: impl Iterator<Item = &'a kv::Key>) -> usize {
     keys.map(retained_bytes).sum::<usize>().max(ROW_BYTES)
 }
 
-/// How far a replica is in the extension of its chain.
+/// A replica's part in the state transfer that extends its chain.
 #[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Transfer {
-    /// It is a tail that has handed over to its view's learner: it commits nothing any more but
-    /// what the learner has acknowledged.
+    /// The tail has handed over to its learner, and commits only what the learner acknowledges.
     HandedOver,
-    /// It is a learner.
+    /// The replica is a learner, which copies the tail's data.
     Learning {
-        /// Of which teaching: the epoch that named it.
+        /// The epoch that named the learner, which identifies the transfer.
         since: u64,
-        /// How far its scan is.
+        /// Progress of the copy.
         place: Cursor,
     },
 }
 
-/// How an update that asks to be logged stands.
+/// The result of the head's check for a duplicate write.
 pub(super) enum Admission {
-    /// Not seen before: log it.
+    /// The write is new, and may be logged.
     Fresh,
-    /// In the log: its reply will come.
+    /// The write is in the log, and will be answered when it commits.
     Logged,
-    /// Committed, with this outcome.
+    /// The write was committed with this outcome.
     Committed(Outcome),
-    /// Older than something of its lane or gateway: a late duplicate of what no client waits for.
+    /// The lane has a newer operation, so no client waits for this one.
     Stale,
 }
 
 impl<S: Store<Key, Row>> Replica<S> {
-    /// A replica; which chain it belongs to is in its store.
+    /// Creates a replica. The view in its store says which chain it belongs to.
     pub fn new(timeouts: Timeouts) -> Self {
         Self::with(timeouts, Intact)
     }
 
-    /// Fills a new store, once in its life.
+    /// Initializes a new store with its first view. Call this only once for a store.
     pub fn init(store: &mut S, view: View) {
         store.put(Key::View, Row::View(view));
         store.put(Key::Committed, Row::Committed { index: 0, keys: 0 });
@@ -240,14 +233,14 @@ impl<S: Store<Key, Row>> Replica<S> {
 }
 
 impl<S> Replica<S, Without> {
-    /// The mutant of this replica that breaks a rule.
+    /// Returns the mutant of this replica that breaks `rule`.
     pub fn breaking(self, rule: Rule) -> Self {
         Replica { rules: Rules::without(rule), ..self }
     }
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// A replica that has these mechanisms.
+    /// Creates a replica with the given mechanisms, of which a mutant lacks one.
     pub fn with(timeouts: Timeouts, mechanisms: M) -> Self {
         Replica {
             timeouts,
@@ -265,56 +258,54 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// The same, with another bound for its window. Give all replicas of a chain the same: updates
-    /// that do not fit into a smaller window have to be sent again.
+    /// Limits the number of uncommitted entries. Give all replicas of a chain the same limit:
+    /// updates that do not fit into a smaller window have to be resent.
     pub fn window(mut self, entries: usize) -> Self {
         self.window_entries = entries;
         self
     }
 
-    /// The same, sending and removing so many rows at a time in a transfer.
+    /// Sets the number of rows that a state transfer sends or deletes in one step.
     pub fn parts(mut self, rows: usize) -> Self {
         self.part_rows = rows;
         self
     }
 
-    /// The same, retaining so many bytes of what is committed for members that return; see
+    /// Sets how many bytes of committed entries are kept for returning members; see
     /// [`retained_bytes`].
     pub fn retaining(mut self, bytes: usize) -> Self {
         self.retain_bytes = bytes;
         self
     }
 
-    /// The same, keeping so many copies: a head of fewer members takes nothing new.
+    /// Sets `min-copies`. The head of a chain with fewer members accepts no new writes.
     pub fn copies(mut self, copies: usize) -> Self {
         self.copies = copies;
         self
     }
 
-    /// The same, taking and acknowledging updates as an only member only while it has a lease. A
-    /// chain can be begun anew without its only member, so all replicas that run are so. Models in
-    /// which none is begun anew leave it out: what such a replica does not take, and does not say,
-    /// the network may as well have lost.
+    /// Makes a chain's only member accept and acknowledge writes only while it holds a lease. Nodes
+    /// always set this, because a chain can be re-bootstrapped without its only member. Models
+    /// without a re-bootstrap leave it out, since there it has the same effect as lost messages.
     pub fn alone_with_lease(mut self) -> Self {
         self.alone_with_lease = true;
         self
     }
 
-    /// The same, asking the other members how far they have committed after a start, and
-    /// answering them: so a member finds out that its disk went back in time. All replicas that run
-    /// do so. Most models leave it out, because the messages multiply their states.
+    /// Makes members exchange their commit indexes after a start, to detect a rolled-back disk.
+    /// Nodes always set this. Most models leave it out, because the messages multiply their states.
     pub fn probing(mut self) -> Self {
         self.probes = true;
         self
     }
 
-    /// The same, executing batches by this machine. Without one it ignores them.
+    /// Sets the machine that executes batches. A replica without one ignores batches.
     pub fn executing(mut self, machine: &'static dyn Machine) -> Self {
         self.machine = Some(machine);
         self
     }
 
-    /// The same, sending each batch that it commits to an actor of its own process, as an
+    /// Makes the replica send each committed batch to an actor of its own process, as an
     /// [`Update`](Msg::Update). That is how a node learns of [messages](kv::Effects::messages) and
     /// changed keys.
     pub fn telling(mut self, listener: Id) -> Self {
@@ -408,7 +399,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             Message::Update(update) => self.on_update(id, state, src, update, out),
             Message::Synced { term, index } => self.on_synced(id, state, term, index, out),
             Message::Durable(durable) => self.on_durable(id, state, src, durable, out),
-            // The log of such a tail stays as it is: see `outage`.
+            // This tail's log is frozen until the next view: see `outage`.
             Message::Ack(_) if state.is_in_final_term() && state.has_handed_over(id) => {}
             Message::Ack(ack) => self.on_ack(id, state, src, ack, out),
             Message::Missing(missing) => self.on_missing(id, state, src, missing, out),
@@ -436,7 +427,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// A gateway asks for an update. The head logs what it has not seen (OSDI '04, section 3).
+    /// Executes and logs a gateway's write at the head, unless it is a duplicate (OSDI '04, section
+    /// 3).
     fn on_write(
         &self,
         id: Id,
@@ -449,7 +441,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             return out.send(op_id.gateway, Msg::Redirect(Redirect { view }));
         }
         if !self.may_acknowledge(id, state) {
-            return; // its gateway asks again
+            return; // the gateway retries
         }
         match self.admission(state, &op_id) {
             Admission::Stale | Admission::Logged => return,
@@ -463,9 +455,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         let awaits = self.keeps(Mechanism::CopiesAwaited);
         if self.is_full(&state.window) || awaits && !state.view.has_copies(self.copies) {
-            return; // its gateway asks again
+            return; // the gateway retries
         }
-        let Some(op) = self.execute(state, op) else { return }; // as above
+        let Some(op) = self.execute(state, op) else { return }; // the gateway retries
         let index = state.last() + 1;
         self.take(id, state.to_mut(), index, Entry { id: op_id, key, op }, out);
     }
@@ -484,7 +476,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             Timer::Learn => self.on_learner_waits(id, state, out),
             Timer::Silence => self.on_silence(id, state, out),
             Timer::Lapse(slot) => state.to_mut().lease.lapse(*slot),
-            // Not a replica's.
+            // Timers of other actors.
             Timer::Retry(_) | Timer::Deadline(_) | Timer::Follow | Timer::Views(_) => {}
         }
     }
@@ -506,7 +498,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         epoch != state.view.epoch && self.keeps(Mechanism::EpochCheck)
     }
 
-    /// The successor of this replica; of a tail that has handed over, the learner.
+    /// Returns the next member of the chain, or the learner if this tail has handed over.
     pub(super) fn successor(&self, id: Id, state: &ReplicaState<S>) -> Option<Id> {
         let commits = self.keeps(Mechanism::LearnerCommits);
         let handed_over = || state.has_handed_over(id) && commits;
@@ -514,15 +506,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         state.view.successor(id).or_else(learner)
     }
 
-    /// The predecessor of this replica; of a learner that takes updates, the tail.
+    /// Returns the previous member of the chain, or the tail if this learner accepts updates.
     fn predecessor(&self, id: Id, state: &ReplicaState<S>) -> Option<Id> {
         let tail = || self.takes_updates(id, state).then(|| state.view.tail()).flatten();
         state.view.predecessor(id).or_else(tail)
     }
 
-    /// Applies an entry. It is retained by a tail that teaches, and by any replica that retains for
-    /// members that return: what they need no more goes meanwhile, except where a learner may need
-    /// it.
+    /// Applies a committed entry, and returns its outcome. The entry stays in the log if a learner
+    /// or a returning member may need it. Old entries are trimmed, unless there is a learner.
     fn commit(
         &self,
         id: Id,
@@ -551,17 +542,17 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         outcome
     }
 
-    /// Whether this is a tail that has a learner.
+    /// Tells whether this is a tail that has a learner.
     fn has_learner(&self, id: Id, state: &ReplicaState<S>) -> bool {
         state.view.tail() == Some(id) && state.view.learner.is_some()
     }
 
-    /// How many copies it keeps.
+    /// Returns the configured `min-copies`.
     pub fn copies_bound(&self) -> usize {
         self.copies
     }
 
-    /// How many entries it logs before the first of them is committed.
+    /// Returns the limit on the number of uncommitted entries.
     pub fn window_bound(&self) -> usize {
         self.window_entries
     }
@@ -571,13 +562,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             && self.keeps(Mechanism::WindowBound)
     }
 
-    /// The key of an operation's lane in the operation table.
+    /// Returns the key of an operation's lane in the operation table.
     fn lane(&self, id: &OpId) -> Key {
         let apart = self.keeps(Mechanism::LanesApart);
         Key::Lane(id.gateway, if apart { id.lane } else { 0 })
     }
 
-    /// Whether the head may log an operation.
+    /// Checks an operation against the log and the operation table for duplicates.
     pub(super) fn admission(&self, state: &ReplicaState<S>, id: &OpId) -> Admission {
         if !self.keeps(Mechanism::Deduplication) {
             return Admission::Fresh;
@@ -612,7 +603,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 }
 
 impl RetainedLog {
-    /// An entry of so many bytes is retained, of so many at the most.
+    /// Counts a retained entry of size `bytes`. `max` is the limit for the whole retained log.
     fn add(&mut self, index: u64, bytes: usize, max: usize) {
         self.bytes += bytes;
         match self.segments.back_mut() {
@@ -628,7 +619,7 @@ impl RetainedLog {
         }
     }
 
-    /// Everything up to an index is retained no more.
+    /// Subtracts the segments that end at or before `upto`.
     fn remove(&mut self, upto: u64) {
         while let Some((last, bytes)) = self.segments.front().copied()
             && last <= upto
@@ -638,7 +629,7 @@ impl RetainedLog {
         }
     }
 
-    /// Whether everything from an index on is retained, up to another one.
+    /// Tells whether all entries in `from..=upto` are retained, where `upto` is the commit index.
     fn has(&self, from: u64, upto: u64) -> bool {
         let is_last = self.segments.back().is_some_and(|(last, _)| *last == upto);
         from >= self.whole && is_last || from > upto
@@ -646,8 +637,7 @@ impl RetainedLog {
 }
 
 impl<S: Store<Key, Row>> ReplicaState<S> {
-    /// Whether what is here is a whole prefix of a history, and what it received beyond: not the
-    /// parts of a transfer.
+    /// Tells whether the data is the result of a prefix of the log, and not a partial copy.
     pub fn is_whole(&self) -> bool {
         match &self.transfer {
             None | Some(Transfer::HandedOver) => true,
@@ -657,17 +647,17 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         }
     }
 
-    /// The index of the newest entry received.
+    /// Returns the index of the newest entry received.
     pub fn last(&self) -> u64 {
         self.window.last().unwrap_or(self.committed)
     }
 
-    /// What an operation would do to the data as applied so far.
+    /// Evaluates an operation on the committed data, without changing it.
     fn peek(&self, key: &kv::Key, op: &Op) -> (Option<kv::Value>, Outcome) {
         op.apply(self.value(key).as_ref())
     }
 
-    /// What a key holds, as applied so far.
+    /// Returns the committed value of a key.
     pub fn value(&self, key: &kv::Key) -> Option<kv::Value> {
         match self.store.get(&Key::Data(key.clone())) {
             Some(Row::Data { value, .. }) => Some(value),
@@ -675,8 +665,8 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         }
     }
 
-    /// Resumes with the log in the store: what is committed is retained, the rest is the window.
-    /// (What a learner held before may still be about to be removed.)
+    /// Rebuilds the retained log and the window from the store. Skips a learner that was deleting
+    /// its old data, since its log is partly gone.
     fn recover_log(&mut self, max: usize, resumes_learning: bool) {
         if matches!(self.transfer, Some(Transfer::Learning { place: Cursor::Emptying, .. })) {
             return;
@@ -708,7 +698,8 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         }
     }
 
-    /// Applies an entry to data and operation table (at `lane`). `committed` moves with them.
+    /// Applies an entry to the data, and records its outcome at `lane` in the operation table. The
+    /// caller advances `committed`.
     fn apply(&mut self, index: u64, entry: &Entry, lane: Key) -> Outcome {
         let outcome = match entry.op.effects() {
             Some(effects) => self.apply_effects(index, effects),
@@ -719,7 +710,7 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         outcome
     }
 
-    /// Everything up to `index` is committed, and so many bytes of that entry are retained.
+    /// Advances the commit index to `index`, and counts that entry's `bytes` as retained.
     fn retain(&mut self, index: u64, bytes: usize, max: usize) {
         if self.held.bytes == 0 {
             self.retained = index;
@@ -728,7 +719,7 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         self.has_committed(index);
     }
 
-    /// Everything up to `index` is committed, and nothing of it is retained.
+    /// Advances the commit index to `index`, and deletes that entry from the log.
     fn forget(&mut self, index: u64) {
         self.store.delete(&Key::Log(index));
         if self.retained > self.committed {
@@ -737,7 +728,7 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         self.has_committed(index);
     }
 
-    /// Everything up to there is committed.
+    /// Sets the commit index, and ends the doubt about the entries up to it.
     pub(super) fn has_committed(&mut self, index: u64) {
         self.committed = index;
         self.progress.commit(index);
@@ -746,7 +737,7 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         }
     }
 
-    /// Saves what [`apply`](Self::apply) did.
+    /// Writes the commit index and the key count, and saves the store.
     fn save_committed<M: Mechanisms>(&mut self, out: &mut Out<ChainActor<S, M>>) {
         let row = Row::Committed { index: self.committed, keys: self.keys };
         self.store.put(Key::Committed, row);

@@ -1,4 +1,4 @@
-//! What the actors of a chain keep, and the bytes of its keys.
+//! The keys and rows that a chain's actors store, and the byte encoding of the keys.
 
 use super::{Entry, Term, Transfer, View};
 use crate::coordinator;
@@ -10,32 +10,32 @@ use std::cmp::Ordering;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::sync::Arc;
 
-/// The keys of a chain actor's store, a variant a table.
+/// A key in a chain actor's store. Each variant is one table.
 ///
-/// They sort as the variants stand, but for the data and the tombstones of a machine's
-/// [tables](kv::Table), which come last.
+/// Keys sort in the order of the variants, except that the data and tombstones of a machine's
+/// [tables](kv::Table) come last.
 #[derive(Clone, Eq, Hash, PartialEq, Serialize, Deserialize)]
 #[serde(from = "WireKey", into = "WireKey")]
 pub enum Key {
     /// The newest view that the replica or gateway has installed; holds a [`Row::View`].
     View,
-    /// Up to where the log is applied; holds a [`Row::Committed`].
+    /// The commit index; holds a [`Row::Committed`].
     Committed,
-    /// Which start of the gateway or replica this is; holds a [`Row::Incarnation`].
+    /// The number of starts of the gateway or replica; holds a [`Row::Incarnation`].
     Started,
-    /// The last operation applied of a gateway's lane; holds a [`Row::Lane`].
+    /// The last applied operation of a gateway's lane; holds a [`Row::Lane`].
     Lane(Id, u32),
-    /// An entry that is received and not yet known committed, which holds a [`Row::Entry`]; or one
-    /// that is committed, and *retained* for a learner or for a member that returns, which holds
-    /// the same, or, where its values were long, only its keys. No entry has the index 0.
+    /// The log entry at an index, counted from 1; holds a [`Row::Entry`]. A committed entry may be
+    /// *retained* for a learner or a returning member, and then keeps only its keys if its values
+    /// are long.
     Log(u64),
     /// A client's key, or a row of a machine; holds a [`Row::Data`].
     Data(kv::Key),
-    /// A coordinator's; holds a [`Row::Views`].
+    /// A key of a coordinator's store; holds a [`Row::Views`].
     Views(coordinator::Key),
-    /// How far this replica is in a transfer to, or from, a learner; holds a [`Row::Transfer`].
+    /// This replica's part in a state transfer; holds a [`Row::Transfer`].
     Transfer,
-    /// A client's key that was deleted while a learner's scan had not come to it; holds a
+    /// A client's key that was deleted before a learner's copy reached it; holds a
     /// [`Row::Tombstone`].
     Tombstone(kv::Key),
     /// The newest term that the replica has entered; holds a [`Row::Term`].
@@ -63,57 +63,57 @@ enum WireKey {
 /// The rows of a chain actor's store.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Row {
-    /// At [`Key::View`].
+    /// The installed view, at [`Key::View`].
     View(View),
-    /// At [`Key::Committed`].
+    /// The commit index and the key count, at [`Key::Committed`].
     Committed {
-        /// Everything up to here is applied.
+        /// Index of the last applied entry.
         index: u64,
-        /// How many client keys are present.
+        /// Number of client keys.
         keys: u64,
     },
-    /// At [`Key::Started`].
+    /// The number of starts, at [`Key::Started`].
     Incarnation(u32),
-    /// At [`Key::Lane`].
+    /// A lane's last applied operation, at [`Key::Lane`].
     Lane {
         /// The gateway's incarnation in which the operation was invoked.
         incarnation: u32,
-        /// Its number in the lane.
+        /// The operation's sequence number in its lane.
         seq: u64,
-        /// Its outcome, to answer a retry with.
+        /// The operation's outcome, with which a retry is answered.
         outcome: Outcome,
     },
-    /// At [`Key::Log`].
+    /// A log entry, at [`Key::Log`].
     Entry(Entry),
-    /// At [`Key::Data`].
+    /// A key's value, at [`Key::Data`].
     Data {
-        /// The index of the update that wrote it.
+        /// Index of the entry that wrote the value.
         index: u64,
-        /// What the key holds.
+        /// The key's value.
         value: Value,
     },
-    /// At [`Key::Views`].
+    /// A coordinator's row, at [`Key::Views`].
     Views(coordinator::Row<View>),
-    /// At [`Key::Transfer`].
+    /// The progress of a state transfer, at [`Key::Transfer`].
     Transfer(Transfer),
-    /// At [`Key::Tombstone`].
+    /// A deletion during a state transfer, at [`Key::Tombstone`].
     Tombstone {
-        /// Up to where the tail had committed when the key was absent there.
+        /// The tail's commit index when it found the key absent.
         index: u64,
     },
-    /// At [`Key::Log`], of what is committed: which rows the entry touched.
+    /// A committed operation that is retained without its values, at [`Key::Log`].
     Touched {
-        /// Whose operation it was: its lane is one of the rows.
+        /// The operation's id, which names the lane row that it wrote.
         id: OpId,
-        /// The client's key is the other one.
+        /// The client key that the operation worked on.
         key: kv::Key,
     },
-    /// At [`Key::Term`].
+    /// The newest entered term, at [`Key::Term`].
     Term(Term),
 }
 
 impl Row {
-    /// How many bytes of keys and values it carries.
+    /// Returns the size of the keys and values inside the row, in bytes.
     pub fn bytes(&self) -> usize {
         match self {
             Row::Data { value, .. } => value.len(),
@@ -124,15 +124,15 @@ impl Row {
         }
     }
 
-    /// Of a row of the log: the keys of all rows that its entry touches.
+    /// Returns the keys that a log row's entry may write. Other rows have none.
     pub fn keys(&self) -> impl Iterator<Item = &kv::Key> {
         let entry = if let Row::Entry(entry) = self { Some(entry) } else { None };
         let touched = if let Row::Touched { key, .. } = self { Some(key) } else { None };
         entry.into_iter().flat_map(Entry::keys).chain(touched)
     }
 
-    /// Of a row of the log: whose operation it is about, and which key that touches. A batch has
-    /// the empty key here: see [`keys`](Self::keys).
+    /// Returns the operation id and the key of a log row. A batch has the empty key here: see
+    /// [`keys`](Self::keys).
     pub fn touched(&self) -> Option<(OpId, &kv::Key)> {
         match self {
             Row::Entry(entry) => Some((entry.id, &entry.key)),
@@ -143,8 +143,8 @@ impl Row {
 }
 
 impl Key {
-    /// The first key of each table that a learner copies, and the first key behind that table: the
-    /// operation table, clients' keys, and the rows of a machine.
+    /// Returns the half-open key range of each table that a learner copies: the operation table,
+    /// plain keys, and the rows of a machine.
     pub(super) fn copied() -> [(Key, Key); 3] {
         let machine = || kv::Key::of(Table::Keys, Arc::default());
         [
@@ -154,13 +154,13 @@ impl Key {
         ]
     }
 
-    /// The bounds of the two tables of tombstones.
+    /// Returns the bounds of the two tables of tombstones.
     pub(super) fn tombstones() -> [(Bound<Key>, Bound<Key>); 2] {
         let first = |table| Included(Key::Tombstone(kv::Key::of(table, Arc::default())));
         [(first(Table::Plain), Excluded(Key::Term)), (first(Table::Keys), Unbounded)]
     }
 
-    /// The first of its bytes.
+    /// Returns the table number, which is the first byte of the encoded key.
     fn table(&self) -> u8 {
         match self {
             Key::View => 0,
@@ -244,7 +244,7 @@ impl OrderedKey for Key {
         bytes
     }
 
-    /// A byte that names the table, then the parts, numbers in big-endian order.
+    /// Writes the table number and then the fields, with numbers in big-endian order.
     fn write_bytes(&self, bytes: &mut Vec<u8>) {
         let id_bytes = |id: &Id| (usize::from(*id) as u64).to_be_bytes();
         bytes.push(self.table());

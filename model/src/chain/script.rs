@@ -1,4 +1,4 @@
-//! A scripted client: the model's stand-in for a front door.
+//! A scripted client, which stands in for a node's client connections in models.
 
 use super::{ChainActor, Key, Msg, Reads, Row};
 use crate::chain::msg::{Invoke, Opened, Return, Scan, Scanned};
@@ -8,39 +8,39 @@ use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 
-/// Uses some lanes of one gateway at a time. In each it invokes operations one after the other,
-/// each when the one before it has ended. It does not crash; when its gateway does, it gives up
-/// what was under way and goes on.
+/// A client that runs a list of operations in each of several lanes of one gateway, one at a time
+/// per lane. It never crashes. When its gateway restarts, it abandons the operations in flight and
+/// continues with the next ones.
 #[derive(Clone, Debug)]
 pub struct Script {
-    /// Through which gateway.
+    /// The gateway that this client uses.
     pub gateway: Id,
-    /// Which replica may answer its reads.
+    /// The read policy of its reads.
     pub reads: Reads,
-    /// What to do in each lane, in order.
+    /// The operations of each lane, in order.
     pub lanes: Vec<Vec<(kv::Key, Op)>>,
-    /// Where its reads are listings of all keys, of so many at the most: which replicas it asks.
-    /// The first answer is the one that it takes.
+    /// If set, each read becomes a listing of keys, with these replicas to ask and this page limit.
+    /// The first answer counts.
     pub lists: Option<(Vec<Id>, u32)>,
 }
 
-/// How far a script is.
+/// The progress of a scripted client.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct ScriptState {
-    /// The gateway's start that this script knows of. Gateways of a model begin with 1.
+    /// The gateway's newest known incarnation. Gateways of a model begin with 1.
     pub incarnation: u32,
-    /// How far each lane is.
+    /// The progress of each lane.
     pub lanes: Vec<ScriptLane>,
 }
 
-/// How far a lane of a script is.
+/// The progress of one lane of a scripted client.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct ScriptLane {
-    /// How many operations were invoked.
+    /// Number of operations invoked so far.
     pub invoked: usize,
-    /// How many of them since the gateway's start: the `seq` of the last one.
+    /// Sequence number of the last operation, counted from the gateway's start.
     pub seq: u64,
-    /// Whether the last one of these is under way.
+    /// Whether the last operation is in flight.
     pub waiting: bool,
 }
 
@@ -107,7 +107,7 @@ impl Script {
         }
     }
 
-    /// Whether everything was invoked and has ended.
+    /// Tells whether all operations have been invoked and have ended.
     pub fn is_finished(&self, state: &ScriptState) -> bool {
         let mut lanes = self.lanes.iter().zip(&state.lanes);
         lanes.all(|(ops, lane)| !lane.waiting && lane.invoked == ops.len())
@@ -119,16 +119,16 @@ impl Script {
             && lane.is_some_and(|lane| lane.waiting && lane.seq == id.seq)
     }
 
-    /// The lane that waits for an answer to this ticket.
+    /// Returns the lane that waits for an answer to this ticket.
     pub(super) fn awaits(&self, state: &ScriptState, ticket: u64) -> Option<usize> {
         let number = (ticket >> 32) as usize;
         let lane = state.lanes.get(number)?;
-        let op = self.lanes[number].get(lane.invoked.checked_sub(1)?); // as many as the script has
+        let op = self.lanes[number].get(lane.invoked.checked_sub(1)?); // `number` is checked above
         let is_listing = self.lists.is_some() && op.is_some_and(|(_, op)| op.is_read());
         (is_listing && lane.waiting && ticket == Self::ticket(number, lane)).then_some(number)
     }
 
-    /// Of the operation that was invoked last in a lane.
+    /// Returns the scan ticket for a lane's last operation.
     fn ticket(number: usize, lane: &ScriptLane) -> u64 {
         (number as u64) << 32 | lane.invoked as u64
     }
@@ -140,7 +140,7 @@ impl Script {
         out: &mut Out<ChainActor<S, M>>,
     ) {
         let incarnation = state.incarnation;
-        let lane = &mut state.lanes[number]; // as many as the script has
+        let lane = &mut state.lanes[number]; // the state has an item for each lane of the script
         let next = self.lanes[number].get(lane.invoked).cloned();
         lane.waiting = next.is_some();
         if let Some((key, op)) = next {

@@ -1,9 +1,9 @@
-//! Terms: whose log it is, and how far it is on which disks.
+//! A head's terms, and a replica's progress within a term.
 
 use serde::{Deserialize, Serialize};
 
-/// The time in which one start of one head decides what is logged: from when it starts, or installs
-/// a view, until it crashes, or another view has another head.
+/// The period in which one start of one head orders the log. It begins when the head starts or
+/// installs a view, and ends with its crash or the next view.
 ///
 /// A head passes updates on before its disk has them. So after a restart it may have forgotten an
 /// entry that others have, and pass on another one at the same index: the term tells the two apart.
@@ -11,42 +11,42 @@ use serde::{Deserialize, Serialize};
 /// greater.
 #[derive(Clone, Copy, Default, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Term {
-    /// The view's.
+    /// Epoch of the head's view.
     pub epoch: u64,
-    /// Which start of the head it is.
+    /// Number of the head's start.
     pub boot: u32,
-    /// Where the head's log ended when the term began. Entries that others hold beyond are of an
-    /// older term, and were never committed, or the head would have them.
+    /// The head's last log index when the term began. Older terms' entries beyond it were never
+    /// committed, or the head would have them.
     pub last: u64,
 }
 
-/// How far a replica's log is that of its term, and on whose disks that is. All of it but the term
-/// is volatile. Invariant: nothing in here is below `committed`.
+/// How far a replica's log matches the head's in one term, and how far it is synced. Only the term
+/// survives a crash. Invariant: no index here is below `committed`.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Progress {
-    /// The newest term that the replica has entered: mirrors [`Key::Term`](super::Key::Term). Of a
-    /// head, its own.
+    /// The newest term that the replica has entered: mirrors [`Key::Term`](super::Key::Term). A
+    /// head has its own term here.
     pub term: Term,
-    /// Up to here the log is what the head has said in this term. Of a head, all of it.
+    /// Highest index known to match the head's log in this term. At the head, its last index.
     pub said: u64,
-    /// Up to here it is durable here, and was said in this term.
+    /// Highest index that matches the head's log and is synced on this replica's disk.
     pub synced: u64,
-    /// Up to here it is durable at every member before this one. Of a head, without a bound.
+    /// Highest index that is synced on every member before this one. At the head, `u64::MAX`.
     pub claimed: u64,
 }
 
 impl Progress {
-    /// Of a head, whose log is durable.
+    /// Returns the progress of a head that begins `term` with a synced log.
     pub(super) fn of_head(term: Term) -> Self {
         Progress { term, said: term.last, synced: term.last, claimed: u64::MAX }
     }
 
-    /// Of any other replica, before it has heard anything in its term.
+    /// Returns the progress of a replica that has received no entry of `term` yet.
     pub(super) fn since(term: Term, committed: u64) -> Self {
         Progress { term, said: committed, synced: committed, claimed: committed }
     }
 
-    /// Everything up to there is committed: durable at every member, in every term.
+    /// Raises all indexes to `index`. A committed entry is synced on every member, in every term.
     pub(super) fn commit(&mut self, index: u64) {
         self.said = self.said.max(index);
         self.synced = self.synced.max(index);

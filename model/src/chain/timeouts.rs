@@ -1,4 +1,4 @@
-//! What the actors of a chain wait for, and for how long.
+//! The timers and timeouts of a chain's actors.
 
 use crate::coordinator;
 use serde::{Deserialize, Serialize};
@@ -8,46 +8,45 @@ use std::time::Duration;
 /// The timers of a chain's actors.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Timer {
-    /// When a replica's successor has acknowledged nothing for a while: send the window again.
+    /// Fires when the successor has acknowledged nothing for a while, to resend the window.
     Resend,
-    /// When a replica has to say that it lives.
+    /// Fires when a replica's next heartbeat is due.
     Heartbeat,
-    /// When the time of a heartbeat, and of the lease that it became, is over: one of a few that
-    /// take turns.
+    /// Fires when the heartbeat in this slot expires, and with it any lease that it has won.
     Lapse(u8),
-    /// When a tail has heard nothing from its learner for a long time.
+    /// Fires when a tail has received nothing from its learner for too long.
     Silence,
-    /// When a learner goes on, or asks again.
+    /// Fires when a learner should delete more old rows, or repeat its requests.
     Learn,
-    /// When a gateway has to ask whether there is a newer view.
+    /// Fires when a gateway should poll for a newer view.
     Follow,
-    /// A coordinator's.
+    /// A coordinator's timer.
     Views(coordinator::Timer),
-    /// When an operation of this lane had no reply for a while: send it again.
+    /// Fires when this lane's operation has had no reply for a while, to resend it.
     Retry(u32),
-    /// When an operation of this lane has taken too long: its client is told what is known.
+    /// Fires when this lane's operation times out, to end it as unavailable or unknown.
     Deadline(u32),
 }
 
-/// How long to wait for what. Ranges are drawn from by the runtime, so that actors do not beat in
-/// step, where that matters: see [`waits_for_company`](crate::release::Release::waits_for_company).
+/// The timeouts of a chain. The runtime picks a random duration from each range, so that actors do
+/// not fire in lockstep; for exceptions see
+/// [`waits_for_company`](crate::release::Release::waits_for_company).
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Timeouts {
-    /// Of [`Timer::Resend`].
+    /// Initial delay of [`Timer::Resend`], and the interval of [`Timer::Learn`].
     pub resend: Range<Duration>,
-    /// How often the wait before sending again doubles at the most, while nothing is acknowledged.
+    /// Maximum number of times that the resend delay doubles while nothing is acknowledged.
     pub resend_doublings: u32,
-    /// How often in a row the window is sent again, with nothing heard at all from the successor,
-    /// before a replica reports that; with it, a tail reports a learner that it hears nothing from.
-    /// `None` reports neither.
+    /// Number of consecutive unanswered resends after which a replica reports its successor as
+    /// silent. `None` turns off these reports, and those about a silent learner.
     pub unheard: Option<u32>,
-    /// Of [`Timer::Retry`].
+    /// Delay of [`Timer::Retry`].
     pub retry: Range<Duration>,
-    /// Of [`Timer::Deadline`]; `None` waits for ever.
+    /// Delay of [`Timer::Deadline`]; `None` waits for ever.
     pub deadline: Option<Duration>,
-    /// Of [`Timer::Follow`].
+    /// Interval of [`Timer::Follow`].
     pub follow: Range<Duration>,
-    /// Of everything about views and leases.
+    /// The timeouts for views and leases.
     pub views: coordinator::Timeouts,
 }
 

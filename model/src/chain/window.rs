@@ -9,24 +9,24 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::ops::RangeBounds;
 
-/// The entries above `committed`, by index, and what finds them by key and by lane. All of it is
-/// volatile: the entries are mirrors of the store's log.
+/// The log entries above `committed`, with lookups by key and by lane. This is an in-memory copy of
+/// that part of the store's log.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Window {
-    /// With their indexes, in ascending order. A key is *dirty* exactly if one of them touches it.
+    /// The entries with their indexes, ascending. A key is *dirty* if one of them may write it.
     entries: VecDeque<(u64, Entry)>,
-    /// The [`mark`] of each entry's key, in the same order. A read goes through all of them, which
-    /// is quick, and a write has no map of keys to keep up to date. (The writes of a batch are
-    /// sorted, and there are few batches here.)
+    /// The short hash ([`mark`]) of each entry's key, in the same order. A read scans all of them,
+    /// which is quick, and spares writes the upkeep of a map. Batches need no hash: their writes
+    /// are sorted, and a window has few of them.
     marks: VecDeque<u32>,
     /// The newest entry of each lane of each gateway, and its index.
     lanes: BTreeMap<(Id, u32), (OpId, u64)>,
-    /// Of all keys and values here.
+    /// Total size of the entries' keys and values.
     bytes: usize,
 }
 
 impl Window {
-    /// Adds an entry; its index is greater than all that are here.
+    /// Appends an entry, whose index must exceed all others in the window.
     pub(super) fn push(&mut self, index: u64, entry: Entry) {
         let (id, mark) = (entry.id, mark(&entry.key));
         self.bytes += entry.bytes();
@@ -36,7 +36,7 @@ impl Window {
                 self.entries.insert(place, (index, entry));
                 self.marks.insert(place, mark);
             }
-            // Only a mutant has one there.
+            // Only a mutant replaces an entry without truncating the window first.
             Ok(place) => (self.entries[place].1, self.marks[place]) = (entry, mark),
         }
     }
@@ -56,10 +56,10 @@ impl Window {
         Some((index, entry))
     }
 
-    /// Where the entry at an index is, or would be.
+    /// Returns the position of a log index in `entries`, or as `Err` where it would be inserted.
     fn place(&self, index: u64) -> Result<usize, usize> {
         if self.last() < Some(index) {
-            return Err(self.len()); // as with each new entry
+            return Err(self.len()); // the usual case: a new entry
         }
         self.entries.binary_search_by_key(&index, |(index, _)| *index)
     }
@@ -71,55 +71,56 @@ impl Window {
         }
         let (Ok(first) | Err(first)) = self.place(index);
         let cut = self.entries.split_off(first);
-        // Which entry of a lane is the newest now is not known: this is rare, and a window bounded.
+        // Rebuild the window to find each lane's newest entry. Truncation is rare, and the window
+        // is bounded.
         for (index, entry) in std::mem::take(self).entries {
             self.push(index, entry);
         }
         cut.into_iter().map(|(index, _)| index).collect()
     }
 
-    /// The entry at an index.
+    /// Returns the entry at a log index.
     pub fn get(&self, index: u64) -> Option<&Entry> {
         self.place(index).ok().map(|place| &self.entries[place].1)
     }
 
-    /// The entries from `index` on, in order.
+    /// Returns the entries from `index` on, in order.
     pub fn from(&self, index: u64) -> impl Iterator<Item = (u64, &Entry)> {
         let (Ok(first) | Err(first)) = self.place(index);
         self.entries.range(first..).map(|(index, entry)| (*index, entry))
     }
 
-    /// All entries, in order.
+    /// Returns all entries with their indexes, in order.
     pub fn iter(&self) -> impl Iterator<Item = (u64, &Entry)> {
         self.from(0)
     }
 
-    /// The highest index here.
+    /// Returns the highest index in the window.
     pub fn last(&self) -> Option<u64> {
         self.entries.back().map(|(index, _)| *index)
     }
 
-    /// Whether nothing is in here.
+    /// Tells whether the window has no entries.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// How many bytes of keys and values are in here.
+    /// Returns the total size of the entries' keys and values.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// How many entries are in here.
+    /// Returns the number of entries.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// The effects of the batches here, in order.
+    /// Returns the index and the effects of each batch in the window, in order.
     pub(super) fn effects(&self) -> impl DoubleEndedIterator<Item = (u64, &Effects)> {
         self.entries.iter().filter_map(|(index, entry)| Some((*index, entry.op.effects()?)))
     }
 
-    /// Whether an entry here touches the key.
+    /// Tells whether an uncommitted entry may write the key.
     pub fn is_dirty(&self, key: &Key) -> bool {
         let mut own = None;
         self.marks.iter().zip(&self.entries).any(|(it, (_, entry))| match entry.op.effects() {
@@ -128,18 +129,18 @@ impl Window {
         })
     }
 
-    /// Whether an entry of this gateway touches the key.
+    /// Tells whether an uncommitted entry from this gateway may write the key.
     pub(super) fn is_written_by(&self, gateway: Id, key: &Key) -> bool {
         let mut own = self.entries.iter().filter(|(_, entry)| entry.id.gateway == gateway);
         own.any(|(_, entry)| entry.keys().any(|touched| touched == key))
     }
 
-    /// Whether an entry here touches a key behind `after`, up to `upto`; without them, any.
+    /// Tells whether an uncommitted entry may write a key in `(after, upto]`. `None` is no bound.
     pub fn is_dirty_within(&self, after: Option<&Key>, upto: Option<&Key>) -> bool {
         self.is_dirty_between(after.map_or(Unbounded, Excluded), upto.map_or(Unbounded, Included))
     }
 
-    /// Whether an entry here touches a key between two bounds.
+    /// Tells whether an uncommitted entry may write a key between two bounds.
     pub(super) fn is_dirty_between(&self, from: Bound<&Key>, to: Bound<&Key>) -> bool {
         self.entries.iter().any(|(_, entry)| match entry.op.effects() {
             Some(effects) => !effects.within(from, to).is_empty(),
@@ -147,13 +148,13 @@ impl Window {
         })
     }
 
-    /// The newest operation here of the same lane as `id`.
+    /// Returns the newest uncommitted operation in the lane of `id`.
     pub(super) fn newest(&self, id: &OpId) -> Option<OpId> {
         self.lanes.get(&(id.gateway, id.lane)).map(|(newest, _)| *newest)
     }
 }
 
-/// A short hash of a key. Keys with different marks are different.
+/// Returns a short hash of a key, which saves most comparisons of whole keys.
 fn mark(key: &Key) -> u32 {
     let mut hasher = DefaultHasher::new();
     key[..].hash(&mut hasher);
@@ -212,7 +213,7 @@ mod tests {
         assert!(window.is_dirty(&one[..].into()) && !window.is_dirty(&other[..].into()));
     }
 
-    /// As only a mutant has it.
+    /// Only a mutant replaces an entry in this way.
     #[test]
     fn an_entry_that_takes_the_place_of_another_makes_its_own_key_dirty() {
         let mut window = Window::default();

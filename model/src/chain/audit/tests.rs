@@ -1,11 +1,11 @@
-//! Auditors one by one, and a model of three members that audit each other.
+//! Unit tests of an auditor, and a model of three members that audit each other.
 
 use super::*;
 use crate::tests::Solo;
 use stateright::actor::{ActorModel, Network, model_timeout};
 use stateright::{Checker, Expectation, Model};
 
-/// The auditor of member 0 in round 7, in which its only bucket has the digest 1.
+/// Starts the auditor of member 0 in round 7, in which its only bucket has the digest 1.
 fn auditor(others: usize) -> Solo<Auditor> {
     let mut auditor = Solo::start(Auditor, 0, ());
     auditor.hears(0, Msg::Round { number: 7, others: Id::vec_from(1..=others), digests: vec![1] });
@@ -55,7 +55,7 @@ fn other_nodes_begin_no_round_and_only_members_answer() {
 #[derive(Clone)]
 struct Member {
     is_damaged: bool,
-    /// The mutant takes an answer for one of the newest round, whichever round it is of.
+    /// Whether this is the mutant, which counts every answer towards the newest round.
     mixes_rounds: bool,
 }
 
@@ -75,7 +75,7 @@ impl Actor for Member {
     type Random = ();
 
     fn on_start(&self, id: Id, _: &Option<()>, out: &mut Out<Self>) -> AuditorState {
-        // The other two are alike.
+        // Members 1 and 2 are symmetric, so only one of them starts rounds.
         if usize::from(id) < 2 {
             out.set_timer((), model_timeout());
         }
@@ -117,8 +117,8 @@ impl Actor for Member {
 const SOUND: &str = "a sound member is neither outvoted nor in dispute";
 const FOUND: &str = "the damaged member is outvoted";
 
-/// The names of the properties for which there is an example or a counterexample. Member 0 is
-/// damaged; messages are lost, duplicated and reordered.
+/// Returns the names of the properties for which there is an example or a counterexample. Member 0
+/// is damaged; messages are lost, duplicated and reordered.
 fn discoveries(mixes_rounds: bool) -> Vec<&'static str> {
     let model = ActorModel::new((), ())
         .actors([true, false, false].map(|is_damaged| Member { is_damaged, mixes_rounds }))

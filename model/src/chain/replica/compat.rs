@@ -17,11 +17,10 @@ use std::ops::Bound;
 pub const SCAN_KEYS: u32 = 1024;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// A client lists keys: the first ones behind a key, or how many there are in all.
+    /// Answers a request for a page of keys, or for their total number.
     ///
-    /// A listing is a read of a stretch of keys, and what goes for a read of one key goes for it:
-    /// here if the whole stretch is clean, keys in between that are not there yet included; at the
-    /// tail if not.
+    /// A listing is a read of a whole range, including its absent keys. This replica answers if the
+    /// range is clean, and otherwise forwards the request to the tail.
     pub(super) fn on_scan(
         &self,
         id: Id,
@@ -36,8 +35,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let keys = state.store.keys(from, Bound::Excluded(&end), max).into_iter();
         let keys: Vec<_> =
             keys.map_while(|key| if let Key::Data(key) = key { Some(key) } else { None }).collect();
-        // A page that is not full goes to the end, and a client that asks for none wants to know of
-        // all.
+        // A page that is not full covers all later keys, and a count (limit 0) covers all keys.
         let is_full = max > 0 && keys.len() == max;
         let (after_all, upto) = (after.as_ref().filter(|_| max > 0), keys.last());
         let is_dirty = state.window.is_dirty_within(after_all, upto.filter(|_| is_full))

@@ -1,34 +1,33 @@
-//! How a chain grows, at the learner: it learns, and then works as the tail before a view says so.
+//! The learner's side of a state transfer: it copies the tail's data, and then acts as the tail
+//! before a view appoints it.
 //!
-//! The whole of it is told in `teach`. What is the learner's part:
+//! `teach` describes the whole exchange. The learner follows these rules:
 //!
-//! - **It begins with nothing.** Whatever it held it removes first, durably: a key that was deleted
-//!   and forgotten meanwhile would come back, and old entries of its log would be committed.
-//! - **Or it goes on where it was.** A member holds the outcome of a committed prefix of the
-//!   history. If the tail still has all that came since, the learner needs that and no scan. It
-//!   removes only the entries that it did not know to be committed. It names the last operation
-//!   that it has: a tail that had another one at that index is of another history. A learner whose
-//!   scan was done may do the same. Some of its rows may be newer than its `committed`; the current
-//!   tail has committed those updates.
-//! - **It takes each part once, in order.** Its place in the scan is durable, and moves with the
-//!   rows that it takes. The first part says up to where the tail had committed, and that is where
-//!   the learner's `committed` starts: whatever the tail commits from then on it retains.
+//! - **It starts empty.** It first deletes its old data, durably. Otherwise a key that was deleted
+//!   meanwhile would come back, and old entries of its log would be committed.
+//! - **Or it resumes.** A former member holds the result of a committed prefix of the history. If
+//!   the tail retains all later entries, the learner needs only those, and drops only its
+//!   uncommitted entries. It names its last operation: a tail with another one at that index has a
+//!   different history. A learner that had finished its copy may resume too. Some of its rows may
+//!   be newer than its `committed`; the current tail has committed those updates.
+//! - **It accepts each page once, in order.** Its cursor is saved together with the rows. The first
+//!   page carries the tail's commit index, where the learner's `committed` starts. The tail retains
+//!   all later entries.
 //! - **It merges by index.** A row of a scan may be newer than `committed`, and a change may be
-//!   older than a row that has come already: the one with the higher index stays. What was deleted
-//!   leaves a *tombstone* until the next part is taken: the tail may have read that part before
-//!   the delete. It reads all later parts afterwards.
-//! - **It takes no changes while it has a log.** A crash may take back that it had committed
-//!   entries as the last replica, and then they are in its log again. Changes show what later
-//!   entries left, and an entry of the log would be applied to that once more. The learner is in
-//!   doubt, so the head tells it what of its log is committed.
-//! - **It knows when its rows are of one moment.** Until it has caught up with what the tail had
-//!   committed when that sent the newest rows, it may hold half of a batch. It keeps that index
-//!   durably, and is not [whole](ReplicaState::is_whole) before.
+//!   older than a row that has come already: the one with the higher index stays. A deletion leaves
+//!   a *tombstone* until the next page arrives: the tail may have read that page before the delete.
+//!   It reads all later pages afterwards.
+//! - **It accepts no changes while it has uncommitted entries.** After a crash, entries that it had
+//!   committed as the last replica may be uncommitted again. Changes include the effects of later
+//!   entries, so a logged entry would be applied twice. The learner is in doubt then, so the head
+//!   tells it which entries are committed.
+//! - **It knows when its rows are consistent.** Until it reaches the commit index at which the tail
+//!   read the newest rows, it may hold half of a batch. It saves that index, and is not
+//!   [whole](ReplicaState::is_whole) before.
 //! - **It answers no reads**, has no lease, and is asked for none, until a view appends it.
 //!
-//! Both loops, of parts and of changes, are driven by the learner, with one message of each under
-//! way; a timer asks again. So a tail is not flooded, nothing is sent that finds no room, and
-//! losing any one message loses nothing.
+//! The learner requests both pages and changes, with one request of each kind in flight, and
+//! retries on a timer. So neither side is flooded, and any message may be lost.
 
 use super::{Replica, ReplicaState, RetainedLog, TRIM_ROWS, Transfer, mutants, weight};
 use crate::chain::encoding::{self, Change};
@@ -44,16 +43,17 @@ use std::borrow::Cow;
 use std::ops::Bound;
 use std::time::Duration;
 
-/// How far a learner's scan is.
+/// The progress of a learner's copy of the tail's rows.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Cursor {
-    /// It is removing what it held.
+    /// The learner is deleting its old data.
     Emptying,
-    /// It has the rows up to this key; none yet, where there is no key.
+    /// The learner has copied the rows up to this key, or with `None` no rows yet.
     After(Option<Key>),
-    /// It has them all.
+    /// The learner has copied all rows.
     Done,
-    /// It has a committed prefix of the history, and asks whether the tail has all that came since.
+    /// The learner has a committed prefix of the history, and asks whether the tail retains the
+    /// rest.
     Resuming,
 }
 
@@ -71,7 +71,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// A view names this replica as its learner: it begins, unless it has begun.
+    /// Starts the transfer of a view that names this replica as its learner, or continues it.
     pub(super) fn begin_learning(
         &self,
         id: Id,
@@ -99,9 +99,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         self.learn(id, state, out);
     }
 
-    /// Whether what is here is what a committed prefix of the history left, or what goes on from
-    /// there by changes alone; and can be shown to be. A learner that had not come to the end of
-    /// its scan has later rows of some keys, and none of others.
+    /// Tells whether changes alone can bring the data up to date, and its last operation is known,
+    /// so that the tail can verify it. An unfinished copy does not qualify: it lacks some keys.
     fn has_prefix(&self, state: &ReplicaState<S>) -> bool {
         let is_whole = match &state.transfer {
             None | Some(Transfer::HandedOver) => true,
@@ -113,7 +112,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         is_whole && self.retain_bytes > 0 && state.operation_at(state.committed).is_some()
     }
 
-    /// It has nothing that it may keep: it removes all, and fetches all.
+    /// Starts a full copy, whose first step is to delete the old data.
     fn begin_full_copy(&self, since: u64, state: &mut ReplicaState<S>) {
         let mut place = Cursor::After(None);
         if self.keeps(Mechanism::LearnerEmptied) {
@@ -125,7 +124,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         state.put_cursor(since, place);
     }
 
-    /// Time to go on, or to ask again.
+    /// Handles the learner's timer: deletes more old rows, or repeats its requests.
     pub(super) fn on_learn(
         &self,
         id: Id,
@@ -141,7 +140,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// The tail says whether it has all that came since.
+    /// Handles the tail's answer to `Resume`: continues with changes, or starts a full copy.
     pub(super) fn on_resumed(
         &self,
         id: Id,
@@ -164,7 +163,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         self.learn(id, state, out);
     }
 
-    /// Removes what it held, a part at a time; then asks for rows.
+    /// Deletes one page of old rows. When none are left, asks the tail for data.
     fn learn(&self, id: Id, state: &mut ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
         let Some((since, place)) = state.learns(id) else { return };
         let mut place = place.clone();
@@ -180,7 +179,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         self.ask(state, since, &place, out);
     }
 
-    /// Asks the tail for what comes next, of both kinds.
+    /// Sends the tail the requests that fit the cursor, and sets the retry timer.
     fn ask(
         &self,
         state: &ReplicaState<S>,
@@ -206,7 +205,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out.set_timer(Timer::Learn, self.timeouts.resend.clone());
     }
 
-    /// The tail sends a part of its rows.
+    /// Stores the next page of the tail's rows, and asks for more.
     pub(super) fn on_rows(
         &self,
         id: Id,
@@ -244,7 +243,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         self.ask(state, this, &place, out);
     }
 
-    /// The tail sends what entries touched that it has committed meanwhile.
+    /// Stores the rows of entries that the tail has committed meanwhile, and reports the progress.
     pub(super) fn on_changes(
         &self,
         id: Id,
@@ -295,7 +294,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out.send(src, Msg::Caught(Caught { since: this, upto, done }));
     }
 
-    /// Everything up to `index` is committed; the tail has sent its own row of that entry, or none.
+    /// Advances the commit index to `index`, and retains that entry's log row if the tail sent it.
     fn retain_change(&self, state: &mut ReplicaState<S>, index: u64, own: Option<Row>) {
         match own.filter(|row| row.touched().is_some()) {
             Some(row) => {
@@ -307,13 +306,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Takes a row, unless it is older than the one that is here. A tombstone stays if the learner
-    /// `keeps_tombstones`. Rows of other tables are not sent.
+    /// Stores a data or lane row, or applies a tombstone, unless the local row is newer. The
+    /// tombstone itself is stored only with `keeps_tombstones`.
     fn merge(&self, state: &mut ReplicaState<S>, key: Key, row: Row, keeps_tombstones: bool) {
         match (key, row) {
             (Key::Data(key), Row::Data { index, value }) => {
                 if !is_storable(&key, Some(&value)) {
-                    return; // no tail sends this, and no store takes it
+                    return; // too large to store; no correct tail sends it
                 }
                 let tombstone = Key::Tombstone(key.clone());
                 let deleted_at = match state.store.get(&tombstone) {
@@ -358,7 +357,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Whether this is a learner whose scan is done, so that its tail hands over to it.
+    /// Tells whether this is a learner that has finished its copy, and so accepts updates.
     pub(super) fn takes_updates(&self, id: Id, state: &ReplicaState<S>) -> bool {
         let learns = state.learns(id);
         learns.is_some_and(|(_, place)| {
@@ -368,8 +367,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 }
 
 impl<S: Store<Key, Row>> ReplicaState<S> {
-    /// If this is its view's learner, and has begun: the epoch that named it, and how far its scan
-    /// is.
+    /// Returns the transfer's epoch and cursor, if this replica is the active learner of its view.
     pub fn learns(&self, id: Id) -> Option<(u64, &Cursor)> {
         match &self.transfer {
             Some(Transfer::Learning { since, place })
@@ -387,14 +385,14 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         self.transfer = Some(transfer);
     }
 
-    /// It takes rows of a tail that had committed so far.
+    /// Records that the rows are not consistent until the learner has committed `index`.
     fn raise_consistent_at(&mut self, index: u64) {
         if index > self.committed.max(encoding::consistent_at(&self.store)) {
             encoding::set_consistent_at(&mut self.store, index);
         }
     }
 
-    /// Removes what it had received and did not know committed: others may be committed there.
+    /// Deletes the uncommitted entries, since others may have been committed at their indexes.
     fn drop_log(&mut self) {
         let (own, last) = (Key::Log(self.committed), Key::Log(u64::MAX)); // a window is bounded
         for (key, _) in self.store.scan(Bound::Excluded(&own), Bound::Included(&last), usize::MAX) {
@@ -402,7 +400,7 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         }
     }
 
-    /// Removes some rows of those that it held; says whether there were any.
+    /// Deletes up to `limit` old rows, and returns whether there were any.
     fn empty(&mut self, limit: usize) -> bool {
         let [(lanes, _), (_, plain), (machine, _)] = Key::copied();
         let [tombstones, _] = Key::tombstones();
@@ -417,7 +415,7 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         !rows.is_empty()
     }
 
-    /// The index of the update that wrote a key.
+    /// Returns the index of the update that wrote a key.
     fn index_of(&self, key: &crate::kv::Key) -> Option<u64> {
         match self.store.get(&Key::Data(key.clone())) {
             Some(Row::Data { index, .. }) => Some(index),
@@ -425,7 +423,7 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         }
     }
 
-    /// Removes some tombstones, and says whether there were any. Those that are left do no harm.
+    /// Deletes one page of tombstones, and returns whether there were any. Leftovers are harmless.
     pub(super) fn drop_tombstones(&mut self, limit: usize) -> bool {
         let keys =
             Key::tombstones().map(|(from, to)| self.store.keys(from.as_ref(), to.as_ref(), limit));

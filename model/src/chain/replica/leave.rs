@@ -10,7 +10,7 @@ use crate::mechanism::Mechanisms;
 use crate::store::Store;
 use stateright::actor::Out;
 
-/// The message that tells a replica to be in its chain, or to leave it.
+/// Returns the message that tells a replica to be in its chain, or to leave it.
 pub fn belong(wanted: bool) -> Msg {
     Message::encode(if wanted { Message::Join } else { Message::Leave })
 }
@@ -30,7 +30,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 }
 
 impl<S: Store<Key, Row>> ReplicaState<S> {
-    /// Whether an operator has told this replica to leave its chain.
+    /// Tells whether an operator has told this replica to leave its chain.
     pub fn is_leaving(&self) -> bool {
         encoding::is_leaving(&self.store)
     }

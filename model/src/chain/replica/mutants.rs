@@ -18,7 +18,7 @@ use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 use std::cell::RefCell;
 
-/// Has no doubt about its log after a restart.
+/// Forgets after a restart that its uncommitted entries may have been acknowledged.
 pub(super) fn after_start<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     state: &mut ReplicaState<S>,
@@ -28,7 +28,7 @@ pub(super) fn after_start<S: Store<Key, Row>, M: Mechanisms>(
     }
 }
 
-/// Has no doubt about its log in a new view.
+/// Forgets in a new view that its uncommitted entries may have been acknowledged.
 pub(super) fn after_install<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     state: &mut ReplicaState<S>,
@@ -56,7 +56,7 @@ pub(super) fn note_term_only<S>(state: &mut ReplicaState<S>, term: Term) {
     state.progress.term = term;
 }
 
-/// Counts in a new term what was said, or synced, in the one `before`.
+/// Counts entries that were received or synced in the previous term as part of the new one.
 pub(super) fn after_entering<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     state: &mut ReplicaState<S>,
@@ -232,7 +232,7 @@ pub(super) fn before_applying<S: Store<Key, Row>, M: Mechanisms>(
     }
 }
 
-/// Calls a run dirty by the first row that it reads, or by the rows that it finds.
+/// Checks only the first key that a run reads for dirtiness, or ignores the gaps in its ranges.
 pub(super) fn after_reading<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     state: &ReplicaState<S>,
@@ -249,7 +249,7 @@ pub(super) fn after_reading<S: Store<Key, Row>, M: Mechanisms>(
     }
 }
 
-/// The keys that a run asks for, and those that it finds in ranges.
+/// Returns the keys that a run asks for, and those that it finds in ranges.
 fn keys_read<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     state: &ReplicaState<S>,

@@ -16,9 +16,9 @@
 //!
 //! A head that was only slow waits for one change of the view, which appends or drops the learner.
 //!
-//! **The tail is down.** Only a tail teaches. So the learner reports that it hears nothing from
-//! the tail, and if the coordinators suspect the tail too, the next view moves it to the front.
-//! That is the case above. Any order of the members is safe, because each of them has every
+//! **The tail is down.** Only a tail transfers state. So the learner reports that it hears nothing
+//! from the tail, and if the coordinators suspect the tail too, the next view moves it to the
+//! front. That is the case above. Any order of the members is safe, because each of them has every
 //! committed entry in its table or log, and a new tail is in doubt.
 
 use super::updates::reset_silence;
@@ -30,8 +30,8 @@ use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 
-/// How often a tail asks its head before it goes on without an answer. The requests are counted up
-/// to [`resend_doublings`](crate::chain::Timeouts::resend_doublings) only.
+/// Number of times that a tail asks its head before it proceeds without an answer. The requests are
+/// counted up to [`resend_doublings`](crate::chain::Timeouts::resend_doublings) only.
 const MAX_HEAD_QUERIES: u32 = 2;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
@@ -40,7 +40,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         self.copies > 1 && state.view.chain.len() <= state.view.enough(self.copies)
     }
 
-    /// Whether this tail is in doubt, and waits for its head no longer.
+    /// Tells whether this tail has stopped waiting for the head to say which entries are committed.
     pub(super) fn gives_up_on_head(&self, state: &ReplicaState<S>) -> bool {
         state.is_in_doubt()
             && state.view.chain.len() > 1
@@ -49,9 +49,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             && self.keeps(Rule::TeachesInDoubt)
     }
 
-    /// The learner of a tail that has handed over has everything up to `upto`: the tail sends what
-    /// the learner cannot get from the head. Returns whether the learner has enough of the tail's
-    /// log to become a member.
+    /// Sends the learner the commit index and the uncommitted entries that it cannot get from a
+    /// head that is down. Returns whether the learner has enough of the log to become a member.
     pub(super) fn hand_over_log(
         &self,
         state: &mut Cow<'_, ReplicaState<S>>,
@@ -82,7 +81,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         upto >= state.doubt || !self.keeps(Rule::ReadyWithLog)
     }
 
-    /// The learner's timer has ended: it asks again, and counts how long its tail has been silent.
+    /// Handles the learner's timer: asks again, and reports a tail that stays silent.
     pub(super) fn on_learner_waits(
         &self,
         id: Id,
@@ -109,7 +108,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 }
 
-/// Any message of its tail shows a learner that the tail is up.
+/// Resets a learner's count of unanswered requests on any message from its tail.
 pub(super) fn note_tail<S: Store<Key, Row>>(id: Id, state: &mut Cow<'_, ReplicaState<S>>, src: Id) {
     if state.view.learner() == Some(id) && state.view.tail() == Some(src) {
         reset_silence(state);
@@ -117,7 +116,7 @@ pub(super) fn note_tail<S: Store<Key, Row>>(id: Id, state: &mut Cow<'_, ReplicaS
 }
 
 impl<S: Store<Key, Row>> ReplicaState<S> {
-    /// Whether this replica has entered the final term of its epoch.
+    /// Tells whether this replica has entered the final term of its epoch.
     pub(super) fn is_in_final_term(&self) -> bool {
         self.progress.term.is_final_of(self.view.epoch)
     }

@@ -2,8 +2,8 @@
 //!
 //! The head executes against its committed rows *overlaid* with the writes of its window. The
 //! overlay is the window itself, searched from the newest entry to the oldest. So nothing has to be
-//! rebuilt after a start, a cut or a change of head. A read sees the committed rows alone, and
-//! notes whether the window writes anything that it has read.
+//! rebuilt after a start, a truncation or a change of head. A read sees the committed rows alone,
+//! and notes whether the window writes anything that it has read.
 
 use super::ReplicaState;
 use crate::chain::{Key, Row, Window};
@@ -13,7 +13,7 @@ use crate::store::Store;
 use std::cell::Cell;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
-/// How many committed rows are read at a time where the window has deleted the first ones.
+/// Minimum size of each further page of committed rows, after the window has deleted earlier ones.
 const PAGE_ROWS: usize = 32;
 
 /// A row with its key, and the index of the entry that wrote it.
@@ -28,12 +28,12 @@ pub(super) struct Overlaid<'a, S> {
     pub(super) window: &'a Window,
 }
 
-/// The committed rows of a replica, and what one run has read of them.
+/// The committed rows of a replica, with a record of one run's reads.
 pub(super) struct Committed<'a, S> {
     state: &'a ReplicaState<S>,
     /// Whether the window writes a row that was read, or one within a range that was read.
     pub(super) is_dirty: Cell<bool>,
-    /// How many rows were read.
+    /// Number of rows read.
     pub(super) read: Cell<usize>,
 }
 
@@ -97,7 +97,7 @@ impl<S: Store<Key, Row>> Rows for Committed<'_, S> {
     fn scan(&self, range: Range<'_>, order: Order, limit: usize) -> Vec<Found> {
         let (mut from, mut to) = ends(range);
         let found = self.state.between(&(from.clone(), to.clone()), order, limit);
-        // A full page says nothing of the keys behind it.
+        // A full page does not depend on the keys after its last one.
         if let Some((last, ..)) = found.last().filter(|_| found.len() == limit) {
             *(if order == Order::Ascending { &mut to } else { &mut from }) = Included(last.clone());
         }
@@ -160,12 +160,12 @@ impl<S: Store<Key, Row>> Rows for Overlaid<'_, S> {
     }
 }
 
-/// The first of some items in an order, and the others.
+/// Splits off the item that comes first in `order`.
 fn split<T>(items: &[T], order: Order) -> Option<(&T, &[T])> {
     if order == Order::Ascending { items.split_first() } else { items.split_last() }
 }
 
-/// The ends of a range, as keys that a store takes.
+/// Converts a range to bounds whose keys are within the store's length limit.
 fn ends((table, from, to): Range<'_>) -> Ends {
     let key = |bytes: &[u8]| kv::Key::of(table, bytes.into());
     let longest = MAX_KEY_BYTES - usize::from(table != kv::Table::Plain);

@@ -1,7 +1,6 @@
-//! Reads: which replica answers them.
+//! The choice of the replica that answers a read.
 //!
-//! A read needs no place in the history of updates. It needs a promise that its answer is not
-//! stale. Two things give that:
+//! A read is not logged, but its answer must not be stale. Two conditions ensure that:
 //!
 //! - The replica has a *lease*. So no view has left it out, and every acknowledged update has
 //!   passed through it.
@@ -11,10 +10,9 @@
 //! over to a learner does not know it either, and the learner answers no reads: for that short
 //! while the gateway asks again.
 //!
-//! A listing is a read, too: of all keys on a stretch, absent ones included. So a replica answers
-//! it if the whole stretch is clean. The listing is then as of one moment: every update that was
-//! acknowledged before the question has passed through this replica, and none is still in the
-//! window.
+//! A listing reads all keys of a range, including absent ones, so the whole range must be clean.
+//! The listing is then a consistent snapshot: every update that was acknowledged before the request
+//! has passed through this replica, and none is still in the window.
 
 use super::{Replica, ReplicaState};
 use crate::chain::msg::{Redirect, Reply, Request};
@@ -24,19 +22,19 @@ use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 
-/// Which replica answers a read.
+/// The replica that may answer a read.
 pub(super) enum Responder {
     /// The replica that was asked.
     Here,
-    /// The tail of its view.
+    /// The tail, to which the read is forwarded.
     Tail(Id),
-    /// None that it knows of, at this moment.
+    /// No replica for now. The gateway will retry.
     Unavailable,
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// A read: here if the key is clean or we are the tail, at the tail otherwise (ATC '09, section
-    /// 2.3).
+    /// Answers a read if the key is clean or this is the tail, and otherwise forwards it to the
+    /// tail (ATC '09, section 2.3).
     pub(super) fn on_read(
         &self,
         id: Id,
@@ -84,14 +82,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         true
     }
 
-    /// Which replica may say how keys stand of which some are dirty here, or none.
+    /// Chooses the replica for a read. `is_dirty` says whether an uncommitted entry affects it.
     pub(super) fn responder(&self, id: Id, state: &ReplicaState<S>, is_dirty: bool) -> Responder {
         let learner = state.view.learner() == Some(id) && !self.keeps(Mechanism::LearnerSilent);
         if !state.view.chain.contains(&id) && !learner {
             return Responder::Unavailable;
         }
         if !learner && !self.may_read(state) && self.keeps(Mechanism::LeaseForReads) {
-            return Responder::Unavailable; // there may be a lease when it is asked again
+            return Responder::Unavailable; // a retry may find a lease
         }
         match state.view.tail() {
             Some(tail) if tail != id && is_dirty && self.keeps(Mechanism::DirtyForwarded) => {
@@ -118,7 +116,8 @@ mod tests {
     use crate::chain::{Entry, SCAN_KEYS, Timer};
     use crate::kv::Outcome;
 
-    /// A member of the chain 0, 1 that has a lease, the keys `v`, `w` and `x`, and these rows.
+    /// Starts a member of the chain 0, 1 that has a lease, the keys `v`, `w` and `x`, and these
+    /// rows.
     fn member(own: usize, rows: impl IntoIterator<Item = (Key, Row)>) -> Tested {
         let rows = ["v", "w", "x"].map(|key| data(key, 0)).into_iter().chain(rows);
         let mut member = started(replica(), own, view(5, &[0, 1], Some((2, 5))), rows);
@@ -184,7 +183,7 @@ mod tests {
             (None, 3, false),
             (None, 4, true), // a page that is not full goes to the end
             (Some("y"), 4, false),
-            (Some("y"), 0, true), // a count is of all keys
+            (Some("y"), 0, true), // a count covers all keys
         ] {
             let mut sent = head.hears(GATEWAY, scan(after, limit));
             if is_dirty {

@@ -1,13 +1,12 @@
-//! What a replica holds where no other one is left.
+//! Recovery of the data of a chain's last surviving replica.
 //!
-//! A chain that has lost the majority of its coordinators for good gets no view any more, and its
-//! replicas get no lease. What it holds is still on the disks that are left, and an operator takes
-//! it from one of them to another cluster.
+//! A chain that has permanently lost a majority of its coordinators gets no more views or leases.
+//! Its data is still on the remaining disks, and an operator copies it from one of them to another
+//! cluster.
 //!
-//! Every member has each acknowledged update in its table or log: the property *held*. Which
-//! entries of its log are committed it may not know, and there is no head to ask. So all of them
-//! count, as they do where a chain begins anew from one replica. What was acknowledged is there,
-//! and so may be what was not.
+//! Every member has each acknowledged update in its table or log (the property *held*). It may not
+//! know which log entries are committed, and there is no head to ask. So all of them count, as in a
+//! re-bootstrap. The result has every acknowledged write, and perhaps unacknowledged ones.
 
 use super::{PART_ROWS, Replica, ReplicaState};
 use crate::chain::{ChainState, Key, Row};
@@ -19,16 +18,15 @@ use stateright::actor::{Id, Out};
 use std::ops::Bound;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// The state of a replica with this store that commits all that it has received; and how many
-    /// of these entries it did not know to be committed. `None` for a store with which no replica
-    /// starts.
+    /// Opens a store and commits its whole log. Returns the resulting state and the number of
+    /// entries that were not known to be committed, or `None` if it is not a replica's store.
     ///
-    /// It is to be read, and never saved: a replica that is one of several may not do this.
+    /// Never save that state: a member of a chain may not commit entries by itself.
     pub fn rescue(&self, id: Id, store: S) -> Option<(ReplicaState<S>, u64)> {
         let Some(Row::Committed { index: known, .. }) = store.get(&Key::Committed) else {
             return None;
         };
-        let mut out = Out::new(); // goes nowhere
+        let mut out = Out::new(); // discarded
         let ChainState::Replica(mut state) = self.on_start(id, &Some(store), &mut out) else {
             return None;
         };
@@ -39,7 +37,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 }
 
 impl<S: Store<Key, Row>> ReplicaState<S> {
-    /// All client keys with what they hold, in order. Reads a part at a time.
+    /// Returns all plain keys with their values, in order. Reads one page at a time.
     pub fn into_pairs(self) -> impl Iterator<Item = (kv::Key, kv::Value)> {
         let (first, end) = (Key::Data("".into()), Key::Views(coordinator::Key::Decided));
         let mut after: Option<Key> = None;
@@ -63,7 +61,7 @@ mod tests {
     use crate::chain::{Cursor, Entry, Timeouts, Transfer, View};
     use crate::kv::{Op, OpId};
 
-    /// A store with two keys, and three entries that are not known to be committed.
+    /// Returns a store with two keys, and three entries that are not known to be committed.
     fn store() -> Ours {
         let entry = |seq, key: &str, op| {
             let id = OpId { gateway: Id::from(4), incarnation: 1, lane: 0, seq };
@@ -111,7 +109,7 @@ mod tests {
         assert!(Replica::new(Timeouts::default()).rescue(Id::from(0), store).is_none());
     }
 
-    /// Its log may have begun to go, from the front.
+    /// The learner may already have deleted the first entries of its log.
     #[test]
     fn the_log_of_a_learner_that_was_removing_what_it_held_does_not_count() {
         let mut store = store();

@@ -1,4 +1,4 @@
-//! What a member does whose rows differ from those of the others: see
+//! Resynchronization of a member whose rows differ from the others': see
 //! [`audit`](crate::chain::audit).
 //!
 //! It marks its rows, durably, as those of an unfinished transfer, and from then on behaves like a
@@ -17,8 +17,8 @@ use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// Its auditor has found, in `epoch`, that its rows differ. A tail that has handed
-    /// over must not forget that, so it waits for the next finding.
+    /// Marks the rows as diverged, as the audit has found in `epoch`. The mark would overwrite a
+    /// tail's record of its handover, so such a tail waits for the next finding.
     pub(super) fn on_diverged(
         &self,
         id: Id,
@@ -33,13 +33,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let state = state.to_mut();
         state.transfer = Some(DIVERGED);
         state.store.put(Key::Transfer, Row::Transfer(DIVERGED));
-        // As a new start, so that the coordinators do not take its silence for slowness.
+        // Count a new start, so that the coordinators do not mistake the silence for slowness.
         state.lease = Lease { boot: state.lease.boot + 1, ..Lease::default() };
         state.store.put(Key::Started, Row::Incarnation(state.lease.boot));
         out.save(state.store.clone());
     }
 
-    /// Whether a member that differs ignores this message: all but a view that removes it.
+    /// Tells whether to ignore a message. A diverged member accepts only a view that removes it.
     pub(super) fn ignores_while_diverged(
         &self,
         id: Id,
@@ -53,7 +53,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         view.chain.contains(&id) && self.keeps(Rule::DivergedStaysOut)
     }
 
-    /// A member that differs asks for the view that removes it.
+    /// Polls the coordinators for the view that removes this diverged member.
     pub(super) fn ask_for_removal(&self, state: &ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
         let ask = Msg::Views(coordinator::Msg::Ask(Ask { epoch: state.view.epoch }));
         out.broadcast(&state.view.coordinators, &ask);
@@ -62,13 +62,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 }
 
 impl<S: Store<Key, Row>> ReplicaState<S> {
-    /// Whether this replica's rows were found to differ from those of the other members, and it has
-    /// not begun to replace them.
+    /// Tells whether this replica's rows were found to differ from those of the other members, and
+    /// it has not begun to replace them.
     pub fn has_diverged(&self) -> bool {
         self.transfer == Some(DIVERGED)
     }
 
-    /// Whether it has diverged, and is still a member of its view.
+    /// Tells whether this replica has diverged and is still a member of its view.
     pub(super) fn awaits_removal(&self, id: Id) -> bool {
         self.has_diverged() && self.view.chain.contains(&id)
     }
@@ -82,7 +82,7 @@ mod tests {
     use crate::chain::replica::tests::*;
     use crate::chain::{Report, Term};
 
-    /// The middle of three, which has a lease, and could resume after entry 1.
+    /// Starts the middle one of three members, which has a lease, and could resume after entry 1.
     fn member() -> Tested {
         let rows = history(1, [1]).into_iter().chain([data("x", 1)]);
         let mut member = started(retaining(8), 1, view(5, &[0, 1, 2], None), rows);

@@ -1,4 +1,4 @@
-//! How a member finds out that its disk went back in time.
+//! Detection of a rolled-back disk by a chain's members.
 //!
 //! Every member has each committed entry in its table or log, and a head had all entries that were
 //! committed in earlier terms when its own term began. So a member that hears of a committed entry
@@ -7,8 +7,8 @@
 //! - An [`Ack`] beyond the log shows that.
 //! - A head may have logged other entries in the place of the lost ones, so it needs to hear in
 //!   which term they were committed. A member tells it with [`Message::Committed`].
-//! - A member takes nothing of a term that began without an entry which the member has committed.
-//!   It tells the head so.
+//! - A member rejects a term that began without an entry which the member has committed. It tells
+//!   the head so.
 //! - An idle chain sends none of these. So a member that has just started, or has no lease, asks
 //!   all others with a `CommitQuery` before each heartbeat. A node answers that before it grants a
 //!   lease, so unless the answer is lost, the member stops before it has answered a read.
@@ -24,12 +24,12 @@ use crate::mechanism::{Keeps, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 
-/// Before how many heartbeats of a start a member probes although it has a lease: messages get
-/// lost. Not before all, because an answer would hide a link that loses only updates.
+/// Number of heartbeats after a start at which a member probes even with a lease, since probes may
+/// be lost. It then stops, because the answers would hide a link that loses only updates.
 const PROBES: u64 = 40;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// Whether a message shows that this member lacks a committed entry.
+    /// Tells whether a message shows that this member lacks a committed entry.
     pub(in crate::chain) fn detects_rollback(
         &self,
         id: Id,
@@ -52,7 +52,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             && self.keeps(Rule::RollbackStops)
     }
 
-    /// Whether a message is of a new term whose head lacks what this member has committed.
+    /// Tells whether a message belongs to a new term whose head lacks what this member has
+    /// committed.
     pub(super) fn is_of_older_head(&self, id: Id, state: &ReplicaState<S>, msg: &Message) -> bool {
         let (Message::Update(Update { term, .. })
         | Message::Durable(Durable { term, .. })
@@ -79,7 +80,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out.broadcast(&state.view.head(), &committed.encode());
     }
 
-    /// A member asks the others how far they have committed.
+    /// Asks the other members for their commit indexes, after a start or while there is no lease.
     pub(super) fn probe(&self, id: Id, state: &ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
         let view = &state.view;
         let asks = self.probes && self.keeps(Rule::MembersProbed);
@@ -90,7 +91,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Another member asks how far this one has committed. It may have lost the newest view, too.
+    /// Answers a query for the commit index. The asker's epoch may be old, since a rolled-back disk
+    /// may have lost the newest view too.
     pub(super) fn on_commit_query(
         &self,
         id: Id,

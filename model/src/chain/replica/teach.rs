@@ -1,4 +1,4 @@
-//! How a chain grows, at its tail: the tail teaches, and hands over.
+//! The tail's side of a state transfer: it sends its data to a learner, and then hands over.
 //!
 //! OSDI '04, section 3.3, extends a chain by copying the tail's history to a new server while the
 //! chain goes on, and then making it the tail. The interesting moment is the last one: the new
@@ -7,11 +7,10 @@
 //!
 //! 1. A view names the *learner*, and `since`, the epoch in which that began. From then on the tail
 //!    **retains** what it commits: the entries stay in its log.
-//! 2. The learner drives. It fetches the tail's rows, part after part ([`Msg::Fetch`],
-//!    [`Msg::Rows`]), while they change. It also tells the tail how far it has caught up
-//!    ([`Msg::Caught`]), and the tail answers with the rows that later entries have touched
-//!    ([`Msg::Changes`]): rows as they are now, never operations. The tail retains no entry that
-//!    the learner has caught up with.
+//! 2. The learner drives. It fetches the tail's rows, page by page ([`Msg::Fetch`], [`Msg::Rows`]),
+//!    while they change. It also tells the tail how far it has caught up ([`Msg::Caught`]), and the
+//!    tail answers with the rows that later entries have touched ([`Msg::Changes`]): rows as they
+//!    are now, never operations. The tail retains no entry that the learner has caught up with.
 //! 3. When the learner says that its scan is done, the tail **hands over**, durably: the learner is
 //!    its successor from now on. New entries go to the learner as updates, behind what is still
 //!    retained; the learner commits them, replies and acknowledges, and the tail commits what is
@@ -21,22 +20,21 @@
 //!    then: it *is* the tail.
 //!
 //! Every acknowledged update is in table or log of every member of the chain at every moment, so
-//! the learner may fall silent whenever it likes: a view that drops it lets the tail decide again.
-//! For that a tail in *doubt* (see `updates`) does not hand over: a client may have been told of an
-//! entry that is still in its log. (If its head is down, it hands over with that log: see
-//! `outage`.) And a handover is a barrier, so that a tail that crashes does not commit what its
-//! learner was to decide.
+//! the learner may fail at any time: a view that drops it lets the tail decide again. For that a
+//! tail in *doubt* (see `updates`) does not hand over: a client may have been told of an entry that
+//! is still in its log. (If its head is down, it hands over with that log: see `outage`.) And a
+//! handover is a barrier, so that a tail that crashes does not commit what its learner was to
+//! decide.
 //!
-//! **A member that returns** has had everything up to some index, and needs what came since. So
-//! every member retains, up to a bound in bytes, which rows each committed entry has touched, with
-//! a learner or without: a key and a lane, not values. A learner that was a member says what
-//! it has ([`Msg::Resume`]); a tail that retains all that came since says so ([`Msg::Resumed`]),
-//! and the rest is steps 2 to 4 without a scan. Its cost is in proportion to what was missed.
-//! Otherwise the learner begins anew.
+//! **A returning member** needs only the entries after its commit index. So every member retains
+//! the keys and the lane of each committed entry, up to a limit in bytes, even without a learner. A
+//! learner that was a member sends its index ([`Msg::Resume`]). If the tail retains all later
+//! entries it confirms that ([`Msg::Resumed`]), and steps 2 to 4 follow without a scan, at a cost
+//! proportional to what was missed. Otherwise the learner makes a full copy.
 //!
-//! Messages of a transfer carry `since` and no epoch. It fixes which tail teaches which learner,
-//! and nothing that is said in it becomes false later; so the removal of another member interrupts
-//! nothing.
+//! Messages of a transfer carry `since` in place of the current epoch. It identifies both the tail
+//! and the learner, and no such message becomes false later. So the removal of another member does
+//! not interrupt a transfer.
 
 use super::updates::reset_silence;
 use super::{PART_BYTES, Replica, ReplicaState, Transfer, mutants};
@@ -51,28 +49,26 @@ use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 use std::ops::{Bound, Range};
 
-/// How many bytes a learner may lack when a tail hands over: 64 MiB, about a second's worth. Less
-/// might never be left under a steady load of long values.
+/// Maximum backlog of a learner at the handover: 64 MiB, about a second's worth. Under a steady
+/// load of long values, a smaller one might never be reached.
 const MAX_HANDOVER_BYTES: usize = 256 * PART_BYTES;
 
-/// How many rows are read at a time, on the way to [`PART_BYTES`]: values may be long.
+/// Number of rows per store read while a page fills up to [`PART_BYTES`]. Values may be long.
 const READ_ROWS: usize = 16;
 
-/// A tail waits this many times as long for the learner that it has handed over to as coordinators
-/// wait for a member. A learner that is only slow should not be dropped, for it would have to learn
-/// anew.
+/// After a handover, a tail waits this multiple of the suspicion timeout for its learner. A learner
+/// that is only slow should not be dropped, because its transfer would start again.
 const LEARNER_TIMEOUT_FACTOR: u32 = 3;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// Whether this is the tail that teaches this learner.
+    /// Tells whether this replica is the tail of the transfer to `src` that began in epoch `since`.
     fn is_transfer_source(&self, id: Id, state: &ReplicaState<S>, src: Id, since: u64) -> bool {
         let this = state.view.learner == Some((src, since))
             || !self.keeps(Mechanism::CaughtOfThisSince) && state.view.learner() == Some(src);
         this && state.view.tail() == Some(id)
     }
 
-    /// The learner asks for a part. (Once the tail is told that the scan is done, no learner waits
-    /// for one.)
+    /// Sends the learner a page of rows. After the handover a request can only be a late duplicate.
     pub(super) fn on_fetch(
         &self,
         id: Id,
@@ -93,10 +89,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out.send(src, Msg::Rows(Rows { since, after, rows, last, committed }));
     }
 
-    /// A learner has what a member had that is away since then, or a learner that had every row.
-    /// What it lacks is what came since: this tail says whether it has all of that. (What it
-    /// retains when it begins to teach stays until its learner has caught up with it, so what is
-    /// said once stays true.)
+    /// Tells a returning learner whether this tail retains all entries after `upto`. The answer
+    /// stays true, because the tail trims only entries that the learner has caught up with.
     pub(super) fn on_resume(
         &self,
         id: Id,
@@ -110,7 +104,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         self.await_learner(id, state, out);
         if state.has_handed_over(id) || self.waits_for_head(state) {
-            return; // the learner may know more to be committed than a tail in doubt: it asks again
+            return; // the learner may have committed more than a tail in doubt, and will retry
         }
         let own = state.operation_at(upto);
         let is_retained = own.is_some() && state.held.has(upto + 1, state.committed)
@@ -121,18 +115,18 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out.send(src, Msg::Resumed(Resumed { since, goes_on }));
     }
 
-    /// Whether this tail is in doubt, and expects its head to end that.
+    /// Tells whether this tail still expects the head to say which of its entries are committed.
     fn waits_for_head(&self, state: &ReplicaState<S>) -> bool {
         state.is_in_doubt() && !self.gives_up_on_head(state)
     }
 
-    /// Whether more is retained than is to be.
+    /// Tells whether the retained log is over its limit, or retention is off.
     pub(super) fn exceeds_retention(&self, state: &ReplicaState<S>) -> bool {
         self.retain_bytes == 0 || state.held.bytes > self.retain_bytes
     }
 
-    /// The learner has caught up so far. Handed over is when little is left to catch up with: what
-    /// is committed after that waits for the rest.
+    /// Handles a learner's progress report: trims the log, sends changes, and reports it as ready.
+    /// Hands over only when the backlog is small, because later writes wait for the backlog.
     pub(super) fn on_caught(
         &self,
         id: Id,
@@ -183,8 +177,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// From now on the tail waits for its learner to speak. It waits long for one that is still
-    /// learning, and not for one that decides what is committed.
+    /// Restarts the timer for a silent learner. The timeout is long during the copy, and short
+    /// after the handover, when writes depend on the learner.
     pub(super) fn await_learner(
         &self,
         id: Id,
@@ -208,7 +202,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// The learner has said nothing for a long time, to its tail.
+    /// Reports to the coordinators that the learner has been silent for too long.
     pub(super) fn on_silence(
         &self,
         id: Id,
@@ -221,8 +215,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// An entry is committed here: a learner that had caught up is told at once; any other will
-    /// ask.
+    /// Pushes the commits from `index` on to a learner that had caught up. One that lags will ask.
     pub(super) fn push_changes(
         &self,
         state: &ReplicaState<S>,
@@ -236,7 +229,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Whether what was committed from this entry on is soon told: writes wait for it.
+    /// Tells whether the changes since index `from` are small enough for writes to wait for them.
     fn is_backlog_small(&self, state: &ReplicaState<S>, from: u64) -> bool {
         let (first, to) = (Key::Log(from), Key::Log(state.committed));
         let log = state.page(Bound::Included(&first), Bound::Included(&to), self.part_rows);
@@ -251,7 +244,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             })
     }
 
-    /// Sends what the retained entries from `from` on touched, as far as one message goes.
+    /// Sends the rows written by the retained entries since index `from`, up to one message's
+    /// worth.
     pub(super) fn send_changes(
         &self,
         state: &ReplicaState<S>,
@@ -270,7 +264,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         for (next, (index, row)) in (from..).zip(log) {
             let Some((id, _)) = row.touched() else { break };
             if index != Key::Log(next) {
-                break; // there is a gap, and nothing that this replica says leads here
+                break; // a gap in the retained log, which no correct learner asks for
             }
             let is_batch = matches!(&row, Row::Entry(entry) if !entry.op.is_plain())
                 && self.keeps(Rule::ReplacedRowsLeft);
@@ -294,10 +288,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out.send(learner, Msg::Changes(Changes { since, from, changes }));
     }
 
-    /// The rows that an entry touched, as they are now; a tombstone for a key that is not there.
+    /// Returns the current contents of the rows that an entry wrote, with tombstones for absent
+    /// keys.
     ///
-    /// Of the `batch` at an index, rows that a later entry has replaced are left to that entry.
-    /// Otherwise one small entry could have touched more than any message holds.
+    /// For a batch, `batch` is its index, and rows that a later entry has overwritten are left out.
+    /// Otherwise the rows of one small entry could exceed any message.
     fn touched(
         &self,
         state: &ReplicaState<S>,
@@ -321,8 +316,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         rows.filter(|(_, row)| !batch.is_some_and(|at| is_replaced(row, at))).collect()
     }
 
-    /// The rows after a key, as many as a part has, and whether there are no others: the operation
-    /// table, then the data.
+    /// Returns the page of rows after a key, and whether it is the last. The operation table comes
+    /// before the data.
     fn part(&self, state: &ReplicaState<S>, after: Option<&Key>) -> (Vec<(Key, Row)>, bool) {
         let mut rows = Vec::new();
         for (first, end) in Key::copied() {
@@ -344,22 +339,22 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 }
 
-/// How many bytes a row of a change counts for.
+/// Returns the bytes that a row adds to a `Changes` message.
 fn size(key: &Key, row: &Row) -> usize {
     let (Key::Data(key) | Key::Tombstone(key)) = key else { return row.bytes() };
     key.len() + row.bytes()
 }
 
 impl<S: Store<Key, Row>> ReplicaState<S> {
-    /// Whether this is a tail that has handed over to its learner.
+    /// Tells whether this is a tail that has handed over to its learner.
     pub fn has_handed_over(&self, id: Id) -> bool {
         self.transfer == Some(Transfer::HandedOver)
             && self.view.tail() == Some(id)
             && self.view.learner.is_some()
     }
 
-    /// What is retained up to there is needed by no learner: removes some of it, until no more than
-    /// so many bytes are retained.
+    /// Deletes the oldest retained entries until at most `bytes` remain. Stops after index `upto`,
+    /// since a learner may need later ones, or after `limit` entries.
     pub(super) fn trim(&mut self, upto: u64, bytes: usize, limit: usize) {
         let end = self.retained.saturating_add(limit as u64);
         let upto = upto.min(self.committed).min(end - 1);
@@ -370,14 +365,13 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         }
     }
 
-    /// The operation at an index that is committed, if that is retained.
+    /// Returns the id of the committed operation at `index`, if its entry is retained.
     pub(super) fn operation_at(&self, index: u64) -> Option<OpId> {
         let is_retained = (self.retained..=self.committed).contains(&index);
         is_retained.then(|| Some(self.store.get(&Key::Log(index))?.touched()?.0)).flatten()
     }
 
-    /// The first rows between two keys, as many as asked for, and not much more than
-    /// [`PART_BYTES`].
+    /// Returns up to `limit` rows of a range, stopping once they exceed [`PART_BYTES`].
     pub(super) fn page(&self, from: Bound<&Key>, to: Bound<&Key>, limit: usize) -> Vec<(Key, Row)> {
         let mut rows: Vec<(Key, Row)> = Vec::new();
         let mut bytes = 0;

@@ -1,4 +1,4 @@
-//! Tests of a replica as a whole, and what the tests of its parts share.
+//! Tests of a whole replica, and fixtures for the tests of its modules.
 
 use super::*;
 use crate::chain::msg::{Ack, Caught, Durable, Update};
@@ -15,7 +15,7 @@ pub type Tested = Solo<ChainActor<Ours>>;
 pub const GATEWAY: usize = 4;
 pub const STRANGER: usize = 7;
 
-/// Of the first start of a head. Tests begin in this epoch, and so do their teachings.
+/// The term of a head's first start. Tests and their state transfers begin in its epoch.
 pub const TERM: Term = Term { epoch: 5, boot: 1, last: 0 };
 
 pub const HANDED_OVER: (Key, Row) = (Key::Transfer, Row::Transfer(Transfer::HandedOver));
@@ -24,12 +24,12 @@ pub fn replica() -> Replica<Ours> {
     Replica::new(Timeouts::default())
 }
 
-/// A replica that retains so many entries for members that return.
+/// Returns a replica that retains this many entries for returning members.
 pub fn retaining(entries: usize) -> Replica<Ours> {
     replica().retaining(entries * retained_bytes(&"x".into()))
 }
 
-/// A replica that starts with this view, and with these rows beside it.
+/// Starts a replica from a store with this view and these rows.
 pub fn started(
     replica: Replica<Ours>,
     own: usize,
@@ -52,13 +52,13 @@ impl Tested {
         self.hears(COORDINATOR, Msg::Views(coordinator::Msg::Install(Install { view })))
     }
 
-    /// A coordinator grants the newest heartbeat.
+    /// Delivers a coordinator's grant for the newest heartbeat.
     pub fn gets_grant_of(&mut self, src: usize) {
         let Lease { boot, n, .. } = self.knows().lease;
         self.hears(src, Msg::Views(coordinator::Msg::Lease(coordinator::msg::Lease { boot, n })));
     }
 
-    /// A head logs an entry. Returns what it says when its disk has that.
+    /// Makes a head log an entry, and returns the messages that it sends once that is synced.
     pub fn writes(&mut self, entry: Entry) -> Sent<ChainActor<Ours>> {
         self.hears(GATEWAY, request(entry));
         self.hears(self.id.into(), durable(self.knows().progress.term, self.knows().last()))
@@ -68,7 +68,7 @@ impl Tested {
         self.disk.as_ref()?.get(&key)
     }
 
-    /// The indexes of the log on the disk.
+    /// Returns the indexes of the saved log.
     pub fn log(&self) -> Vec<u64> {
         let keys = self
             .disk
@@ -82,7 +82,7 @@ pub fn op_id(seq: u64) -> OpId {
     OpId { gateway: Id::from(GATEWAY), incarnation: 1, lane: 0, seq }
 }
 
-/// The gateway's write of this number, to `x`.
+/// Returns a write to `x` with this sequence number.
 pub fn entry(seq: u64) -> Entry {
     Entry { id: op_id(seq), key: "x".into(), op: Op::Put("a".into()) }
 }
@@ -91,7 +91,7 @@ pub fn long_entry(seq: u64, bytes: usize) -> Entry {
     Entry { op: Op::Put(vec![b'v'; bytes].into()), ..entry(seq) }
 }
 
-/// The rows of a replica that has committed so far, and has these entries in its log.
+/// Returns the rows of a replica with this commit index and these log entries.
 pub fn history(committed: u64, log: impl IntoIterator<Item = u64>) -> Vec<(Key, Row)> {
     let log = log.into_iter().map(|index| (Key::Log(index), Row::Entry(entry(index))));
     log.chain([(Key::Committed, Row::Committed { index: committed, keys: 0 })]).collect()
@@ -192,7 +192,7 @@ fn no_long_value_stays_in_the_log() {
 #[test]
 fn a_member_retains_the_newest_entries_up_to_its_bound() {
     for (retained, log, first) in [(0, &[][..], 6), (2, &[4, 5], 4)] {
-        // The learner is the tail's: the head retains nothing for it.
+        // Only the tail retains entries for the learner.
         let mut head = started(retaining(retained), 0, view(5, &[0, 1], Some((2, 5))), []);
         for seq in 1..=5 {
             head.writes(entry(seq));
@@ -224,8 +224,7 @@ fn what_is_retained_is_counted_in_a_bounded_number_of_stretches() {
     assert_eq!(held.segments.len(), SEGMENTS);
 }
 
-/// What is missing in the middle is missing for good: a member that returns is told to begin
-/// anew where its next entry is before the gap.
+/// A gap is never filled, so a returning member that needs an entry before it gets a full copy.
 #[test]
 fn a_log_with_a_gap_has_only_what_is_behind_it() {
     let mut held = RetainedLog::default();

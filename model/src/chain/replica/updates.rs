@@ -1,27 +1,27 @@
-//! An update on its way: logged, passed on, durable everywhere, committed.
+//! The path of an update: it is logged, forwarded, synced on every member, and committed.
 //!
-//! Every replica passes an update on *before* its own disk has it. So the disks of a chain sync
-//! side by side, and a write waits once, for the slowest of them. What that takes:
+//! Every replica forwards an update *before* its own disk has it. So the disks of a chain sync in
+//! parallel, and a write waits once, for the slowest of them. This needs four rules:
 //!
 //! 1. **A replica knows what is on its own disk**, because it tells itself: with each entry that it
 //!    logs it sends itself [`Message::Synced`], which arrives when the disk has the entry.
 //! 2. **It knows what is on the disks before it**, because its predecessor tells it. It tells its
 //!    successor in turn up to where all disks have the log, its own included. The last replica has
 //!    no successor: it commits the log up to there. The others commit only what is acknowledged.
-//! 3. **A head may forget what it has said.** It crashes before its disk has an entry that others
+//! 3. **A head may forget what it has sent.** It crashes before its disk has an entry that others
 //!    have, and later logs another one at that index. So updates belong to a [`Term`], in which one
 //!    start of one head decides. A replica remembers durably the newest term that it has entered.
 //!    When it enters a term, it drops the entries that the head did not have when the term began.
-//!    Of the entries above `committed`, each counts when the head has said it again: the same entry
+//!    Of the entries above `committed`, each counts when the head has resent it: the same entry
 //!    stays, with all after it; another one replaces it and all after it.
-//! 4. **A replica that begins to speak in a new way does so durably first**: starts, installs and
-//!    handovers are barriers (see [`release`](crate::release)). So terms are in the order of time.
+//! 4. **A change of role is synced before the replica acts on it**: starts, installs and handovers
+//!    are barriers (see [`release`](crate::release)). So a later term is always greater.
 //!
-//! # Why what is committed stays
+//! # Why committed entries survive
 //!
 //! When the last replica commits an entry, every member has it on its disk, at its index, and has
 //! entered its term or a later one. Only another entry of a later term could replace it there. But
-//! the head of that term was a member, so it had the entry when its term began, and says the same
+//! the head of that term was a member, so it had the entry when its term began, and sends the same
 //! entry again. Therefore *every member has each committed entry in its table or log*. No replica
 //! needs to remember that an entry is committed. So an [`Ack`] leaves at once, too, and no message
 //! waits for the save of what was committed.
@@ -50,8 +50,9 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// A replica starts, or installs a view, and its log is durable: a head begins a term with it.
-    /// Any other has yet to hear what of it counts. Its doubt is up to its caller.
+    /// Resets the progress after a start or a view change, when the log is durable. A head begins a
+    /// new term. Other replicas wait for the head to confirm their entries. The caller sets
+    /// `doubt`.
     pub(super) fn begin_term(
         &self,
         id: Id,
@@ -72,14 +73,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Others may have been told that what is in the log is committed.
+    /// Marks the uncommitted entries as in doubt: others may have been told that they are
+    /// committed.
     pub(super) fn begin_doubt(&self, id: Id, state: &mut ReplicaState<S>) {
         let is_in_view = state.view.chain.contains(&id) || state.view.learner() == Some(id);
         let last = state.last();
         state.doubt = if last > state.committed && is_in_view { last } else { 0 };
     }
 
-    /// The newest term that this replica has entered.
+    /// Returns the newest term that this replica has entered.
     fn entered(&self, state: &ReplicaState<S>) -> Term {
         match state.store.get(&Key::Term) {
             Some(Row::Term(term)) if self.keeps(Mechanism::TermRecovered) => term,
@@ -87,7 +89,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Something of a newer term is heard for the first time.
+    /// Enters `term` if it is newer, and drops the entries that its head lacked when it began.
     fn enter(&self, state: &mut ReplicaState<S>, term: Term) {
         if term <= state.progress.term {
             return;
@@ -108,7 +110,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         mutants::after_entering(self, state, before);
     }
 
-    /// Takes the entry at `index`: logs it, and passes it on.
+    /// Logs the entry at `index`, and forwards it to the successor.
     pub(super) fn take(
         &self,
         id: Id,
@@ -139,7 +141,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         mutants::after_passing_on(self, id, state, index, out);
     }
 
-    /// The predecessor passes an update on.
+    /// Accepts the predecessor's update if it is next in order. Otherwise reports a duplicate or a
+    /// gap.
     pub(super) fn on_update(
         &self,
         id: Id,
@@ -158,7 +161,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let is_new = term > state.progress.term && self.keeps(Mechanism::Terms);
         let next = if is_new { state.committed } else { state.progress.said } + 1;
         if index < next {
-            // A duplicate: perhaps our acknowledgement was lost. Never more than we have committed.
+            // A duplicate: the last `Ack` may be lost. Acknowledge only what is committed here.
             let own = self.keeps(Mechanism::OwnAcknowledgement);
             let index = if own { state.committed } else { index };
             return out.send(src, Msg::Ack(Ack { epoch, index }));
@@ -172,11 +175,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             }
             return;
         }
-        // In a final term nothing commits, so there would never be room: see `outage`.
+        // A final term commits nothing, so a full window would never drain: see `outage`.
         let is_bounded = !state.is_in_final_term() && self.keeps(Rule::FollowerBound);
         if index > state.last() && self.is_full(&state.window) && is_bounded {
-            // The head had room, so it knows of commits that this replica has forgotten, or not yet
-            // heard of. The predecessor sends the update again.
+            // The head's window was not full, so it knows of commits that this replica has
+            // forgotten, or not yet heard of. The predecessor sends the update again.
             return out.send(src, Msg::Ack(Ack { epoch, index: state.committed }));
         }
         let state = state.to_mut();
@@ -256,22 +259,22 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Whether a term has been followed by another one.
+    /// Tells whether this replica has entered a later term than `term`.
     pub(in crate::chain) fn is_over(&self, state: &ReplicaState<S>, term: &Term) -> bool {
         *term < state.progress.term
             && self.keeps(Mechanism::TermOrder)
             && self.keeps(Mechanism::Terms)
     }
 
-    /// Up to here the log is durable at every member up to this one.
+    /// Returns the highest index that is synced on every member from the head to this one.
     fn durable(&self, state: &ReplicaState<S>) -> u64 {
         let Progress { said, synced, claimed, .. } = state.progress;
         let own = if self.keeps(Mechanism::OwnSynced) { synced } else { said };
         own.min(claimed)
     }
 
-    /// The last replica commits what every member has: it applies that, replies to each gateway,
-    /// and acknowledges all.
+    /// Commits the log up to `upto` at the last replica: applies the entries, replies to their
+    /// gateways, and acknowledges them to the predecessor.
     pub(super) fn commit_log(
         &self,
         id: Id,
@@ -299,7 +302,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Everything up to `index` is committed: so it is here.
+    /// Commits the log up to the acknowledged index, and passes the acknowledgement on.
     pub(super) fn on_ack(
         &self,
         id: Id,
@@ -333,8 +336,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// The successor lacks entries: send them again. What is committed it has in its log, and a
-    /// crash has taken back that it knew.
+    /// Resends the entries that the successor lacks. For committed ones an `Ack` suffices: the
+    /// successor has them in its log, and has only lost its commit index in a crash.
     pub(super) fn on_missing(
         &self,
         id: Id,
@@ -354,8 +357,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         self.resend(src, state, next, out);
     }
 
-    /// A replica does not know what becomes of its log. The head tells it what is committed, and in
-    /// which term it speaks: what the head lacked when the term began is gone.
+    /// Sends the head's commit index and term to a replica in doubt. From the term the replica
+    /// learns which of its entries to drop.
     pub(super) fn resolve_doubt(
         &self,
         id: Id,
@@ -373,8 +376,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out.send(src, Msg::Durable(Durable { term, index }));
     }
 
-    /// The successor has acknowledged nothing for a while; or this replica has not heard what
-    /// becomes of its log.
+    /// Handles the resend timer: resends the window, queries the head if in doubt, and reports a
+    /// successor that stays silent.
     pub(super) fn on_resend(
         &self,
         id: Id,
@@ -401,7 +404,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if state.resent < self.timeouts.resend_doublings {
             state.to_mut().resent += 1;
         }
-        // Without an update that counts in this term, the successor has nothing to answer.
+        // If no update of this term was sent, the successor has nothing to answer.
         let has_asked = successor.is_some() && state.progress.said > state.committed;
         if let Some(max_unheard) = self.timeouts.unheard.filter(|_| has_asked) {
             if state.unheard < max_unheard {
@@ -412,8 +415,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Sends the successor the first entries from `next` on that count in this term, and how far
-    /// they are durable.
+    /// Resends a limited number of this term's entries from `next` on, and how far they are synced.
     pub(super) fn resend(
         &self,
         successor: Id,
@@ -423,7 +425,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     ) {
         let Progress { term, said, .. } = state.progress;
         if term.epoch != state.view.epoch {
-            return; // nothing has been said yet
+            return; // the head of this epoch has sent nothing yet
         }
         let mut bytes = 0;
         let entries = state.window.from(next).take_while(|(index, _)| *index <= said);
@@ -439,7 +441,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out.send(successor, Msg::Durable(Durable { term, index }));
     }
 
-    /// Reports that nothing is heard from the next one in the chain.
+    /// Reports to the coordinators that the successor, or a learner's tail, does not answer.
     pub(super) fn report_silence(&self, state: &ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
         if !self.keeps(Mechanism::SilenceReported) {
             return;
@@ -450,7 +452,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 }
 
-/// The successor says something.
+/// Resets the count of unanswered resends.
 pub(super) fn reset_silence<S: Store<Key, Row>>(state: &mut Cow<'_, ReplicaState<S>>) {
     if state.unheard > 0 {
         state.to_mut().unheard = 0;
@@ -458,7 +460,7 @@ pub(super) fn reset_silence<S: Store<Key, Row>>(state: &mut Cow<'_, ReplicaState
 }
 
 impl<S: Store<Key, Row>> ReplicaState<S> {
-    /// Removes the log from `index` on: it was never committed.
+    /// Truncates the log from `index` on. Those entries were never committed.
     fn cut(&mut self, index: u64) {
         for cut in self.window.cut(index) {
             self.store.delete(&Key::Log(cut));
@@ -466,7 +468,7 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         self.doubt = self.doubt.min(self.last());
     }
 
-    /// Whether another actor may have been told more than this replica knows to be committed.
+    /// Tells whether another actor may have been told more than this replica knows to be committed.
     pub(super) fn is_in_doubt(&self) -> bool {
         self.committed < self.doubt
     }

@@ -5,7 +5,7 @@ use crate::kv::{self, MAX_ROW_BYTES, Table};
 
 const TAIL: usize = 1;
 
-/// Replica 2, which starts as the learner at this place, with these rows.
+/// Starts replica 2 as the learner, with this cursor and these rows.
 fn learner(place: Cursor, rows: impl IntoIterator<Item = (Key, Row)>) -> Tested {
     let rows = rows.into_iter().chain([learning(place)]);
     started(retaining(2), 2, view(5, &[0, TAIL], Some((2, 5))), rows)
@@ -19,12 +19,12 @@ fn fetch(since: u64, after: Option<Key>) -> Msg {
     Msg::Fetch(Fetch { since, after })
 }
 
-/// A part that is not the last, and was read when 3 entries were committed.
+/// Returns a page that is not the last, read at the commit index 3.
 fn part<const N: usize>(after: Option<Key>, rows: [(Key, Row); N]) -> Rows {
     Rows { since: 5, after, rows: rows.into(), last: false, committed: 3 }
 }
 
-/// What one entry has touched.
+/// Returns the `Changes` of one entry that wrote these rows.
 fn change<const N: usize>(from: u64, rows: [(Key, Row); N]) -> Msg {
     Msg::Changes(Changes { since: 5, from, changes: vec![rows.into()] })
 }
@@ -207,7 +207,7 @@ fn a_learner_is_whole_when_it_has_committed_what_the_tail_had_for_its_newest_row
     let replica = retaining(8).executing(&Appends);
     let mut learner = started(replica, 2, view(5, &[0, TAIL], Some((2, 5))), rows);
     let tail_at = |index| (Key::Committed, Row::Committed { index, keys: 0 });
-    // Whether it is whole after a restart, when a view names it anew.
+    // Tells whether the learner's data is consistent when it restarts into a new transfer.
     let is_whole = |learner: &Tested| {
         let mut again = Tested::start(learner.actor.clone(), 2, learner.disk.clone().unwrap());
         again.installs(view(7, &[0, TAIL], Some((2, 7))));

@@ -12,8 +12,7 @@ fn two() -> View {
     view(5, &[0, TAIL], Some((LEARNER, 5)))
 }
 
-/// A tail that has committed entry 1, starts with 2 and 3 in its log, and has asked its head so
-/// often.
+/// Starts a tail with entry 1 committed and 2 and 3 logged, and lets it query its head in vain.
 fn tail(copies: usize, view: View, questions: u32) -> Tested {
     let mut tail = started(retaining(8).copies(copies), TAIL, view, history(1, 1..=3));
     (0..questions).for_each(|_| _ = tail.fires(Timer::Resend));
@@ -127,7 +126,7 @@ fn a_learner_reports_a_silent_tail_that_cannot_be_removed() {
         (0..20).find(|_| learner.fires(Timer::Learn).contains(&silent))
     };
     assert_eq!(max_unheard(&mut learner(1, Cursor::Done)), None);
-    // Its one row takes two steps to remove.
+    // The learner needs two more steps to delete its one row.
     assert_eq!(max_unheard(&mut learner(2, Cursor::Emptying)), Some(8));
     let mut learner = learner(2, Cursor::Done);
     assert_eq!(max_unheard(&mut learner), Some(6));

@@ -1,4 +1,4 @@
-//! The rows that a machine sees, against a plain map, in seeded random cases.
+//! Compares the rows that a machine sees with a plain map, in seeded random cases.
 
 use super::*;
 use crate::chain::Entry;
@@ -19,7 +19,7 @@ impl Dice {
         (self.0 >> 33) as usize % bound
     }
 
-    /// Short, or of a length around so many bytes.
+    /// Returns random bytes: either a few, or about `long` of them.
     fn bytes(&mut self, long: usize) -> Vec<u8> {
         match self.below(4) {
             0 => vec![[b'b', u8::MAX][self.below(2)]; long - self.below(4)],
@@ -38,7 +38,7 @@ impl Dice {
     }
 }
 
-/// A replica with committed rows and a window; its rows without the window, and with it.
+/// A replica's state, with the rows expected without its window and with it.
 struct Case {
     state: ReplicaState<Ours>,
     committed: Map,

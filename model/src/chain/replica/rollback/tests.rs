@@ -2,7 +2,7 @@ use super::*;
 use crate::chain::replica::tests::*;
 use crate::chain::{ChainState, Timer};
 
-/// A replica beside the chain 0, 1, 2, whose learner is 3. It has committed entry 1, and logged 2.
+/// Starts a replica with entry 1 committed and 2 logged. The chain is 0, 1, 2, and its learner 3.
 fn member(own: usize) -> Tested {
     started(replica().probing(), own, view(5, &[0, 1, 2], Some((3, 5))), history(1, [2]))
 }

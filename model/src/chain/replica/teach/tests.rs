@@ -6,7 +6,7 @@ use crate::kv::{self, Outcome, Table};
 
 const LEARNER: usize = 1;
 
-/// An only member that starts with a learner, and with these rows.
+/// Starts a chain's only member, with a learner and these rows.
 fn tail(replica: Replica<Ours>, rows: impl IntoIterator<Item = (Key, Row)>) -> Tested {
     started(replica, 0, view(5, &[0], Some((LEARNER, 5))), rows)
 }
@@ -26,7 +26,7 @@ fn lane(number: u32) -> (Key, Row) {
     )
 }
 
-/// How many rows each part of a whole scan has.
+/// Fetches all rows, and returns the number in each page.
 fn parts(mut tail: Tested) -> Vec<usize> {
     let (mut after, mut sizes) = (None, Vec::new());
     loop {
@@ -40,7 +40,7 @@ fn parts(mut tail: Tested) -> Vec<usize> {
     }
 }
 
-/// Of how many entries a learner is told that has caught up with none.
+/// Returns the number of entries in the first `Changes` for a learner at index 0.
 fn told(mut tail: Tested) -> usize {
     let sent = tail.hears(LEARNER, caught(0, false));
     let [(LEARNER, Msg::Changes(Changes { changes, .. }))] = &sent[..] else { panic!("{sent:?}") };
@@ -182,21 +182,21 @@ fn a_tail_passes_its_window_on_when_it_hands_over_and_not_before() {
     assert_eq!(tail.fires(Timer::Resend), window);
 }
 
-/// The changes for a learner that has caught up so far.
+/// Returns the changes for a learner that has caught up to `upto`.
 fn changes(tail: &mut Tested, upto: u64) -> Vec<Vec<(Key, Row)>> {
     let sent = tail.hears(LEARNER, caught(upto, false));
     let [(LEARNER, Msg::Changes(Changes { changes, .. }))] = &sent[..] else { panic!("{sent:?}") };
     changes.clone()
 }
 
-/// The rows of a tail that has committed so many batches, each of which has deleted these keys.
+/// Returns the rows of a tail that has committed `batches` batches, each deleting these keys.
 fn deletes(batches: u64, keys: &[kv::Key]) -> Vec<(Key, Row)> {
     let writes: Vec<_> = keys.iter().map(|key| (key.clone(), None)).collect();
     let log = (1..=batches).map(|it| (Key::Log(it), executed(it, &writes).without_values()));
     log.chain(history(batches, [])).collect()
 }
 
-/// Keys that have more bytes than two thirds of a part.
+/// Returns keys that together fill more than two thirds of a page.
 fn long_keys() -> Vec<kv::Key> {
     (0..=PART_BYTES * 2 / 3 / 500).map(|it| format!("{it:0500}")[..].into()).collect()
 }

@@ -3,7 +3,7 @@ use crate::chain::msg::Unsure;
 use crate::chain::replica::tests::*;
 use crate::chain::{Cursor, Timeouts};
 
-/// A member of the chain 0, 1, 2, whose learner is 3. It starts with so many entries in its log.
+/// Starts a member of the chain 0, 1, 2, whose learner is 3, with this many uncommitted entries.
 fn member(own: usize, entries: u64) -> Tested {
     started(replica(), own, view(5, &[0, 1, 2], Some((3, 5))), history(0, 1..=entries))
 }
@@ -14,7 +14,7 @@ fn missing(next: u64) -> Msg {
 
 const UNSURE: Msg = Msg::Unsure(Unsure { epoch: 5 });
 
-/// How often a replica sends its window again before it complains, if it ever does.
+/// Returns the number of resends before a replica reports its successor, if it ever does.
 fn max_unheard(replica: &mut Tested) -> Option<u32> {
     (0..20).find(|_| replica.fires(Timer::Resend).iter().any(|(dst, _)| *dst == COORDINATOR))
 }
