@@ -1,11 +1,10 @@
-//! The ring's failure detector, by gossip: which nodes are there.
+//! The ring's gossip-based failure detector.
 //!
-//! Every node has a *member* beside its other actors. Each member keeps a table of all members,
-//! asks one of them at a time whether it is alive, and tells in passing what it has heard. What it
-//! finds is a *suggestion*: a crash cannot be told from slowness, and two members' tables may
-//! differ at any moment. Views are decided by [`coordinator`](crate::coordinator)s, and members
-//! [`Report`](Msg::Report) to them whose nodes are gone; if every suggestion were wrong, no safety
-//! property of the ring would notice.
+//! Every node runs a *member* actor. It keeps a table of all members, probes one of them at a time,
+//! and piggybacks updates of its table on those messages. Its findings are only *hints*: a crash
+//! cannot be told from slowness, and tables may differ at any moment. Members [report](Msg::Report)
+//! the nodes that are gone to the [`coordinator`](crate::coordinator)s, which decide views. No
+//! safety property of the ring depends on a hint being right.
 //!
 //! The protocol is SWIM (Das, Gupta & Motivala, DSN '02) with two refinements of Lifeguard (Dadgar,
 //! Phillips & Currey, DSN-W '18) and an exchange of tables. Heartbeat tables that are gossiped
@@ -23,20 +22,19 @@
 //!
 //! # Rows, and which of two is the newer
 //!
-//! A row says of a member how it fares, *alive*, *suspect*, *dead* or *left*, and in which of its
-//! lives, its **incarnation**. A higher incarnation overrules a lower one; within one, the worse
-//! status overrules. So:
+//! A row gives a member's status (*alive*, *suspect*, *dead* or *left*) and its **incarnation**
+//! number. A higher incarnation wins, and within one incarnation the worse status wins. So:
 //!
-//! - **The dead stay dead.** A dead member's row stays on the table, a *tombstone*, and a row that
-//!   says that it lives in the same incarnation is old news, whether a member brings it that was
-//!   away, or a message that was. Rows are never removed; an id is never used for another member,
-//!   so there are no more of them than the cluster's file has ever named.
-//! - **A restart is a new life.** The incarnation is durable and grows at each start, before
-//!   anything is said, so the row of a restarted member overrules its own tombstone. A member
-//!   without its store does not start: it would claim a life that has been lived.
-//! - **No other speaks for a member's life.** A member alone raises its incarnation: at a start,
-//!   and when it hears something worse of itself than it knows. Then it *refutes*: it takes the
-//!   next incarnation, durably first, and says so.
+//! - **The dead stay dead.** A dead member's row stays in the table as a *tombstone*. It overrules
+//!   any "alive" of the same incarnation, from a late message or a member that was away. Rows are
+//!   never removed. Ids are never reused, so there are no more rows than the cluster file has ever
+//!   had nodes.
+//! - **A restart is a new incarnation.** The number is saved and incremented before a started
+//!   member sends anything, so its row overrules its own tombstone. A member without its store does
+//!   not start, because it would reuse a number.
+//! - **Only a member raises its own incarnation**: at a start, and when it learns that it is
+//!   suspected or declared dead. It then *refutes* that: it saves the next incarnation, and
+//!   announces it.
 //! - **Leaving is final** for the incarnation, as death is. A member that starts again is there
 //!   again.
 //!
@@ -46,11 +44,11 @@
 //!    another one in each pass and for each member. (SWIM, section 4.3: so each is asked within
 //!    one pass by all others.)
 //! 2. While no answer comes, it pings again, and asks some others to ping: a lost datagram, or one
-//!    bad link, is not a crash. The others keep nothing in mind: pings and answers carry whose
-//!    question they belong to.
-//! 3. No answer within the period: *suspect*, and it tells the suspect at once, and again each
-//!    period. A suspicion is news that spreads. A member that hears it as often as that
-//!    spreads it, counts down by itself.
+//!    bad link, is not a crash. The relays keep no state, since pings and answers name the original
+//!    asker.
+//! 3. Without an answer in the period, the target becomes *suspect*, and is told so at once and in
+//!    each later period. The suspicion spreads by gossip, and each member that learns of it runs
+//!    its own countdown.
 //! 4. A refutation ends a suspicion. Otherwise the member is *dead* after a number of periods: a
 //!    small multiple of the logarithm of the number of members, since news takes as long to reach
 //!    all. The number is large at first, and each *further* member that suspects the same one makes
@@ -64,16 +62,15 @@
 //! not in time. A process that was suspended for a minute has missed no period when it goes on, and
 //! declares no member dead.
 //!
-//! # News, and what repairs it
+//! # Spreading and repairing rows
 //!
-//! News of a table goes with messages that are sent anyway: a few rows a message, the least told
-//! first, each as often as a multiple of the logarithm of the number of members. Nearly always that
-//! reaches all members. What it misses is repaired by the **exchange**, seldom and in parts. A
-//! member sends the bounds of the next part of its table and a digest. A member that has other rows
-//! in that part answers with them, and is told what it lacks. In every other round a member
-//! exchanges with one that it holds *dead*, if there is any: otherwise two halves of a ring that
-//! have declared each other dead would never speak again. A member that has just started compares
-//! its whole table at once, part after part.
+//! Changed rows are piggybacked on messages that are sent anyway: a few per message, the least
+//! often sent first, each a multiple of log(members) times. That nearly always reaches all members.
+//! An infrequent **exchange** repairs the rest, one page of the table at a time. A member sends the
+//! bounds and a digest of its next page. A member with different rows there answers with them, and
+//! is sent those that it lacks. Every second exchange is with a *dead* member, if there is one.
+//! Otherwise two halves of a ring that have declared each other dead would never reconnect. A
+//! member that has just started compares its whole table at once.
 //!
 //! # What it costs
 //!
@@ -82,22 +79,22 @@
 //! there are, but for the width of their ids. `xtask/src/measure/gossip.rs` measures that with this
 //! actor.
 //!
-//! # Chance
+//! # Randomness
 //!
 //! Nothing here is drawn at random but the moment at which a timer fires, within a range, by the
 //! interpreter of the actor. Orders are permutations by a hash of the asking member, of the pass
 //! and of the one asked. So a run can be repeated, and checked.
 //!
-//! # Which members speak for a node
+//! # Members and nodes
 //!
-//! Ids in here are those of members' own actors. Each row also names the node that the member
-//! speaks for, since coordinators speak of nodes; it is in the row, not in a file, so that members
-//! that join later are known by what they say. A node is gone when all that spoke for it are.
+//! The ids here are those of member actors, whereas coordinators deal with nodes. So each row names
+//! its member's node, which also makes later members known without a change to any file. A node is
+//! gone when all of its members are.
 //!
 //! # What is left out
 //!
-//! Liars: rows are believed. Lifeguard's third refinement, a member that slows down when it finds
-//! itself to be the slow one. Removing the rows of ids that will never come back.
+//! Protection against false rows. Lifeguard's third refinement, a member that slows down when it
+//! finds itself to be the slow one. Removing the rows of ids that will never come back.
 
 mod exchange;
 pub mod msg;
@@ -130,16 +127,16 @@ use std::ops::Bound;
 // Names of earlier releases.
 pub use self::{GossipKind as Say, MAX_MEMBERS as MOST_MEMBERS, ProbeCursor as Turn};
 
-/// How many rows a message carries as news, beside the sender's and the receiver's.
+/// Maximum number of rows piggybacked on a message, besides the sender's and the receiver's.
 pub const NEWS: usize = 6;
 
-/// How many rows a part of a table has.
+/// Maximum number of rows in one page of a table exchange.
 pub const PART: usize = 32;
 
-/// How many rows a table has. Rows of further members are not taken.
+/// Maximum number of rows in a table. Further members are ignored.
 pub const MAX_MEMBERS: usize = 16_384;
 
-/// A member, as a value: what it is configured with. Its state is a [`MemberState`].
+/// The configuration of a failure detector actor. Its state is a [`MemberState`].
 #[derive(Clone, Debug)]
 pub struct Member<S, M = Intact> {
     node: Id,
@@ -152,49 +149,51 @@ pub struct Member<S, M = Intact> {
 
 impl_keeps!(Member<S, M>);
 
-/// What a member knows.
+/// The state of a failure detector.
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub struct MemberState<S> {
-    /// All that survives a crash. Invariant: equal to what was last saved, after every handler.
+    /// The durable state. Invariant: equal to what was last saved, after every handler.
     pub store: S,
-    /// What is known of all members, itself included. Invariants: no row goes back to an older
-    /// version, nor goes; its own row is [`Key::Own`]; the others, without suspicions, are those of
-    /// [`Key::Member`], or of a seed of which nothing else was ever heard.
+    /// The status of all members, including this one. Invariants: no row is removed or returns to
+    /// an older version. The own incarnation mirrors [`Key::Own`]. Apart from suspicions and
+    /// unchanged seeds, the other rows mirror [`Key::Member`].
     pub table: Table,
-    /// The incarnation with which it has started. Invariant: larger at each start.
+    /// This member's incarnation at its start. Invariant: larger at each start.
     pub start: u64,
-    /// How many periods there were since.
+    /// Number of probe periods since the start.
     pub round: u64,
-    /// Which member it asked last, in which pass.
+    /// The position in the order in which members are probed.
     pub turn: ProbeCursor,
-    /// The question that is not answered.
+    /// The current period's probe, while it is unanswered.
     pub probe: Option<Probe>,
-    /// The members that it holds suspect. Invariant: exactly those that are suspect on the table.
+    /// The countdown of each suspect. Invariant: has exactly the members that are suspect in
+    /// `table`.
     pub suspicions: BTreeMap<Id, Suspicion>,
-    /// The rows that are news, and how often each was told. Invariant: less often than is enough.
+    /// The members whose rows are still being spread, with the number of times that each was sent.
+    /// Invariant: that number is below the retransmission limit.
     pub rumours: BTreeMap<Id, u32>,
-    /// How far it is with comparing tables.
+    /// The progress of table comparisons.
     pub exchange: Exchange,
 }
 
 /// The keys of a member's store.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Key {
-    /// Its own incarnation; holds a [`Row::Own`].
+    /// This member's incarnation; holds a [`Row::Own`].
     Own,
-    /// What it knows of another member; holds a [`Row::Member`].
+    /// Another member's status; holds a [`Row::Member`].
     Member(Id),
 }
 
 /// The rows of a member's store.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Row {
-    /// At [`Key::Own`].
+    /// This member's incarnation, at [`Key::Own`].
     Own {
-        /// The newest that it has lived in; 0 before its first start.
+        /// The newest incarnation used, or 0 before the first start.
         incarnation: u64,
     },
-    /// At [`Key::Member`]; never a suspicion.
+    /// Another member's status, at [`Key::Member`]. Suspicions are not stored.
     Member(Entry),
 }
 
@@ -202,9 +201,8 @@ pub enum Row {
 type Part<'a, S> = Cow<'a, MemberState<S>>;
 
 impl<S: Store<Key, Row>> Member<S> {
-    /// A member that speaks for a node, and knows these members, each with the node that it speaks
-    /// for, when it starts for the first time. A `coordinator` that lives beside it hears which
-    /// nodes are gone.
+    /// Creates the failure detector of `node`. `seeds` maps the initially known members to their
+    /// nodes. Failures are reported to `coordinator`, which runs on the same node.
     pub fn new(
         node: Id,
         seeds: BTreeMap<Id, Id>,
@@ -214,14 +212,14 @@ impl<S: Store<Key, Row>> Member<S> {
         Self::with(node, seeds, coordinator, timeouts, Intact)
     }
 
-    /// Fills a new store, once in its life.
+    /// Initializes a new store. Call this only once for a store.
     pub fn init(store: &mut S) {
         store.put(Key::Own, Row::Own { incarnation: 0 });
     }
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
-    /// A member that has these mechanisms.
+    /// Creates a member with the given mechanisms, of which a mutant lacks one.
     pub fn with(
         node: Id,
         seeds: BTreeMap<Id, Id>,
@@ -232,8 +230,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         Member { node, seeds, coordinator, timeouts, mechanisms, store: PhantomData }
     }
 
-    /// Begins a new life. A member without a store refuses to run: it would have forgotten in
-    /// which.
+    /// Starts in the next incarnation. Returns `None` without a store, since the member would then
+    /// reuse an incarnation.
     pub fn start(&self, id: Id, storage: Option<S>, out: &mut Out<Self>) -> Option<MemberState<S>> {
         let mut store = storage?;
         let Some(Row::Own { incarnation: before }) = store.get(&Key::Own) else {
@@ -283,7 +281,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         Some(state)
     }
 
-    /// Handles a message. One that is longer than any of ours is refused.
+    /// Handles a message, unless it has more rows than a correct member sends.
     pub(crate) fn receive(
         &self,
         id: Id,
@@ -305,7 +303,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
                     GossipKind::Ack(ack) => self.on_ack(id, state, src, ack, out),
                     GossipKind::Compare(compare) => {
                         self.on_compare(id, state, src, compare, out);
-                        return; // which has answered
+                        return; // its answer already carries any refutation
                     }
                     GossipKind::Same(same) => self.on_same(id, state, src, same, out),
                     GossipKind::Rows(rows) => self.on_rows(id, state, src, rows, out),
@@ -327,8 +325,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         }
     }
 
-    /// The operator takes this member out of the ring. It goes on gossiping until its process ends,
-    /// so that this gets about.
+    /// Marks this member as having left, on the operator's order. It keeps gossiping until its
+    /// process ends, so that the others learn of it.
     fn on_leave(&self, id: Id, state: &mut Part<'_, S>, src: Id, out: &mut Out<Self>) {
         let Some(own) = state.table.get(id).copied() else { return };
         if src != id || own.status.is_gone() {
@@ -357,8 +355,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         }
     }
 
-    /// Says something, and with it the own row, what is known of the receiver, and the news that
-    /// were told least.
+    /// Sends a message with the sender's row, the receiver's row, and the least often sent rumours.
     fn send_gossip(
         &self,
         id: Id,
@@ -382,12 +379,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
 }
 
 impl<S: Store<Key, Row>> MemberState<S> {
-    /// The members that are not known to be gone, itself and the suspected ones among them.
+    /// Returns the members that are not known to be gone, including suspects and this one.
     pub fn alive(&self) -> impl Iterator<Item = Id> {
         self.table.alive()
     }
 
-    /// The nodes for which no member speaks any more.
+    /// Returns the nodes whose members are all dead or have left.
     pub fn gone(&self) -> BTreeSet<Id> {
         self.table.gone()
     }
@@ -398,7 +395,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Release for Member<S, M> {}
 impl<S: Store<Key, Row>, M: Mechanisms> Actor for Member<S, M> {
     type Msg = Msg;
     type Timer = Timer;
-    /// `None` when it has no store, and refuses to run.
+    /// The state is `None` if the member has no store, and so refuses to run.
     type State = Option<MemberState<S>>;
     type Storage = S;
     type Random = ();

@@ -12,7 +12,7 @@
 //!
 //! | message | from → to | purpose | source |
 //! |---|---|---|---|
-//! | [`Opened`](Msg::Opened) | gateway → client | a gateway has started; what was under way through it is unknown | |
+//! | [`Opened`](Msg::Opened) | gateway → client | a gateway has started; requests that were in flight have an unknown outcome | |
 //! | [`Invoke`](Msg::Invoke) / [`Return`](Msg::Return) | client ↔ gateway | one operation and its outcome | |
 //! | [`Read`](Msg::Read) / [`Vote`](Msg::Vote) | gateway ↔ node | what a register has accepted, and whether that is a vote | |
 //! | [`Prepare`](Msg::Prepare) / [`Promise`](Msg::Promise) | gateway ↔ node | no lower ballot from now on; what was accepted last | 1802.07000 §2.2 |
@@ -21,14 +21,14 @@
 //! | [`Outbid`](Msg::Outbid) | node → gateway | a rival has prepared above its rider; only a hint | |
 //! | [`Sweep`](Msg::Sweep) / [`Held`](Msg::Held) | node ↔ node | a tombstone, on its way to being purged | |
 //! | [`Fetch`](Msg::Fetch) / [`Rows`](Msg::Rows) | newcomer ↔ old replica | registers of a span of the ring | |
-//! | [`Compare`](Msg::Compare) / [`Compared`](Msg::Compared) | node ↔ node | whether both hold the same of a slice of the circle | |
+//! | [`Compare`](Msg::Compare) / [`Compared`](Msg::Compared) | node ↔ node | whether both have the same registers in a slice of the ring | |
 //! | [`Want`](Msg::Want) / [`Copies`](Msg::Copies) | node ↔ node | registers that one of two replicas has missed | |
 //! | [`Behind`](Msg::Behind) | gateway → node | a read shows that it has missed a write | |
 //! | [`Rewrite`](Msg::Behind) | node → client | a key has to be written again; `ring/encoding.rs` translates it | |
 //! | [`Scan`](Msg::Scan) / [`Scanned`](Msg::Scanned) | client ↔ node | a part of its keys; not linearizable | |
 //! | [`Belong`](Msg::Belong) | operator → node | it is to join the ring, or to leave it | |
 //! | [`Members`](Msg::Members) | member ↔ member | which members are there: the table of [`membership`] | |
-//! | [`Views`](Msg::Views) | node, gateway ↔ coordinator, and each other | which view holds; which nodes have fetched all they must, and which would come, go or stay: the table of [`coordinator`]; nodes and gateways answer [`Ask`](crate::coordinator::Msg::Ask), too | |
+//! | [`Views`](Msg::Views) | node, gateway ↔ coordinator, and each other | views, and reports of finished fetches, joins and leaves: see [`coordinator`]; nodes and gateways answer [`Ask`](crate::coordinator::Msg::Ask), too | |
 //!
 //! Messages may be lost, duplicated and reordered. Every message between gateways and nodes carries
 //! its sender's epoch (a ballot begins with it), and is served in that same epoch only.
@@ -53,9 +53,10 @@
 //!
 //! # The next write
 //!
-//! An `Accept` may name a *rider*: a further ballot of its gateway, which a replica promises as it
-//! accepts. A quorum of `Accepted` is then steps 1 and 2 of the gateway's next write of the key,
-//! and that write takes one round. See `gateway/rider.rs` for its rules, and for where it pays.
+//! An `Accept` may name a *rider*, a piggybacked `Prepare`: a further ballot of its gateway, which
+//! a replica promises as it accepts. A quorum of `Accepted` is then steps 1 and 2 of the gateway's
+//! next write of the key, and that write takes one round. See `gateway/rider.rs` for its rules, and
+//! for where it pays.
 //!
 //! # One read
 //!
@@ -94,9 +95,9 @@
 //!
 //! # Batches
 //!
-//! An operation may be a batch of commands on its key, which the gateway executes by a [`Machine`]:
-//! see `gateway/batches.rs`. A value may then have a deadline. No node looks at a clock: a key is
-//! gone when a batch has deleted it.
+//! A client's commands travel as a batch on one key, which the gateway executes with a [`Machine`]:
+//! see `gateway/batches.rs`. A value may then have a deadline. No acceptor looks at a clock: a key
+//! is gone when a batch has deleted it.
 //!
 //! # Deletes
 //!
@@ -106,12 +107,12 @@
 //! tombstone when all replicas of a stable view hold it, none of them as a copy below a promise,
 //! and it has itself promised no higher ballot.
 //!
-//! What is missing then is not empty: it reads as having promised the node's *ballot
-//! floor*, at its *version floor*. A purge raises the first to the tombstone's ballot, so that no
-//! late duplicate of an older write is accepted, and the second to K beyond the tombstone's
-//! version, so that a late retry of an operation that was in its `recent` comes out as unknown
-//! rather than being applied again. (A gateway whose attempts all came after the purge sees the
-//! floor as its base, and is not affected.)
+//! A missing register is not blank: it reads as having promised the node's *ballot floor*, at its
+//! *version floor*. A purge raises the first to the tombstone's ballot, so that no late duplicate
+//! of an older write is accepted, and the second to K beyond the tombstone's version, so that a
+//! late retry of an operation that was in its `recent` comes out as unknown rather than being
+//! applied again. (A gateway whose attempts all came after the purge sees the floor as its base,
+//! and is not affected.)
 //!
 //! # Repairs
 //!

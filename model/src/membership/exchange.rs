@@ -1,4 +1,4 @@
-//! Seldom, and in parts, two members compare their tables.
+//! Anti-entropy: two members occasionally compare one page of their tables.
 
 use super::{Entry, GossipKind, Key, Member, PART, Part, Row, Status, Timer, table};
 use crate::mechanism::{Keeps, Mechanism, Mechanisms};
@@ -7,23 +7,23 @@ use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::collections::BTreeMap;
 
-/// How far a member is with comparing tables.
+/// A member's progress in comparing its table with those of others.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub struct Exchange {
-    /// Which member it last compared tables with.
+    /// The last live member that was compared with.
     pub partner: Id,
-    /// Which of the dead it last compared tables with.
+    /// The last dead member that was compared with.
     pub dead: Id,
-    /// Whether it is the turn of the dead.
+    /// Whether the next comparison is with a dead member.
     pub is_of_the_dead: bool,
-    /// Where the next part begins; of one that is joining, how far it has been answered.
+    /// First id of the next page. While joining, it advances only when a page is answered.
     pub from: Id,
-    /// Whether it has not been through a whole table yet, since it started.
+    /// Whether the first pass over the table since the start is unfinished.
     pub is_joining: bool,
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
-    /// Another member compares a part of its table with this one's.
+    /// Compares a page's digest with the local table, and sends the local rows if they differ.
     pub(super) fn on_compare(
         &self,
         id: Id,
@@ -42,7 +42,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         self.send_gossip(id, state, src, say, out);
     }
 
-    /// Another table is the same, up to there.
+    /// Handles the answer that a page is the same in both tables.
     pub(super) fn on_same(
         &self,
         id: Id,
@@ -54,7 +54,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         self.go_on(id, state, src, same, out);
     }
 
-    /// Another table is not the same; its rows have been learnt.
+    /// Sends the partner the rows that its page lacks. The caller has already merged that page.
     pub(super) fn on_rows(
         &self,
         id: Id,
@@ -64,7 +64,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         out: &mut Out<Self>,
     ) {
         if start != state.start {
-            return; // of an earlier life
+            return; // an answer from before a restart
         }
         let shown: BTreeMap<Id, Entry> = rows.iter().map(|row| (row.member, row.entry)).collect();
         let (mut lacking, _) = state.table.part(from, until, 2 * PART);
@@ -78,7 +78,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         self.go_on(id, state, src, Same { start, until }, out);
     }
 
-    /// It is time to compare the next part of the table with another member's.
+    /// Starts the comparison of the next page with the next partner.
     pub(super) fn on_exchange(&self, id: Id, state: &mut Part<'_, S>, out: &mut Out<Self>) {
         let Exchange { is_joining, .. } = state.exchange;
         let pause = if is_joining { &self.timeouts.join } else { &self.timeouts.exchange };
@@ -90,8 +90,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         }
     }
 
-    /// A member that has just started goes on at once to the next part, until it has been through
-    /// the whole table. If no answer comes, the timer goes on from there, with another member.
+    /// Compares the next page at once, during the first pass after a start. If no answer comes, the
+    /// timer continues from there with another member.
     fn go_on(
         &self,
         id: Id,
@@ -113,7 +113,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         }
     }
 
-    /// Sends the bounds and the digest of the part that begins there. Returns where it ends.
+    /// Sends the bounds and the digest of the page that begins at `from`, and returns its end.
     fn compare(
         &self,
         id: Id,
@@ -134,8 +134,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         until
     }
 
-    /// Which member to compare tables with: the next one around the table, of those alive and of
-    /// the dead in turns.
+    /// Chooses the next partner round-robin, alternating between live and dead members.
     fn next_partner(&self, id: Id, state: &mut Part<'_, S>) -> Option<Id> {
         let Exchange { partner, dead, is_of_the_dead, .. } = state.exchange;
         let next = |after, status_fits: fn(Status) -> bool| {

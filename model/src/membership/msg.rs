@@ -1,4 +1,4 @@
-//! What members say to each other, and to the coordinator beside them.
+//! The messages of the failure detector.
 
 use super::Rumour;
 use serde::{Deserialize, Serialize};
@@ -9,46 +9,45 @@ use std::fmt::{self, Debug, Formatter};
 // Names of earlier releases.
 pub use self::GossipKind as Say;
 
-/// Which question of which start an answer belongs to.
+/// The id of a probe, which matches an answer to it, even across restarts.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Number {
     /// The incarnation with which the asker started.
     pub start: u64,
-    /// The period of the question.
+    /// Number of the asker's probe period.
     pub round: u64,
 }
 
-/// What members say to each other, and to a coordinator; the [module's table](super) tells which
-/// actor says it to which.
+/// A message of the failure detector. The [module's table](super) lists senders and receivers.
 #[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Msg {
-    /// When a member speaks to another one.
+    /// A message from one member to another.
     Gossip(Gossip),
-    /// When the nodes that are gone have changed, and now and then while there are any.
+    /// A member tells its coordinator which nodes are gone.
     Report(Report),
-    /// When the operator takes the member out of the ring. Only from itself.
+    /// The operator takes the member out of the ring. Accepted only from the member's own id.
     Leave,
 }
 
-/// A member to another one: every message between two members is one of these.
+/// A message between two members, with piggybacked rows.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Gossip {
-    /// What it is about.
+    /// The request or answer itself.
     pub say: GossipKind,
-    /// The sender's own row, what it knows of the receiver, and some news.
+    /// The sender's row, its row for the receiver, and some recently changed rows.
     pub news: Vec<Rumour>,
 }
 
-/// A member to the coordinator beside it, when the nodes that are gone have changed, and now and
-/// then while there are any.
+/// A member's report to the coordinator on its node. It is sent when the set of failed nodes
+/// changes, and periodically from then on.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Report {
-    /// All that are gone.
+    /// All nodes that are dead or have left.
     pub gone: BTreeSet<Id>,
 }
 
 impl Debug for Msg {
-    /// As the payload, which has the name of its variant.
+    /// Prints only the payload, since its type has the variant's name.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Msg::Gossip(payload) => payload.fmt(f),
@@ -58,92 +57,91 @@ impl Debug for Msg {
     }
 }
 
-/// What a member speaks to another one about.
+/// The request or answer in a [`Gossip`] message.
 #[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum GossipKind {
-    /// When a member wants to know whether the receiver is alive.
+    /// Asks whether the receiver is alive.
     Ping(Ping),
-    /// When a question was not answered: to others, which are to ask too.
+    /// Asks the receiver to ping a member that has not answered.
     Seek(Seek),
-    /// When a member was asked, or has an answer to pass on.
+    /// Answers a ping, or relays such an answer.
     Ack(Ack),
-    /// When it is time to compare a part of two tables.
+    /// Asks the receiver to compare a page of its table with a digest.
     Compare(Compare),
-    /// When the receiver's part is the same.
+    /// Answers that the compared page is the same.
     Same(Same),
-    /// When it is not.
+    /// Answers that the compared page differs, with its rows.
     Rows(Rows),
-    /// When a member lacks rows, or is suspected, or was wrong to suspect.
+    /// Sends missing rows, a suspicion or a refutation.
     Tell(Tell),
 }
 
-/// A member to another one, once a period, and again with the help of others: is it alive? The
-/// answer is an [`Ack`].
+/// A probe of whether the receiver is alive, sent directly or by a relay. The answer is an [`Ack`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Ping {
-    /// The member that wants to know: the sender, or the one for which it asks.
+    /// The member that started the probe: the sender, or the one for which it relays.
     pub origin: Id,
-    /// Of the question.
+    /// The probe's id.
     pub number: Number,
 }
 
-/// A member to some others, when a third one has not answered: they are to [`Ping`] that one, too.
+/// A request to [`Ping`] a member that has not answered the sender (SWIM's indirect probe).
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Seek {
-    /// Which member to ask.
+    /// The member to ping.
     pub target: Id,
-    /// Of the question.
+    /// The probe's id.
     pub number: Number,
 }
 
-/// A member to the one that has asked it, or that has asked for another; the latter passes it on.
+/// The answer to a [`Ping`]. A relay passes it on to the member that started the probe.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Ack {
-    /// The member that wanted to know.
+    /// The member that started the probe.
     pub origin: Id,
     /// The member that is alive.
     pub target: Id,
-    /// Of the question.
+    /// The probe's id.
     pub number: Number,
 }
 
-/// A member to another one, now and then: is this part of both tables the same? The answer is
-/// [`Same`] or [`Rows`].
+/// A request to compare one page of two tables. The answer is [`Same`] or [`Rows`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Compare {
     /// The incarnation with which the sender started.
     pub start: u64,
-    /// The first member of the part.
+    /// The lowest id in the page.
     pub from: Id,
-    /// The first member behind it; none at the end of the table.
+    /// The first id after the page, or `None` at the end of the table.
     pub until: Option<Id>,
-    /// Of the sender's rows in there.
+    /// Digest of the sender's rows in the page.
     pub digest: u64,
 }
 
-/// A member to the one that compares: the part is the same.
+/// The answer to a [`Compare`] whose digest matches.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Same {
-    /// Of the question.
+    /// The asker's starting incarnation, copied from the `Compare`.
     pub start: u64,
-    /// Of the question.
+    /// The end of the page, copied from the `Compare`.
     pub until: Option<Id>,
 }
 
-/// A member to the one that compares: the part is not the same, and this is what stands there.
+/// The answer to a [`Compare`] whose digest differs.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Rows {
-    /// Of the question.
+    /// The asker's starting incarnation, copied from the `Compare`.
     pub start: u64,
-    /// Of the question.
+    /// The start of the page, copied from the `Compare`.
     pub from: Id,
-    /// The end of these rows, which may be before that of the question.
+    /// The first id after these rows, which may be before the end of the requested page.
     pub until: Option<Id>,
-    /// All rows in there, without suspicions.
+    /// All of the sender's rows in the range, with suspects shown as alive.
     pub rows: Vec<Rumour>,
 }
 
-/// A member to another one that lacks rows, is suspected, or was wrong to suspect.
+/// Rows for a member that lacks them. An empty one serves to carry a piggybacked suspicion or
+/// refutation.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Tell {
     /// The rows that the receiver lacks.
@@ -151,7 +149,7 @@ pub struct Tell {
 }
 
 impl Debug for GossipKind {
-    /// As the payload, which has the name of its variant.
+    /// Prints only the payload, since its type has the variant's name.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             GossipKind::Ping(payload) => payload.fmt(f),
@@ -166,7 +164,7 @@ impl Debug for GossipKind {
 }
 
 impl GossipKind {
-    /// The rows that this is about.
+    /// Returns the rows of a `Rows` or a `Tell`. Other kinds have none.
     pub fn rows(&self) -> &[Rumour] {
         match self {
             GossipKind::Rows(Rows { rows, .. }) | GossipKind::Tell(Tell { rows }) => rows,

@@ -1,4 +1,4 @@
-//! Which messages can matter to a member no more. The checker alone asks.
+//! Rules for when a message can never again affect a member. Only the checker uses them.
 
 use super::{GossipKind, Key, Member, MemberState, Msg, Number, Row, Rumour};
 use crate::mechanism::{Keeps, Mechanism, Mechanisms};
@@ -8,7 +8,7 @@ use crate::store::Store;
 use stateright::actor::Id;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
-    /// What is said to this member now and would say nothing new, now and for ever.
+    /// Tells whether a message has no effect on this member, now or later.
     pub(crate) fn is_obsolete(&self, id: Id, state: &MemberState<S>, src: Id, msg: &Msg) -> bool {
         match msg {
             Msg::Gossip(gossip) => self.gossip_is_obsolete(id, state, gossip),
@@ -38,8 +38,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         }
     }
 
-    /// Whether a row will never be news here, in this life or a later one, in which suspicions are
-    /// forgotten.
+    /// Tells whether a row can never change this table, even after a restart drops its suspicions.
     fn row_is_obsolete(
         &self,
         id: Id,
@@ -53,7 +52,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
             .get(*member)
             .filter(|_| *member == id || intact.iter().all(|mechanism| self.keeps(*mechanism)));
         known.is_some_and(|known| {
-            // Its having left is forgotten in a crash, too.
+            // A restart also forgets that this member has left.
             let lasting =
                 if *member == id { (known.incarnation, 0) } else { known.settled().version() };
             entry.version() <= lasting

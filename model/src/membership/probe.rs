@@ -1,4 +1,4 @@
-//! Once a period a member asks another one whether it is alive, with the help of others.
+//! Probes: in each period a member pings one other, directly and then through relays.
 
 use super::{
     Entry, GossipKind, Key, Member, MemberState, Number, Part, Row, Rumour, Status, Timer, table,
@@ -8,26 +8,26 @@ use crate::membership::msg::{Ack, Ping, Seek, Tell};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 
-/// Where a member is in its order of asking.
+/// A member's position in the order in which it probes the others.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub struct ProbeCursor {
-    /// How often all were asked.
+    /// Number of completed passes over all members.
     pub pass: u64,
-    /// The place, in the order of this pass, of the member that was asked last.
+    /// Sort key and id of the member that was probed last in this pass.
     pub last: Option<(u64, Id)>,
 }
 
-/// A question under way, of the current period.
+/// The unanswered probe of the current period.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub struct Probe {
-    /// The member that is asked.
+    /// The member that is probed.
     pub target: Id,
-    /// How often others were asked for it.
+    /// Number of retries so far, each of which also used relays.
     pub tries: u32,
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
-    /// Another member wants to know whether this one is alive.
+    /// Answers a ping.
     pub(super) fn on_ping(
         &self,
         id: Id,
@@ -39,7 +39,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         self.send_gossip(id, state, src, GossipKind::Ack(Ack { origin, target: id, number }), out);
     }
 
-    /// A member got no answer from another one.
+    /// Pings a member on behalf of another that got no answer from it.
     pub(super) fn on_seek(
         &self,
         id: Id,
@@ -59,7 +59,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         }
     }
 
-    /// A member is alive: this one wanted to know, or another one for which it asked.
+    /// Completes this member's probe, or relays the answer to the member that started it.
     pub(super) fn on_ack(
         &self,
         id: Id,
@@ -69,8 +69,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         out: &mut Out<Self>,
     ) {
         if origin != id {
-            // Only what comes from the target itself is passed on, so nothing goes round in
-            // circles.
+            // Relay only the target's own answer, so that no message can loop.
             if src == target && state.table.get(origin).is_some() {
                 self.send_gossip(
                     id,
@@ -89,8 +88,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         }
     }
 
-    /// A period is over: a member that did not answer is suspect, suspicions that have lasted are
-    /// deaths, and the next one is asked.
+    /// Ends a period: suspects a target that did not answer, declares long-standing suspects dead,
+    /// and probes the next member.
     pub(super) fn on_probe(&self, id: Id, state: &mut Part<'_, S>, out: &mut Out<Self>) {
         out.set_timer(Timer::Probe, self.timeouts.period.clone());
         if state.table.alive().all(|member| member == id) {
@@ -120,7 +119,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         self.ping(id, state, target, out);
     }
 
-    /// An answer should have come.
+    /// Retries an unanswered probe, directly and through relays.
     pub(super) fn on_wait(&self, id: Id, state: &mut Part<'_, S>, out: &mut Out<Self>) {
         let Some(Probe { target, tries }) = state.probe else { return };
         if tries >= self.timeouts.tries {
@@ -144,7 +143,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         self.send_gossip(id, state, target, GossipKind::Ping(Ping { origin: id, number }), out);
     }
 
-    /// Some of those alive, others for each question and each try.
+    /// Picks relays among the live members, differently for each probe and retry.
     pub(super) fn others(&self, id: Id, state: &MemberState<S>, target: Id, tries: u32) -> Vec<Id> {
         let pass = state.round.wrapping_mul(16).wrapping_add(u64::from(tries));
         let others = state.table.alive().filter(|member| *member != id && *member != target);
@@ -161,7 +160,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
 }
 
 impl<S: Store<Key, Row>> MemberState<S> {
-    /// The member to be asked next: in each pass all that are alive, in an order of its own.
+    /// Advances to the next member to probe. Each pass visits all live members in a new order.
     fn next_target(&mut self, id: Id) -> Option<Id> {
         let ProbeCursor { pass, last } = self.turn;
         let place = |pass| move |member| (table::place(id, pass, member), member);

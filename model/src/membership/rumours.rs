@@ -1,4 +1,4 @@
-//! What a member hears of others, believes, and passes on: news, suspicions, refutations.
+//! The merging and spreading of rows, including suspicions and refutations.
 
 use super::{
     Entry, Key, MAX_MEMBERS, Member, MemberState, Msg, NEWS, Part, Row, Rumour, Status, Timer,
@@ -10,20 +10,20 @@ use stateright::actor::{Id, Out};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-/// How many find the same before a suspicion is as short as it gets, the first one not counted.
+/// Number of confirmations by further members at which a suspicion has its shortest timeout.
 pub(super) const CONFIRMATIONS: usize = 3;
 
-/// A suspicion.
+/// The countdown until a suspect is declared dead.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Suspicion {
-    /// For how many periods it has lasted.
+    /// Number of periods since the suspicion began.
     pub periods: u32,
-    /// The members that found so. Invariant: no more than count.
+    /// The members whose own probes failed. Invariant: no more than can shorten the timeout.
     pub by: BTreeSet<Id>,
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
-    /// Takes what is new of this. Returns whether it had to refute something.
+    /// Merges received rows into the table. Returns whether this member refuted one about itself.
     pub(super) fn learn(
         &self,
         id: Id,
@@ -60,7 +60,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         refuted
     }
 
-    /// Whether a row changes anything here.
+    /// Tells whether a row is newer than the table's, or confirms a suspicion.
     fn is_news(&self, id: Id, state: &MemberState<S>, Rumour { member, entry }: &Rumour) -> bool {
         let Some(known) = state.table.get(*member) else {
             let has_capacity = state.table.len() < MAX_MEMBERS;
@@ -83,13 +83,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
                 && matches!(&entry.status, Status::Suspect { by } if is_confirmed(by))
     }
 
-    /// Another member says worse of this one than it knows: from now on it lives in the incarnation
-    /// after that.
+    /// Refutes a rumour about this member by taking a higher incarnation. Returns whether it could.
     fn refute(&self, id: Id, state: &mut MemberState<S>, rumour: &Rumour) -> bool {
         let (Some(own), Some(incarnation)) =
             (state.table.get(id).copied(), rumour.entry.incarnation.checked_add(1))
         else {
-            return false; // there are no more lives, so the sender lies
+            return false; // no correct member reaches the last incarnation
         };
         state.table.insert(id, Entry { incarnation, ..own });
         if self.keeps(Mechanism::RefutationSaved) {
@@ -98,7 +97,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         true
     }
 
-    /// A period of each suspicion is over. Returns those that have lasted as deaths.
+    /// Advances each suspicion by one period, and returns a `Dead` row for each that has timed out.
     pub(super) fn count_down(&self, state: &mut MemberState<S>) -> Vec<Rumour> {
         if state.suspicions.is_empty() {
             return Vec::new();
@@ -117,11 +116,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         dead.collect()
     }
 
-    /// How many periods a suspicion lasts that so many have found right: the largest at first, and
-    /// the smallest when as many as could be asked for confirm it, by the logarithm of their
-    /// number.
+    /// Returns the timeout, in periods, of a suspicion that `by` members share. It falls from the
+    /// maximum to the minimum with the logarithm of the number of confirmations.
     pub(super) fn suspicion_timeout(&self, logarithm: u32, alive: usize, by: usize) -> u32 {
-        /// In percent, by how many could confirm and how many did.
+        /// Percentage of the full reduction, indexed by possible and then by actual confirmations.
         const SHARES: [&[u32]; CONFIRMATIONS + 1] =
             [&[100], &[0, 100], &[0, 63, 100], &[0, 50, 79, 100]];
         let Range { start, end } = self.timeouts.suspicion;
@@ -133,8 +131,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         max - max.saturating_sub(lowest) * share / 100
     }
 
-    /// Tells the coordinator which nodes are gone, and again after a while: also that none is any
-    /// more, or one that has come back would stay outside where that was lost.
+    /// Reports the failed nodes to the coordinator, and sets a timer to repeat that. An empty
+    /// report is repeated too: if it were lost, a recovered node would stay outside the ring.
     pub(super) fn report(&self, state: &MemberState<S>, out: &mut Out<Self>) {
         let Some(coordinator) = self.coordinator else { return };
         let gone = state.table.gone();
@@ -144,7 +142,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
 }
 
 impl<S: Store<Key, Row>> MemberState<S> {
-    /// Puts a row on the table, and spreads it.
+    /// Stores a row in the table, and queues it for spreading.
     fn take(&mut self, Rumour { member, entry }: &Rumour) {
         let before = self.table.get(*member).copied();
         if let Status::Suspect { by } = entry.status {
@@ -166,14 +164,14 @@ impl<S: Store<Key, Row>> MemberState<S> {
         self.rumours.insert(*member, 0);
     }
 
-    /// Drops a row, which intact members never do.
+    /// Deletes a row. Only a mutant does this.
     fn forget(&mut self, member: Id) {
         self.store.delete(&Key::Member(member));
         self.table.remove(member);
         self.rumours.remove(&member);
     }
 
-    /// The news that were told least, told once more now; what was told often enough is no news.
+    /// Returns the least often sent rumours for one message, and retires those sent `enough` times.
     pub(super) fn take_rumours(&mut self, dst: Id, enough: u32) -> Vec<Rumour> {
         let others = self.rumours.iter().filter(|(member, _)| **member != dst);
         let mut lowest: Vec<_> =
@@ -195,7 +193,7 @@ impl<S: Store<Key, Row>> MemberState<S> {
     }
 }
 
-/// The logarithm to the base of 2 of a number of members, rounded up; at least 1.
+/// Returns the bit length of `members`, and at least 1, as an approximation of its logarithm.
 pub(super) fn logarithm(members: usize) -> u32 {
     (usize::BITS - members.leading_zeros()).max(1)
 }

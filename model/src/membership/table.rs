@@ -1,28 +1,28 @@
-//! What a member knows of the others: rows, their order, and parts of a table.
+//! The membership table: its rows, their precedence, and pages of them.
 
 use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-/// How a member fares, as far as the others know.
+/// A member's status, as far as another knows it.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Status {
-    /// When nothing speaks against it.
+    /// The member is not suspected.
     Alive,
-    /// When it did not answer a member.
+    /// The member has not answered a probe.
     Suspect {
-        /// The newest of those that found so that the teller has heard of.
+        /// The latest member known to have probed it in vain.
         by: Id,
     },
-    /// When a suspicion has lasted too long.
+    /// A suspicion of the member has timed out.
     Dead,
-    /// When it has said itself that it goes.
+    /// The member has announced that it leaves.
     Left,
 }
 
 impl Status {
-    /// What overrules what, within an incarnation.
+    /// Returns the precedence within one incarnation. The higher rank wins.
     fn rank(self) -> u8 {
         match self {
             Status::Alive => 0,
@@ -32,54 +32,53 @@ impl Status {
         }
     }
 
-    /// Whether this is final for the incarnation.
+    /// Tells whether the member is dead or has left, which is final for its incarnation.
     pub fn is_gone(self) -> bool {
         matches!(self, Status::Dead | Status::Left)
     }
 
-    /// This, without a suspicion.
+    /// Returns the status with `Suspect` replaced by `Alive`.
     fn settled(self) -> Status {
         if let Status::Suspect { .. } = self { Status::Alive } else { self }
     }
 }
 
-/// What is known of a member.
+/// One member's row in a membership table.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Entry {
-    /// The node of the ring that it speaks for.
+    /// The ring node that the member belongs to.
     pub node: Id,
-    /// Which of its lives this is about. Invariant: on a table, never goes back.
+    /// The incarnation that `status` applies to. Invariant: never decreases in a table.
     pub incarnation: u64,
-    /// How it fares in that life.
+    /// The member's status in that incarnation.
     pub status: Status,
 }
 
 impl Entry {
-    /// What is known of a seed before anything was heard of it: that it is in its first life. So a
-    /// ring that starts for the first time has no news to tell.
+    /// Returns the initial row of a seed: alive in incarnation 1. So a ring that starts for the
+    /// first time has no changes to spread.
     pub fn expected(node: Id) -> Entry {
         Entry { node, incarnation: 1, status: Status::Alive }
     }
 
-    /// What makes one row newer than another of the same member: the incarnation, then the status.
-    /// So a member overrules what is said of it by a higher incarnation, and no other
-    /// overrules death.
+    /// Returns the key that orders a member's rows: the incarnation, then the status. So only the
+    /// member itself can overrule its death, by a higher incarnation.
     pub fn version(&self) -> (u64, u8) {
         (self.incarnation, self.status.rank())
     }
 
-    /// This, without a suspicion: suspicions are not stored, and not exchanged.
+    /// Returns the row with `Suspect` replaced by `Alive`, as it is stored and compared.
     pub fn settled(self) -> Entry {
         Entry { status: self.status.settled(), ..self }
     }
 }
 
-/// A row on its way.
+/// A row of a membership table in a message.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Rumour {
-    /// The member that it is about.
+    /// The member that the row describes.
     pub member: Id,
-    /// What is said.
+    /// The member's node, incarnation and status.
     pub entry: Entry,
 }
 
@@ -88,33 +87,32 @@ pub struct Rumour {
 pub struct Table(BTreeMap<Id, Entry>);
 
 impl Table {
-    /// What is known of a member.
+    /// Returns a member's row.
     pub fn get(&self, member: Id) -> Option<&Entry> {
         self.0.get(&member)
     }
 
-    /// All rows, in ascending order of members.
+    /// Returns all rows, in ascending order of members.
     pub fn iter(&self) -> impl Iterator<Item = (Id, &Entry)> {
         self.0.iter().map(|(member, entry)| (*member, entry))
     }
 
-    /// How many rows there are.
+    /// Returns the number of rows.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether there is none.
+    /// Tells whether the table has no rows.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The members that are not known to be gone, the suspected ones among them.
+    /// Returns the members that are not known to be gone, including suspects.
     pub fn alive(&self) -> impl Iterator<Item = Id> {
         self.iter().filter(|(_, entry)| !entry.status.is_gone()).map(|(member, _)| member)
     }
 
-    /// The nodes for which no member speaks any more: every member that spoke for them is dead or
-    /// has left.
+    /// Returns the nodes whose members are all dead or have left.
     pub fn gone(&self) -> BTreeSet<Id> {
         let is_gone = |entry: &&Entry| entry.status.is_gone();
         let mut gone: BTreeSet<Id> =
@@ -125,14 +123,14 @@ impl Table {
         gone
     }
 
-    /// The first members from `after` on, and from the beginning again; each once.
+    /// Returns all rows once, beginning after `after` and wrapping around.
     pub(super) fn from(&self, after: Id) -> impl Iterator<Item = (Id, &Entry)> {
         let behind = self.0.range((Bound::Excluded(after), Bound::Unbounded));
         behind.chain(self.0.range(..=after)).map(|(member, entry)| (*member, entry))
     }
 
-    /// The rows of the members from `from` to `until`, which is not in it, at most `most` of them;
-    /// and where they end: at `until`, or before the first that found no room. Without suspicions.
+    /// Returns up to `most` rows of the ids in `from..until`, with suspects shown as alive. Also
+    /// returns the end of the page: `until`, or the first id that did not fit.
     pub(super) fn part(
         &self,
         from: Id,
@@ -141,7 +139,7 @@ impl Table {
     ) -> (Vec<Rumour>, Option<Id>) {
         let upper = until.map_or(Bound::Unbounded, Bound::Excluded);
         if until.is_some_and(|until| until <= from) {
-            return (Vec::new(), until); // a range of maps would panic
+            return (Vec::new(), until); // `range` panics on reversed bounds
         }
         let mut range = self.0.range((Bound::Included(from), upper));
         let rows = range.by_ref().take(most);
@@ -161,7 +159,7 @@ impl Table {
     }
 }
 
-/// A digest of rows. The same in every build, since nodes compare theirs.
+/// Hashes rows. Nodes compare the results, so these must be the same in every build.
 pub(super) fn digest(rows: &[Rumour]) -> u64 {
     rows.iter().fold(0, |digest, Rumour { member, entry }| {
         let (incarnation, rank) = entry.version();
@@ -170,7 +168,7 @@ pub(super) fn digest(rows: &[Rumour]) -> u64 {
     })
 }
 
-/// Where a member comes in an order that differs for everyone, and from one pass to the next.
+/// Returns the sort key of `member` in a pseudo-random order that depends on `of` and `pass`.
 pub(super) fn place(of: Id, pass: u64, member: Id) -> u64 {
     mix(id(of) ^ mix(pass ^ mix(id(member))))
 }
@@ -179,8 +177,8 @@ fn id(id: Id) -> u64 {
     usize::from(id) as u64
 }
 
-/// A permutation of 64 bits in which every bit depends on every other one (the finalizer of
-/// SplitMix64; Steele, Lea & Flood, OOPSLA 2014).
+/// Scrambles a word so that each output bit depends on all input bits (the finalizer of SplitMix64;
+/// Steele, Lea & Flood, OOPSLA 2014).
 fn mix(word: u64) -> u64 {
     let mut word = word.wrapping_add(0x9e37_79b9_7f4a_7c15);
     word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

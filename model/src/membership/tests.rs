@@ -1,4 +1,4 @@
-//! Members one by one.
+//! Unit tests of the failure detector.
 
 use super::rumours::CONFIRMATIONS;
 use super::*;
@@ -27,7 +27,7 @@ fn suspect(by: usize) -> Status {
     Status::Suspect { by: id(by) }
 }
 
-/// A member with its state, and how it is spoken to.
+/// A member under test, with its state.
 struct Running {
     id: Id,
     member: Member<Disk>,
@@ -90,7 +90,7 @@ fn sent(commands: &Commands) -> Vec<(Id, Msg)> {
     sent.collect()
 }
 
-/// What is said to other members, without the news.
+/// Returns the messages to other members, without their piggybacked rows.
 fn said(commands: &Commands) -> Vec<(Id, GossipKind)> {
     let said = sent(commands).into_iter().filter_map(|(dst, msg)| match msg {
         Msg::Gossip(Gossip { say, .. }) => Some((dst, say)),
@@ -99,7 +99,7 @@ fn said(commands: &Commands) -> Vec<(Id, GossipKind)> {
     said.collect()
 }
 
-/// For how long a step sets a timer, if it does.
+/// Returns the duration for which a step sets a timer, if it does.
 fn sets(commands: &Commands, timer: Timer) -> Option<Range<Duration>> {
     commands.iter().find_map(|command| match command {
         Command::SetTimer(set, lasts) if *set == timer => Some(lasts.clone()),
@@ -107,7 +107,7 @@ fn sets(commands: &Commands, timer: Timer) -> Option<Range<Duration>> {
     })
 }
 
-/// The member that is pinged for itself.
+/// Returns the member that a step pings directly.
 fn pinged(commands: &Commands) -> Option<Id> {
     sent(commands).into_iter().find_map(|(dst, msg)| match msg {
         Msg::Gossip(Gossip { say: GossipKind::Ping(_), .. }) => Some(dst),
@@ -327,7 +327,7 @@ fn news_is_bounded_told_least_first_and_not_for_ever() {
     assert_eq!(messages, (40 * enough as usize).div_ceil(NEWS));
 }
 
-/// Lets two members talk until they have nothing more to say.
+/// Delivers the messages between two members until none are left, and returns their number.
 fn talk(one: &mut Running, other: &mut Running, begins: Commands) -> usize {
     let mut under_way: Vec<_> =
         sent(&begins).into_iter().map(|(dst, msg)| (one.id, dst, msg)).collect();
@@ -499,7 +499,7 @@ fn a_suspicion_lasts_all_its_periods_in_each_life_of_the_suspect() {
 fn a_suspicion_that_is_heard_again_or_is_of_an_earlier_life_is_no_news() {
     let mut member = Running::new(0, 0..5);
     member.is_told(3, entry(2, 2, suspect(3)));
-    member.fires(Timer::Exchange); // which tells the news once
+    member.fires(Timer::Exchange); // sends the rumours once
     let before = member.state().clone();
     for old in [entry(2, 2, suspect(3)), entry(2, 1, suspect(4))] {
         member.is_told(4, old);

@@ -1,4 +1,4 @@
-//! What a member waits for, for how long, and how often it does things.
+//! The timers, timeouts and retry counts of the failure detector.
 
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -7,39 +7,38 @@ use std::time::Duration;
 /// The timers of a member.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Timer {
-    /// When a period is over.
+    /// Fires at the end of each probe period.
     Probe,
-    /// When an answer should have come.
+    /// Fires when the answer to a probe is overdue.
     Wait,
-    /// When it is time to compare tables.
+    /// Fires when the next comparison of tables is due.
     Exchange,
-    /// When it is time to say again which nodes are gone.
+    /// Fires when the report of failed nodes should be repeated.
     Report,
 }
 
-/// How long to wait for what, and how often to do it.
+/// The timeouts and retry counts of the failure detector.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Timeouts {
-    /// Of a period.
+    /// Length of a probe period.
     pub period: Range<Duration>,
-    /// Of the first one after a start: the nodes of a cluster do not all start in the same instant.
+    /// Delay before the first probe, since the nodes of a cluster do not all start at once.
     pub first: Range<Duration>,
-    /// For an answer; `tries + 1` of them fit into a period.
+    /// Timeout for a probe's answer. `tries + 1` of these fit into a period.
     pub wait: Range<Duration>,
-    /// How often a question is asked again, each time with the help of others.
+    /// Number of retries of a probe, each of which also uses relays.
     pub tries: u32,
-    /// How many others help.
+    /// Number of members that relay each retry.
     pub relays: usize,
-    /// How many periods a suspicion lasts, times the logarithm (to the base of 2) of the number of
-    /// members: the smallest and the largest.
+    /// Shortest and longest timeout of a suspicion, in periods, as multiples of log2(members).
     pub suspicion: Range<u32>,
-    /// How often news is told, times the same logarithm.
+    /// Number of times that a changed row is sent, as a multiple of log2(members).
     pub retell: u32,
-    /// Between two comparisons of tables.
+    /// Interval between comparisons of tables.
     pub exchange: Range<Duration>,
-    /// The same, for one that has just started.
+    /// Interval between comparisons during the first pass after a start.
     pub join: Range<Duration>,
-    /// Between two reports while a node is gone.
+    /// Interval at which the report of failed nodes is repeated.
     pub report: Range<Duration>,
 }
 

@@ -17,15 +17,15 @@ use std::ops::Bound;
 /// Any actor of a ring.
 #[derive(Clone, Debug)]
 pub enum RingActor<S, M = Intact> {
-    /// A replica of its ranges.
+    /// A replica, which is the acceptor for its keys.
     Node(Node<S, M>),
-    /// Where operations come in: the proposer.
+    /// The entry point for clients' requests, and their proposer.
     Gateway(Gateway<S, M>),
-    /// A coordinator: one of those that decide views.
+    /// One of the actors that decide views.
     Coordinator(Coordinator<View, Nested<S>, M>),
-    /// A member: one of those that detect failures.
+    /// A failure detector.
     Member(Member<Nested<S>, M>),
-    /// What decides views, in models that are not about that.
+    /// A stand-in for the coordinators, in models with a fixed plan of views.
     Oracle(Oracle<M>),
     /// A client of a gateway, in models.
     Script(Script),
@@ -38,24 +38,24 @@ pub enum RingActor<S, M = Intact> {
     reason = "there is one of these an actor, and it is not moved about"
 )]
 pub enum RingState<S> {
-    /// Of an actor that refused to start without its store, and of one that is down.
+    /// An actor that is down, or refused to start without its store.
     Stopped,
-    /// Of a node.
+    /// A replica's state.
     Node(NodeState<S>),
-    /// Of a gateway.
+    /// A gateway's state.
     Gateway(GatewayState<S>),
-    /// Of a coordinator.
+    /// A coordinator's state.
     Coordinator(CoordinatorState<View, Report, Nested<S>>),
-    /// Of a member.
+    /// A failure detector's state.
     Member(MemberState<Nested<S>>),
-    /// Of an oracle.
+    /// An oracle's state.
     Oracle(OracleState),
-    /// Of a script.
+    /// A scripted client's state.
     Script(ScriptState),
 }
 
 impl<S> RingState<S> {
-    /// The newest view that the actor knows, if it follows views.
+    /// Returns the newest view that the actor knows, if it follows views.
     pub fn view(&self) -> Option<&View> {
         match self {
             RingState::Node(node) => Some(&node.view),
@@ -193,7 +193,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Actor for RingActor<S, M> {
     }
 }
 
-/// What a member says, as the ring's actors hear it: which nodes are gone is a report to a
+/// Wraps a failure detector's message as a ring's. Its list of failed nodes becomes a report to the
 /// coordinator.
 fn said_by_member(msg: membership::Msg) -> Msg {
     match msg {

@@ -1,9 +1,8 @@
-//! What no actor of a ring sends: keys that no store takes, places outside of their span, numbers
-//! that no actor counts to.
+//! Validation of a ring's incoming messages.
 //!
-//! If it comes all the same, it is not listened to. A handler may rely on the rest: a store
-//! unwinds at a key that is too long for it, a range that ends before it begins is
-//! not scanned, and what is counted on is counted on.
+//! Actors drop messages with oversized keys, cursors outside their span, or absurdly large numbers.
+//! Handlers rely on these checks: a store panics on a key that is too long, a reversed range cannot
+//! be scanned, and counters must not overflow.
 
 use super::place::position;
 use super::{Ballot, Content, Copied, MAX_KEY_BYTES, Msg, Slice, Span};
@@ -13,13 +12,13 @@ use crate::ring::msg::{
     Scan, Sweep, Want,
 };
 
-/// No actor counts that far.
+/// Exclusive limit for received ballots and versions, so that adding to them cannot overflow.
 const BEYOND: u64 = u64::MAX / 2;
 
-/// How many registers one node lists to another at the most.
+/// Maximum number of registers or keys in one repair message.
 pub(super) const SHOWN: usize = 1024;
 
-/// Whether an actor of a ring can have sent this.
+/// Tells whether a message is well formed, so that a correct actor could have sent it.
 pub(super) fn is_believable(msg: &Msg) -> bool {
     match msg {
         Msg::Read(Read { key, .. }) | Msg::Behind(Behind { key, .. }) => fits(key),
@@ -64,7 +63,7 @@ pub(super) fn is_believable(msg: &Msg) -> bool {
                 })
         }
         Msg::Scan(Scan { after, .. }) => after.as_ref().is_none_or(|(_, key)| fits(key)),
-        // What they hold is bounded by what is here already, or seen to elsewhere.
+        // These are only matched against local state, or are checked by their handlers.
         Msg::Opened(_)
         | Msg::Invoke(_)
         | Msg::Return(_)
@@ -90,7 +89,7 @@ fn is_copied(row: &Copied) -> bool {
     fits(&row.key) && is_counted(&row.accepted) && is_dated(&row.content)
 }
 
-/// Whether its ends are places, the first one not behind the last.
+/// Tells whether a slice's bounds are in order, and their keys within the size limit.
 fn is_slice(slice: &Slice) -> bool {
     let Slice { after, upto } = slice;
     let is_ordered = upto.is_none() || after <= upto;
@@ -105,7 +104,7 @@ fn is_dated(content: &Content) -> bool {
     content.version < BEYOND
 }
 
-/// Whether this is a span, and a place in it.
+/// Tells whether a span's bounds are in order, and `after` is a valid cursor inside it.
 fn is_within(span: &Span, after: Option<&(u64, kv::Key)>) -> bool {
     let is_inside = |at: u64| (span.from..=span.upto).contains(&at);
     span.from <= span.upto && after.is_none_or(|(at, key)| is_inside(*at) && fits(key))
@@ -121,8 +120,7 @@ mod tests {
     use stateright::actor::{Actor, Id, Out};
     use std::borrow::Cow;
 
-    /// A node is told what no node says, and does nothing; the same within the bounds has an
-    /// answer.
+    /// A node ignores malformed messages, but answers their well-formed counterparts.
     #[test]
     fn what_nobody_sends_is_not_listened_to() {
         let node: RingActor<MapStore<Key, Row>, Intact> =
@@ -207,7 +205,7 @@ mod tests {
         Msg::Rows(Rows { epoch: 1, span: CIRCLE, after, rows, more: false, floors })
     }
 
-    /// Messages that carry a whole register.
+    /// Returns each kind of message that carries a whole register.
     fn carrying(key: kv::Key, ballot: Ballot, content: Content) -> Vec<Msg> {
         let sweep = Sweep { epoch: 1, key: key.clone(), ballot, content: content.clone() };
         let id = OpId { gateway: Id::from(9), incarnation: 1, lane: 0, seq: 1 };

@@ -1,10 +1,9 @@
-//! The gateway: the proposer of the operations that come in through it.
+//! The ring's gateway, which is the proposer for its clients' operations.
 //!
-//! Every attempt of an operation comes from here, so that the smallest version that any of them saw
-//! is remembered in one place. Lanes, incarnations and clients are those of the chain's gateway: a
-//! lane has one operation outstanding; a gateway counts its starts, durably, before it says
-//! anything; a client is told of a start with [`Msg::Opened`], and what it had under way is
-//! unknown.
+//! All attempts of an operation come from one gateway, so it knows the smallest version that any of
+//! them saw. Sessions work as in the chain's gateway. A *lane* is a request slot with one operation
+//! at a time. The gateway counts its starts durably, and announces each with [`Msg::Opened`];
+//! operations that were in flight then have an unknown outcome.
 //!
 //! A message that got no answer is sent again as it is; only a refusal begins a new attempt. So
 //! ballots rise with contention, not with loss. Where values are large, replicas are given more
@@ -39,14 +38,14 @@ use std::marker::PhantomData;
 use std::ops::Range;
 use std::time::Duration;
 
-/// How far beyond a rival's ballot one that has to wait goes on: more than the rival makes
-/// meanwhile.
+/// Amount by which a refused gateway's next ballot exceeds its rival's. It is more than the rival
+/// can use up during the backoff.
 pub(super) const STRIDE: u64 = 1 << 16;
 
-/// For each so many bytes that a message carries, replicas are given as long again to answer.
+/// The resend timeout grows by its base length for each this many bytes of a message.
 const BYTES_PER_TIMEOUT: usize = 128 << 10;
 
-/// A gateway, as a value: what it is configured with. Its state is a [`GatewayState`].
+/// The configuration of a ring's gateway actor. Its state is a [`GatewayState`].
 #[derive(Clone, Debug)]
 pub struct Gateway<S, M = Intact> {
     clients: Vec<Id>,
@@ -61,105 +60,105 @@ pub struct Gateway<S, M = Intact> {
 
 impl_keeps!(Gateway<S, M>, rules);
 
-/// What a gateway knows.
+/// The state of a ring's gateway.
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub struct GatewayState<S> {
-    /// Holds incarnation and view. Invariant: equal to what was last saved, after every handler.
+    /// Durable state: the incarnation and the view. Invariant: equal to what was last saved, after
+    /// every handler.
     pub store: S,
-    /// Which start this is. Invariant: greater than at any earlier start.
+    /// Number of this start of the gateway. Invariant: greater than at any earlier start.
     pub incarnation: u32,
-    /// The newest view that it heard of. Invariant: its epoch never goes back.
+    /// The newest known view. Invariant: its epoch never decreases.
     pub view: View,
-    /// Counts attempts and riders; what ballots are made of. Invariant: only grows, and none of
-    /// them has used more.
+    /// The ballot counter. Invariant: only grows, and no ballot of this start has a higher `n`.
     pub n: u64,
-    /// The lanes in use.
+    /// The request slots in use, by lane number.
     pub lanes: BTreeMap<u32, RequestSlot>,
-    /// Riders, by key. Volatile. Invariant: [`Timer::Forget`] is set while this is not empty.
+    /// The piggybacked prepare of each recently written key. Not saved. Invariant:
+    /// [`Timer::Forget`] is set while this is not empty.
     pub kept: BTreeMap<kv::Key, PiggybackedPrepare>,
 }
 
-/// One lane of a gateway.
+/// One lane of a gateway, which holds one operation at a time.
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub struct RequestSlot {
-    /// The newest operation of this lane. Invariant: only grows.
+    /// Sequence number of the lane's newest operation. Invariant: only grows.
     pub seq: u64,
-    /// What it is, while it is under way.
+    /// The newest operation, while it is in flight.
     pub pending: Option<Pending>,
-    /// Which ballot of which key answered it, if it was a read to which not all replicas had voted:
-    /// a replica that votes later, for a lower ballot, is told that it is behind.
+    /// The key and the chosen ballot of a read that ended before all replicas had answered. A
+    /// replica whose late vote is lower is told that it is behind.
     pub read: Option<(kv::Key, Ballot)>,
 }
 
-/// An operation that is under way.
+/// An operation in flight.
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub struct Pending {
-    /// The client, which is told of the outcome.
+    /// The client that gets the outcome.
     pub client: Id,
-    /// The key.
+    /// The operation's key.
     pub key: kv::Key,
-    /// What to do there.
+    /// The operation or batch.
     pub op: Op,
-    /// How many attempts it has made.
+    /// Number of ballots tried so far.
     pub attempts: u32,
-    /// The smallest version that any attempt saw, or a later one that was chosen without the
-    /// operation. Invariant: the operation can only be part of a lineage as a later one.
+    /// The smallest register version that any attempt saw, or a later one that was chosen without
+    /// the operation. Invariant: the operation can take effect only in a version above this.
     pub base: Option<u64>,
-    /// Whether an `Accept` that holds its effect has left: only then can it have happened.
+    /// Whether an `Accept` with the operation's effect was sent. If not, it cannot have happened.
     pub proposed: bool,
-    /// What it waits for.
+    /// The current phase, with the answers so far.
     pub phase: Phase,
 }
 
-/// What an operation waits for.
+/// The phase of an operation in flight.
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub enum Phase {
-    /// Votes for what was accepted last.
+    /// A read waits for a quorum of votes for one ballot.
     Reading {
-        /// Those that came.
+        /// Each replica's answer: its accepted ballot, whether that is a vote, and its value.
         votes: BTreeMap<Id, (Ballot, bool, Option<Value>)>,
     },
-    /// Promises.
+    /// The gateway waits for a quorum of promises (Paxos, phase 1).
     Preparing {
-        /// Of this attempt.
+        /// This attempt's ballot.
         ballot: Ballot,
         /// The replicas that have promised.
         promised: BTreeSet<Id>,
-        /// The highest ballot that was accepted, as far as they tell.
+        /// The highest accepted ballot that the promises show.
         accepted: Ballot,
-        /// Its content.
+        /// The content that was accepted with that ballot.
         content: Content,
-        /// Whether every replica that has promised has voted for that ballot: if they are a quorum,
-        /// it was chosen.
+        /// Whether all promises so far show a vote for `accepted`. With a quorum, it was chosen.
         agreed: bool,
     },
-    /// Acceptance.
+    /// The gateway waits for a quorum to accept its proposal (Paxos, phase 2).
     Accepting {
-        /// Of this attempt.
+        /// This attempt's ballot.
         ballot: Ballot,
         /// The replicas that have accepted.
         accepted: BTreeSet<Id>,
-        /// What was proposed.
+        /// The proposed content.
         content: Content,
-        /// What the client is told when a quorum has accepted.
+        /// The outcome to return once a quorum has accepted.
         outcome: Outcome,
-        /// The ballot that replicas promise as they accept.
+        /// The ballot for the key's next write, which replicas promise as they accept.
         rider: Option<Ballot>,
-        /// Whether the attempt began with a `Prepare`. Otherwise its ballot was a rider.
+        /// Whether the attempt sent a `Prepare`, rather than using a piggybacked promise.
         is_prepared: bool,
     },
-    /// A random while, after a refusal; or the deadline, when no attempt is left.
+    /// The operation backs off after a refusal, or waits for its deadline if no attempt is left.
     Waiting,
 }
 
 impl<S: Store<Key, Row>> Gateway<S> {
-    /// A gateway for these clients (a front door, or scripts). `recent` says how many operations a
-    /// register remembers, the same in the whole cluster.
+    /// Creates a gateway for these clients. `recent` is the number of operations that a register
+    /// remembers, and must be the same in the whole cluster.
     pub fn new(clients: Vec<Id>, recent: usize, timeouts: Timeouts) -> Self {
         Self::with(clients, recent, None, timeouts, Intact)
     }
 
-    /// Fills a new store, once in its life, with the view that the gateway begins in.
+    /// Initializes a new store with its first view. Call this only once for a store.
     pub fn init(store: &mut S, view: View) {
         store.put(Key::Started, Row::Incarnation(0));
         store.put(Key::View, Row::View(view));
@@ -167,7 +166,8 @@ impl<S: Store<Key, Row>> Gateway<S> {
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
-    /// A gateway that has these mechanisms, and makes so many attempts of an operation at the most.
+    /// Creates a gateway with the given mechanisms, and an optional limit on attempts per
+    /// operation.
     pub fn with(
         clients: Vec<Id>,
         recent: usize,
@@ -179,8 +179,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         Gateway { clients, recent, attempts, timeouts, machine, mechanisms, rules, store }
     }
 
-    /// Counts the start, durably, and tells the clients. A gateway without its store refuses to
-    /// run: it would use an incarnation again, and with it ballots.
+    /// Increments the incarnation, durably, and tells the clients. A gateway without its store
+    /// refuses to run: it would reuse an incarnation, and so its ballots.
     pub(super) fn on_start(
         &self,
         storage: &Option<S>,
@@ -250,7 +250,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// A coordinator knows a view, or a node asks for it.
+    /// Handles a new view, or a request for the current one.
     fn on_views(
         &self,
         id: Id,
@@ -267,7 +267,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// The client wants something done.
+    /// Starts a client's operation, or refuses it if it exceeds the limits.
     fn on_invoke(
         &self,
         state: &mut Cow<'_, GatewayState<S>>,
@@ -300,9 +300,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// A node answers a read; only its first answer counts. Votes are of different moments: each is
-    /// of one since the read began, and a ballot that a quorum has voted for at whatever moments is
-    /// chosen.
+    /// Counts a node's first answer to a read, and ends the read if a quorum agrees. The votes need
+    /// not be simultaneous: all are newer than the read's start, and a ballot that a quorum has
+    /// ever voted for is chosen.
     fn on_vote(
         &self,
         gateway: Id,
@@ -339,7 +339,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             self.note_read(state, id, at, ballot, out);
             return self.end(state, id, outcome, out);
         }
-        // A replica that has not answered yet may settle it without getting into a writer's way.
+        // Wait for all replicas before preparing, since a new ballot would disturb a writer.
         if view.replicas(at).iter().all(|id| votes.contains_key(id)) {
             self.attempt(gateway, state, id.lane, out);
         } else if is_large {
@@ -347,8 +347,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// A read is about to be answered by what a quorum has voted for. Replicas that voted for a
-    /// lower ballot are told that they are behind; late votes are checked, too.
+    /// Starts read repair: tells the replicas that answered with a ballot below the chosen one that
+    /// they are behind. Remembers the ballot, to check late votes too.
     fn note_read(
         &self,
         state: &mut GatewayState<S>,
@@ -374,8 +374,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// A node answers a read that has ended. If it has missed the write that the read returned, it
-    /// is told so.
+    /// Tells a node that it is behind, if its late vote is below the ballot that the read returned.
     fn on_late_vote(
         &self,
         state: &GatewayState<S>,
@@ -392,7 +391,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// A node has promised. With a quorum, what to propose is known.
+    /// Counts a promise, and proposes once a quorum has promised.
     fn on_promise(
         &self,
         state: &mut Cow<'_, GatewayState<S>>,
@@ -413,13 +412,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         else {
             return;
         };
-        // That all lack the key was not chosen: their floors differ.
+        // Missing registers do not count as a chosen content, because their floors may differ.
         let is_vote = voted && accepted > Ballot::default();
         *agreed = is_vote && (promised.is_empty() || (*agreed && accepted == *highest));
         promised.insert(src);
         let with_epoch = self.keeps(Mechanism::BallotEpoch);
         let rank = |ballot: Ballot| if with_epoch { ballot } else { Ballot { epoch: 0, ..ballot } };
-        // Equal ballots have equal contents, but for what is missing: the highest floor counts.
+        // Equal ballots have equal contents, except for missing registers: take the highest floor.
         if (rank(accepted), content.version) > (rank(*highest), newest.version) {
             (*highest, *newest) = (accepted, content);
         }
@@ -429,7 +428,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// A quorum has promised, and `newest` is what to build on.
+    /// Applies the operation to `newest`, the content that a quorum's promises show, and proposes
+    /// the result. Ends the operation instead if its outcome is already certain, or can never be
+    /// known.
     fn propose(
         &self,
         state: &mut GatewayState<S>,
@@ -454,8 +455,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                 if !pending.op.is_read() && !is_remembered && self.keeps(Mechanism::Recent) {
                     return self.end(state, id, Outcome::Unknown, out);
                 }
-                // What is chosen without the operation is settled: no attempt that saw less can
-                // make it happen.
+                // If this version was chosen without the operation, no attempt on an older one can
+                // still take effect.
                 pending.base = Some(if is_chosen { newest.version } else { base });
                 let (next, outcome) = self.execute(pending, id, &newest);
                 if let Some(next) = next {
@@ -467,8 +468,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                     } else {
                         !self.keeps(Rule::UnchangedChosen)
                     };
-                    // An earlier attempt that saw more than this may still be built upon, until
-                    // this is accepted.
+                    // A rival may still build on an earlier attempt's proposal, until a quorum
+                    // accepts this ballot.
                     let is_open = pending.proposed && self.keeps(Mechanism::RefusalOfAll);
                     // A tombstone below this promise could not be purged: it is accepted again.
                     let is_swept = newest.value.is_none() && self.timeouts.sweep.is_some();
@@ -484,7 +485,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         self.ask(state, id, out);
     }
 
-    /// A node has accepted. With a quorum, the content is chosen.
+    /// Counts an acceptance. With a quorum the content is chosen, and the operation ends.
     fn on_accepted(
         &self,
         state: &mut Cow<'_, GatewayState<S>>,
@@ -509,11 +510,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// A node has promised a higher ballot, so the operation begins again, above it. A first
-    /// `Prepare` may be refused only because other gateways have counted further, for other keys
-    /// too: then the next attempt follows at once. A later refusal means a rival: the gateway waits
-    /// a random while, and then takes a ballot above all that the rival has made meanwhile. A write
-    /// that began with a rider leaps so at once: the rival's writes count against it already.
+    /// Retries a refused operation with a higher ballot. A first `Prepare` may fail only because
+    /// other gateways' counters are ahead, so it is retried at once. A later refusal means a rival:
+    /// the gateway backs off for a random time, and skips the ballots that the rival may use
+    /// meanwhile. A write that began with a piggybacked promise skips them without waiting, because
+    /// it is already proposed, and further rival writes could make its outcome unknown.
     fn on_refuse(
         &self,
         gateway: Id,
@@ -547,7 +548,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// There is a newer view: what is under way begins again in it.
+    /// Installs a newer view, and restarts the operations in flight in its epoch.
     fn on_install(
         &self,
         gateway: Id,
@@ -581,7 +582,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// A node has not heard of this view.
+    /// Sends the view to an actor that has an older one.
     fn on_ask(&self, state: &GatewayState<S>, src: Id, ask: Ask, out: &mut Out<RingActor<S, M>>) {
         if ask.epoch < state.view.epoch {
             out.send(src, install(&state.view));
@@ -609,7 +610,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             Timer::Deadline(lane) => self.on_deadline(id, state, *lane, out),
             Timer::Follow => self.on_follow(state, out),
             Timer::Forget => state.to_mut().kept.clear(),
-            // Not a gateway's.
+            // Timers of other actors.
             Timer::Sweep
             | Timer::Fetch
             | Timer::Views(_)
@@ -619,15 +620,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// There may be a newer view that this gateway has not heard of.
+    /// Polls the coordinators for a newer view.
     fn on_follow(&self, state: &GatewayState<S>, out: &mut Out<RingActor<S, M>>) {
         let epoch = state.view.epoch;
         out.broadcast(&state.view.coordinators, &Msg::Views(coordinator::Msg::Ask(Ask { epoch })));
         out.set_timer(Timer::Follow, self.timeouts.follow.clone());
     }
 
-    /// No answers for a while: ask again. A read that has a quorum of answers and no agreement
-    /// waits no longer for the others.
+    /// Resends an unanswered request. A read whose quorum disagrees stops waiting for the other
+    /// replicas, and begins a ballot.
     fn on_resend(
         &self,
         gateway: Id,
@@ -655,8 +656,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// The operation has taken too long. If nothing left that could make it happen, it did not, and
-    /// never will; else it may have happened, or still may.
+    /// Ends an operation at its deadline. If it was never proposed, it has had no effect. Otherwise
+    /// it may have happened, or still may.
     fn on_deadline(
         &self,
         gateway: Id,
@@ -676,7 +677,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         self.end(state.to_mut(), id, outcome, out);
     }
 
-    /// Begins to read.
+    /// Starts a read by asking all replicas of its key for their votes.
     fn read(&self, state: &mut GatewayState<S>, id: OpId, out: &mut Out<RingActor<S, M>>) {
         if let Some(pending) = state.pending_mut(&id) {
             pending.phase = Phase::Reading { votes: BTreeMap::new() };
@@ -684,7 +685,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         self.ask(state, id, out);
     }
 
-    /// Begins the next attempt, with a ballot that none has used before.
+    /// Begins the next attempt with a fresh ballot, unless the limit on attempts is reached.
     fn attempt(
         &self,
         gateway: Id,
@@ -700,7 +701,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             return out.cancel_timer(Timer::Resend(number));
         }
         pending.attempts += 1;
-        rider::take(&mut state.kept, &pending.key); // this attempt outbids it
+        rider::take(&mut state.kept, &pending.key); // the new ballot supersedes the rider
         let shared = !self.keeps(Mechanism::BallotPerAttempt);
         let n = if shared { u64::from(pending.attempts) } else { n };
         let with_incarnation = self.keeps(Mechanism::BallotIncarnation);
@@ -718,8 +719,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         self.ask(state, id, out);
     }
 
-    /// Sends what an operation's phase says to all replicas of its key that have not answered it,
-    /// and makes sure that it is sent again.
+    /// Sends the current phase's request to the replicas that have not answered, and sets the
+    /// resend timer.
     fn ask(&self, state: &GatewayState<S>, id: OpId, out: &mut Out<RingActor<S, M>>) {
         let Some(pending) = state.pending(&id) else { return };
         let key = || pending.key.clone();
@@ -749,8 +750,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         out.set_timer(Timer::Resend(id.lane), self.resend_timeout(&pending.phase));
     }
 
-    /// How long an operation waits for answers before it asks again. What one replica has answered
-    /// a read with, the others are likely to answer, too.
+    /// Returns the resend timeout, which grows with the size of the value. A read estimates that
+    /// size from the answers so far.
     fn resend_timeout(&self, phase: &Phase) -> Range<Duration> {
         let bytes = match phase {
             Phase::Reading { votes } => {
@@ -765,7 +766,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         start * times..end * times
     }
 
-    /// Ends what is under way in a lane.
+    /// Frees an operation's lane, cancels its timers, and returns its outcome to the client.
     fn end(
         &self,
         state: &mut GatewayState<S>,
@@ -785,7 +786,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         self.attempts.is_none_or(|attempts| pending.attempts < attempts)
     }
 
-    /// Whether the replicas for which `has` holds are a quorum for what is at a position.
+    /// Tells whether the replicas for which `has` holds are a quorum for the position `at`.
     pub fn is_quorum(&self, view: &View, at: u64, has: impl Fn(Id) -> bool) -> bool {
         if !self.keeps(Mechanism::QuorumMajority) {
             return view.replicas(at).into_iter().any(has);
@@ -796,26 +797,25 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         view.is_quorum(at, has)
     }
 
-    /// Whether an operation has made all the attempts it may, and waits for nothing any more.
+    /// Tells whether an operation has used up its attempts, and only waits for its deadline.
     pub fn is_given_up(&self, pending: &Pending) -> bool {
         matches!(pending.phase, Phase::Waiting) && !self.may_attempt(pending)
     }
 }
 
-/// What is under way in an operation's lane; whether it is that operation the caller knows.
+/// Returns the operation in flight in the lane of `id`, without checking that it is `id`.
 fn in_flight<'a>(lanes: &'a mut BTreeMap<u32, RequestSlot>, id: &OpId) -> Option<&'a mut Pending> {
     lanes.get_mut(&id.lane)?.pending.as_mut()
 }
 
 impl<S> GatewayState<S> {
-    /// The operation of this identity, if it is under way.
+    /// Returns the operation with this id, if it is in flight.
     pub fn pending(&self, id: &OpId) -> Option<&Pending> {
         let lane = self.lanes.get(&id.lane).filter(|_| self.is_newest(id))?;
         lane.pending.as_ref()
     }
 
-    /// What the newest operation of a lane was answered by, if it is this one, a read, and may have
-    /// to be repaired.
+    /// Returns the key and the chosen ballot of a finished read whose late votes are still checked.
     pub(super) fn last_read(&self, id: &OpId) -> Option<&(kv::Key, Ballot)> {
         let lane = self.lanes.get(&id.lane).filter(|_| self.is_newest(id))?;
         lane.read.as_ref()

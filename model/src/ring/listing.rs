@@ -1,13 +1,11 @@
-//! How the answers of nodes become a page of a listing.
+//! The merging of nodes' answers into one page of a key listing.
 //!
-//! A page is a stretch of the circle. All members of a view are asked for their registers behind
-//! the page's beginning (`node/list.rs`). The page ends where the first of those that have answered
-//! ends, and is complete when every range in it has answers of a quorum, in a joint view of its old
-//! and of its new replicas: so one of three may be away, and is not waited for. Of each key the
-//! highest ballot says whether it is there, if a quorum of its replicas has it. Otherwise an
-//! operation may have been given up half-way, and what became of it is open: such a key has to be
-//! read. In a joint view that is so also where all of a majority of the old replicas agree: the new
-//! ones may go on without what these have accepted.
+//! A page is a range of the hash ring. All members are asked for their registers after the page's
+//! start (`node/list.rs`). The page ends where the shortest answer ends. It is complete when each
+//! span in it has answers from a quorum, so one of three replicas may be down. A key's highest
+//! ballot says whether it exists, if a quorum has that ballot. Otherwise a write may have been
+//! abandoned halfway, and the key has to be read. In a joint view a majority of the old replicas is
+//! not enough for either, because the new ones may go on without what those have accepted.
 
 mod mutants;
 
@@ -18,26 +16,26 @@ use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use stateright::actor::Id;
 use std::collections::BTreeMap;
 
-/// A place on the circle: a position, and one of the keys there.
+/// A cursor on the hash ring: a position, and a key to order those that share it.
 pub type At = (u64, Key);
 
-/// What a node has told of a part of the circle.
+/// One node's answer to a scan.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Page {
-    /// In which epoch.
+    /// The node's epoch.
     pub epoch: u64,
-    /// The registers.
+    /// The node's registers, in ring order.
     pub rows: Vec<Listed>,
-    /// How far it has looked; `None` to the end.
+    /// The last register scanned, or `None` if the scan reached the end of the ring.
     pub upto: Option<At>,
 }
 
-/// Keys, each with whether its replicas agree that it is there, or have to be asked; and the one
-/// behind which the next page begins.
+/// A merged page, and the key after which the next page begins. Each key's flag is true if a quorum
+/// agrees that it exists, and false if it has to be read.
 pub type Found = (Vec<(Key, bool)>, Option<Key>);
 
-/// What the answers come to, if they are enough: answers of members of this view, in its epoch, to
-/// the question what comes after a place.
+/// Merges answers into a page of up to `limit` keys, or returns `None` while a quorum is missing.
+/// The answers must come from members of `view`, in its epoch, for a scan from `after`.
 pub fn merge(
     view: &View,
     after: Option<&At>,
@@ -61,7 +59,7 @@ pub fn merge(
     if !is_covered {
         return None;
     }
-    // Of each key the newest ballot, whether it is there by that, and which replicas have it.
+    // For each key: its highest ballot, whether that has a value, and the replicas that have it.
     let mut newest: BTreeMap<At, (Ballot, bool, Vec<Id>)> = BTreeMap::new();
     for (id, page) in answers {
         for Listed { key, accepted, is_live } in &page.rows {
@@ -108,8 +106,7 @@ mod tests {
         Ballot { epoch: 1, n, gateway: Id::from(50), incarnation: 1 }
     }
 
-    /// What a node of this view says that holds these keys with these ballots; deleted ones have
-    /// odd ones.
+    /// Returns the answer of a node that holds these keys and ballots. Odd ballots are deletes.
     fn page(
         view: &View,
         id: Id,
@@ -165,15 +162,14 @@ mod tests {
                     None => break,
                 }
             }
-            // Where the one behind is one of only two that answer, what they tell is a majority all
-            // the same.
+            // Two answers are a majority even if one comes from the node that is behind.
             assert_eq!(listed.len(), there.len(), "each once");
             assert_eq!(listed.iter().collect::<BTreeSet<_>>(), there);
         }
     }
 
-    /// A ring of three has gone on to three others, which have taken a write, and neither the
-    /// client nor the old ones have heard of it: what these tell is no page.
+    /// The ring has moved to three other nodes, which have taken a write. Neither the client nor
+    /// the old nodes know that, so their answers must not make a page.
     #[test]
     fn old_replicas_that_have_not_heard_of_the_next_ring_are_not_enough() {
         let ring = |ids: std::ops::Range<usize>| Ring::with(ids.map(Id::from), 8, 3);
@@ -189,8 +185,8 @@ mod tests {
         assert_eq!(merged(&[0, 1, 3, 4]), Some((Vec::new(), None)));
     }
 
-    /// A delete that was given up when one replica had it: the others are a majority, and what they
-    /// say of the key is what a client reads. The listing has to ask.
+    /// A delete was abandoned after reaching one replica. The other two are a majority, from which
+    /// a client may still read the key. So the listing has to read it too.
     #[test]
     fn a_key_of_which_replicas_say_different_things_is_asked_for() {
         let view = View::stable(1, Ring::with((0..3).map(Id::from), 8, 3));
@@ -224,7 +220,7 @@ mod tests {
         assert_eq!(merged([2, 3, 3]), [], "it is deleted");
     }
 
-    /// One of two replicas has accepted a delete. A third node tells of it, too.
+    /// One of two replicas has accepted a delete. A node outside the ring reports it too.
     #[test]
     fn agreement_takes_more_than_half_of_the_replicas_and_no_other_node_counts() {
         let view = View::stable(1, Ring::with((0..2).map(Id::from), 8, 3));

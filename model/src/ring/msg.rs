@@ -1,4 +1,4 @@
-//! What the actors of a ring say to each other.
+//! The messages of a ring.
 
 use super::{Ballot, Content, Floors, Span, View, place};
 use crate::coordinator;
@@ -9,218 +9,215 @@ use serde::{Deserialize, Serialize};
 use std::fmt::{self, Debug, Formatter};
 use std::hash::{Hash, Hasher};
 
-/// A register as a newcomer is given it.
+/// A register as it is sent in a fetch or a repair.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Copied {
-    /// Which key.
+    /// The register's key.
     pub key: kv::Key,
     /// The ballot that was accepted.
     pub accepted: Ballot,
-    /// Whether the giver has voted for it.
+    /// Whether the sender has voted for that ballot, rather than copied it.
     pub voted: bool,
-    /// What was accepted.
+    /// The accepted content.
     pub content: Content,
 }
 
-/// A register as a client that lists keys is told of it.
+/// A summary of a register, for listings and comparisons.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Listed {
-    /// Which key.
+    /// The register's key.
     pub key: kv::Key,
     /// The ballot that was accepted.
     pub accepted: Ballot,
-    /// Whether it holds a value, rather than that the key was deleted.
+    /// Whether the register holds a value, rather than a tombstone.
     pub is_live: bool,
 }
 
-/// A part of the circle, as replicas compare it: behind one place, up to another, or to an end.
+/// A range of the hash ring that two replicas compare.
 #[derive(Clone, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Slice {
-    /// It begins behind this key; `None` where the circle does.
+    /// Exclusive lower bound, as position and key; `None` is the start of the ring.
     pub after: Option<(u64, kv::Key)>,
-    /// It ends with this key; `None` where the circle does.
+    /// Inclusive upper bound, as position and key; `None` is the end of the ring.
     pub upto: Option<(u64, kv::Key)>,
 }
 
-/// What registers come to, as replicas compare them: equal for the same accepted ballots of the
-/// same keys, in any order. It guards against chance, not against members that lie.
+/// A checksum of the keys and accepted ballots of some registers, independent of their order. It
+/// detects accidental differences only.
 #[derive(
     Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize,
 )]
 pub struct Digest {
-    /// How many they are.
+    /// Number of registers.
     pub count: u64,
-    /// The sum of their hashes.
+    /// Wrapping sum of the registers' hashes.
     pub sum: u64,
 }
 
-/// What the actors of a ring say to each other; the [module's table](super) tells which actor says
-/// it to which.
+/// A message between a ring's actors. The [module's table](super) lists senders and receivers.
 #[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Msg {
-    /// When a gateway has started: clients begin, or give up what they had under way.
+    /// A gateway has started. Its clients give up any operations that were in flight.
     Opened(Opened),
-    /// When a client wants something done.
+    /// A client submits an operation to its gateway.
     Invoke(Invoke),
-    /// When an operation ended, for its client.
+    /// A gateway returns an operation's outcome to its client.
     Return(Return),
-    /// When a gateway reads.
+    /// A gateway asks a replica for its register of a key.
     Read(Read),
-    /// When a node answers a read.
+    /// A replica answers a `Read`.
     Vote(Vote),
-    /// When an attempt begins.
+    /// A gateway asks replicas to promise a ballot.
     Prepare(Prepare),
-    /// When a node has promised to accept no lower ballot.
+    /// A replica promises to accept no lower ballot.
     Promise(Promise),
-    /// When an attempt knows what to propose.
+    /// A gateway proposes a register's next content.
     Accept(Accept),
-    /// When a node has accepted.
+    /// A replica has accepted a proposal.
     Accepted(Accepted),
-    /// When a node has promised a higher ballot.
+    /// A replica refuses a ballot, because it has promised a higher one.
     Refuse(Refuse),
-    /// When a node wants to purge a tombstone: a replica that has nothing newer holds it too.
+    /// A node sends a tombstone that it wants to purge to the other replicas.
     Sweep(Sweep),
-    /// When a node holds a tombstone, or has purged it.
+    /// A replica confirms that it holds a tombstone, or has purged it.
     Held(Held),
-    /// When a newcomer wants what an old replica has.
+    /// A new replica asks an old one for the registers of a span.
     Fetch(Fetch),
-    /// When an old replica gives what it has.
+    /// An old replica answers a `Fetch`.
     Rows(Rows),
-    /// When a client lists keys, in the order of the circle: see `node/list.rs`.
+    /// A client asks for a page of keys in ring order: see `node/list.rs`.
     Scan(Scan),
-    /// When a node tells what it has of that: of those keys of which it is an old replica.
+    /// A node answers a `Scan`.
     Scanned(Scanned),
-    /// When an operator wants a node in the ring, or out of it. The node sees to it, until it is
-    /// told otherwise.
+    /// An operator tells a node to join the ring, or to leave it.
     Belong(Belong),
-    /// When views are decided, told, asked for and reported on: see [`coordinator`].
+    /// A message about views: see [`coordinator`].
     Views(coordinator::MsgOf<View>),
-    /// When members gossip: see [`membership`].
+    /// A message of the failure detector: see [`membership`].
     Members(membership::Msg),
-    /// When a node asks another replica whether both hold the same: see `node/repair.rs`.
+    /// A node asks another replica to compare a range of registers: see `node/repair.rs`.
     Compare(Compare),
-    /// When that one tells.
+    /// A replica answers a `Compare`.
     Compared(Compared),
-    /// When a node has missed what another replica holds.
+    /// A node asks another replica for registers that it has missed.
     Want(Want),
-    /// When a replica gives that.
+    /// A replica answers a `Want`.
     Copies(Copies),
-    /// When a read has shown a gateway that a replica has missed a write.
+    /// A gateway tells a replica that it has missed a write, as a read has shown.
     Behind(Behind),
-    /// When a node has promised a rival more than a gateway's rider.
+    /// A node tells a gateway that a rival has outbid its piggybacked ballot.
     Outbid(Outbid),
 }
 
-/// A client to its gateway, when it wants something done. The gateway answers with a [`Return`].
+/// A client's request to its gateway, which answers with a [`Return`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Invoke {
-    /// Named by the client, from the gateway's incarnation and a lane that is free.
+    /// The operation's id, which the client forms from the gateway's incarnation and a free lane.
     pub id: OpId,
-    /// The key to work on.
+    /// The operation's key.
     pub key: kv::Key,
-    /// What to do.
+    /// The operation or batch.
     pub op: Op,
 }
 
-/// A gateway to every replica of a key, when it reads; the answer is a [`Vote`].
+/// A gateway's read request to every replica of a key. The answer is a [`Vote`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Read {
     /// The gateway's epoch.
     pub epoch: u64,
-    /// For which operation.
+    /// Id of the client's operation.
     pub id: OpId,
-    /// The key.
+    /// The key to read.
     pub key: kv::Key,
 }
 
-/// A node to a gateway that reads: what the node has accepted last.
+/// A replica's answer to a [`Read`], with the value that it accepted last.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Vote {
-    /// Of the `Read`.
+    /// The epoch of the `Read`.
     pub epoch: u64,
-    /// Of the `Read`.
+    /// Id of the operation that is answered.
     pub id: OpId,
     /// The ballot that the node has accepted.
     pub accepted: Ballot,
-    /// Whether that counts for a quorum.
+    /// Whether the node has voted for that ballot. A mere copy does not count towards a quorum.
     pub voted: bool,
-    /// What the key holds there.
+    /// The key's value at this node, if it has one.
     #[serde(with = "kv::held")]
     pub value: Option<Value>,
 }
 
-/// A gateway to every replica of a key, when an attempt begins; the answer is a [`Promise`] or a
-/// [`Refuse`].
+/// A gateway's request to every replica of a key to promise a ballot (Paxos, phase 1). The answer
+/// is a [`Promise`] or a [`Refuse`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Prepare {
-    /// For which operation.
+    /// Id of the client's operation.
     pub id: OpId,
-    /// The key.
+    /// The register's key.
     pub key: kv::Key,
     /// The attempt's ballot.
     pub ballot: Ballot,
 }
 
-/// A node to the gateway of an attempt: it accepts no lower ballot from now on. Saved before it is
-/// sent.
+/// A replica's promise to accept no lower ballot. It is saved before it is sent.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Promise {
-    /// Of the `Prepare`.
+    /// Id of the operation that is answered.
     pub id: OpId,
-    /// Of the `Prepare`.
+    /// The promised ballot.
     pub ballot: Ballot,
     /// The ballot that the node has accepted.
     pub accepted: Ballot,
-    /// Whether that counts for a quorum.
+    /// Whether the node has voted for `accepted`. A mere copy does not count towards a quorum.
     pub voted: bool,
-    /// What it has accepted with it.
+    /// The content of the ballot `accepted`.
     pub content: Content,
 }
 
-/// A gateway to every replica of a key, when a quorum has promised; the answer is an [`Accepted`]
-/// or a [`Refuse`].
+/// A gateway's proposal to every replica of a key, once a quorum has promised (Paxos, phase 2). The
+/// answer is an [`Accepted`] or a [`Refuse`].
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Accept {
-    /// For which operation.
+    /// Id of the client's operation.
     pub id: OpId,
-    /// The key.
+    /// The register's key.
     pub key: kv::Key,
     /// The attempt's ballot.
     pub ballot: Ballot,
-    /// What the register is to hold.
+    /// The register's proposed content.
     pub content: Content,
     /// The ballot of the gateway's next write of the key: a node that accepts promises it. See
     /// `gateway/rider.rs`.
     pub rider: Option<Ballot>,
 }
 
-/// A node to the gateway of an attempt: it has accepted. Saved before it is sent.
+/// A replica's vote for a proposal. It is saved before it is sent.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Accepted {
-    /// Of the `Accept`.
+    /// Id of the operation that is answered.
     pub id: OpId,
-    /// Of the `Accept`.
+    /// The accepted ballot.
     pub ballot: Ballot,
 }
 
-/// A node to the gateway of an attempt: it has promised a higher ballot.
+/// A replica's rejection of a [`Prepare`] or an [`Accept`], because of a higher promise.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Refuse {
-    /// Of the `Prepare` or `Accept`.
+    /// Id of the operation that is answered.
     pub id: OpId,
-    /// Of the `Prepare` or `Accept`.
+    /// The refused ballot.
     pub ballot: Ballot,
-    /// The one that it has promised.
+    /// The ballot that the replica has promised.
     pub promised: Ballot,
 }
 
-/// A node shows a tombstone that it would purge to the key's other replicas, now and then. A
-/// replica that has nothing newer takes it, and answers with a [`Held`].
+/// A tombstone that a node wants to purge, sent to the key's other replicas. A replica that has
+/// nothing newer stores it, and answers with a [`Held`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Sweep {
     /// The sender's epoch.
     pub epoch: u64,
-    /// The key.
+    /// The deleted key.
     pub key: kv::Key,
     /// The ballot that the sender has accepted.
     pub ballot: Ballot,
@@ -228,154 +225,151 @@ pub struct Sweep {
     pub content: Content,
 }
 
-/// A node to the one that sweeps: it holds that tombstone, or has purged it.
+/// A replica's confirmation that it holds the tombstone of a [`Sweep`], or has purged it.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Held {
-    /// Of the `Sweep`.
+    /// The epoch of the `Sweep`.
     pub epoch: u64,
-    /// Of the `Sweep`.
+    /// The deleted key.
     pub key: kv::Key,
-    /// Of the `Sweep`.
+    /// The tombstone's ballot.
     pub ballot: Ballot,
 }
 
-/// A newcomer to every old replica of a span, for what comes next; the answer is [`Rows`].
+/// A new replica's request to each old replica for the next page of a span. The answer is [`Rows`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Fetch {
     /// The sender's epoch.
     pub epoch: u64,
-    /// Of which part of the ring.
+    /// The range of positions that is fetched.
     pub span: Span,
-    /// What comes after this key, or everything.
+    /// The page starts after this position and key, or with `None` at the start of the span.
     pub after: Option<(u64, kv::Key)>,
 }
 
-/// An old replica to a newcomer: a part of the registers of a span.
+/// A page of a span's registers, which an old replica sends to a new one.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Rows {
-    /// Of the `Fetch`.
+    /// The epoch of the `Fetch`.
     pub epoch: u64,
-    /// Of the `Fetch`.
+    /// The range of positions that is fetched.
     pub span: Span,
-    /// Of the `Fetch`.
+    /// The cursor before this page, copied from the `Fetch`.
     pub after: Option<(u64, kv::Key)>,
-    /// In ascending order of position and key.
+    /// The registers, in ascending order of position and key.
     pub rows: Vec<Copied>,
-    /// Whether there is more.
+    /// Whether more pages follow.
     pub more: bool,
-    /// How what is missing reads.
+    /// The ballot and the version that the sender assumes for missing registers.
     pub floors: Floors,
 }
 
-/// A client to a node, to list keys in the order of the circle (`node/list.rs`); the answer is a
+/// A client's request to a node for a page of keys in ring order (`node/list.rs`). The answer is a
 /// [`Scanned`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Scan {
     /// The epoch of the sender's gateway.
     pub epoch: u64,
-    /// Comes back with the answer.
+    /// A number that the client chooses, to match the answer to this request.
     pub ticket: u64,
-    /// What comes after this key, or everything.
+    /// The page starts after this position and key, or with `None` at the start of the ring.
     pub after: Option<(u64, kv::Key)>,
-    /// How many registers it wants at the most; a node has a limit of its own.
+    /// Maximum number of registers in the page. The node also has a limit of its own.
     pub limit: u32,
 }
 
-/// A node answers a client that lists: with its registers on that stretch, as far as it is an old
-/// replica of their keys.
+/// A node's answer to a [`Scan`], with the keys that it is a replica of in the view's old ring.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Scanned {
-    /// Of the `Scan`.
+    /// The epoch of the `Scan`.
     pub epoch: u64,
-    /// Of the `Scan`.
+    /// The ticket of the `Scan`.
     pub ticket: u64,
-    /// In ascending order of position and key. A key with a deadline has a second row: see
-    /// [`Listed::deadline`].
+    /// The registers, in ascending order of position and key. A key with a deadline has a second
+    /// row: see [`Listed::deadline`].
     pub rows: Vec<Listed>,
-    /// How far it has looked; `None` for the end of the circle.
+    /// The last register scanned, or `None` if the scan reached the end of the ring.
     pub upto: Option<(u64, kv::Key)>,
 }
 
-/// An operator to a node, which is to be in the ring or out of it. The node sees to it until it is
-/// told otherwise.
+/// An operator's order to a node to join or leave the ring. It holds until the next such order.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Belong {
-    /// Whether it is to be a member.
+    /// Whether the node should be a member.
     pub wanted: bool,
 }
 
-/// A node to another replica of a slice of the circle, now and then: do both hold the same
-/// (`node/repair.rs`)? The answer is a [`Compared`].
+/// A periodic request to another replica to compare a range of registers (`node/repair.rs`). The
+/// answer is a [`Compared`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Compare {
     /// The sender's epoch.
     pub epoch: u64,
-    /// Of which part of the circle.
+    /// The range to compare.
     pub slice: Slice,
-    /// What the sender holds there of which both are replicas.
+    /// Digest of the sender's registers in the range, of the keys that both nodes replicate.
     pub digest: Digest,
 }
 
-/// A node to the one that compares: whether it holds the same, and if not, what.
+/// The answer to a [`Compare`], which lists the sender's registers if they differ.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Compared {
-    /// Of the `Compare`.
+    /// The epoch of the `Compare`.
     pub epoch: u64,
-    /// Of the `Compare`.
+    /// The compared range.
     pub slice: Slice,
-    /// What it holds there of which both are replicas, in ascending order; `None` if it comes to
-    /// the same.
+    /// The registers of the keys that both nodes replicate, ascending; `None` if the digests match.
     pub rows: Option<Vec<Listed>>,
-    /// How far it has looked; `None` for all of it.
+    /// The last register scanned, or `None` if the scan covered the whole range.
     pub looked: Option<(u64, kv::Key)>,
 }
 
-/// A node to another replica, for registers that it has missed; the answer is [`Copies`].
+/// A request to another replica for registers that the sender has missed. The answer is [`Copies`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Want {
     /// The sender's epoch.
     pub epoch: u64,
-    /// Which keys.
+    /// The keys of the missed registers.
     pub keys: Vec<kv::Key>,
-    /// What is to be compared after that; comes back with the answer.
+    /// The range to compare next, which the answer carries back.
     pub then: Option<Slice>,
 }
 
-/// A node to the one that has missed registers: as many of them as a message carries.
+/// The answer to a [`Want`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Copies {
-    /// Of the `Want`.
+    /// The epoch of the `Want`.
     pub epoch: u64,
-    /// As many as a message carries.
+    /// As many of the requested registers as fit into a message.
     pub rows: Vec<Copied>,
-    /// The others.
+    /// The requested keys that did not fit.
     pub rest: Vec<kv::Key>,
-    /// Of the `Want`.
+    /// The range to compare next, copied from the `Want`.
     pub then: Option<Slice>,
 }
 
-/// A gateway to a node, when a read has shown that the node has missed a write. Also a node to
-/// its client, when a key has to be written again.
+/// A gateway's notice to a replica that it has missed a write. Sent by a node to its client, it
+/// asks for the key to be written again.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Behind {
-    /// The gateway's epoch.
+    /// The sender's epoch.
     pub epoch: u64,
-    /// Of which key.
+    /// The key to repair or rewrite.
     pub key: kv::Key,
 }
 
-/// A node to a gateway whose rider it had promised: a rival has prepared, so the content that the
-/// gateway keeps may be stale. It is only a hint, and is not sent again.
+/// A node's notice that a rival has prepared above a gateway's piggybacked ballot, so the content
+/// that the gateway keeps may be stale. It is only a hint, and is not sent again.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Outbid {
-    /// Of which key.
+    /// The register's key.
     pub key: kv::Key,
-    /// Of the `Accept`.
+    /// The piggybacked ballot that was outbid.
     pub rider: Ballot,
 }
 
 impl Debug for Msg {
-    /// As the payload, which has the name of its variant.
+    /// Prints only the payload, since its type has the variant's name.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Msg::Opened(payload) => payload.fmt(f),
@@ -408,8 +402,8 @@ impl Debug for Msg {
 }
 
 impl Hash for Accept {
-    /// Of every field; an absent rider adds nothing. Hashes decide which of alike states stands for
-    /// all, so riders do not change the numbers of states of models that have none.
+    /// Hashes all fields, but nothing for an absent `rider`. Hashes choose the representative of
+    /// symmetric states, so this keeps the state counts of models without piggybacked prepares.
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let Accept { id, key, ballot, content, rider } = self;
         (id, key, ballot, content).hash(hasher);
@@ -420,7 +414,7 @@ impl Hash for Accept {
 }
 
 impl Digest {
-    /// And this one.
+    /// Adds a register's key and accepted ballot to the digest.
     pub fn add(&mut self, row: &Listed) {
         let Ballot { epoch, n, gateway, incarnation } = row.accepted;
         let mut bytes = Vec::with_capacity(row.key.len() + size_of::<[u64; 4]>());

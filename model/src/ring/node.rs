@@ -1,9 +1,8 @@
 //! The node: an acceptor of the registers in its ranges.
 //!
-//! Every handler refuses first, and changes state last: persist, then speak. What a newcomer does
-//! is in `node/fetch.rs`, how deleted keys are forgotten in `node/sweep.rs`, how keys are listed in
-//! `node/list.rs`, how what was missed is made good in `node/repair.rs` and `node/rewrite.rs`, what
-//! is left where the other nodes are lost in `node/rescue.rs`.
+//! Each handler checks its guards first, and saves before it answers. In `node/`, `fetch` copies
+//! ranges to a new replica, `sweep` purges tombstones, and `list` lists keys. `repair` and
+//! `rewrite` restore missed writes, and `rescue` reads the data of a lone survivor.
 
 mod fetch;
 mod list;
@@ -36,7 +35,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
 use std::ops::Bound;
 
-/// A node, as a value: what it is configured with. Its state is a [`NodeState`].
+/// The configuration of a ring's replica actor. Its state is a [`NodeState`].
 #[derive(Clone, Debug)]
 pub struct Node<S, M = Intact> {
     recent: usize,
@@ -52,47 +51,49 @@ pub struct Node<S, M = Intact> {
 
 impl_keeps!(Node<S, M>, rules);
 
-/// What a node knows.
+/// The state of a ring's replica.
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub struct NodeState<S> {
-    /// All that is durable. Invariant: equal to what was last saved, after every handler.
+    /// The durable state. Invariant: equal to what was last saved, after every handler.
     pub store: S,
-    /// The newest view installed. Invariants: as in the store; its epoch never goes back.
+    /// The installed view. Mirrors the store. Invariant: its epoch never decreases.
     pub view: View,
-    /// How what is missing reads. Invariants: as in the store; neither part goes back.
+    /// The ballot and the version assumed for missing registers. Mirrors the store. Invariant:
+    /// neither decreases.
     pub floors: Floors,
-    /// What it still has to fetch, by the end of the span. Invariant: as in the store; empty in a
+    /// The unfinished fetches, by the end of their span. Mirrors the store, and is empty in a
     /// stable view.
     pub transfers: BTreeMap<u64, Transfer>,
-    /// Which other replicas hold the tombstones that it shows around. Volatile.
+    /// For each tombstone being purged: its ballot, and the replicas that have confirmed it. Not
+    /// saved.
     pub sweeping: BTreeMap<kv::Key, (Ballot, BTreeSet<Id>)>,
-    /// The tombstone with which it goes on showing them; `None` for the first of all. Volatile.
+    /// The tombstone at which the next sweep starts, or `None` for the first. Not saved.
     pub unswept: Option<Key>,
-    /// Where it compares what it holds with its other replicas. Volatile.
+    /// The position of the background repair. Not saved.
     pub walk: RepairCursor,
 }
 
-/// Which slice of the circle a node compares with its other replicas: see `node/repair.rs`.
+/// The slice of the ring that a node is comparing with other replicas: see `node/repair.rs`.
 #[derive(Clone, Debug, Default, Hash, PartialEq)]
 pub struct RepairCursor {
-    /// Behind which register the slice begins; `None` where the circle does.
+    /// Exclusive lower bound of the slice; `None` is the start of the ring.
     pub from: Option<(u64, kv::Key)>,
-    /// With which register it ends; `None` where the circle does, and with it the round.
+    /// Inclusive upper bound of the slice; `None` is the end of the ring, and so of the round.
     pub upto: Option<(u64, kv::Key)>,
-    /// Whether copies of the slice have come in since: it is compared again.
+    /// Whether registers in the slice were repaired since its comparison, which is then repeated.
     pub copied: bool,
-    /// How often it was compared again.
+    /// Number of times that the slice's comparison was repeated, or `u8::MAX` in a slow round.
     pub again: u8,
 }
 
 impl<S: Store<Key, Row>> Node<S> {
-    /// A node; which ring it belongs to is in its store. `recent` says how many operations a
-    /// register remembers, the same in the whole cluster.
+    /// Creates a node. The view in its store says which ring it belongs to. `recent` is the number
+    /// of operations that a register remembers, and must be the same in the whole cluster.
     pub fn new(recent: usize, timeouts: Timeouts) -> Self {
         Self::with(recent, timeouts, Intact)
     }
 
-    /// Fills a new store, once in its life, with the view that the node begins in.
+    /// Initializes a new store with its first view. Call this only once for a store.
     pub fn init(store: &mut S, view: View) {
         store.put(Key::View, Row::View(view));
         store.put(Key::Floors, Row::Floors(Floors::default()));
@@ -105,27 +106,27 @@ impl<S: Store<Key, Row>> Node<S> {
 }
 
 impl<S> Node<S, Without> {
-    /// The mutant of this node that breaks a rule.
+    /// Returns the mutant of this node that breaks `rule`.
     pub fn breaking(self, rule: Rule) -> Self {
         Node { rules: Rules::without(rule), ..self }
     }
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
-    /// A node that has these mechanisms.
+    /// Creates a node with the given mechanisms, of which a mutant lacks one.
     pub fn with(recent: usize, timeouts: Timeouts, mechanisms: M) -> Self {
         let (spans, part_rows) = (fetch::SPANS, fetch::PART_ROWS);
         let (rewriter, rules) = (None, Rules::default());
         Node { recent, timeouts, spans, part_rows, rewriter, mechanisms, rules, store: PhantomData }
     }
 
-    /// The same, fetching so many spans at a time: at least one.
+    /// Sets the number of spans that are fetched in parallel, at least one.
     pub fn fetching(self, spans: usize) -> Self {
         Node { spans: spans.max(1), ..self }
     }
 
-    /// The same, sending so many registers at a time to newcomers: at least one. It shows no more
-    /// tombstones at a time, either.
+    /// Sets the number of registers in a page for a new replica, at least one. It also limits the
+    /// number of tombstones in one sweep.
     pub fn parts(self, rows: usize) -> Self {
         Node { part_rows: rows.max(1), ..self }
     }
@@ -224,7 +225,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// A coordinator knows a view, or another actor asks for it.
+    /// Handles a new view, or a request for the current one.
     fn on_views(
         &self,
         id: Id,
@@ -241,7 +242,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// A message of another epoch is not served. An actor that asks and is behind is told.
+    /// Handles a message of another epoch: sends the view to a requester that is behind, or asks a
+    /// sender that is ahead for its view.
     fn on_other_epoch(
         &self,
         state: &NodeState<S>,
@@ -260,7 +262,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// A gateway reads: what was accepted here last, and whether that is a vote.
+    /// Answers a read with the last accepted ballot and value, and whether this node voted for
+    /// them.
     fn on_read(
         &self,
         id: Id,
@@ -279,7 +282,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         out.send(src, Msg::Vote(Vote { epoch, id: op_id, accepted, voted, value }));
     }
 
-    /// A gateway begins an attempt: promise to accept nothing lower.
+    /// Promises to accept no lower ballot, unless a higher one is promised already.
     fn on_prepare(
         &self,
         id: Id,
@@ -312,7 +315,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         out.send(src, Msg::Promise(Promise { id: op_id, ballot, accepted, voted, content }));
     }
 
-    /// A gateway proposes: accept it, unless a higher ballot was promised, and promise its rider.
+    /// Accepts a proposal and promises its piggybacked ballot, unless a higher one is promised.
     fn on_accept(
         &self,
         id: Id,
@@ -329,8 +332,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         let accepted = Msg::Accepted(Accepted { id: op_id, ballot });
         let rider = rider.filter(|_| self.keeps(Mechanism::RiderPromised));
         let promised = register.promised.max(ballot).max(rider.unwrap_or(ballot));
-        // A vote that was fetched has come without its rider. (This is defensive: a rival needs
-        // the old replicas, too, and these have promised the rider.)
+        // Answer a duplicate without saving. A fetched vote lacks the piggybacked promise, so it is
+        // no duplicate. (That is defensive: a rival also needs the old replicas, which have
+        // promised.)
         if register.accepted == ballot && register.voted && register.promised == promised {
             return out.send(src, accepted);
         }
@@ -347,7 +351,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         out.send(src, accepted);
     }
 
-    /// A view was decided. Persist it, and begin to fetch what it gives to this node.
+    /// Installs a newer view, and begins to fetch the spans that it assigns to this node.
     fn on_install(
         &self,
         id: Id,
@@ -393,14 +397,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// An actor that this node spoke to has not heard of its view.
+    /// Sends the view to an actor that has an older one.
     fn on_ask(&self, state: &NodeState<S>, src: Id, ask: Ask, out: &mut Out<RingActor<S, M>>) {
         if ask.epoch < state.view.epoch {
             out.send(src, install(&state.view));
         }
     }
 
-    /// An operator wants this node in the ring, or out of it: that is remembered, and seen to.
+    /// Saves an operator's order to join or leave, and reports it to the coordinators.
     fn on_belong(
         &self,
         id: Id,
@@ -417,16 +421,16 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         self.follow(id, state, out);
     }
 
-    /// Asks for the newest view, and to come or to go. If an operator has ever told this node to do
-    /// one of these, and it is to stay where it is now, it takes that back, again and again: an
-    /// earlier report may come late.
+    /// Polls the coordinators for a newer view, and asks to join or leave if needed. A node that
+    /// has ever had such an order otherwise keeps withdrawing it, because an old report may arrive
+    /// late.
     fn follow(&self, id: Id, state: &NodeState<S>, out: &mut Out<RingActor<S, M>>) {
         let View { epoch, old, new, coordinators, .. } = &state.view;
         let ask = Ask { epoch: *epoch };
         out.broadcast(coordinators, &Msg::Views(coordinator::Msg::Ask(ask)));
         let report = match state.wanted() {
             None | Some(true) if !new.has(id) => Some(Report::Join),
-            // Also on its way out: the next view might have it again.
+            // Ask even while being removed, since the next view might include this node again.
             Some(false) if old.has(id) || new.has(id) => Some(Report::Leave),
             None => None,
             Some(_) => self.keeps(Mechanism::WishTakenBack).then(|| state.stays(id)),
@@ -456,7 +460,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             }
             Timer::Fetch => {}  // its view is stable: there is nothing to fetch
             Timer::Follow => {} // in a mutant
-            // Not a node's.
+            // Timers of other actors.
             Timer::Resend(_)
             | Timer::Backoff(_)
             | Timer::Deadline(_)
@@ -467,16 +471,16 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// Whether this node answers gateways for what is at a position: it is a replica in either
-    /// ring, and has fetched what it must.
+    /// Tells whether this node answers gateways for a position: it is a replica in either ring, and
+    /// is not still fetching that position.
     fn serves(&self, id: Id, state: &NodeState<S>, at: u64) -> bool {
         let is_fetching = |(upto, transfer): (&u64, &Transfer)| transfer.from <= at && at <= *upto;
         state.view.is_replica(at, id)
             && (!self.keeps(Mechanism::FetchThenVote) || !state.transfers.iter().any(is_fetching))
     }
 
-    /// The promise because of which a ballot is refused. Under a floor, also an equal one is: a
-    /// register that was purged must not come back by a duplicate.
+    /// Returns the promise that rules a ballot out, if any. A missing register also refuses a
+    /// ballot equal to the floor, so that a duplicate cannot bring a purged register back.
     fn outranks(&self, register: &Register, is_missing: bool, ballot: Ballot) -> Option<Ballot> {
         let with_epoch = self.keeps(Mechanism::BallotEpoch);
         let rank = |ballot: Ballot| if with_epoch { ballot } else { Ballot { epoch: 0, ..ballot } };
@@ -487,12 +491,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 }
 
 impl<S: Store<Key, Row>> NodeState<S> {
-    /// What this node holds of a key; how a missing register reads, if it holds nothing.
+    /// Returns a key's register, or one made from the floors if it is missing.
     pub fn register(&self, at: u64, key: &kv::Key) -> Register {
         self.find(at, key).0
     }
 
-    /// The same, and whether the register is missing.
+    /// Returns a key's [`register`](Self::register), and whether it is missing from the store.
     fn find(&self, at: u64, key: &kv::Key) -> (Register, bool) {
         match self.store.get(&Key::Register(at, key.clone())) {
             Some(Row::Register(register)) => (register, false),
@@ -500,12 +504,12 @@ impl<S: Store<Key, Row>> NodeState<S> {
         }
     }
 
-    /// Whether it is to be a member, as far as an operator has said.
+    /// Tells whether this node should be a member, which it should unless it was told to leave.
     pub fn is_wanted(&self) -> bool {
         self.wanted() != Some(false)
     }
 
-    /// The same; `None` where no operator has ever changed it.
+    /// Returns the operator's last order to join (`true`) or leave, if there was one.
     fn wanted(&self) -> Option<bool> {
         match self.store.get(&Key::Wanted) {
             Some(Row::Wanted(wanted)) => Some(wanted),
@@ -513,8 +517,8 @@ impl<S: Store<Key, Row>> NodeState<S> {
         }
     }
 
-    /// What it says in place of an older wish. Coordinators keep one report of each node, so a
-    /// newcomer that has fetched everything says that.
+    /// Returns the report that withdraws a request to join or leave. Coordinators keep one report
+    /// per node, so a new replica that has finished fetching reports that instead.
     fn stays(&self, id: Id) -> Report {
         if self.transfers.is_empty() && !self.view.fetches(id).is_empty() {
             Report::Stabilized { epoch: self.view.epoch }
@@ -528,17 +532,17 @@ impl<S: Store<Key, Row>> NodeState<S> {
     }
 }
 
-/// What is said to an actor that does not know this view.
+/// Returns the message that announces a view.
 pub(super) fn install(view: &View) -> Msg {
     Msg::Views(coordinator::Msg::Install(Install { view: view.clone() }))
 }
 
-/// Writes a register, and keeps the table of tombstones.
+/// Writes a register, and updates the index of tombstones.
 fn put<S: Store<Key, Row>>(store: &mut S, key: &kv::Key, register: Register) {
     replace(store, position(key), key.clone(), true, register);
 }
 
-/// The same, where the caller knows whether the table of tombstones may have the key.
+/// Writes a register like [`put`], but saves a delete in the index unless `was_tombstone`.
 fn replace<S: Store<Key, Row>>(
     store: &mut S,
     at: u64,
@@ -554,7 +558,7 @@ fn replace<S: Store<Key, Row>>(
     store.put(Key::Register(at, key), Row::Register(register));
 }
 
-/// What a mutant does when it starts.
+/// Resets each register's promise to its accepted ballot. Only a mutant does this.
 fn forget_promises<S: Store<Key, Row>>(store: &mut S) {
     let rows =
         store.scan(Bound::Included(&Key::Register(0, "".into())), Bound::Unbounded, usize::MAX);
@@ -566,7 +570,7 @@ fn forget_promises<S: Store<Key, Row>>(store: &mut S) {
     }
 }
 
-/// The epoch of a message that is served in its epoch only.
+/// Returns a message's epoch, if the message is valid in that epoch only.
 fn epoch_of(msg: &Msg) -> Option<u64> {
     match msg {
         Msg::Read(Read { epoch, .. })

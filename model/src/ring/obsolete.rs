@@ -1,4 +1,4 @@
-//! Which messages can matter to an actor of a ring no more. The checker alone asks.
+//! Rules for when a message can never again affect a ring's actor. Only the checker uses them.
 
 use super::place::position;
 use super::{
@@ -15,7 +15,7 @@ use crate::session::Sessions;
 use crate::store::Store;
 use stateright::actor::Id;
 
-/// Without one of these, what was said of an attempt may matter again.
+/// In a mutant that lacks one of these, an answer to an old attempt can matter again.
 const ATTEMPTS: [Mechanism; 3] =
     [Mechanism::BallotPerAttempt, Mechanism::BallotIncarnation, Mechanism::RingEpochCheck];
 
@@ -47,14 +47,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Prune for RingActor<S, M> {
                 | RingActor::Member(_)
                 | RingActor::Oracle(_)
                 | RingActor::Script(_),
-                _, // it is down
+                _, // the actor is down
             ) => false,
         }
     }
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
-    /// Old epochs stay old, what was given stays given, and what is newer here stays newer.
+    /// Tells whether a message can never affect this node. Its epoch, its fetch cursors and its
+    /// accepted ballots only advance.
     fn is_obsolete(&self, id: Id, state: &NodeState<S>, src: Id, msg: &Msg) -> bool {
         let epoch = state.view.epoch;
         let has = |mechanism| self.keeps(mechanism);
@@ -90,9 +91,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     }
 }
 
-/// Whether a node has no use for a copy in this epoch, now and later. The repair decides the same
-/// with its own code, and the checker asserts that the two agree. A reduction that asked the repair
-/// would drop the very messages that show a bug in it.
+/// Tells whether a node has no use for a copy in this epoch, now and later. The repair decides the
+/// same with its own code, and the checker asserts that the two agree. A reduction that asked the
+/// repair would drop the very messages that show a bug in it.
 fn is_stale_copy<S: Store<Key, Row>>(
     id: Id,
     state: &NodeState<S>,
@@ -108,8 +109,8 @@ fn is_stale_copy<S: Store<Key, Row>>(
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
-    /// Lanes only move on, an attempt's answers count while it lasts, and a new start makes every
-    /// older operation foreign.
+    /// Tells whether a message can never affect this gateway. Sequence numbers only grow, answers
+    /// count only during their attempt, and a restart ends all earlier operations.
     fn is_obsolete(&self, state: &GatewayState<S>, src: Id, msg: &Msg) -> bool {
         if !ATTEMPTS.iter().all(|mechanism| self.keeps(*mechanism)) {
             return false;
@@ -154,12 +155,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                             if ballot == of
                     )
             }
-            // A gateway names a rider before any node promises it, and never again.
+            // A piggybacked ballot is recorded before any node promises it, and is never reused.
             Msg::Outbid(outbid) => !state.has_rider(outbid) && self.keeps(Mechanism::RiderFresh),
             Msg::Views(coordinator::Msg::Install(Install { view })) => {
                 view.epoch <= state.view.epoch
             }
-            // Not for gateways, or asked without end.
+            // Not for gateways, or a request for the view, which may always need an answer.
             _ => false,
         }
     }

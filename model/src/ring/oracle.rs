@@ -2,7 +2,7 @@
 //!
 //! It decides views in one place and never fails, so that models of the ring need not contain a
 //! consensus as well. When it decides, and what, is arbitrary within its plan: a suspicion may be
-//! wrong at any time. What it guarantees is what the coordinators guarantee: one view an epoch,
+//! wrong at any time. What it guarantees is what the coordinators guarantee: one view per epoch,
 //! permitted successions only, a new ring alone only when every newcomer of that very epoch has
 //! reported.
 
@@ -16,27 +16,27 @@ use stateright::actor::{Id, Out, model_timeout};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-/// Decides views. Its state is an [`OracleState`].
+/// An actor that decides views from a fixed plan. Its state is an [`OracleState`].
 #[derive(Clone, Debug)]
 pub struct Oracle<M = Intact> {
     /// The view that everyone begins with.
     pub view: View,
-    /// The rings, old and new, of views that it may decide, in this order; it may leave some out.
+    /// The old and the new ring of each view that may be decided, in order. Some may be skipped.
     pub plan: Vec<(Ring, Ring)>,
-    /// The actors that it tells: nodes and gateways.
+    /// The nodes and gateways that views are announced to.
     pub told: Vec<Id>,
-    /// Which mechanisms it has.
+    /// The oracle's mechanisms, of which a mutant lacks one.
     pub mechanisms: M,
 }
 
 impl_keeps!(Oracle<M>);
 
-/// What an oracle knows.
+/// The state of an oracle.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct OracleState {
     /// The newest view.
     pub view: View,
-    /// How much of the plan is over.
+    /// Number of views in the plan that were decided or skipped.
     pub planned: usize,
     /// The nodes that have fetched all they must in the newest view.
     pub reported: BTreeSet<Id>,
@@ -95,7 +95,7 @@ impl<M: Mechanisms> Oracle<M> {
         self.set_timers(state, out);
     }
 
-    /// The view at this place of the plan, if it may be decided now.
+    /// Returns the view at this index of the plan, if it may be decided now.
     fn permitted(&self, state: &OracleState, index: usize) -> Option<View> {
         if index < state.planned {
             return None;
@@ -108,7 +108,7 @@ impl<M: Mechanisms> Oracle<M> {
         view.may_follow(&state.view, reported, false).then_some(view)
     }
 
-    /// One timer for each view that may be decided now: any of them may fire at any moment.
+    /// Sets a timer for each view that may be decided now, so that the checker tries each.
     fn set_timers<S: Store<Key, Row>>(&self, state: &OracleState, out: &mut Out<RingActor<S, M>>) {
         for index in 0..self.plan.len() {
             if self.permitted(state, index).is_some() {
@@ -132,7 +132,8 @@ mod tests {
         Ring::of([Id::from(node)])
     }
 
-    /// An oracle that may begin to move a ring from node 0 to node 1, finish that, or go back.
+    /// Starts an oracle that may begin to move a ring from node 0 to node 1, finish that, or go
+    /// back.
     fn started() -> Running {
         let plan = [(0, 1), (1, 1), (0, 0)].map(|(old, new)| (ring(old), ring(new))).to_vec();
         let view = View::stable(1, ring(0));
@@ -140,7 +141,7 @@ mod tests {
         Solo::start(RingActor::Oracle(oracle), 9, MapStore::default())
     }
 
-    /// The places of the plan whose timers are set.
+    /// Returns the indexes in the plan whose timers are set.
     fn offered(oracle: &Running) -> Vec<u8> {
         (0..3).filter(|index| oracle.timer(&Timer::Decide(*index)).is_some()).collect()
     }

@@ -1,4 +1,4 @@
-//! Where keys live: tokens on a circle, and the replica sets that follow from them.
+//! Consistent hashing: tokens on a circle, and the replica sets that follow from them.
 //!
 //! Karger et al., "Consistent Hashing and Random Trees" (STOC '97), with virtual nodes as in
 //! DeCandia et al., "Dynamo" (SOSP '07), section 4.2. Positions on the circle are numbers of 64
@@ -14,24 +14,24 @@ use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// How many tokens a member has, unless told otherwise.
+/// Default number of tokens per member.
 pub const TOKENS: u32 = 64;
 
-/// How many replicas a key has, unless told otherwise.
+/// Default number of replicas per key.
 pub const REPLICAS: u8 = 3;
 
-/// Members with their tokens. Cloning it copies a pointer.
+/// A hash ring: its members and their tokens. Cloning it copies a pointer.
 ///
 /// Invariant: it has a token, and `replicas` is not 0.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Ring {
-    /// Which member owns which token.
+    /// The owner of each token, which is a position on the ring.
     pub tokens: Arc<BTreeMap<u64, Id>>,
-    /// How many replicas a key has; fewer where there are not so many members.
+    /// Number of replicas per key, if the ring has that many members.
     pub replicas: u8,
 }
 
-/// A part of the circle, both ends included, that never wraps around.
+/// An inclusive range of positions on the ring. It never wraps around.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Span {
     /// The first position.
@@ -40,9 +40,9 @@ pub struct Span {
     pub upto: u64,
 }
 
-/// The position of some bytes: FNV-1a with 64 bits, then the finalizer of MurmurHash3, since FNV
-/// alone leaves the high bits of short keys much alike. It is part of the stored format: never
-/// change it.
+/// Hashes bytes to a position on the ring: FNV-1a with 64 bits, then the finalizer of MurmurHash3,
+/// since FNV alone leaves the high bits of short keys much alike. It is part of the stored format:
+/// never change it.
 pub fn position(bytes: &[u8]) -> u64 {
     let mut hash = 0xcbf2_9ce4_8422_2325_u64;
     for byte in bytes {
@@ -54,13 +54,15 @@ pub fn position(bytes: &[u8]) -> u64 {
 }
 
 impl Ring {
-    /// A ring of these members with [`TOKENS`] tokens each and [`REPLICAS`] replicas of a key.
+    /// Creates a ring of these members with [`TOKENS`] tokens each and [`REPLICAS`] replicas of a
+    /// key.
     pub fn of(members: impl IntoIterator<Item = Id>) -> Self {
         Ring::with(members, TOKENS, REPLICAS)
     }
 
-    /// A ring of these members. Token `i` of a member is the [`position`] of its id and `i`, 8 and
-    /// 4 bytes in big-endian order. Should two members meet at a token, the smaller id has it.
+    /// Creates a ring of these members. Token `i` of a member is the [`position`] of its id and
+    /// `i`, 8 and 4 bytes in big-endian order. Should two members meet at a token, the smaller id
+    /// has it.
     pub fn with(members: impl IntoIterator<Item = Id>, tokens: u32, replicas: u8) -> Self {
         let mut owners = BTreeMap::new();
         for id in members {
@@ -74,8 +76,8 @@ impl Ring {
         Ring { tokens: Arc::new(owners), replicas }
     }
 
-    /// This ring, changed to have these members: one that stays keeps its tokens, one that comes
-    /// gets as many as others have.
+    /// Returns this ring with other members. Those that stay keep their tokens, and each new one
+    /// gets as many.
     pub fn changed_to(&self, members: &BTreeSet<Id>) -> Self {
         let own = |id: &Id| self.tokens.values().filter(|owner| *owner == id).count();
         let each = self.members().iter().map(own).max().unwrap_or(1);
@@ -92,17 +94,17 @@ impl Ring {
         Ring { tokens: Arc::new(owners), replicas: self.replicas }
     }
 
-    /// Whether this is a member.
+    /// Tells whether a node is a member.
     pub fn has(&self, id: Id) -> bool {
         self.tokens.values().any(|member| *member == id)
     }
 
-    /// The members.
+    /// Returns the nodes that own a token.
     pub fn members(&self) -> BTreeSet<Id> {
         self.tokens.values().copied().collect()
     }
 
-    /// The replicas of what is at a position, the nearest first.
+    /// Returns the replicas of a position, the nearest first.
     pub fn replicas(&self, position: u64) -> Vec<Id> {
         let wanted = usize::from(self.replicas);
         let mut replicas = Vec::with_capacity(wanted);
@@ -118,7 +120,7 @@ impl Ring {
     }
 }
 
-/// Whether the nodes for which `has` holds are more than half; of none, that is none.
+/// Tells whether `has` holds for more than half of `ids`. It is true for an empty list.
 pub fn is_majority(ids: &[Id], has: impl Fn(Id) -> bool) -> bool {
     ids.is_empty() || ids.iter().filter(|id| has(**id)).count() * 2 > ids.len()
 }
@@ -131,7 +133,7 @@ mod tests {
         ids.into_iter().map(Id::from).collect()
     }
 
-    /// A ring of these tokens, each with its owner.
+    /// Returns a ring of these tokens, each with its owner.
     fn ring<const N: usize>(tokens: [(u64, usize); N]) -> Ring {
         let tokens = tokens.map(|(token, id)| (token, Id::from(id)));
         Ring { tokens: Arc::new(tokens.into()), replicas: REPLICAS }

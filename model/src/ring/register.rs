@@ -1,49 +1,49 @@
-//! One key at one node, and what it is made of.
+//! Registers, which hold one key at one node, with their ballots and contents.
 
 use super::gateway;
 use crate::kv::{OpId, Outcome, Value};
 use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
 
-/// How many operations a register remembers, unless told otherwise.
+/// Default number of recent operations that a register remembers, to recognize retries.
 pub const RECENT: usize = 16;
 
-/// How many bytes a content carries at the most that a gateway keeps with a rider.
+/// Maximum size in bytes of a content that a gateway keeps for a write in one round.
 pub(super) const RIDER_BYTES: usize = 4096;
 
 /// The number of an attempt to change a register. An epoch's ballots are higher than those of all
 /// epochs before, so that nothing promised or sent there outranks a newer one.
 ///
-/// Invariant: no two attempts of any operations share a ballot: `n` counts the attempts and the
-/// riders of one start of a gateway.
+/// Invariant: no two attempts of any operations share a ballot: `n` grows with each ballot that one
+/// start of a gateway uses or piggybacks.
 #[derive(Clone, Copy, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Ballot {
-    /// In which epoch.
+    /// Epoch of the gateway's view.
     pub epoch: u64,
     /// The gateway's counter, kept above the largest that it has seen.
     pub n: u64,
-    /// Whose attempt it is: breaks ties.
+    /// The proposing gateway, which breaks ties.
     pub gateway: Id,
-    /// Which start of that gateway it was.
+    /// Number of the gateway's start, so that a restart reuses no ballot.
     pub incarnation: u32,
 }
 
-/// What a register holds once a ballot is accepted, and what is chosen of it.
+/// The replicated state of one key, on which its replicas reach consensus.
 #[derive(Clone, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Content {
-    /// How many operations led here; more after a purge.
+    /// Number of writes so far. After a purge it continues from the version floor.
     pub version: u64,
-    /// What the key holds, if anything.
+    /// The key's value, or `None` if it is absent.
     #[serde(with = "crate::kv::held")]
     pub value: Option<Value>,
-    /// The last of those operations, the newest at the end. Invariant: all different, K at the
-    /// most.
+    /// The latest writes with their outcomes, oldest first. Invariant: their ids differ, and their
+    /// number is at most the cluster's `recent`.
     pub recent: Vec<(OpId, Outcome)>,
 }
 
-/// One key at one node.
+/// An acceptor's state for one key.
 ///
-/// Invariants: `promised >= accepted`, and neither goes back in an epoch's span of serving; two
+/// Invariants: `promised >= accepted`, and neither decreases while the node serves the key; two
 /// registers of a key that accepted the same ballot have equal contents.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Register {
@@ -53,32 +53,34 @@ pub struct Register {
     pub accepted: Ballot,
     /// Whether the node has accepted that ballot, rather than copied it from one that had.
     pub voted: bool,
-    /// What was accepted.
+    /// The content of the ballot `accepted`.
     pub content: Content,
 }
 
-/// How what is missing reads, on one node.
+/// The ballot and the version that a node assumes for keys without a register. They stand in for
+/// purged tombstones.
 ///
-/// Invariant: neither goes back.
+/// Invariant: neither decreases.
 #[derive(
     Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize,
 )]
 pub struct Floors {
-    /// As promised: at least every ballot that was accepted for a key whose register was purged.
+    /// The assumed promise, which is at least the ballot of every purged tombstone.
     pub ballot: Ballot,
-    /// As this version: K beyond that of every register that was purged, at least.
+    /// The assumed version. It exceeds that of every purged tombstone by at least the number of
+    /// operations that a register remembers.
     pub version: u64,
 }
 
 impl Default for Ballot {
-    /// Lower than every ballot in use.
+    /// Returns a ballot below every ballot in use.
     fn default() -> Self {
         Ballot { epoch: 0, n: 0, gateway: Id::from(0), incarnation: 0 }
     }
 }
 
 impl std::fmt::Debug for Ballot {
-    /// `epoch:n@gateway.incarnation`, short enough for sequence diagrams.
+    /// Prints `epoch:n@gateway.incarnation`, short enough for sequence diagrams.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Ballot { epoch, n, gateway, incarnation } = self;
         write!(f, "{epoch}:{n}@{}.{incarnation}", usize::from(*gateway))
@@ -86,12 +88,12 @@ impl std::fmt::Debug for Ballot {
 }
 
 impl Content {
-    /// The outcome of an operation that is remembered here.
+    /// Returns an operation's outcome, if it is among the recent ones.
     pub fn outcome(&self, id: &OpId) -> Option<&Outcome> {
         self.recent.iter().find(|(recent, _)| recent == id).map(|(_, outcome)| outcome)
     }
 
-    /// How many bytes it carries, about.
+    /// Returns the approximate size in bytes.
     pub fn bytes(&self) -> usize {
         let outcome = |(_, outcome): &(OpId, Outcome)| match outcome {
             Outcome::Value(value) => 32 + value.len(),
@@ -101,15 +103,15 @@ impl Content {
             + self.recent.iter().map(outcome).sum::<usize>()
     }
 
-    /// Whether a gateway proposes this with a rider, if it has room for one. `gateway/rider.rs`
-    /// says why.
+    /// Tells whether a gateway should piggyback its next ballot when it proposes this content.
+    /// `gateway/rider.rs` gives the reasons.
     pub(super) fn takes_rider(&self, gateway: Id) -> bool {
         self.value.is_some()
             && self.recent.iter().all(|(id, _)| id.gateway == gateway)
             && self.bytes() <= RIDER_BYTES
     }
 
-    /// This, after one more operation; `keep` operations are remembered.
+    /// Returns the content after one more write, remembering the last `keep` operations.
     pub fn after(&self, value: Option<Value>, id: OpId, outcome: Outcome, keep: usize) -> Content {
         let forgotten = (self.recent.len() + 1).saturating_sub(keep);
         let recent = self.recent.iter().cloned().chain([(id, outcome)]).skip(forgotten).collect();
@@ -118,15 +120,15 @@ impl Content {
 }
 
 impl Ballot {
-    /// The round, as papers count it: what `n` counts, but for the leaps of gateways that had a
-    /// rival. A rider is a round, too.
+    /// Returns the round as the papers count it: `n` without the jumps that gateways make after a
+    /// refusal. A piggybacked ballot counts as a round.
     pub fn round(self) -> u64 {
         self.n % gateway::STRIDE
     }
 }
 
 impl Register {
-    /// How a missing register reads.
+    /// Returns the register that a node with these floors assumes for a key that has none.
     pub fn missing(floors: &Floors) -> Self {
         Register {
             promised: floors.ballot,
@@ -136,22 +138,23 @@ impl Register {
         }
     }
 
-    /// The rider that a node outbids if it promises this ballot. A register does not say how its
-    /// promise came. So this may name the ballot of a `Prepare`, which its gateway ignores.
+    /// Returns another gateway's piggybacked ballot that a promise of `ballot` would supersede. A
+    /// register does not record how its promise arrived, so this may be the ballot of a `Prepare`;
+    /// its gateway then ignores the notice.
     pub(super) fn outbid_by(&self, ballot: Ballot) -> Option<Ballot> {
         let Register { promised, accepted, content, .. } = self;
         let is_rider = promised > accepted && content.takes_rider(promised.gateway);
         (is_rider && promised.gateway != ballot.gateway).then_some(*promised)
     }
 
-    /// Whether it says that the key was deleted.
+    /// Tells whether the register has accepted a content without a value.
     pub fn is_tombstone(&self) -> bool {
         self.accepted > Ballot::default() && self.content.value.is_none()
     }
 }
 
 impl Floors {
-    /// At least these.
+    /// Raises each floor to at least that of `other`.
     pub fn raise(&mut self, other: &Floors) {
         self.ballot = self.ballot.max(other.ballot);
         self.version = self.version.max(other.version);

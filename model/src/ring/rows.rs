@@ -1,4 +1,4 @@
-//! What the actors of a ring keep, and the bytes of its keys.
+//! The keys and rows that a ring's actors store, and the byte encoding of the keys.
 
 use super::{Floors, Register, View};
 use crate::coordinator;
@@ -12,68 +12,68 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The longest key of a ring, in bytes: a row's key also holds the key's position, of 8 bytes.
 pub const MAX_KEY_BYTES: usize = kv::MAX_KEY_BYTES - 8;
 
-/// The keys of a ring actor's store, a variant a table.
+/// A key in a ring actor's store. Each variant is one table.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Key {
     /// The newest view that the actor has installed; holds a [`Row::View`].
     View,
-    /// How what is missing reads; holds a [`Row::Floors`].
+    /// The ballot and the version assumed for missing registers; holds a [`Row::Floors`].
     Floors,
-    /// Which start of the gateway this is; holds a [`Row::Incarnation`].
+    /// The number of starts of the gateway; holds a [`Row::Incarnation`].
     Started,
     /// Whether an operator wants the node in the ring, if one has said so; holds a [`Row::Wanted`].
     Wanted,
-    /// A coordinator's; holds a [`Row::Views`].
+    /// A key of a coordinator's store; holds a [`Row::Views`].
     Views(coordinator::Key),
-    /// What is being fetched of the span that ends here; holds a [`Row::Transfer`].
+    /// The fetch of the span that ends at this position; holds a [`Row::Transfer`].
     Transfer(u64),
     /// A tombstone, by position and key; holds a [`Row::Tombstone`].
     Tombstone(u64, kv::Key),
     /// A register, by position and key, so that a span is a range; holds a [`Row::Register`].
     Register(u64, kv::Key),
-    /// A member's; holds a [`Row::Members`].
+    /// A key of the failure detector's store; holds a [`Row::Members`].
     Members(membership::Key),
 }
 
 /// The rows of a ring actor's store.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Row {
-    /// At [`Key::View`].
+    /// The installed view, at [`Key::View`].
     View(View),
-    /// At [`Key::Floors`].
+    /// The floors for missing registers, at [`Key::Floors`].
     Floors(Floors),
-    /// At [`Key::Started`].
+    /// The number of starts, at [`Key::Started`].
     Incarnation(u32),
-    /// At [`Key::Wanted`].
+    /// Whether the node should be a member, at [`Key::Wanted`].
     Wanted(bool),
-    /// At [`Key::Views`].
+    /// A coordinator's row, at [`Key::Views`].
     Views(coordinator::Row<View>),
-    /// At [`Key::Transfer`].
+    /// The progress of a fetch, at [`Key::Transfer`].
     Transfer(Transfer),
-    /// At [`Key::Tombstone`].
+    /// An index entry for a register that is a tombstone, at [`Key::Tombstone`].
     Tombstone,
-    /// At [`Key::Register`].
+    /// A key's register, at [`Key::Register`].
     Register(Register),
-    /// At [`Key::Members`].
+    /// A failure detector's row, at [`Key::Members`].
     Members(membership::Row),
 }
 
-/// How far a newcomer is with a span.
+/// A new replica's progress in fetching one span.
 #[derive(Clone, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Transfer {
-    /// Where the span begins.
+    /// The first position of the span.
     pub from: u64,
-    /// Whether what was there before is forgotten. Invariant: nothing is asked for and nothing is
-    /// given before that.
+    /// Whether the span's stale registers have been deleted. Invariant: no page is requested or
+    /// accepted before that.
     pub begun: bool,
-    /// The old replicas that have given everything. Invariant: not a majority of them.
+    /// The old replicas that have sent the whole span. Invariant: they are not yet a majority.
     pub done: BTreeSet<Id>,
-    /// Those that have given a part: everything up to this key.
+    /// The last position and key received from each old replica that has sent only a part.
     pub partly: BTreeMap<Id, (u64, kv::Key)>,
 }
 
 impl OrderedKey for Key {
-    /// A byte that names the table, then the parts, numbers in big-endian order.
+    /// Returns the table number and then the fields, with numbers in big-endian order.
     fn to_bytes(&self) -> Vec<u8> {
         match self {
             Key::View => vec![0],
@@ -93,7 +93,8 @@ impl OrderedKey for Key {
         }
     }
 
-    /// Each message of an operation looks a register up, so that allocates nothing.
+    /// Appends the key's bytes. A register's key needs no allocation, since every request reads
+    /// one.
     fn write_bytes(&self, bytes: &mut Vec<u8>) {
         let Key::Register(at, key) = self else { return bytes.extend(self.to_bytes()) };
         bytes.push(7);

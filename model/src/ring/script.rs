@@ -1,4 +1,4 @@
-//! A scripted client: the model's stand-in for a front door.
+//! A scripted client, which stands in for a node's client connections in models.
 
 use super::listing::{Page, merge};
 use super::{Key, Msg, RingActor, Row, View};
@@ -10,46 +10,45 @@ use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// How many keys a script lists at the most: more than a model has.
+/// Page limit of a script's listings, which exceeds any model's number of keys.
 const LISTED: usize = 8;
 
-/// Invokes operations one after the other, through one lane of one gateway, each when the one
-/// before it has ended. It does not crash; when its gateway does, it gives up what was under way
-/// and goes on.
+/// A client that runs a list of operations, one at a time, in one lane of a gateway. It never
+/// crashes. When its gateway restarts, it abandons the operation in flight and continues.
 #[derive(Clone, Debug)]
 pub struct Script {
-    /// Through which gateway.
+    /// The gateway that this client uses.
     pub gateway: Id,
-    /// Which lane of it.
+    /// The gateway's request slot that this client uses.
     pub lane: u32,
-    /// What to do, in order.
+    /// The operations to run, in order.
     pub ops: Vec<(kv::Key, Op)>,
-    /// Where its reads are listings of all keys: how it lists them.
+    /// If set, each read becomes a listing of all keys, with these settings.
     pub lists: Option<Lists>,
 }
 
-/// How a script lists keys: as a front door does, but for the keys of which replicas say different
-/// things. A front door goes on to read these, and such a read is one as any other.
+/// The settings of a script's listings. A script lists keys as a node does, but does not go on to
+/// read the keys on which replicas disagree, since those are ordinary reads.
 #[derive(Clone, Debug)]
 pub struct Lists {
-    /// The view in which it asks. No other one is decided.
+    /// The view whose members and epoch the listing uses.
     pub view: View,
-    /// What a listing needs.
+    /// The mechanisms for merging the answers, of which a mutant lacks one.
     pub mechanisms: Without,
 }
 
-/// How far a script is.
+/// The progress of a scripted client.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct ScriptState {
-    /// The gateway's start that this script knows of. Gateways of a model begin with 1.
+    /// The gateway's newest known incarnation. Gateways of a model begin with 1.
     pub incarnation: u32,
-    /// How many operations were invoked.
+    /// Number of operations invoked so far.
     pub invoked: usize,
-    /// How many of them since that start: the `seq` of the last one.
+    /// Sequence number of the last operation, counted from the gateway's start.
     pub seq: u64,
-    /// Whether the last one of these is under way.
+    /// Whether the last operation is in flight.
     pub waiting: bool,
-    /// What nodes have answered to the listing that is under way.
+    /// Each node's answer to the current listing.
     pub answers: BTreeMap<Id, Page>,
     /// The ticket of the newest listing that has ended, and what it found: keys, each with whether
     /// its replicas agree that it is there.
@@ -118,7 +117,7 @@ impl Script {
         }
     }
 
-    /// A node answers the listing that is under way.
+    /// Records a node's page, and ends the listing once the answers suffice.
     fn on_answer<S: Store<Key, Row>, M: Mechanisms>(
         &self,
         state: &mut ScriptState,
@@ -134,7 +133,7 @@ impl Script {
         }
     }
 
-    /// Whether everything was invoked and has ended.
+    /// Tells whether all operations have been invoked and have ended.
     pub fn is_finished(&self, state: &ScriptState) -> bool {
         !state.waiting && state.invoked == self.ops.len()
     }
@@ -143,7 +142,7 @@ impl Script {
         state.waiting && id.incarnation == state.incarnation && id.seq == state.seq
     }
 
-    /// Whether this is the ticket of the listing that is under way: the number of its operation.
+    /// Tells whether a ticket is that of the current listing, which uses its operation's number.
     pub(super) fn awaits(&self, state: &ScriptState, ticket: u64) -> bool {
         let newest = state.invoked.checked_sub(1).and_then(|last| self.ops.get(last));
         let is_listing = self.lists.is_some() && newest.is_some_and(|(_, op)| op.is_read());

@@ -1,4 +1,4 @@
-//! What the actors of a ring wait for, and for how long.
+//! The timers and timeouts of a ring's actors.
 
 use crate::coordinator;
 use crate::membership;
@@ -9,56 +9,58 @@ use std::time::Duration;
 /// The timers of a ring's actors.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Timer {
-    /// When an attempt of this lane has waited long for answers: ask again.
+    /// Fires when answers to this lane's request are overdue, to resend it.
     Resend(u32),
-    /// When an attempt of this lane was refused a random while ago: begin the next one.
+    /// Fires a random time after this lane's attempt was refused, to begin the next one.
     Backoff(u32),
-    /// When an operation of this lane has taken too long: its client is told what is known.
+    /// Fires when this lane's operation times out, to end it as unavailable or unknown.
     Deadline(u32),
-    /// When a node looks for tombstones to purge.
+    /// Fires when a node should look for tombstones to purge.
     Sweep,
-    /// When a newcomer has waited long for what it fetches, or for its report to matter.
+    /// Fires when a new replica should repeat its fetches, or its report that it has finished.
     Fetch,
-    /// When a node or a gateway has to ask whether there is a newer view.
+    /// Fires when a node or a gateway should poll for a newer view.
     Follow,
-    /// A coordinator's.
+    /// A coordinator's timer.
     Views(coordinator::Timer),
-    /// A member's.
+    /// A failure detector's timer.
     Members(membership::Timer),
-    /// When an oracle decides a view: the one at this place of its plan.
+    /// Fires to make an oracle decide the view at this index of its plan.
     Decide(u8),
-    /// When a node compares the next slice of the circle with its other replicas.
+    /// Fires when a node should compare the next slice of the ring with its other replicas.
     Repair,
-    /// When a gateway has kept a rider for long: it forgets all of them.
+    /// Fires when a gateway should drop all its piggybacked promises, which may be stale.
     Forget,
 }
 
-/// How long to wait for what. Ranges are drawn from by the runtime, so that actors do not beat in
-/// step, where that matters: see [`waits_for_company`](crate::release::Release::waits_for_company).
+/// The timeouts of a ring. The runtime picks a random duration from each range, so that actors do
+/// not fire in lockstep; for exceptions see
+/// [`waits_for_company`](crate::release::Release::waits_for_company).
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Timeouts {
-    /// Of [`Timer::Resend`].
+    /// Delay of [`Timer::Resend`] for small values.
     pub resend: Range<Duration>,
-    /// Of [`Timer::Backoff`], the first time that an operation has to wait.
+    /// Base delay of [`Timer::Backoff`].
     pub backoff: Range<Duration>,
-    /// How often the end of that range doubles, if it has to wait again.
+    /// Maximum number of times that the upper end of `backoff` doubles after further refusals.
     pub doublings: u32,
-    /// Of [`Timer::Deadline`]; `None` waits for ever.
+    /// Delay of [`Timer::Deadline`]; `None` waits for ever.
     pub deadline: Option<Duration>,
-    /// Of [`Timer::Forget`]; with `None` there are no riders, and every write takes two rounds.
+    /// Delay of [`Timer::Forget`]. With `None` no prepare is piggybacked, and every write takes two
+    /// rounds.
     pub keep: Option<Duration>,
-    /// Of [`Timer::Sweep`], from one round to the next; `None` keeps tombstones for ever.
+    /// Pause between rounds of [`Timer::Sweep`]; `None` keeps tombstones for ever.
     pub sweep: Option<Range<Duration>>,
-    /// Of [`Timer::Repair`], from one round to the next; `None` leaves what was missed as it is.
+    /// Pause between rounds of [`Timer::Repair`]; `None` turns repair off.
     pub repair: Option<Range<Duration>>,
-    /// Of [`Timer::Repair`], from one slice to the next, and after a start. Also the longest that
-    /// [`Timer::Sweep`] waits between two turns of a round.
+    /// Delay of [`Timer::Repair`] between slices, and after a start. It is also the longest delay
+    /// of [`Timer::Sweep`] between two pages of tombstones.
     pub slice: Range<Duration>,
-    /// Of [`Timer::Fetch`].
+    /// Interval of [`Timer::Fetch`].
     pub fetch: Range<Duration>,
-    /// Of [`Timer::Follow`].
+    /// Interval of [`Timer::Follow`].
     pub follow: Range<Duration>,
-    /// Of the coordinators' timers.
+    /// The coordinators' timeouts.
     pub views: coordinator::Timeouts,
 }
 

@@ -1,4 +1,4 @@
-//! Which rings serve, and what may follow.
+//! A ring's views, and the rules for changing them.
 //!
 //! A view has two rings, *stable* when both are one, else *joint*: a joint view moves from one to
 //! the other, and every operation needs majorities of both (as in Ongaro & Ousterhout, "Raft", ATC
@@ -7,17 +7,17 @@
 //!
 //! | from | to | when |
 //! |---|---|---|
-//! | stable(A) | joint(A, B) | a node is to go, or to come |
-//! | joint(A, B) | joint(A, C) | a node of B is to go |
-//! | joint(A, B) | stable(A) | what it was for has passed |
+//! | stable(A) | joint(A, B) | a node leaves or joins |
+//! | joint(A, B) | joint(A, C) | a node of B leaves |
+//! | joint(A, B) | stable(A) | the change is no longer needed |
 //! | joint(A, B) | stable(B) | every newcomer has reported *in that epoch* that it has fetched |
 //! | any | joint(A, B) without some of A | an operator has asked for it: see below |
 //!
-//! That the reports are there, and that an operator has asked, is for the proposer to know; the
-//! acceptors see that the form is right. A report names its epoch, and one of another epoch is
-//! forgotten: a newcomer that had everything in one joint view lacks what was written in the next.
+//! Only the proposer checks the reports and the operator's request. The acceptors check the view's
+//! form. A report names its epoch, and one of another epoch is forgotten: a newcomer that had
+//! everything in one joint view lacks what was written in the next.
 //!
-//! # Which view coordinators would have next
+//! # Choosing the next view
 //!
 //! 1. All newcomers have reported: the new ring alone. Whatever else is wrong can be dealt with
 //!    from there, and nothing that was fetched is fetched again.
@@ -31,8 +31,8 @@
 //!    where one that has to fetch is gone, the newcomer takes its place at once: that one may never
 //!    come back, and the view would stay joint.
 //!
-//! A node that waits to leave, or to join, and is told to stay where it is says so, again and
-//! again. Its wish is forgotten then.
+//! A node whose order to leave or join is withdrawn reports that repeatedly, which replaces its
+//! request at the coordinators.
 //!
 //! **A ring never shrinks below its number of replicas**: a node that is gone then stays in the
 //! ring, and is replaced in the same step in which another one joins. The suspicion may be wrong,
@@ -44,15 +44,15 @@
 //! way, and going back and forth with every suspicion would never end. It asks to join when it is
 //! out. (Only if another member departs meanwhile may the next view take it in again.)
 //!
-//! # Reforming
+//! # Force-removal
 //!
 //! If two of a range's three nodes are gone, the range waits: their disks have what was
-//! acknowledged. If they will never come back, an operator can give them up. A `reform` removes the
-//! nodes that the operator names, and that are gone, from the replica sets of the *old* ring, too.
-//! Then a majority of the survivors counts as a majority. **This gives up linearizability.** An
-//! acknowledged write that only the lost nodes had is lost. And if a majority of an old replica set
-//! lives after all, and has not heard of the reform, it goes on serving gateways that have not
-//! heard of it either.
+//! acknowledged. If they will never come back, an operator can give them up. A [`Report::Reform`]
+//! removes the nodes that the operator names, and that are gone, from the replica sets of the *old*
+//! ring, too. Then a majority of the survivors counts as a majority. **This gives up
+//! linearizability.** An acknowledged write that only the lost nodes had is lost. And if a majority
+//! of an old replica set lives after all, and has not heard of that view, it goes on serving
+//! gateways that have not heard of it either.
 
 mod policy;
 
@@ -61,29 +61,28 @@ use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
 use std::collections::BTreeSet;
 
-/// Two rings, during one epoch.
+/// The membership of one epoch: an old and a new ring, which are equal unless keys are moving.
 ///
-/// Invariants: there is one view an epoch; no lost node is in the new ring; of a stable view the
-/// rings are one in memory, too, so that [`is_stable`](View::is_stable), which every message leads
-/// to, compares two pointers.
+/// Invariants: there is one view per epoch, and no lost node is in the new ring. The rings of a
+/// stable view share their memory, so that [`is_stable`](View::is_stable), which runs for every
+/// message, only compares pointers.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 #[serde(from = "Written")]
 pub struct View {
-    /// The number of this view; grows with each.
+    /// Sequence number of this view.
     pub epoch: u64,
-    /// The ring that has everything.
+    /// The ring whose replicas have all the data.
     pub old: Ring,
-    /// The ring that is to have everything.
+    /// The ring to which the data is moving.
     pub new: Ring,
-    /// Those of the old ring that were given up: no operation waits for them. Empty but for a
-    /// reform.
+    /// The force-removed members of the old ring, for which no operation waits.
     pub lost: BTreeSet<Id>,
     /// The coordinators, which decide the next view. A ring without coordinators keeps its view for
     /// ever.
     pub coordinators: Vec<Id>,
 }
 
-/// A view as it is written.
+/// The serialized form of a view.
 #[derive(Deserialize)]
 struct Written {
     epoch: u64,
@@ -93,41 +92,39 @@ struct Written {
     coordinators: Vec<Id>,
 }
 
-/// What is reported to the coordinators.
+/// Information that the coordinators get for choosing a ring's next view.
 #[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Report {
-    /// When a newcomer has fetched all it must.
+    /// A new replica has fetched all its spans.
     Stabilized {
-        /// In which epoch.
+        /// The epoch in which it fetched them.
         epoch: u64,
     },
-    /// When a node that is in neither ring wants to be.
+    /// A node outside the new ring asks to join.
     Join,
-    /// When a node wants to be in no ring.
+    /// A node asks to leave.
     Leave,
-    /// When the member that watches the others (by gossip) suspects others than before: only a
-    /// suggestion.
+    /// A failure detector lists the nodes that it considers gone. This is only a hint.
     Members {
-        /// The nodes that are gone, as far as it can tell.
+        /// The nodes that seem dead or have left.
         gone: BTreeSet<Id>,
     },
-    /// When an operator gives up nodes that are gone: see the [module](self).
+    /// An operator force-removes failed nodes: see the [module](self).
     Reform {
         /// The epoch that the operator saw.
         epoch: u64,
-        /// The nodes that are given up, of those that are gone.
+        /// The nodes to remove. Only those that are also reported as gone count.
         lost: BTreeSet<Id>,
     },
-    /// When a coordinator would give up nodes that are gone, as its node's file says, or takes that
-    /// back: counts when a majority of the coordinators say so.
+    /// A coordinator consents to force-removing failed nodes after its configured timeout. It takes
+    /// effect when a majority of the coordinators consents.
     GiveUp {
         /// The coordinator's epoch.
         epoch: u64,
-        /// The nodes that it would give up.
+        /// The nodes to remove. An empty set withdraws the consent.
         lost: BTreeSet<Id>,
     },
-    /// When a node is to stay where it is, in the ring or out of it, although it may have reported
-    /// before that it wants to leave, or to join: that is taken back.
+    /// A node withdraws any earlier request to join or leave.
     Stay,
 }
 
@@ -139,40 +136,40 @@ impl From<Written> for View {
 }
 
 impl View {
-    /// The view in which a ring is everything there is, without coordinators.
+    /// Creates a view of a single ring, without coordinators.
     pub fn stable(epoch: u64, ring: Ring) -> Self {
         View::joint(epoch, ring.clone(), ring)
     }
 
-    /// The view that moves from one ring to another, without coordinators.
+    /// Creates a view that moves from one ring to another, without coordinators.
     pub fn joint(epoch: u64, old: Ring, new: Ring) -> Self {
         View { epoch, old, new, lost: BTreeSet::new(), coordinators: Vec::new() }
     }
 
-    /// The same view, whose successors these decide.
+    /// Sets the coordinators, which decide the next view.
     pub fn decided_by(mut self, coordinators: Vec<Id>) -> Self {
         self.coordinators = coordinators;
         self
     }
 
-    /// Whether there is one ring only.
+    /// Tells whether the old and the new ring are the same, so that no keys are moving.
     pub fn is_stable(&self) -> bool {
         self.old == self.new && self.lost.is_empty()
     }
 
-    /// Everyone in either ring.
+    /// Returns the members of both rings.
     pub fn members(&self) -> BTreeSet<Id> {
         self.old.tokens.values().chain(self.new.tokens.values()).copied().collect()
     }
 
-    /// The old replicas of what is at a position.
+    /// Returns a position's replicas in the old ring, without force-removed nodes.
     pub fn old_replicas(&self, position: u64) -> Vec<Id> {
         let mut replicas = self.old.replicas(position);
         replicas.retain(|id| !self.lost.contains(id));
         replicas
     }
 
-    /// All nodes that are asked about what is at a position.
+    /// Returns a position's replicas in both rings.
     pub fn replicas(&self, position: u64) -> BTreeSet<Id> {
         let mut all: BTreeSet<_> = self.old_replicas(position).into_iter().collect();
         if !self.is_stable() {
@@ -181,23 +178,24 @@ impl View {
         all
     }
 
-    /// Whether a node is one of them. Every message of an operation asks, so this builds no set.
+    /// Tells whether a node is among a position's [`replicas`](Self::replicas). This runs for every
+    /// request, so it builds no set.
     pub fn is_replica(&self, position: u64, id: Id) -> bool {
         self.old_replicas(position).contains(&id)
             || (!self.is_stable() && self.new.replicas(position).contains(&id))
     }
 
-    /// Whether the nodes for which `has` holds are a quorum for what is at a position: a majority
-    /// of its old replica set *and* of its new one.
+    /// Tells whether the nodes for which `has` holds are a quorum for a position: a majority of its
+    /// old replica set *and* of its new one.
     pub fn is_quorum(&self, position: u64, has: impl Fn(Id) -> bool) -> bool {
         is_majority(&self.old_replicas(position), &has)
             && (self.is_stable() || is_majority(&self.new.replicas(position), &has))
     }
 
-    /// Whether `id` has to fetch what is at a position before it may vote on it: it joins the
-    /// replica set, or sets of unequal size meet. (Of sets of equal size, a new majority holds a
-    /// newcomer, which has everything, or is a majority of the old set. Of unequal ones it need
-    /// not.)
+    /// Tells whether `id` has to fetch a position before it may vote on it: it joins the replica
+    /// set, or the set changes its size. (With equal sizes, a new majority either includes a new
+    /// replica, which has fetched everything, or is also an old majority. With unequal sizes it may
+    /// be neither.)
     pub fn must_fetch(&self, position: u64, id: Id) -> bool {
         if self.is_stable() {
             return false;
@@ -206,7 +204,7 @@ impl View {
         new.contains(&id) && (!old.contains(&id) || old.len() != new.len())
     }
 
-    /// The circle, cut wherever either ring has a token: within a span, replica sets do not change.
+    /// Splits the circle at every token of either ring, so that each span has fixed replica sets.
     pub fn spans(&self) -> Vec<Span> {
         let cuts: BTreeSet<_> =
             self.old.tokens.keys().chain(self.new.tokens.keys()).copied().collect();
@@ -222,14 +220,14 @@ impl View {
         spans
     }
 
-    /// Where the span of a position ends.
+    /// Returns the last position of the span that contains `position`.
     pub fn span_end(&self, position: u64) -> u64 {
         let next = |ring: &Ring| ring.tokens.range(position..).next().map(|(token, _)| *token);
         let ends = [next(&self.old), next(&self.new)].into_iter().flatten();
         ends.min().unwrap_or(u64::MAX)
     }
 
-    /// The parts of the circle that have no majority while these are gone.
+    /// Returns the spans that have no quorum without the nodes in `gone`.
     pub fn without_majority(&self, gone: &BTreeSet<Id>) -> Vec<Span> {
         let lives = |id: Id| !gone.contains(&id);
         let mut spans = self.spans();
@@ -237,7 +235,7 @@ impl View {
         spans
     }
 
-    /// What `id` has to fetch: spans that meet and have the same replica sets are one.
+    /// Returns the spans that `id` has to fetch, merging neighbours with the same replica sets.
     pub fn fetches(&self, id: Id) -> Vec<Span> {
         if self.is_stable() || !self.new.has(id) {
             return Vec::new();
@@ -261,7 +259,7 @@ impl View {
         merged
     }
 
-    /// All nodes that have something to fetch, and report when it has done so.
+    /// Returns the nodes that have to fetch data, and report that, before the view can be stable.
     pub fn newcomers(&self) -> BTreeSet<Id> {
         let mut newcomers = BTreeSet::new();
         if !self.is_stable() {

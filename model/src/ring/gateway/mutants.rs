@@ -26,7 +26,7 @@ pub(super) fn is_quorum_of_new_ring(view: &View, at: u64, has: impl Fn(Id) -> bo
     View::stable(view.epoch, view.new.clone()).is_quorum(at, has)
 }
 
-/// Uses a key's rider and keeps it, so that it can serve twice.
+/// Uses a key's piggybacked promise without removing it, so that its ballot is used twice.
 pub(super) fn reuse_rider(
     kept: &BTreeMap<kv::Key, PiggybackedPrepare>,
     key: &kv::Key,
@@ -34,7 +34,7 @@ pub(super) fn reuse_rider(
     kept.get(key).cloned()
 }
 
-/// Counts a rider as promised as soon as it is named.
+/// Counts a piggybacked prepare as promised as soon as it is sent.
 pub(super) fn promised_without_quorum(rider: Ballot, content: &Content) -> PiggybackedPrepare {
     PiggybackedPrepare::Promised(rider, content.clone())
 }

@@ -1,4 +1,4 @@
-//! A write in one round: the promise for a key's next ballot rides on the `Accept` of this one.
+//! Writes in one round trip, by piggybacking the next `Prepare` of a key on an `Accept`.
 //!
 //! Rystsov, "CASPaxos" (arXiv 1802.07000), calls this the one-round-trip optimization. An `Accept`
 //! names a second ballot of the same gateway, the *rider*. A node promises the rider as it accepts.
@@ -35,7 +35,7 @@
 //! rider was outbid gets no other one, until the gateway forgets that with all the rest.
 //!
 //! No rider goes with a tombstone, because no node purges below a promise. None goes with a large
-//! content, or for more than so many keys, so that the memory is bounded.
+//! content, or for more than [`KEYS`] keys, so that the memory is bounded.
 
 use super::{Gateway, GatewayState, Pending, Phase, in_flight, mutants};
 use crate::kv::{self, OpId};
@@ -47,24 +47,25 @@ use stateright::actor::Out;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// For how many keys a gateway keeps a rider at the most.
+/// Maximum number of keys for which a gateway keeps a piggybacked prepare.
 const KEYS: usize = 4096;
 
-/// What a gateway keeps for its next write of a key.
+/// The state of the ballot (the *rider*) that a gateway has prepared for its next write of a key.
 ///
-/// Invariant: a rider in here is of the gateway's epoch, and nothing was proposed with it.
+/// Invariant: the ballot is of the gateway's epoch, and nothing was proposed with it.
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub enum PiggybackedPrepare {
-    /// When an `Accept` has named this rider, and has no quorum yet.
+    /// The ballot was sent with an `Accept` that has no quorum yet.
     Named(Ballot),
-    /// When a quorum has promised this rider, and has accepted this content.
+    /// A quorum has promised the ballot, and has accepted this content.
     Promised(Ballot, Content),
-    /// When a rival has outbid a rider: the key gets no other one for now.
+    /// Another gateway has prepared a higher ballot, so the key's writes take two rounds for now.
     Contended,
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
-    /// Begins a write: with its `Accept`, if a quorum has promised a rider for its key.
+    /// Starts a write. It skips the `Prepare` if a quorum has already promised a ballot for its
+    /// key.
     pub(super) fn write(
         &self,
         state: &mut GatewayState<S>,
@@ -96,7 +97,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         self.ask(state, id, out);
     }
 
-    /// An `Accept` is about to leave: gives it a rider, where that pays.
+    /// Piggybacks the next ballot on the `Accept` that is about to be sent, if that is worthwhile.
     pub(super) fn name_rider(
         &self,
         state: &mut GatewayState<S>,
@@ -128,8 +129,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         state.kept.insert(key.clone(), kept);
     }
 
-    /// A quorum has accepted, and the operation is about to end. Its content is kept, unless its
-    /// rider was forgotten meanwhile, or another lane has named a newer one.
+    /// Keeps the content that a quorum has just accepted for the key's next write, unless the
+    /// piggybacked ballot was dropped meanwhile, or replaced by another lane.
     pub(super) fn keep(&self, state: &mut GatewayState<S>, id: OpId) {
         let Some(Pending { key, phase, .. }) = in_flight(&mut state.lanes, &id) else { return };
         let Phase::Accepting { content, rider: Some(rider), .. } = phase else { return };
@@ -140,7 +141,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// A node has promised a rival more than a rider: the next write of that key prepares.
+    /// Drops a piggybacked ballot that a rival has outbid, so that the key's next write prepares.
     pub(super) fn on_outbid(&self, state: &mut Cow<'_, GatewayState<S>>, outbid: Outbid) {
         if state.has_rider(&outbid) {
             state.to_mut().kept.insert(outbid.key, PiggybackedPrepare::Contended);
@@ -149,7 +150,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
 }
 
 impl<S> GatewayState<S> {
-    /// Whether the gateway still keeps a rider that was outbid.
+    /// Tells whether the gateway still holds the ballot that an `Outbid` names.
     pub(in crate::ring) fn has_rider(&self, Outbid { key, rider }: &Outbid) -> bool {
         match self.kept.get(key) {
             Some(PiggybackedPrepare::Named(kept) | PiggybackedPrepare::Promised(kept, _)) => {
@@ -159,7 +160,7 @@ impl<S> GatewayState<S> {
         }
     }
 
-    /// A node has refused an operation. If its key has a rider, that rider has a rival.
+    /// Marks a refused operation's key as contended, if it has a piggybacked prepare.
     pub(super) fn note_rival(&mut self, id: &OpId) {
         let pending = in_flight(&mut self.lanes, id);
         if let Some(kept) = pending.and_then(|pending| self.kept.get_mut(&pending.key)) {
@@ -168,7 +169,7 @@ impl<S> GatewayState<S> {
     }
 }
 
-/// Takes a key's rider out. That the key is contended stays.
+/// Removes and returns a key's piggybacked prepare. A `Contended` mark stays.
 pub(super) fn take(
     kept: &mut BTreeMap<kv::Key, PiggybackedPrepare>,
     key: &kv::Key,

@@ -1,5 +1,5 @@
-//! One gateway, which is told what its client and the nodes 0, 1 and 2 say about one key. The tests
-//! of riders use these fixtures, too.
+//! Tests of one gateway, which play its client and the nodes 0, 1 and 2. The tests of piggybacked
+//! prepares share these fixtures.
 
 use super::*;
 use crate::ring::{MAX_KEY_BYTES, Ring};
@@ -10,9 +10,9 @@ pub(super) type Actor = RingActor<MapStore<Key, Row>>;
 
 pub(super) const OWN: usize = 4;
 pub(super) const CLIENT: usize = 5;
-/// Another gateway.
+/// The id of a competing gateway.
 pub(super) const RIVAL: usize = 6;
-/// How many operations a register remembers here.
+/// Number of operations that a register remembers in these tests.
 const REMEMBERED: u64 = 2;
 
 fn ring(nodes: [usize; 3]) -> Ring {
@@ -35,14 +35,14 @@ pub(super) fn started() -> Solo<Actor> {
     started_with(view(1), None, Timeouts::default())
 }
 
-/// A gateway that has begun its first operation.
+/// Returns a gateway that has begun its first operation.
 fn doing(op: Op) -> Solo<Actor> {
     let mut gateway = started();
     gateway.hears(CLIENT, invoke(op));
     gateway
 }
 
-/// A gateway whose read has found three different votes, so that it prepares.
+/// Returns a gateway whose read has found three different votes, so that it prepares.
 fn completing() -> Solo<Actor> {
     let mut gateway = doing(Op::Get);
     for node in 0..3 {
@@ -51,7 +51,7 @@ fn completing() -> Solo<Actor> {
     gateway
 }
 
-/// The name of the first operation.
+/// Returns the id of the first operation.
 pub(super) fn id() -> OpId {
     OpId { gateway: OWN.into(), incarnation: 1, lane: 0, seq: 1 }
 }
@@ -72,12 +72,12 @@ pub(super) fn rival(n: u64) -> Ballot {
     Ballot { gateway: RIVAL.into(), ..own(n) }
 }
 
-/// A vote for the rival's ballot of this number.
+/// Returns a vote for the rival's ballot `n`.
 pub(super) fn vote(n: u64) -> Vote {
     Vote { epoch: 1, id: id(), accepted: rival(n), voted: true, value: Some("old".into()) }
 }
 
-/// What the rival has written, in this version.
+/// Returns a content that the rival has written, with this version.
 pub(super) fn old(version: u64) -> Content {
     Content { version, value: Some("old".into()), recent: Vec::new() }
 }
@@ -102,7 +102,7 @@ fn behind(node: usize) -> (usize, Msg) {
     (node, Msg::Behind(Behind { epoch: 1, key: "k".into() }))
 }
 
-/// The content that a step has proposed.
+/// Returns the content that a step has proposed.
 #[track_caller]
 fn proposed(sent: Sent<Actor>) -> Content {
     let [(0, Msg::Accept(accept)), _, _] = &sent[..] else { panic!("no proposal: {sent:?}") };
@@ -114,7 +114,7 @@ fn pending(gateway: &Solo<Actor>) -> &Pending {
     state.pending(&id()).expect("the operation is under way")
 }
 
-/// The ballot of the attempt that is under way.
+/// Returns the ballot of the current attempt.
 fn ballot(gateway: &Solo<Actor>) -> Ballot {
     match pending(gateway).phase {
         Phase::Preparing { ballot, .. } | Phase::Accepting { ballot, .. } => ballot,
@@ -122,7 +122,7 @@ fn ballot(gateway: &Solo<Actor>) -> Ballot {
     }
 }
 
-/// What the nodes 0 and 1 show in their promises.
+/// The registers that the nodes 0 and 1 show in their promises.
 #[derive(Clone, Copy, Debug)]
 enum Shown {
     /// Both have voted for the content.
@@ -133,11 +133,11 @@ enum Shown {
     InTwoBallots,
     /// This node holds a copy of what the other one has voted for.
     CopiedBy(usize),
-    /// Both lack the key; the content tells their floor.
+    /// Both lack the key, and the content carries their version floor.
     Missing,
 }
 
-/// The nodes 0 and 1 promise the ballot that is under way.
+/// Makes the nodes 0 and 1 promise the current ballot.
 fn promise(gateway: &mut Solo<Actor>, shown: Shown, content: Content) -> Sent<Actor> {
     let ballot = ballot(gateway);
     let mut sent = Vec::new();
@@ -155,20 +155,20 @@ fn promise(gateway: &mut Solo<Actor>, shown: Shown, content: Content) -> Sent<Ac
     sent
 }
 
-/// The nodes 0 and 1 accept the ballot that is under way.
+/// Makes the nodes 0 and 1 accept the current ballot.
 fn accept(gateway: &mut Solo<Actor>) -> Sent<Actor> {
     let accepted = Msg::Accepted(Accepted { id: id(), ballot: ballot(gateway) });
     assert_eq!(gateway.hears(0, accepted.clone()), []);
     gateway.hears(1, accepted)
 }
 
-/// Node 2 refuses the ballot that is under way, because the rival has counted 10 further.
+/// Makes node 2 refuse the current ballot, because the rival's is higher by 10.
 fn refuse(gateway: &mut Solo<Actor>) -> Sent<Actor> {
     let ballot = ballot(gateway);
     gateway.hears(2, Msg::Refuse(Refuse { id: id(), ballot, promised: rival(ballot.n + 10) }))
 }
 
-/// The attempt is refused, and the next one begins after a while.
+/// Refuses the current attempt, and ends the backoff before the next one.
 fn retry(gateway: &mut Solo<Actor>) {
     refuse(gateway);
     gateway.fires(Timer::Backoff(0));
@@ -275,7 +275,7 @@ fn a_read_repairs_nothing_in_a_joint_view_or_where_repairs_are_off() {
     }
 }
 
-/// A read and a write that `old` refuses, both preparing, each with what its client is to be told.
+/// Returns a read and a write that `old` refuses, both in phase 1, with their expected replies.
 fn changing_nothing() -> [(Solo<Actor>, (usize, Msg)); 2] {
     let exists = returns(Outcome::Refused(Refusal::Exists));
     [(completing(), returns_old()), (doing(Op::Create("new".into())), exists)]
@@ -315,8 +315,8 @@ fn a_write_that_finds_itself_chosen_ends_at_once() {
     assert_eq!(promise(&mut gateway, Shown::Chosen, content), [returns(Outcome::Done)]);
 }
 
-/// A write has proposed on version 0, and again on the last version that would remember it, which
-/// was shown in this way. Its third attempt finds one version more.
+/// Proposes a write on version 0, and again on the last version that would remember it, shown as
+/// `second`. Returns the messages of a third attempt, which finds one version more.
 fn third_attempt(second: Shown) -> Sent<Actor> {
     let mut gateway = doing(put());
     proposed(promise(&mut gateway, Shown::Missing, Content::default()));

@@ -1,19 +1,18 @@
-//! How keys are listed: a part of one node's registers, in the order of the circle.
+//! Key listings: one page of a node's registers, in ring order.
 //!
 //! A listing is not linearizable, and costs no ballots: a node tells what it has accepted, and the
 //! client that asks [merges](crate::ring::listing) the answers. It walks the circle, so a change of
 //! the ring moves nothing in its order.
 //!
-//! What a listing is worth follows from quorums. A majority of a key's old replicas answers, and
-//! the highest ballot among the answers counts. So the answer is at least as new as what was chosen
+//! A listing's guarantees follow from quorums. A majority of a key's old replicas answers, and the
+//! highest ballot among the answers counts. So the answer is at least as new as what was chosen
 //! before the first of these replicas answered. If every span of a page has a quorum of answers, a
 //! key that is there throughout is listed once, and a key that was deleted before is not listed.
 //!
-//! As everywhere, *a copy is no vote*. A replica that has copied a content below what it has
-//! promised may see a rival have its way without that content. A copy of an earlier epoch may be
-//! outranked by a ballot of that epoch which the replicas that gave it never saw. So such a replica
-//! agrees with no other one, and the key is read. Any other copy is what an `Accept` would have
-//! left.
+//! As everywhere, *a copy is no vote*. If a replica has copied a content below its promise, a rival
+//! may still succeed without that content. A copy from an earlier epoch may be outranked by a
+//! ballot of that epoch which its sources never saw. So such a row agrees with no other, and the
+//! key is read. Any other copy equals what an `Accept` would have left.
 //!
 //! Question and answer carry the epoch, and a node answers in its own epoch only. In a joint view
 //! only the *old* replicas have everything, so only their answers are merged. But a majority of the
@@ -21,8 +20,7 @@
 //! taken writes that no old replica has. The client and a majority of the old replicas may not have
 //! heard of that view; a majority of the new ones has.
 //!
-//! An answer is bounded by the registers and by the bytes that it takes to make it, not by what the
-//! question says.
+//! The node limits the registers and bytes that it reads for an answer, whatever the request says.
 
 use super::NodeState;
 use super::fetch::READ;
@@ -34,14 +32,14 @@ use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::ops::Bound;
 
-/// How many registers are looked at for one answer at the most.
+/// Maximum number of registers that are read for one answer.
 const MAX_SCAN_ROWS: usize = 1024;
 
-/// How many bytes of keys and values that is at the most, beyond the first ones read.
+/// An answer ends with the register that takes the bytes read past this limit.
 const MAX_SCAN_BYTES: usize = 256 << 10;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
-    /// A client lists keys: those of which this is an old replica, tombstones included.
+    /// Sends a page of the keys that this node replicates in the old ring, including tombstones.
     pub(super) fn on_scan(
         &self,
         id: Id,
@@ -60,7 +58,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 }
 
 impl<S: Store<Key, Row>> NodeState<S> {
-    /// The registers behind a place, and how far it has looked; `None` to the end.
+    /// Returns a page of registers after a cursor, and the last one scanned, or `None` at the end.
     fn list(
         &self,
         id: Id,
@@ -120,8 +118,7 @@ mod tests {
 
     type Ours = MapStore<Key, Row>;
 
-    /// What node 0 of a ring of these members says to a scan, if anything; it holds keys of so many
-    /// bytes.
+    /// Returns node 0's answer to a scan, if any. It holds `keys` keys with values of size `bytes`.
     fn ask(
         members: usize,
         keys: usize,
@@ -159,7 +156,7 @@ mod tests {
         View::stable(1, Ring::of((0..3).map(Id::from)))
     }
 
-    /// What one of three nodes lists, if it holds this register of the key `k`.
+    /// Returns the page of one of three nodes that holds this register for the key `k`.
     fn answer(id: usize, register: Register) -> (Id, Page) {
         let mut store = Ours::default();
         Node::init(&mut store, three());

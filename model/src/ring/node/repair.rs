@@ -1,5 +1,4 @@
-//! How a replica that has missed a write gets it all the same: replicas compare what they hold, and
-//! copy.
+//! Anti-entropy repair: replicas compare their registers, and copy the writes that they missed.
 //!
 //! A write ends at a quorum. The replica that was down, or whose messages were lost, lacks it;
 //! quorums do not need that replica, but a copy is missing: should the other two be lost, the write
@@ -12,13 +11,12 @@
 //! 2. The other one answers that its own are the same, or lists them ([`Compared`](Msg::Compared)).
 //! 3. The node asks for those of which the other one has accepted a higher ballot
 //!    ([`Want`](Msg::Want)).
-//! 4. It is given them ([`Copies`](Msg::Copies)), in parts of bounded bytes, one under way with
+//! 4. It is given them ([`Copies`](Msg::Copies)), in parts of bounded bytes, one in flight with
 //!    each neighbour.
 //!
-//! Each node sees to what *it* lacks, and gives others what they ask for. None of this is
-//! remembered: a message that is lost is made good by the next round. Besides, a gateway whose read
-//! shows that a replica is behind tells that replica so ([`Behind`](Msg::Behind)), and it goes on
-//! from step 3.
+//! Each node pulls only what *it* lacks. Nothing is retried: the next round makes up for a lost
+//! message. Besides, a gateway whose read shows that a replica is behind tells that replica so
+//! ([`Behind`](Msg::Behind)), and it goes on from step 3.
 //!
 //! A round reads every register three times, so its pace is most of what an idle node costs. After
 //! its first round in a view a node with many keys walks slowly, and at the usual pace again from
@@ -33,9 +31,9 @@
 //! higher.
 //!
 //! **What was purged does not come back.** Where nothing is accepted, a copy at or below the ballot
-//! floor is refused, as an accept is: it may be of before a delete that all replicas have
-//! forgotten. A register of a live key that only other keys' purges have put below the floor is
-//! therefore not copied: it is written again, with a higher ballot (`node/rewrite.rs`).
+//! floor is refused, as an accept is: it may predate a delete that all replicas have forgotten. A
+//! register of a live key that only other keys' purges have put below the floor is therefore not
+//! copied: it is written again, with a higher ballot (`node/rewrite.rs`).
 //!
 //! Only a stable view repairs. In a joint view newcomers fetch, and nodes that stay have what they
 //! had. Copies of an older epoch are not taken, like all messages of one.
@@ -58,41 +56,41 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};
 
-/// How many registers a slice has at the most.
+/// Maximum number of registers in a slice.
 const SLICE_ROWS: usize = 512;
 
-/// How many bytes of keys and values are read for it at the most, beyond the first register's.
+/// A slice ends with the register that takes it past this many bytes.
 const SLICE_BYTES: usize = 1 << 20;
 
-/// How many registers are looked at for an answer at the most.
+/// Maximum number of registers that are read for one answer.
 const MAX_SCAN_ROWS: usize = 4096;
 
-/// How often in a row the same slice is compared, because copies have come in. Writes that go on
-/// missing this node must not keep it there.
+/// Maximum number of times in a row that a slice is compared again after repairs. Otherwise writes
+/// that keep missing this node could hold it at one slice.
 const MAX_REPEATS: u8 = 32;
 
-/// How many times longer it then waits from one slice to the next, at the most.
+/// Maximum factor by which a slow round lengthens the pause between slices.
 const MAX_SLOWDOWN: u64 = 16;
 
-/// How far a node looks along the circle.
+/// The limits of one scan along the ring.
 struct ScanBounds<'a> {
-    /// It begins behind this point; `None` where the circle does.
+    /// Exclusive lower bound; `None` is the start of the ring.
     after: Option<&'a At>,
-    /// It ends with this point; `None` where the circle does.
+    /// Inclusive upper bound; `None` is the end of the ring.
     upto: Option<&'a At>,
-    /// It ends when so many registers were looked at.
+    /// Maximum number of registers to read.
     rows: usize,
-    /// It ends when so many bytes of keys and values were.
+    /// The scan stops once it has read more than this many bytes.
     bytes: usize,
 }
 
 impl RepairCursor {
-    /// Whether this is the first slice of a round, and is compared for the first time.
+    /// Tells whether this is the first slice of a round, and is compared for the first time.
     pub fn begins_round(&self) -> bool {
         self.from.is_none() && matches!(self.again, 0 | SLOW_PACE)
     }
 
-    /// Whether a key is in the slice that is compared.
+    /// Tells whether a key is in the slice that is compared.
     fn has(&self, key: kv::Key) -> bool {
         let at = Some((position(&key), key));
         self.from < at && (self.upto.is_none() || at <= self.upto)
@@ -100,7 +98,7 @@ impl RepairCursor {
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
-    /// It is time to compare the next slice with its other replicas, or to begin another round.
+    /// Sends the digests of the next slice to its other replicas, and schedules the following one.
     pub(super) fn on_repair_timer(
         &self,
         id: Id,
@@ -112,7 +110,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             return out.set_timer(Timer::Repair, rest.clone());
         }
         let RepairCursor { from, upto, copied, again } = state.walk.clone();
-        // A round of one slice has no pace.
+        // A round that has only one slice never slows down.
         let is_round_over = from.is_some() && upto.is_none();
         let (after, again) = match (copied, again) {
             (true, SLOW_PACE) => (from, 1),
@@ -145,7 +143,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// Another replica compares: are the registers of a slice that both hold the same here?
+    /// Compares another replica's digest with the local registers, and lists them if they differ.
     pub(super) fn on_compare(
         &self,
         id: Id,
@@ -173,7 +171,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         out.send(src, Msg::Compared(Compared { epoch, slice, rows, looked }));
     }
 
-    /// Another replica tells how it compares: ask it for what this node has missed.
+    /// Asks another replica for those of its listed registers that this node has missed.
     pub(super) fn on_compared(
         &self,
         id: Id,
@@ -186,8 +184,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         let missed =
             rows.into_iter().filter(|row| self.may_copy(id, state, src, &row.key, row.accepted));
         let keys: Vec<_> = missed.map(|row| row.key).collect();
-        // It has looked at a part only, of a slice of which it has far more: the rest comes after
-        // these.
+        // A replica with far more registers answers for part of the slice. Compare the rest next.
         let then = looked.map(|looked| Slice { after: Some(looked), upto: slice.upto });
         if !keys.is_empty() {
             let epoch = state.view.epoch;
@@ -197,7 +194,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// Another replica has missed these: give it as many as a message carries.
+    /// Sends as many of the requested registers as fit into a message.
     pub(super) fn on_want(
         &self,
         id: Id,
@@ -228,7 +225,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         out.send(src, Msg::Copies(Copies { epoch, rows, rest, then }));
     }
 
-    /// Another replica gives what this node has missed: keep it, as copies.
+    /// Stores missed registers as copies, not votes, and asks for the remaining ones.
     pub(super) fn on_copies(
         &self,
         id: Id,
@@ -258,8 +255,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
         if is_of_slice {
             let is_first = !std::mem::replace(&mut state.to_mut().walk.copied, true);
-            // The walk waits for the copies that it has asked for, and then looks at the same slice
-            // again. Single copies that reads bring do not put it off again and again.
+            // Wait for the requested copies, and then compare the slice again. Single copies from
+            // read repair must not keep postponing that.
             if self.timeouts.repair.is_some() && (is_first || !rest.is_empty() || then.is_some()) {
                 out.set_timer(Timer::Repair, self.timeouts.slice.clone());
             }
@@ -272,7 +269,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// A gateway has seen that this node is behind: ask the other replicas.
+    /// Asks the other replicas for a key of which a gateway's read has found a newer version.
     pub(super) fn on_behind(
         &self,
         id: Id,
@@ -312,8 +309,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         out.send(other, Msg::Compare(Compare { epoch, slice, digest }));
     }
 
-    /// Whether a register that this other replica has accepted is to be copied: it is newer than
-    /// what is here, and, where nothing is here, not of before a purge.
+    /// Tells whether to copy another replica's register. It must be newer than the local one, or
+    /// above the ballot floor if there is none, so that a purged key cannot return.
     fn may_copy(
         &self,
         id: Id,
@@ -338,9 +335,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 }
 
 impl<S: Store<Key, Row>> NodeState<S> {
-    /// Shows the registers between two places of which this is a replica to `show`, with all
-    /// replicas, until it has had enough, or so many registers and bytes were looked at. How far
-    /// that was; `None` for all.
+    /// Calls `show` with each register that this node replicates, and with its replica set, until
+    /// `show` returns false or a limit is reached. Returns where it stopped, or `None` at the end.
     fn scan_slice(
         &self,
         id: Id,
@@ -385,7 +381,7 @@ impl<S: Store<Key, Row>> NodeState<S> {
         }
     }
 
-    /// All nodes that share a part of a slice with this one.
+    /// Returns the other nodes that replicate some part of a slice together with this one.
     fn neighbours(&self, id: Id, slice: &Slice) -> BTreeSet<Id> {
         let first = slice.after.as_ref().map_or(0, |(at, _)| *at);
         let last = slice.upto.as_ref().map_or(u64::MAX, |(at, _)| *at);
@@ -403,8 +399,8 @@ impl<S: Store<Key, Row>> NodeState<S> {
     }
 }
 
-/// How many times longer a slow walk waits behind a slice: a quarter of the number of such slices
-/// on the circle. So a small store keeps the usual pace.
+/// Returns the factor for the pause after a slice in a slow round: a quarter of the number of such
+/// slices in the ring. So a small store keeps the usual pace.
 fn slowdown(slice: &Slice) -> u32 {
     let from = slice.after.as_ref().map_or(0, |(at, _)| *at);
     let upto = slice.upto.as_ref().map_or(u64::MAX, |(at, _)| *at);

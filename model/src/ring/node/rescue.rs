@@ -1,9 +1,8 @@
-//! What a node holds where the others are lost: an operator takes it to another cluster.
+//! Recovery of a surviving node's data, which an operator copies to another cluster.
 //!
-//! Of its ranges a node holds what it has accepted or copied last. The others may have acknowledged
-//! newer writes without it; and what it has accepted may never have been chosen. What it held of
-//! other ranges before is older still, and other nodes have it. So only a node that is in the ring
-//! no more gives that, for it has nothing else.
+//! For its own ranges a node has what it last accepted or copied. The others may have acknowledged
+//! newer writes, and its own values may never have been chosen. Data left from ranges that it gave
+//! up is older still. So that is returned only by a node that has left the ring, and has no other.
 
 use super::fetch::READ;
 use super::{Node, NodeState};
@@ -15,7 +14,7 @@ use stateright::actor::{Id, Out};
 use std::ops::Bound;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
-    /// The state in which a node starts with this store. `None` for one with which no node does.
+    /// Returns the state in which a node would start from this store, or `None` if it would refuse.
     pub fn rescue(&self, id: Id, store: S) -> Option<NodeState<S>> {
         let RingState::Node(state) = self.on_start(id, &Some(store), &mut Out::new()) else {
             return None;
@@ -25,8 +24,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 }
 
 impl<S: Store<Key, Row>> NodeState<S> {
-    /// The client keys that this node holds, with their values, in the order of the circle. Reads a
-    /// part at a time.
+    /// Returns this node's keys with their values, in ring order. Reads one page at a time.
     pub fn into_pairs(self, id: Id) -> impl Iterator<Item = (kv::Key, kv::Value)> {
         let is_member = self.view.members().contains(&id);
         let first = Key::Register(0, "".into());
@@ -47,8 +45,8 @@ impl<S: Store<Key, Row>> NodeState<S> {
         })
     }
 
-    /// Whether it is a replica of what is at a position, and has begun to fetch that if it must:
-    /// what it held there before may be of any age.
+    /// Tells whether this node replicates a position, and has begun any fetch of it. Data from
+    /// before the fetch may be of any age.
     fn holds(&self, id: Id, at: u64) -> bool {
         let is_old = |(upto, transfer): (&u64, &Transfer)| {
             transfer.from <= at && at <= *upto && !transfer.begun
@@ -65,7 +63,7 @@ mod tests {
     use crate::ring::{Ballot, Content, Register, Ring, Timeouts, View};
     use crate::store::MapStore;
 
-    /// A tenth node has left, and holds what it held. All have a key that was deleted.
+    /// A tenth node has left the ring, and still has its old data. All nodes have a tombstone.
     #[test]
     fn a_node_gives_the_keys_of_its_ranges_or_all_where_it_has_none() {
         let ring = Ring::of((0..9).map(Id::from));

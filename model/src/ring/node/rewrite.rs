@@ -1,4 +1,4 @@
-//! What neither a repair nor a sweep can settle, a write settles.
+//! Rewrites of keys that neither a repair nor a sweep can fix.
 //!
 //! A copy is no vote, and nothing is copied from below the ballot floor. So a node may be left with
 //! a register that it cannot put right:
@@ -24,8 +24,7 @@ use crate::store::Store;
 use stateright::actor::{Id, Out};
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
-    /// The same, naming to this client the keys that have to be written again before all replicas
-    /// have them, or before their tombstones can be purged.
+    /// Sets the client that rewrites keys which cannot otherwise be repaired or purged.
     pub fn rewriting(self, client: Id) -> Self {
         Node { rewriter: Some(client), ..self }
     }
@@ -42,7 +41,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// Another replica lists its registers. Asks for the live keys that the floor keeps out.
+    /// Requests a rewrite of each listed live key that the ballot floor keeps from being copied.
     pub(super) fn rewrite_below_floor(
         &self,
         state: &NodeState<S>,
@@ -74,7 +73,7 @@ mod tests {
         start(usual().rewriting(CLIENT.into()), 0, stable(1), registers)
     }
 
-    /// The keys that a node has named to its client.
+    /// Returns the rewrite requests among a node's messages.
     fn named(sent: Vec<(usize, Msg)>) -> Vec<Msg> {
         sent.into_iter().filter(|(dst, _)| *dst == CLIENT).map(|(_, msg)| msg).collect()
     }

@@ -1,5 +1,4 @@
-//! How a deleted key is forgotten: tombstones are shown to all replicas, and purged when all hold
-//! them.
+//! Purging of tombstones: each is sent to all replicas, and is deleted when all hold it.
 //!
 //! A tombstone is needed as long as an actor may hold what it outranks. When all replicas of a
 //! stable view hold it, only late messages do; and those the *floors* refuse,
@@ -9,11 +8,11 @@
 //! by then. A copy below a promise does not show that: the promise has told a rival of the value
 //! before the delete, and the rival may still build on it. So such a copy does not count as held.
 //!
-//! Some tombstones have to wait: those of which a replica is away, and those below a promise, until
-//! their keys are written again (`node/rewrite.rs`). So a node shows its tombstones in turns, and
-//! none waits behind another one. All replicas have to answer within a turn. The next turn follows
-//! as soon as most of this one is purged, so the answers set the pace. After its last tombstone the
-//! node rests.
+//! Some tombstones have to wait: those with a replica that is down, and those below a promise,
+//! until their keys are rewritten (`node/rewrite.rs`). So a node sends its tombstones page by page,
+//! and none blocks the others. All replicas have to answer before the next page is sent. That
+//! happens as soon as most of the current page is purged, so the answers set the pace. After its
+//! last tombstone the node pauses.
 
 use super::{Node, NodeState, mutants, put};
 use crate::kv;
@@ -27,17 +26,17 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::ops::{Bound, Range};
 
-/// How many tombstones a node shows to other nodes at a time.
+/// Maximum number of tombstones in one page of a sweep.
 const SWEEP_ROWS: usize = 512;
 
-/// With so many tombstones of a turn left unpurged, the next turn follows soon.
+/// The next page is sent early once at most this many tombstones of the current one are left.
 const FAST_SWEEP_BACKLOG: usize = 128;
 
-/// Soon is this many times sooner than where more are left.
+/// Factor by which the pause before the next page shrinks when few tombstones are left.
 const FAST_SWEEP_FACTOR: u32 = 10;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
-    /// Shows the next tombstones to the other replicas.
+    /// Sends the next page of tombstones to their other replicas.
     pub(super) fn on_sweep_timer(
         &self,
         id: Id,
@@ -57,7 +56,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             let ballot = register.accepted;
             let replicas = state.view.replicas(at);
             if !replicas.contains(&id) {
-                // It lives elsewhere now. Before it is here again, whatever is here is forgotten.
+                // The key has moved to other nodes. If it returns, the fetch deletes the old
+                // register.
                 let state = state.to_mut();
                 state.store.delete(&Key::Tombstone(at, key));
                 out.save(state.store.clone());
@@ -84,7 +84,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         self.set_sweep_timer(state, out);
     }
 
-    /// Sets the timer for the next turn, if there are further tombstones.
+    /// Sets the timer for the next page, if there are further tombstones.
     fn set_sweep_timer(&self, state: &NodeState<S>, out: &mut Out<RingActor<S, M>>) {
         if state.unswept.is_some() {
             let Range { start, end } = self.timeouts.slice;
@@ -94,7 +94,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// The tombstones whose turn it is. The node forgets what it has heard of those before them.
+    /// Returns the next page of tombstones, and drops the confirmations for the previous page.
     fn next_tombstones(&self, state: &mut Cow<'_, NodeState<S>>) -> Vec<Key> {
         let (first, end) = (Key::Tombstone(0, "".into()), Key::Register(0, "".into()));
         let from = Bound::Included(state.unswept.as_ref().unwrap_or(&first));
@@ -110,10 +110,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         shown
     }
 
-    /// Another replica would purge a tombstone. Takes it as a copy, which is always safe, unless
-    /// a higher ballot was promised here. Answers that it is held, also if it was purged here
-    /// before: a missing register under a floor this high is as good as the tombstone, because
-    /// nothing older is here or will ever be.
+    /// Stores another replica's tombstone as a copy, unless a higher ballot was promised here, and
+    /// confirms it. Also confirms one that was already purged: a missing register with a floor this
+    /// high is as good as the tombstone, because nothing older can be accepted.
     pub(super) fn on_sweep(
         &self,
         id: Id,
@@ -148,7 +147,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         out.send(src, Msg::Held(Held { epoch, key, ballot }));
     }
 
-    /// Another replica holds a tombstone that this node would purge. When all do, it goes.
+    /// Counts a replica's confirmation of a tombstone, and purges it when all have confirmed.
     pub(super) fn on_held(
         &self,
         id: Id,
@@ -184,12 +183,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// Whether this node has promised no ballot above a tombstone: a purge would forget that.
+    /// Tells whether this node has promised no ballot above a tombstone: a purge would forget that.
     fn is_settled(&self, register: &Register) -> bool {
         register.promised == register.accepted || !self.keeps(Mechanism::PurgePromise)
     }
 
-    /// Forgets a tombstone, and raises the floors so that what is missing reads as it has to.
+    /// Deletes a tombstone, and raises the floors so that late messages cannot revive its key.
     fn purge(
         &self,
         state: &mut NodeState<S>,
@@ -229,8 +228,8 @@ mod tests {
         Msg::Held(Held { epoch: 1, key: key.into(), ballot: ballot(n) })
     }
 
-    /// Node 0 has shown its tombstone of `x` in ballot 5, and node 1 holds it. Node 2 has not
-    /// answered yet.
+    /// Starts node 0, which has sent its tombstone of `x` in ballot 5. Node 1 has confirmed it.
+    /// Node 2 has not answered yet.
     fn sweeper() -> Lone {
         let mut node = start(usual(), 0, stable(1), &[("x", tombstone(5))]);
         assert_eq!(node.fires(Timer::Sweep), [(1, sweep("x", 5)), (2, sweep("x", 5))]);
@@ -293,7 +292,7 @@ mod tests {
             node.hears(2, held(key, 5));
         }
         assert_eq!(node.timer(&Timer::Sweep), Some(slice.start / 10..slice.end / 10));
-        // Later answers do not put the turn off.
+        // Later answers do not postpone the next page.
         node.cancel(&Timer::Sweep);
         node.hears(1, held(&keys[SWEEP_ROWS - 1], 5));
         node.hears(2, held(&keys[SWEEP_ROWS - 1], 5));
@@ -405,7 +404,7 @@ mod tests {
         assert_eq!(node.fires(Timer::Sweep), []);
     }
 
-    /// Tombstones of keys that have moved elsewhere take no turns from those that are here.
+    /// Tombstones of keys that have moved elsewhere must not fill the pages of each sweep.
     #[test]
     fn tombstones_that_live_elsewhere_are_not_shown_again_and_again() {
         let view = View::stable(1, Ring::of((0..10).map(Id::from)));

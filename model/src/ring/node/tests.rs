@@ -1,4 +1,4 @@
-//! One node by itself, and beside a coordinator. The tests of fetches and sweeps use these
+//! Tests of one node, alone and with a coordinator. The tests of fetches and sweeps use these
 //! fixtures, too.
 
 use super::*;
@@ -11,7 +11,7 @@ use stateright::actor::{Actor, Command};
 
 type Ours = MapStore<Key, Row>;
 
-/// A node by itself.
+/// A node under test.
 pub(super) type Lone = Solo<RingActor<Ours>>;
 
 pub(super) const GATEWAY: usize = 19;
@@ -20,12 +20,12 @@ const OPERATOR: usize = 77;
 
 pub(super) const CIRCLE: Span = Span { from: 0, upto: u64::MAX };
 
-/// A node as it is configured by default.
+/// Returns a node with the default settings.
 pub(super) fn usual() -> Node<Ours> {
     Node::new(16, Timeouts::default())
 }
 
-/// Starts a node of this number in a view, with these registers.
+/// Starts a node with this id, view and registers.
 pub(super) fn start(node: Node<Ours>, id: usize, view: View, held: &[(&str, Register)]) -> Lone {
     let mut store = Ours::default();
     Node::init(&mut store, view);
@@ -35,7 +35,7 @@ pub(super) fn start(node: Node<Ours>, id: usize, view: View, held: &[(&str, Regi
     Solo::start(RingActor::Node(node), id, store)
 }
 
-/// The state of a node, which has to have saved its store.
+/// Returns a node's state, after checking that its store is saved.
 #[track_caller]
 pub(super) fn saved(node: &Lone) -> &NodeState<Ours> {
     let RingState::Node(state) = &node.state else { panic!("the node does not run") };
@@ -43,7 +43,7 @@ pub(super) fn saved(node: &Lone) -> &NodeState<Ours> {
     state
 }
 
-/// The register of a key on a node's disk.
+/// Returns the register of a key on a node's disk.
 #[track_caller]
 pub(super) fn stored(node: &Lone, key: &str) -> Option<Register> {
     let (state, (at, key)) = (saved(node), cursor(key));
@@ -54,35 +54,35 @@ pub(super) fn cursor(key: &str) -> (u64, kv::Key) {
     (position(key.as_bytes()), key.into())
 }
 
-/// Three keys in the order of the circle.
+/// Returns three keys in ring order.
 pub(super) fn three_keys() -> [&'static str; 3] {
     let mut keys = ["x", "y", "z"];
     keys.sort_by_key(|key| cursor(key));
     keys
 }
 
-/// Nodes 0, 1 and 2 have everything.
+/// Returns a stable view of the nodes 0, 1 and 2.
 pub(super) fn stable(epoch: u64) -> View {
     View::stable(epoch, ring(3)).decided_by(vec![council_id()])
 }
 
-/// Node 3 takes the place of node 0, on the whole circle.
+/// Returns a joint view in which node 3 replaces node 0 for all keys.
 pub(super) fn joint(epoch: u64) -> View {
     View { new: Ring::of((1..4).map(Id::from)), ..stable(epoch) }
 }
 
-/// A ballot of epoch 1.
+/// Returns a ballot of epoch 1.
 pub(super) fn ballot(n: u64) -> Ballot {
     Ballot { epoch: 1, n, gateway: Id::from(GATEWAY), incarnation: 1 }
 }
 
-/// A vote for a delete in this ballot.
+/// Returns a register that has voted for a delete in ballot `n`.
 pub(super) fn tombstone(n: u64) -> Register {
     let content = Content { version: n, ..Content::default() };
     Register { promised: ballot(n), accepted: ballot(n), voted: true, content }
 }
 
-/// A vote for a value in this ballot.
+/// Returns a register that has voted for a value in ballot `n`.
 pub(super) fn vote(n: u64) -> Register {
     vote_of_size(n, 1)
 }
@@ -93,12 +93,12 @@ pub(super) fn vote_of_size(n: u64, bytes: usize) -> Register {
     register
 }
 
-/// A copy of the value of this ballot.
+/// Returns a register that has copied the value of ballot `n`.
 pub(super) fn copy(n: u64) -> Register {
     Register { voted: false, ..vote(n) }
 }
 
-/// A register that has promised this ballot, and has accepted nothing.
+/// Returns a register that has promised this ballot, and has accepted nothing.
 pub(super) fn promise(n: u64) -> Register {
     Register { promised: ballot(n), ..Register::missing(&Floors::default()) }
 }
@@ -115,7 +115,7 @@ pub(super) fn prepare(key: &str, n: u64) -> Msg {
     Msg::Prepare(Prepare { id: op(), key: key.into(), ballot: ballot(n) })
 }
 
-/// The proposal that leads to this register.
+/// Returns the proposal that leads to this register.
 pub(super) fn accept(key: &str, Register { accepted, content, .. }: Register) -> Msg {
     Msg::Accept(Accept { id: op(), key: key.into(), ballot: accepted, content, rider: None })
 }
@@ -124,7 +124,7 @@ pub(super) fn refuse(n: u64, promised: u64) -> Msg {
     Msg::Refuse(Refuse { id: op(), ballot: ballot(n), promised: ballot(promised) })
 }
 
-/// All that an old replica has on the circle, as one part of epoch 2.
+/// Returns an old replica's registers of the whole ring, as one page of epoch 2.
 pub(super) fn whole(held: &[(&str, Register)]) -> Rows {
     let rows = held.iter().cloned().map(|(key, Register { accepted, voted, content, .. })| {
         Copied { key: key.into(), accepted, voted, content }
@@ -237,7 +237,7 @@ fn a_newcomer_that_still_fetches_reports_each_change_of_its_orders() {
     }
 }
 
-/// A node, and the only coordinator of its ring, which hears what the node says.
+/// A node, connected to the only coordinator of its ring.
 struct Pair {
     id: Id,
     node: RingState<Ours>,
@@ -261,7 +261,7 @@ fn ring(members: usize) -> Ring {
 }
 
 impl Pair {
-    /// Both have started in this view.
+    /// Starts the node and the coordinator in this view.
     fn of(id: usize, view: View) -> Self {
         let (id, view) = (Id::from(id), view.decided_by(vec![council_id()]));
         let (mut store, mut nested) = (Ours::default(), Nested(Ours::default()));
@@ -275,7 +275,7 @@ impl Pair {
         pair
     }
 
-    /// The coordinator hears what the node has said to it.
+    /// Delivers the node's messages to the coordinator.
     fn pass_on(&mut self, out: &Out<RingActor<Ours>>) {
         for command in out.iter() {
             if let Command::Send(dst, msg) = command
@@ -292,19 +292,19 @@ impl Pair {
         self.council = next.into_owned();
     }
 
-    /// Another node reports something.
+    /// Delivers another node's report to the coordinator.
     fn report(&mut self, src: usize, report: Report) {
         self.tell(Id::from(src), Msg::Views(coordinator::Msg::Report(report)));
     }
 
-    /// An operator tells the node whether it is to be in the ring. What it says then is lost.
+    /// Tells the node to join or leave, and drops the messages that it sends in response.
     fn order(&mut self, wanted: bool) {
         let mut next = Cow::Borrowed(&self.node);
         node().on_msg(self.id, &mut next, Id::from(OPERATOR), belong(wanted), &mut Out::new());
         self.node = next.into_owned();
     }
 
-    /// The node says again what it wishes.
+    /// Fires the timer at which the node repeats its report.
     fn repeat(&mut self) {
         let (mut next, mut out) = (Cow::Borrowed(&self.node), Out::new());
         node().on_timeout(self.id, &mut next, &Timer::Follow, &mut out);
@@ -312,7 +312,7 @@ impl Pair {
         self.pass_on(&out);
     }
 
-    /// The node crashes, and starts with what it has saved.
+    /// Restarts the node from its saved store.
     fn restart(&mut self) {
         let RingState::Node(NodeState { store, .. }) = &self.node else {
             panic!("it is no node, or does not run");
@@ -322,7 +322,7 @@ impl Pair {
         self.pass_on(&out);
     }
 
-    /// The view that the coordinator has decided.
+    /// Lets the coordinator propose, and returns its decided view.
     fn view(&mut self) -> &View {
         let (mut next, drive) = (Cow::Borrowed(&self.council), coordinator::Timer::Drive);
         council().on_timeout(council_id(), &mut next, &Timer::Views(drive), &mut Out::new());
@@ -330,13 +330,13 @@ impl Pair {
         self.council.view().expect("it runs")
     }
 
-    /// The members of the ring that the coordinator has decided to move to.
+    /// Returns the members of the ring that the coordinator has decided to move to.
     fn members(&mut self) -> BTreeSet<Id> {
         self.view().new.members()
     }
 }
 
-/// A ring as small as it may be lets no member leave before another node joins.
+/// A ring of the minimum size lets no member leave before another node joins.
 #[test]
 fn a_member_that_is_to_join_again_does_not_leave() {
     for (orders, members) in [(&[false][..], 1..4), (&[false, true], 0..4)] {
@@ -367,8 +367,7 @@ fn a_node_that_is_to_leave_before_it_has_joined_does_not_join() {
     }
 }
 
-/// The coordinator has heard that it wants to leave, and nothing of what it said before it
-/// crashed.
+/// The coordinator has the node's request to leave. Its withdrawal was lost before the crash.
 #[test]
 fn a_member_that_was_told_to_stay_knows_it_after_a_crash() {
     let mut pair = Pair::of(0, View::stable(1, ring(3)));

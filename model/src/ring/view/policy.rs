@@ -1,4 +1,4 @@
-//! Which view may follow another one, and which one coordinators would have next.
+//! The rules for which view may follow another, and the coordinators' choice among those.
 
 use super::{Report, View};
 use crate::coordinator;
@@ -8,8 +8,8 @@ use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
 
 impl View {
-    /// Whether this view may be decided to follow `last`; `reported` says whether every newcomer of
-    /// `last` has reported, `asked` whether an operator gives some members up.
+    /// Tells whether this view may follow `last`. `reported` says whether all new replicas of
+    /// `last` have finished fetching, and `asked` whether a force-removal was requested.
     pub fn may_follow(&self, last: &View, reported: bool, asked: bool) -> bool {
         let moves_on = self.old == last.old && self.lost == last.lost;
         let arrives = self.is_stable() && self.new == last.new && reported;
@@ -22,24 +22,25 @@ impl View {
             && (moves_on || arrives || reforms)
     }
 
-    /// Whether a member can leave without a node coming: a ring that has as many members as
-    /// replicas, or more, does not shrink below that; a smaller one goes down to one member.
+    /// Tells whether a member can leave without a replacement. A ring does not shrink below its
+    /// number of replicas, but one that is already smaller may shrink to one member.
     pub fn can_spare_one(&self) -> bool {
         self.old.members().len() > self.min_members(true)
     }
 
-    /// How many members a ring has at the least, where one leaves or not.
+    /// Returns the smallest allowed size of the next ring. `leaves` says whether a member asks to
+    /// leave.
     fn min_members(&self, leaves: bool) -> usize {
         let (members, replicas) = (self.old.members().len(), usize::from(self.old.replicas));
         if members >= replicas { replicas } else { (members - usize::from(leaves)).max(1) }
     }
 
-    /// The next view: to this ring, having given up these.
+    /// Returns the next view, with `new` as its target ring and `lost` as force-removed.
     fn followed_by(&self, new: Ring, lost: BTreeSet<Id>) -> View {
         View { epoch: self.epoch + 1, old: self.old.clone(), new, lost, ..self.clone() }
     }
 
-    /// The ring to move to where these are to go, and this one is to come.
+    /// Returns the ring to move to, given the failed nodes, the leaving nodes and one that joins.
     fn target(
         &self,
         gone: &BTreeSet<Id>,
@@ -48,8 +49,8 @@ impl View {
     ) -> Option<Ring> {
         let old = self.old.members();
         let any_gone = old.iter().any(|id| gone.contains(id));
-        // A node that leaves waits for those that are gone, and for those that leave before it:
-        // first the one that is on its way out.
+        // Nodes leave one at a time, and only while none has failed. One whose removal has begun
+        // goes first.
         let leaves = leaving.iter().filter(|id| old.contains(id));
         let leaves = leaves.min_by_key(|id| self.new.has(**id)).filter(|_| !any_gone);
         let min_members = self.min_members(leaves.is_some());
@@ -86,7 +87,7 @@ impl coordinator::View for View {
         Some(View { epoch, coordinators, ..self.clone() })
     }
 
-    /// In a joint view, newcomers would have to fetch everything again.
+    /// Requires a stable view: in a joint one, a new epoch would restart all fetches.
     fn is_settled(&self) -> bool {
         self.is_stable()
     }
@@ -106,7 +107,7 @@ impl coordinator::View for View {
         View::members(self).into_iter().collect()
     }
 
-    /// None: failures are detected by gossip, and reported.
+    /// Returns no members, because a ring detects failures by gossip.
     fn watched(&self) -> Vec<Id> {
         Vec::new()
     }
@@ -116,7 +117,7 @@ impl coordinator::View for View {
         new.filter(|id| !self.old.has(*id)).collect()
     }
 
-    /// None: a read asks a quorum.
+    /// Returns no members, because a ring reads from quorums and needs no leases.
     fn leased(&self) -> &[Id] {
         &[]
     }
@@ -188,7 +189,7 @@ impl coordinator::View for View {
             }
             Reported::Join => !self.new.has(src),
             Reported::Leave => self.old.has(src) || self.new.has(src),
-            // Also that no node is gone any more, and that an earlier wish is none any more.
+            // These always count, because they may withdraw an earlier report.
             Reported::Members { .. } | Reported::Stay => true,
             Reported::ChangeCoordinators { .. } => false,
             Reported::ForceRemove { epoch, .. } => epoch == self.epoch,

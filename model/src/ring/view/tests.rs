@@ -1,4 +1,4 @@
-//! Views, and what follows them.
+//! Tests of a ring's views, and of the choice of the next one.
 
 use super::*;
 use crate::coordinator::View as _;
@@ -21,7 +21,7 @@ fn gone(members: impl IntoIterator<Item = usize>) -> (usize, Report) {
     (99, Report::Members { gone: ids(members) })
 }
 
-/// The view that follows, which the one before permits.
+/// Returns the view that these reports lead to, after checking that it is permitted.
 fn next<const N: usize>(view: &View, said: [(usize, Report); N]) -> Option<View> {
     let next = view.next(&BTreeSet::new(), &reports(said));
     assert!(next.iter().all(|next| view.permits(next)), "{next:?} after {view:?}");
@@ -52,7 +52,7 @@ fn a_majority_of_the_coordinators_gives_up_who_is_gone() {
     }
 }
 
-/// What is said to be possible is what coordinators would decide.
+/// `can_spare_one` must agree with what the coordinators decide.
 #[test]
 fn who_can_be_spared_is_who_may_leave() {
     for (members, spares) in [(1, false), (2, true), (3, false), (4, true), (5, true)] {
@@ -105,8 +105,8 @@ fn only_neighbours_that_share_a_ring_follow_each_other() {
     assert!(!follows(stable(3, &a), given_up, true), "its operations did not ask all of A");
 }
 
-/// Whatever may follow whatever, but for a reform: an operation's quorum in the one shares a
-/// node with every quorum in the other, for every position.
+/// For any two consecutive views without a force-removal, each quorum in one shares a node with
+/// every quorum in the other, for every position.
 #[test]
 fn quorums_of_neighbours_intersect() {
     let rings = [ring(0..1), ring(0..3), ring(1..4), ring(0..4), ring([0, 2, 3, 4])];
@@ -174,7 +174,7 @@ fn a_newcomer_takes_the_place_of_one_that_will_never_fetch() {
     assert_eq!(joint.without_majority(&ids([1, 2])), []);
     let relieved = next(&joint, [gone([1, 2]), (6, Report::Join)]).expect("a joint view");
     assert_eq!(members(Some(relieved.clone())), Some((ids(0..6), ids([0, 3, 4, 5, 6]))));
-    // The next one waits, as ever.
+    // A second joiner still has to wait.
     assert_eq!(next(&relieved, [gone([1, 2]), (7, Report::Join)]), None);
 }
 
@@ -201,7 +201,7 @@ fn newcomers_come_one_at_a_time_and_leavers_go_after_the_gone() {
     assert_eq!(members(next(&view, said)).map(|(_, new)| new), Some(ids(0..4)));
     let said = [(0, Report::Leave), (1, Report::Leave)];
     assert_eq!(members(next(&view, said)).map(|(_, new)| new), Some(ids(1..5)));
-    // The next change while one is under way: another member is gone.
+    // Another member fails during the first change.
     let joint = next(&view, [gone([4])]).expect("a joint view");
     assert_eq!(members(next(&joint, [gone([3, 4])])), Some((ids(0..5), ids(0..3))));
 }
@@ -253,7 +253,6 @@ fn a_joint_view_asks_both_rings_and_has_the_node_that_comes_on_probation() {
     assert_eq!(view.on_probation(), [Id::from(3)]);
 }
 
-/// Nodes 0 and 1 may have acknowledged a write that node 2 lacks.
 #[test]
 fn a_node_is_a_replica_if_either_ring_makes_it_one() {
     let view = View::joint(2, ring(0..3), ring(1..4));
@@ -285,7 +284,7 @@ fn a_newcomer_fetches_its_own_spans_and_as_one_where_they_meet_and_have_the_same
     assert_eq!(fetches(new), [11..=20, 51..=60], "both from node 0");
 }
 
-/// A ring of four that has given up node 1. The others have yet to fetch.
+/// Returns a ring of four from which node 1 was force-removed. The others have yet to fetch.
 fn reformed() -> View {
     View { lost: ids([1]), ..View::joint(2, ring(0..4), ring([0, 2, 3])) }
 }

@@ -1,4 +1,4 @@
-//! A gateway that writes again what it has written, and a node that promises its riders.
+//! Tests of piggybacked prepares, at a gateway and at a node.
 
 use super::*;
 use crate::kv::{self, Op, Outcome, Refusal};
@@ -30,7 +30,7 @@ fn is_prepare(sent: &Sent<Actor>) -> bool {
     matches!(sent[..], [(0, Msg::Prepare(_)), _, _])
 }
 
-/// The nodes 0 and 1 answer a `Prepare` with a content that was chosen.
+/// Answers a `Prepare` from the nodes 0 and 1 with a chosen content, and returns the proposal.
 #[track_caller]
 fn promised(gateway: &mut Solo<Actor>, sent: Sent<Actor>, content: Content) -> Accept {
     let (0, Msg::Prepare(Prepare { id, ballot, .. })) = sent[0] else { panic!("{sent:?}") };
@@ -39,13 +39,13 @@ fn promised(gateway: &mut Solo<Actor>, sent: Sent<Actor>, content: Content) -> A
     proposal(gateway.hears(1, promise))
 }
 
-/// The nodes 0 and 1 accept.
+/// Makes the nodes 0 and 1 accept a proposal.
 fn accepted(gateway: &mut Solo<Actor>, &Accept { id, ballot, .. }: &Accept) -> Sent<Actor> {
     gateway.hears(0, Msg::Accepted(Accepted { id, ballot }));
     gateway.hears(1, Msg::Accepted(Accepted { id, ballot }))
 }
 
-/// A write in two rounds, upon this content.
+/// Runs a two-round write on top of this content, and returns its proposal.
 fn written(gateway: &mut Solo<Actor>, id: OpId, key: &str, op: Op, content: Content) -> Accept {
     let sent = call(gateway, id, key, op);
     let accept = promised(gateway, sent, content);
@@ -53,7 +53,7 @@ fn written(gateway: &mut Solo<Actor>, id: OpId, key: &str, op: Op, content: Cont
     accept
 }
 
-/// A gateway that has written version 8 of `k` in ballot 1, and keeps ballot 2.
+/// Returns a gateway that has written version 8 of `k` in ballot 1, and keeps ballot 2.
 fn keeping() -> Solo<Actor> {
     let mut gateway = started();
     assert_eq!(written(&mut gateway, nth(1), "k", put(), old(7)).rider, Some(own(2)));
@@ -212,7 +212,7 @@ fn a_content_is_not_kept_with_the_rider_of_another_lane() {
     assert!(is_prepare(&call(&mut gateway, nth(2), "k", put())));
 }
 
-/// A node that holds this of `k`.
+/// Starts a node with this register for the key `k`.
 fn node(timeouts: Timeouts, held: Option<Register>) -> Solo<Actor> {
     let mut store = MapStore::default();
     Node::init(&mut store, view(1));
@@ -222,7 +222,7 @@ fn node(timeouts: Timeouts, held: Option<Register>) -> Solo<Actor> {
     Solo::start(RingActor::Node(Node::new(2, timeouts)), 0, store)
 }
 
-/// The proposal of ballot 1, with this rider.
+/// Returns the proposal of ballot 1, with this piggybacked ballot.
 fn riding(rider: Option<Ballot>) -> Msg {
     let content = old(1).after(Some("new".into()), id(), Outcome::Done, 2);
     Msg::Accept(Accept { id: id(), key: "k".into(), ballot: own(1), content, rider })

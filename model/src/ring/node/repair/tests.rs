@@ -22,7 +22,7 @@ fn name(number: usize) -> kv::Key {
     kv::Key::from(format!("key:{number}").as_str())
 }
 
-/// A register that has promised a ballot, and accepted none.
+/// Returns a register that has promised a ballot, and accepted none.
 fn promise() -> Register {
     Register { promised: register(1, 0).promised, ..Register::missing(&Floors::default()) }
 }
@@ -31,7 +31,7 @@ fn cursor(key: &kv::Key) -> At {
     (position(key), key.clone())
 }
 
-/// So many keys, in the order of the circle.
+/// Returns `count` keys in ring order.
 fn names(count: usize) -> Vec<kv::Key> {
     let mut keys: Vec<_> = (0..count).map(name).collect();
     keys.sort_by_cached_key(cursor);
@@ -42,14 +42,14 @@ fn stable(nodes: usize) -> View {
     View::stable(1, Ring::of((0..nodes).map(Id::from)))
 }
 
-/// A key of which all nodes of a ring of four are replicas, except this one.
+/// Returns a key that all nodes of a ring of four replicate, except `node`.
 fn key_without(node: usize) -> kv::Key {
     let view = stable(4);
     let fits = |key: &kv::Key| !view.replicas(position(key)).contains(&Id::from(node));
     (0..100).map(name).find(fits).expect("a quarter of the keys fits")
 }
 
-/// A node that has started with these registers.
+/// Starts a node with these registers.
 fn start(id: usize, view: View, held: impl IntoIterator<Item = (kv::Key, Register)>) -> Solo<Ours> {
     let mut store = MapStore::default();
     Node::init(&mut store, view);
@@ -59,7 +59,7 @@ fn start(id: usize, view: View, held: impl IntoIterator<Item = (kv::Key, Registe
     Solo::start(RingActor::Node(Node::new(16, Timeouts::default())), id, store)
 }
 
-/// The registers of keys that were written once. The messages below speak of the same write.
+/// Returns the registers of keys that were written once. The message fixtures use the same write.
 fn written(keys: &[kv::Key]) -> impl Iterator<Item = (kv::Key, Register)> {
     keys.iter().map(|key| (key.clone(), register(1, BYTES)))
 }
@@ -112,14 +112,14 @@ fn held(node: &mut Solo<Ours>, key: &kv::Key) -> Register {
     state(node).register(position(key), key)
 }
 
-/// The slice that a node of a ring of two compares when its timer ends.
+/// Fires the repair timer of one of two nodes, and returns the slice that it compares.
 fn next_slice(node: &mut Solo<Ours>) -> Slice {
     let sent = node.fires(Timer::Repair);
     let [(_, Msg::Compare(compare))] = &sent[..] else { panic!("{sent:?}") };
     compare.slice.clone()
 }
 
-/// So many nodes that hold what `has` says.
+/// Starts a ring whose registers are given by `has(node, key)`.
 fn net(
     nodes: usize,
     keys: usize,
@@ -133,7 +133,7 @@ fn net(
     started.collect()
 }
 
-/// Lets a node compare and copy until it begins to rest; the number of messages, and the largest.
+/// Runs one repair round of a node. Returns the number of messages, and the size of the largest.
 fn round(net: &mut [Solo<Ours>], id: usize) -> (usize, usize) {
     let from = |src, sent: Sent<Ours>| sent.into_iter().map(move |(dst, msg)| (src, dst, msg));
     let (mut messages, mut largest) = (0, 0);
@@ -153,8 +153,8 @@ fn round(net: &mut [Solo<Ours>], id: usize) -> (usize, usize) {
     }
 }
 
-/// An answer ends early, and nothing in it was missed: as after a thousand registers below the
-/// floor. Then the rest of the slice is compared.
+/// An answer ends early and lists nothing to copy, as with a thousand registers below the floor.
+/// The rest of the slice must still be compared.
 #[test]
 fn a_part_without_anything_missed_does_not_end_the_slice() {
     let mut node = start(0, stable(2), []);
@@ -162,7 +162,7 @@ fn a_part_without_anything_missed_does_not_end_the_slice() {
     assert_eq!(sent, [(1, compare(&slice(Some(&name(1)), None), &[]))]);
 }
 
-/// A node that has missed everything, and one that has missed some of it, in a ring of ten.
+/// In a ring of ten, one node has missed all writes, and another some of them.
 #[test]
 fn a_round_brings_whatever_was_missed_in_bounded_parts_and_as_copies() {
     const KEYS: usize = 20_000;
