@@ -1,23 +1,22 @@
-//! The coordinators, which decide the sequence of views: the "master" of chain replication, made of
-//! one, three or five.
+//! The coordinators, which decide the sequence of views. One, three or five of them form the
+//! "master" of chain replication.
 //!
 //! A *view* says which actors serve in an *epoch*, and in which role. Coordinators decide one view
-//! an epoch, each by one instance of Paxos (Lamport, "Paxos Made Simple", 2001), whose acceptors
+//! per epoch, each by one instance of Paxos (Lamport, "Paxos Made Simple", 2001), whose acceptors
 //! are the coordinators that the view before it names. They also hear the members' heartbeats, and
-//! so suspect those that fall silent; and they grant *leases*, the right to answer reads. What a
-//! view is they do not know: a [`View`] says which successions it permits and which it would
-//! choose.
+//! so suspect those that fall silent; and they grant *leases*, the right to answer reads. They know
+//! no protocol: the [`View`] trait says which views may follow, and which to propose.
 //!
 //! | message | from → to | purpose |
 //! |---|---|---|
 //! | [`Heartbeat`](Msg::Heartbeat) / [`Lease`](Msg::Lease) | member ↔ coordinator | liveness, and the epoch that the member has installed; the right to answer reads |
 //! | [`Ask`](Msg::Ask) / [`Install`](Msg::Install) | any actor → coordinator; coordinator → any actor | the newest decided view |
-//! | [`Report`](Msg::Report) | member → coordinator | what bears on the next view |
+//! | [`Report`](Msg::Report) | member → coordinator | information for choosing the next view |
 //! | [`Prepare`](Msg::Prepare) / [`Promise`](Msg::Promise) | proposer ↔ acceptor | Paxos, phase 1 |
 //! | [`Accept`](Msg::Accept) / [`Accepted`](Msg::Accepted) | proposer ↔ acceptor | Paxos, phase 2 |
 //! | [`Unheard`](Msg::Unheard) | coordinator → coordinator | a member that was left out is still silent |
 //!
-//! # One view an epoch
+//! # One view per epoch
 //!
 //! - **Acceptors work on one epoch**, the one after the newest view that they know to be decided. A
 //!   `Prepare` for epoch e+1 carries the decided view e: an acceptor that did not know it installs
@@ -51,11 +50,11 @@
 //!   that member may be live;
 //! - once it has voted for such a view, it grants the member nothing: its vote is durable, and so
 //!   is that;
-//! - once it is asked to vote for such a view, it grants the member nothing either, for the member
-//!   may be alive, and its grants would never end, while some have voted already and nothing else
-//!   can be decided. This is for progress alone, so it is volatile, and over when no
-//!   proposer asks again. It is so for *each* view that is asked for: if only the newest counted,
-//!   no grant would end where two proposers each leave out a member that the other one hears;
+//! - once it is asked to vote for such a view, it grants the member nothing either. Otherwise a
+//!   live member's grants would never end, while others may have voted already, so that no other
+//!   view can be decided. This serves only progress, so it is not saved, and ends when no proposer
+//!   asks again. It applies to *each* proposed view: if only the newest counted, no grant would end
+//!   while two proposers each remove a member that the other still hears;
 //! - a coordinator that starts assumes that it granted every member a lease at that moment;
 //! - a coordinator that is behind grants nothing to a member that knows a newer view. On its way
 //!   there it may install a view without that member, and forgets the grant then.
@@ -64,31 +63,30 @@
 //! run out when it voted: *if a member holds a lease, then it is in every view from the one that it
 //! has installed to the newest decided one*. That sentence is all that reads need. It speaks of no
 //! particular epoch, so a lease outlives the installation of a view, and reads do not pause when
-//! another member is removed. (What that takes is that no grant ever answers another heartbeat than
-//! its own: numbers do not begin again within a start of the member, and starts are counted,
-//! durably, in `boot`; and that grants are remembered across epochs.)
+//! another member is removed. For that, grants are remembered across epochs, and each answers only
+//! its own heartbeat: a member's heartbeat numbers are unique within a start, and `boot` counts its
+//! starts durably.
 //!
 //! The assumption about clocks is the only one, and it is about *rates*: the member's timer, set
 //! first and for less, ends before the granter's, set later and for longer.
 //!
 //! # Copies
 //!
-//! A coordinator keeps a number of *copies*: it wishes for no view, and votes for none, that leaves
-//! members out so that fewer than these are left ([`View::keeps`]), whatever it suspects. Members
-//! that are gone may come back with their disks; a view without them would let what is acknowledged
-//! rest on one. An operator that knows that they will not may say so, and the view that follows
-//! says in turn how many suffice. The number is each coordinator's own: a majority of the same mind
-//! has its way, and no disagreement makes a lease unsafe.
+//! A coordinator neither proposes nor votes for a view that removes members and leaves fewer than
+//! its `min-copies` ([`View::keeps`]), whatever it suspects. Absent members may return with their
+//! disks, and a view without them would put acknowledged writes on too few disks. An operator who
+//! knows that they are lost can force their removal, and that view then says how many members
+//! suffice. Each coordinator has its own setting. A majority prevails, and no disagreement makes a
+//! lease unsafe.
 //!
-//! A vote cannot be taken back within its epoch, and a proposer that finds it has to propose it
-//! again. So a coordinator that keeps fewer copies than [is usual](Coordinator::usual) could stop
-//! all views: it votes for a view that the others refuse, and its vote is needed for a majority.
-//! For such a view, and for one that begins anew without any member, a proposer therefore votes
-//! *last*, when its own vote is the only one that a majority lacks. A coordinator whose number is
-//! lower by mistake then proposes in vain, and holds up no other. (Two of five coordinators that
-//! keep fewer may still hold up views while two of the other three are down: one of the two votes
-//! before the other. That is safe, and ends when one of those that are down is back. Nodes say
-//! whose files differ.)
+//! A vote cannot be withdrawn within its epoch, and a proposer that finds it has to propose it
+//! again. So a coordinator whose `min-copies` is below the [usual one](Coordinator::usual) could
+//! block all view changes, by voting for a view that the others refuse. For such a view, and for a
+//! re-bootstrap, a proposer therefore votes *last*, when only its own vote is missing from a
+//! majority. A misconfigured coordinator then proposes in vain, and blocks no other. (Two such
+//! coordinators of five can still block views while two of the other three are down, since one of
+//! them has to vote first. That is safe, and ends when one returns. Nodes report differences
+//! between their cluster files.)
 //!
 //! # Suspicion
 //!
@@ -96,14 +94,14 @@
 //! change for members that are dead, not for slow ones (after Dadgar, Phillips & Currey,
 //! "Lifeguard", 2018):
 //!
-//! - **After a false suspicion silence may last longer**, up to [eight times](Timeouts::doublings):
-//!   a member that was suspected, or left out, and is heard in the *same start* again, was alive.
-//!   It shrinks back, step by step, as heartbeats come in time.
+//! - **A false suspicion doubles the timeout**, up to [eight times](Timeouts::doublings) its
+//!   length. A suspicion was false if the member is heard again *without having restarted*. The
+//!   timeout shrinks again, step by step, while heartbeats arrive in time.
 //! - **Where most members are suspected at once**, a coordinator waits as long again before it
 //!   proposes: probably it was late itself. A process that was paused finds all its timers due
 //!   before it reads a message. A member that it hears then is no suspect any more.
 //!
-//! # Coming back
+//! # Rejoining
 //!
 //! One coordinator is enough to have a member left out: the others end their grants when a proposer
 //! insists. So where a link between two nodes stays cut, one of the two is left out. The other
@@ -111,22 +109,21 @@
 //! member that was left out stays out until *every live coordinator* hears it. So the members hear
 //! each other, and clients are served at each of them.
 //!
-//! - **A member that was left out is missed**, until it reports. A coordinator for which that takes
-//!   longer than a suspicion tells the others, [again and again](Msg::Unheard). What it says
-//!   counts once, and only if it follows the newest view.
-//! - **It has to wait**: a coordinator that is told so, and hears the member itself, passes over
-//!   [some of its reports](Timeouts::pause). So a coordinator that has died, or that the others do
-//!   not hear, keeps no node out for longer than a second; for less, where the member on its node
-//!   is suspected.
-//! - **One of the two nodes is enough.** The coordinator on the node that was left out does not
-//!   hear the other node's member either. But a third coordinator passes on what that node says. So
-//!   the node lives, and its member is no suspect: the third coordinator hears it, and judges.
-//!   Where both were left out all the same, the first of them comes in, and the other one waits.
-//! - **Unless it is needed**: a coordinator that hears fewer members than copies are to be kept
-//!   says nothing.
+//! - **A removed member is *missed*** until it sends a report. A coordinator that gets none within
+//!   the suspicion timeout tells the others [repeatedly](Msg::Unheard). Each notice counts once,
+//!   and only if its sender has the newest view.
+//! - **A missed member has to wait.** A coordinator that gets such a notice ignores [some of the
+//!   member's reports](Timeouts::pause). So a coordinator that has died or is cut off keeps a node
+//!   out for about a second at most, and for less once the member on its own node is suspected.
+//! - **Only one of the two nodes is removed.** The coordinator on the removed node does not hear
+//!   the other node's member either. But a third coordinator relays that node's notices, which
+//!   shows that it lives, and ends the suspicion. If both were removed anyway, the one with the
+//!   lower id rejoins, and the other waits.
+//! - **A needed member does not wait.** A coordinator that hears fewer members than `min-copies`
+//!   sends no notices.
 //!
-//! This changes what is wished for, and no vote: one that others refuse could not be taken back, as
-//! *Copies* tells.
+//! These rules affect only proposals, never votes: a vote that others refuse to join could not be
+//! withdrawn (see *Copies*).
 //!
 //! # Giving up
 //!
@@ -191,7 +188,7 @@ use std::marker::PhantomData;
 // Names of earlier releases.
 pub use self::SuspicionBackoff as Doubt;
 
-/// A coordinator, as a value: what it is configured with. Its state is a [`CoordinatorState`].
+/// The configuration of a coordinator actor. Its state is a [`CoordinatorState`].
 #[derive(Clone, Debug)]
 pub struct Coordinator<V, S, M = Intact> {
     followers: Vec<Id>,
@@ -207,50 +204,50 @@ pub struct Coordinator<V, S, M = Intact> {
 
 impl_keeps!(Coordinator<V, S, M>, rules);
 
-/// What a coordinator knows.
+/// The state of a coordinator.
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub struct CoordinatorState<V, R, S> {
-    /// All that survives a crash. Invariant: equal to what was last saved, after every handler.
+    /// The durable state. Invariant: equal to what was last saved, after every handler.
     pub store: S,
-    /// Mirrors [`Key::Decided`]: the newest view that it knows to be decided. Invariant: its epoch
-    /// never goes back.
+    /// The newest view known to be decided. Mirrors [`Key::Decided`]. Invariant: its epoch never
+    /// decreases.
     pub decided: V,
-    /// Mirrors [`Key::Vote`], for the epoch after `decided`: it takes part in no ballot below this
-    /// one. Invariant: within an epoch, never goes back.
+    /// The highest ballot promised for the epoch after `decided`. Mirrors [`Key::Vote`]. Invariant:
+    /// never decreases within an epoch.
     pub promised: Option<Ballot>,
-    /// Mirrors [`Key::Vote`]: the newest vote, in the epoch after `decided`. Invariants: not above
-    /// `promised`; a member that it leaves out is granted nothing.
+    /// The newest vote for the epoch after `decided`. Mirrors [`Key::Vote`]. Invariants: its ballot
+    /// is not above `promised`, and a member that its view removes gets no grants.
     pub accepted: Option<(Ballot, V)>,
-    /// What it proposes itself, if anything.
+    /// This coordinator's own proposal in progress, if any.
     pub proposal: Option<Proposal<V>>,
-    /// The members that it has not heard from for too long.
+    /// The members whose heartbeats are overdue.
     pub suspects: BTreeSet<Id>,
-    /// What members have reported since the newest view, each one's newest.
+    /// Each sender's newest report that is still relevant to the next view.
     pub reports: BTreeMap<Id, R>,
-    /// Those that were to become members and fell silent: how often in a row, and how many more of
-    /// their reports to pass over before they are heeded again.
+    /// For each learner that was dropped: the number of consecutive failures, and the number of its
+    /// reports that are still to be ignored.
     pub failed: BTreeMap<Id, (u32, u32)>,
-    /// Those that were left out and are not heard since: by which coordinator, and how many of
-    /// their reports were passed over since it last said so. None where [`Timeouts::pause`] is 0.
+    /// For each removed member that is still silent: the coordinator that does not hear it, and the
+    /// number of its reports ignored since that one's last notice. Empty if [`Timeouts::pause`] is
+    /// 0.
     pub unheard: BTreeMap<Id, (Id, u32)>,
-    /// The newest [`Unheard`](Msg::Unheard) of each coordinator, its own too: an older one is
-    /// history. Volatile, for a coordinator that has started misses a member only from a later
-    /// epoch on.
+    /// The newest [`Unheard`](Msg::Unheard) notice of each coordinator, including this one, to
+    /// recognize duplicates. It is not saved, because a restarted coordinator sends notices only
+    /// from a later epoch on.
     pub said: BTreeMap<Id, msg::Unheard>,
-    /// The newest heartbeat of each member, by its start and number.
+    /// The `boot` and the number of each member's newest heartbeat.
     pub heard: BTreeMap<Id, (u32, u64)>,
-    /// Those that it granted leases to since it started, or assumes to have granted; true while a
-    /// grant may be live, false once its own timer for the newest one has ended.
+    /// The members that were granted a lease, or are assumed to have been. The value is true until
+    /// the timer of the newest grant has fired.
     pub leases: BTreeMap<Id, bool>,
-    /// The views that it was asked to vote for and could not yet, in the epoch after `decided`,
-    /// until no proposer insists. A member that one of them leaves out is granted nothing: the
-    /// grants of a member that lives would never end, and where others have voted for the view
-    /// already, nothing else can be decided.
+    /// Proposed views whose vote waits for grants to expire, kept until no proposer asks any more.
+    /// A member that one of them removes gets no new grants. Otherwise a live member's grants would
+    /// never end, while others' votes may already rule out every other view.
     pub withheld: BTreeSet<V>,
-    /// How far it doubts its own suspicions.
+    /// The backoff that lengthens the suspicion timeout after false suspicions.
     pub doubt: SuspicionBackoff,
-    /// Whether parts of the data have no majority as far as it was told, and it is configured
-    /// to give up nodes that are gone, after a while.
+    /// Whether some keys are reported to have no majority. Always false unless
+    /// [`Timeouts::give_up`] is set.
     pub unserved: bool,
 }
 
@@ -259,16 +256,16 @@ pub struct CoordinatorState<V, R, S> {
 pub enum Key {
     /// The newest decided view; holds a [`Row::Decided`].
     Decided,
-    /// Promise and vote for the epoch after it; holds a [`Row::Vote`].
+    /// The promise and the vote for the next epoch; holds a [`Row::Vote`].
     Vote,
 }
 
 /// The rows of a coordinator's store.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Row<V> {
-    /// At [`Key::Decided`].
+    /// The newest decided view, at [`Key::Decided`].
     Decided(V),
-    /// At [`Key::Vote`].
+    /// The acceptor's state for the next epoch, at [`Key::Vote`].
     Vote {
         /// The highest ballot promised.
         promised: Ballot,
@@ -277,24 +274,24 @@ pub enum Row<V> {
     },
 }
 
-/// The state of a coordinator of these views with this store.
+/// The state of a coordinator with the view type `V` and the store `S`.
 pub type StateOf<V, S> = CoordinatorState<V, <V as View>::Report, S>;
 
 impl<V: View, S: Store<Key, Row<V>>> Coordinator<V, S> {
-    /// A coordinator that tells decided views to members, other coordinators and these `followers`,
-    /// the gateways. Which the coordinators are is in the views.
+    /// Creates a coordinator. It announces decided views to their members and coordinators, and to
+    /// `followers`, which are the gateways.
     pub fn new(followers: Vec<Id>, timeouts: Timeouts) -> Self {
         Self::with(followers, timeouts, Intact)
     }
 
-    /// Fills a new store, once in its life, with the view that the cluster begins with.
+    /// Initializes a new store with the cluster's first view. Call this only once for a store.
     pub fn init(store: &mut S, first: V) {
         store.put(Key::Decided, Row::Decided(first));
     }
 }
 
 impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
-    /// A coordinator that has these mechanisms.
+    /// Creates a coordinator with the given mechanisms, of which a mutant lacks one.
     pub fn with(followers: Vec<Id>, timeouts: Timeouts, mechanisms: M) -> Self {
         Coordinator {
             followers,
@@ -309,27 +306,28 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
     }
 
-    /// The same, keeping at least so many copies: it wishes for no view that leaves fewer members,
-    /// and votes for none.
+    /// Sets `min-copies`. The coordinator neither proposes nor votes for a removal that leaves
+    /// fewer members.
     pub fn copies(mut self, copies: usize) -> Self {
         self.copies = copies;
         self
     }
 
-    /// The same, where the others are taken to keep so many copies, unless they were told
-    /// otherwise: what leaves fewer is voted for last by its proposer.
+    /// Sets the `min-copies` that other coordinators are assumed to have. A proposer votes last for
+    /// a view that leaves fewer members, since the others may refuse it.
     pub fn usual(mut self, copies: usize) -> Self {
         self.usual = copies;
         self
     }
 
-    /// The same, on the node of this replica: where one of the two lives, the other one does.
+    /// Names the replica on the same node. Others take this coordinator's notices as a sign that
+    /// the replica is alive.
     pub fn beside(mut self, replica: Id) -> Self {
         self.beside = Some(replica);
         self
     }
 
-    /// How many copies it keeps.
+    /// Returns the configured `min-copies`.
     pub fn copies_bound(&self) -> usize {
         self.copies
     }
@@ -414,7 +412,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     ) {
         match timer {
             Timer::Suspect(_) | Timer::GiveUp | Timer::Drive if self.is_standby(id, state) => {}
-            // It was left out.
+            // The member has already been removed.
             Timer::Suspect(member) if !state.decided.members().contains(member) => {
                 if self.timeouts.pause > 0 {
                     self.miss(id, state.to_mut(), *member, out);
@@ -423,7 +421,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             Timer::Suspect(member) => {
                 let state = state.to_mut();
                 state.suspects.insert(*member);
-                // No node waits for a coordinator that is gone.
+                // The coordinator on the suspect's node is probably down too, so drop its notices.
                 let beside = |by: Id| state.said.get(&by).and_then(|notice| notice.beside);
                 state.unheard.retain(|_, (by, _)| beside(*by) != Some(*member));
                 if self.desired_view(state).is_some() {
@@ -448,13 +446,13 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
                 } else if state.proposal.is_some() || !state.withheld.is_empty() {
                     let state = state.to_mut();
                     state.proposal = None;
-                    state.withheld.clear(); // no proposer insists
+                    state.withheld.clear(); // no proposer has asked again
                 }
             }
         }
     }
 
-    /// Tells the other coordinators.
+    /// Sends a message to the other coordinators of `view`.
     fn broadcast(&self, id: Id, view: &V, msg: MsgOf<V>, out: &mut Out<Self>) {
         let others = view.coordinators().iter().filter(|other| **other != id);
         out.broadcast(others, &msg);
@@ -466,7 +464,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Release for Coordinator<V, S
 impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Actor for Coordinator<V, S, M> {
     type Msg = MsgOf<V>;
     type Timer = Timer;
-    /// `None` when it has no store, and refuses to run.
+    /// The state is `None` if the coordinator has no store, and so refuses to run.
     type State = Option<StateOf<V, S>>;
     type Storage = S;
     type Random = ();

@@ -5,10 +5,11 @@
 //! writes and the replies, are replicated. On a ring a batch works on a single key.
 //!
 //! The simpler request is one operation on one key, which [`Op::apply`] specifies. Many models and
-//! programs that embed the actors send these. Replicas call `apply` when an operation commits, and
-//! the linearizability checker calls it to judge what clients saw. Linearizability is local
-//! (Herlihy & Wing, "Linearizability: A Correctness Condition for Concurrent Objects", TOPLAS 1990,
-//! section 3.2), so histories of operations are checked key by key.
+//! programs that embed the actors send these. A ring's node sends them only to rewrite, list and
+//! flush keys. A chain's replicas call `apply` when an operation commits, a ring's gateway when it
+//! proposes one, and the linearizability checker to judge what clients saw. Linearizability is
+//! local (Herlihy & Wing, "Linearizability: A Correctness Condition for Concurrent Objects", TOPLAS
+//! 1990, section 3.2), so histories of operations are checked key by key.
 //!
 //! Both kinds travel as an [`Op`]: see [`Op::of_batch`] and [`Op::batch`].
 
@@ -40,7 +41,7 @@ pub struct Key {
     bytes: Bytes,
 }
 
-/// Which rows a key is among. Operations know the first table only.
+/// The namespace of a key. Operations on one key use only [`Table::Plain`].
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Table {
@@ -81,16 +82,16 @@ pub enum Op {
     Delete,
     /// Writes `new` only if the key's value is `expected`.
     CompareAndSwap {
-        /// What the key must hold for the write to happen.
+        /// The value that the key must hold for the write to happen.
         expected: Value,
-        /// What it holds afterwards.
+        /// The value to write.
         new: Value,
     },
     /// Adds to the value, a decimal integer; an absent key counts as 0.
     Increment(i64),
 }
 
-/// What became of an operation, as its client is told.
+/// The result of an operation, as its client sees it.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Outcome {
     /// A [`Op::Get`] found this value.
@@ -121,8 +122,8 @@ pub enum Refusal {
     Overflow,
     /// The key is longer than [`MAX_KEY_BYTES`] or the value than [`MAX_VALUE_BYTES`].
     TooLarge,
-    /// The deadline passed before anything could happen: of a read, of a write that found no room
-    /// or turn in time, or of one that a ring had not proposed. Nothing about it is unknown.
+    /// The operation timed out, and certainly had no effect: it is a read, or a write that was
+    /// never sent to a chain or proposed on a ring.
     Unavailable,
 }
 
@@ -134,16 +135,17 @@ pub enum Refusal {
 pub struct OpId {
     /// The gateway that the operation came in through, where its reply goes.
     pub gateway: Id,
-    /// Which start of that gateway it was; grows durably with each.
+    /// Number of the gateway's start, which it counts durably.
     pub incarnation: u32,
-    /// The lane of that gateway.
+    /// The gateway's request slot that holds the operation.
     pub lane: u32,
     /// The operation's number in its lane.
     pub seq: u64,
 }
 
 impl Op {
-    /// The sequential specification: the key's next value, and the operation's outcome.
+    /// Returns the key's next value and the operation's outcome. This is the sequential
+    /// specification of operations on one key; it does not execute batches.
     pub fn apply(&self, current: Option<&Value>) -> (Option<Value>, Outcome) {
         use Outcome::{Done, Number, Refused};
         let unchanged = |refusal| (current.cloned(), Refused(refusal));
@@ -171,7 +173,7 @@ impl Op {
         }
     }
 
-    /// Whether the operation changes nothing, whatever the key holds.
+    /// Tells whether the operation changes nothing, whatever the key holds.
     pub fn is_read(&self) -> bool {
         match self {
             Op::Get => true,
@@ -184,7 +186,7 @@ impl Op {
         }
     }
 
-    /// The values that it carries: what it writes, and what it expects to find.
+    /// Returns the value that the operation writes, and the value that it expects to find.
     pub fn values(&self) -> [Option<&Value>; 2] {
         match self {
             Op::Put(new) | Op::Create(new) | Op::Update(new) => [Some(new), None],
@@ -193,14 +195,13 @@ impl Op {
         }
     }
 
-    /// How many bytes of values it carries.
+    /// Returns the size in bytes of the operation's values, or of its batch.
     pub fn bytes(&self) -> usize {
         let plain = || self.values().into_iter().flatten().map(|value| value.len()).sum();
         self.payload().map_or_else(plain, Payload::bytes)
     }
 
-    /// Refuses what no store takes: keys and values beyond the limits, and what is no operation on
-    /// a client's key.
+    /// Checks that this is a plain operation on a plain key, and within the size limits.
     ///
     /// # Errors
     /// [`Refusal::TooLarge`].
@@ -217,17 +218,17 @@ impl Op {
 }
 
 impl Key {
-    /// The key of a row in a table. The bytes are not copied.
+    /// Creates a key in a table, without copying the bytes.
     pub fn of(table: Table, bytes: Arc<[u8]>) -> Self {
         Key { table, bytes: Bytes(bytes) }
     }
 
-    /// Its table.
+    /// Returns the key's table.
     pub fn table(&self) -> Table {
         self.table
     }
 
-    /// Its bytes, which are not copied.
+    /// Returns the key's bytes, without copying them.
     pub fn into_shared(self) -> Arc<[u8]> {
         self.bytes.0
     }
@@ -236,19 +237,19 @@ impl Key {
         self.table == Table::Plain
     }
 
-    /// Whether its row counts as a client's key.
+    /// Tells whether this key's row counts towards the number of client keys.
     pub(crate) fn is_counted(&self) -> bool {
         self.table != Table::Parts
     }
 }
 
 impl Value {
-    /// A value of these bytes, which are not copied.
+    /// Creates a value, without copying the bytes.
     pub fn of(bytes: Arc<[u8]>) -> Self {
         Value(Content::Bytes(Bytes(bytes)))
     }
 
-    /// Its bytes, which are not copied.
+    /// Returns the value's bytes, without copying them.
     pub fn into_shared(self) -> Arc<[u8]> {
         match self.0 {
             Content::Bytes(bytes) => bytes.0,
@@ -258,8 +259,8 @@ impl Value {
         }
     }
 
-    /// The decimal integer that this value spells, as Redis reads it: an optional minus sign and
-    /// digits, no white space, no plus sign, no leading zeros.
+    /// Parses the value as a decimal integer, as Redis does: an optional minus sign and digits, no
+    /// white space, no plus sign, no leading zeros.
     pub fn as_number(&self) -> Option<i64> {
         let number: i64 = std::str::from_utf8(self).ok()?.parse().ok()?;
         (number.to_string().as_bytes() == &**self).then_some(number)
@@ -273,7 +274,7 @@ impl From<i64> for Value {
 }
 
 impl Debug for OpId {
-    /// `gateway.incarnation/lane#seq`, short enough for sequence diagrams.
+    /// Prints `gateway.incarnation/lane#seq`, short enough for sequence diagrams.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let OpId { gateway, incarnation, lane, seq } = self;
         write!(f, "{}.{incarnation}/{lane}#{seq}", usize::from(*gateway))

@@ -1,19 +1,18 @@
-//! Actors inside the actors of a system.
+//! Helpers for embedding one actor in a protocol's actor enum.
 //!
-//! An interpreter runs many actors of one type, so each system joins its kinds of actors in an
-//! enum, and their states in another. The coordinator is the same in every system, and a member
-//! knows of none: their messages, timers and rows are variants of the system's.
+//! An interpreter runs many actors of one type, so each protocol joins its actors in one enum, and
+//! their states in another. The coordinator and the failure detector know no protocol, so their
+//! messages, timers and rows are wrapped in variants of the protocol's types.
 
 use stateright::actor::{Actor, Command, Out};
 use std::borrow::Cow;
 
-/// A coordinator's store, or a member's, inside that of a system's actor: its keys and rows are
-/// variants of the system's.
+/// An adapter that lets a coordinator or a failure detector use a protocol's store, by wrapping its
+/// keys and rows in the protocol's variants.
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub struct Nested<S>(pub S);
 
-/// Makes an inner actor's commands those of the actor around it. (The inner one chooses nothing at
-/// random.)
+/// Converts an inner actor's commands into the outer actor's. Inner actors make no random choices.
 pub(crate) fn lift<A: Actor, B: Actor>(
     nested: Out<A>,
     out: &mut Out<B>,
@@ -32,8 +31,8 @@ pub(crate) fn lift<A: Actor, B: Actor>(
     }
 }
 
-/// Handles something with an actor's state; an actor that does not run has none, and handles
-/// nothing. A borrowed state that is not changed stays borrowed, and an owned one is not copied.
+/// Runs `handle` on an actor's state, unless that is `None` because the actor is stopped. A
+/// borrowed state that is not changed stays borrowed, and an owned one is not copied.
 pub(crate) fn with_some<T: Clone>(
     state: &mut Cow<'_, Option<T>>,
     handle: impl FnOnce(&mut Cow<'_, T>),
@@ -56,11 +55,11 @@ pub(crate) fn with_some<T: Clone>(
     }
 }
 
-/// Runs `$call` with the part of the state that belongs to the actor, and puts it back; a part that
-/// was borrowed and not changed leaves the whole borrowed. An actor that is stopped does nothing.
+/// Runs `$call` on the state inside one variant of a state enum, or does nothing for another
+/// variant. A borrowed state that is not changed stays borrowed.
 ///
-/// A running actor's state is owned, and some hundred bytes long. It goes out and back for each
-/// message, so nothing here moves it more often than that takes.
+/// In a node the state is owned, and some hundred bytes long. It is moved out and back for each
+/// message, so this avoids any further move.
 macro_rules! with_part {
     ($state:ident, $whole:ident :: $variant:ident, |$part:ident| $call:expr) => {
         match $state {
@@ -90,8 +89,8 @@ macro_rules! with_part {
     };
 }
 
-/// Makes [`Nested`] a store of these inner keys and rows inside a store of the outer ones, where
-/// both are in these variants.
+/// Implements `Store` of the inner key and row types for [`Nested`], given the outer variants that
+/// wrap them.
 macro_rules! nested_store {
     ($inner_key:ty, $inner_row:ty, $key:ident :: $keys:ident, $row:ident :: $rows:ident) => {
         impl<S: Store<$key, $row>> Store<$inner_key, $inner_row> for Nested<S> {

@@ -1,4 +1,4 @@
-//! Which messages can never matter again.
+//! Pruning of messages that can never have an effect again.
 //!
 //! The checker's network never uses a message up: whatever was sent may be delivered at any later
 //! time, any number of times. That covers loss, delay, reordering and duplication at once, and it
@@ -10,12 +10,12 @@ use stateright::actor::{Actor, Id};
 
 /// An actor that knows which messages are obsolete. By default none is: models are larger then.
 pub trait Prune: Actor {
-    /// Whether delivering `msg` from `src` to this actor is a no-op in `state`, and in every state
-    /// that can follow it, across crashes.
+    /// Tells whether delivering `msg` from `src` to this actor is a no-op in `state`, and in every
+    /// state that can follow it, across crashes.
     ///
     /// It may look at the receiver's own state and at the message, never at another actor's state.
-    /// It must answer `false` for a state in which the actor is down. The checker holds it to its
-    /// word: it asserts the no-op, and compares pruned with unpruned runs.
+    /// It must answer `false` for a state in which the actor is down. The checker verifies the
+    /// answers: it asserts the no-op, and compares pruned with unpruned runs.
     fn is_obsolete(&self, _id: Id, _state: &Self::State, _src: Id, _msg: &Self::Msg) -> bool {
         false
     }

@@ -1,11 +1,11 @@
-//! When a message leaves its actor, which steps wait for the disk, and which timers for company.
+//! Rules for which messages and steps wait for the disk, and which timers may be coalesced.
 //!
-//! An actor saves and sends in one step, and the disk takes its time. The rule is *persist, then
-//! speak*: a message leaves when all saves of its actor are durable, up to the step that sent it.
-//! So no crash takes back what other actors have heard. By default it holds for every message.
+//! An actor saves and sends in one step, but a sync takes time. The default rule is *persist, then
+//! send*: a message leaves once all of its actor's saves up to that step are durable. So no crash
+//! undoes what other actors have been told.
 //!
-//! - A message *leaves at once* if a crash can take back nothing of what it tells, or if its
-//!   receiver can live with that.
+//! - A message may *leave at once* if no crash can make it false, or if its receiver tolerates
+//!   that.
 //! - A message of an actor **to itself** waits like any other. So when it arrives, the actor knows
 //!   that what it has saved is durable, and messages that tell of that may leave at once.
 //! - A step that changes the actor's role (a start, the install of a view) is a *barrier*. All
@@ -16,50 +16,52 @@
 //! all messages to itself while it lives, in order, except those that a later one
 //! [covers](Release::is_covered).
 //!
-//! A timer is set for a range of moments, and may fire at any of them. To a model they are all the
-//! same. To a process each moment in which it wakes up costs something. So a timer may *wait for
-//! company*: it fires when its process is awake anyway. Other timers fire at random moments, since
-//! rivals that begin together again and again would stop each other.
+//! A timer is set for a range of times, and may fire at any of them. Each wake-up costs a process
+//! CPU time, so a timer may be coalesced (it *waits for company*): it fires when the process is
+//! awake anyway. Other timers fire at random times, since rivals that always retry together would
+//! block each other.
 
 use stateright::actor::{Actor, Command, Id, Out};
 
 /// An actor that says which of its messages wait for the disk. By default, all do.
 pub trait Release: Actor {
-    /// Whether a message leaves at once, before the saves of the step that puts it out, and of
-    /// those before, are durable.
+    /// Tells whether a message may be sent before the saves of its own and earlier steps are
+    /// synced.
     fn leaves_at_once(&self, _src: Id, _dst: Id, _msg: &Self::Msg) -> bool {
         false
     }
 
-    /// Whether to receive this message is a barrier.
+    /// Tells whether the step that handles this message is a barrier: the store is synced both
+    /// before and after it.
     fn is_barrier(&self, _msg: &Self::Msg) -> bool {
         false
     }
 
-    /// Whether an earlier message may be left out because a later one, from the same actor to the
-    /// same receiver, leaves with it and says as much. This also holds for messages to itself.
+    /// Tells whether a later message makes an earlier one redundant, if both leave together for the
+    /// same receiver. This also applies to an actor's messages to itself.
     fn is_covered(&self, _earlier: &Self::Msg, _later: &Self::Msg) -> bool {
         false
     }
 
-    /// Whether a timer waits for company. Then it fires at the beginning of its range where much
-    /// happens, and together with the timers of other nodes where little does.
+    /// Tells whether a timer may be coalesced. It then fires at the start of its range on a busy
+    /// node, and together with other nodes' timers on an idle one.
     fn waits_for_company(&self, _timer: &Self::Timer) -> bool {
         false
     }
 
-    /// Whether to start is a barrier. It is, but for a mutant.
+    /// Tells whether the actor's start is synced before anything else happens. Only a mutant says
+    /// no.
     fn starts_durably(&self) -> bool {
         true
     }
 }
 
-/// The commands of one step, without each message that a later one of them
+/// Returns the commands of one step, without each message that a later one of them
 /// [covers](Release::is_covered).
 ///
-/// Models and simulations carry out these. A runtime leaves the same messages out each time that
-/// the step is taken, so one that is left out wrongly is never heard, however often it is said. (A
-/// message that is covered by one of a later step is lost once, as any message may be.)
+/// Models and simulations execute this result. A runtime omits the same messages each time that the
+/// step is repeated, so a wrongly omitted message would never arrive. (A message that one of a
+/// later step covers is lost only once, as any message may be.)
 pub fn uncovered<A: Release>(actor: &A, out: Out<A>) -> Out<A> {
     let is_left_out = |place: usize| {
         let Command::Send(dst, earlier) = &out[place] else { return false };

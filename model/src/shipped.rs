@@ -33,7 +33,7 @@ pub enum Feature {
     Complaints,
     /// Chain: waits double after a retransmission, and after a false suspicion.
     Backoff,
-    /// Ring: an `Accept` carries the next ballot, so the next write takes one round.
+    /// Ring: an `Accept` piggybacks the next ballot, so the next write takes one round.
     Riders,
     /// Ring: tombstones are purged.
     Sweeps,
@@ -44,7 +44,7 @@ pub enum Feature {
 }
 
 impl Feature {
-    /// Those of a chain.
+    /// The features of a chain.
     pub const OF_CHAIN: &[Feature] = &[
         Feature::Deadlines,
         Feature::RejoinDelay,
@@ -56,7 +56,7 @@ impl Feature {
         Feature::Backoff,
     ];
 
-    /// Those of a ring.
+    /// The features of a ring.
     pub const OF_RING: &[Feature] = &[
         Feature::Deadlines,
         Feature::RejoinDelay,
@@ -66,7 +66,7 @@ impl Feature {
         Feature::Rewrites,
     ];
 
-    /// What `chainring check --list` calls it.
+    /// Returns the name that `chainring check --list` prints.
     pub fn name(self) -> &'static str {
         match self {
             Feature::Deadlines => "deadlines",
@@ -98,7 +98,8 @@ pub struct ChainActors<M> {
 }
 
 impl<M: Mechanisms> ChainActors<M> {
-    /// With the settings of a cluster file: `min-copies` and `retain-bytes`.
+    /// Creates a builder with all features on, and a cluster file's `min-copies` and
+    /// `retain-bytes`.
     pub fn new(
         timeouts: chain::Timeouts,
         copies: usize,
@@ -118,12 +119,12 @@ impl<M: Mechanisms> ChainActors<M> {
         }
     }
 
-    /// The same, with replicas that execute batches by this machine.
+    /// Sets the machine with which replicas execute batches.
     pub fn executing(self, machine: &'static dyn Machine) -> Self {
         ChainActors { machine: Some(machine), ..self }
     }
 
-    /// The same, with a feature switched off.
+    /// Switches a feature off.
     pub fn without(mut self, feature: Feature) -> Self {
         match feature {
             Feature::Deadlines => self.timeouts.deadline = None,
@@ -141,7 +142,7 @@ impl<M: Mechanisms> ChainActors<M> {
         self
     }
 
-    /// The features that are off, by `without` or by a setting.
+    /// Returns the features that are off, by `without` or by a setting.
     pub fn switched_off(&self) -> Vec<Feature> {
         let chain::Timeouts { deadline, unheard, resend_doublings, views, .. } = &self.timeouts;
         let is_off = |feature: &Feature| match feature {
@@ -158,7 +159,7 @@ impl<M: Mechanisms> ChainActors<M> {
         Feature::OF_CHAIN.iter().copied().filter(is_off).collect()
     }
 
-    /// A replica.
+    /// Builds a replica.
     pub fn replica<S: Store<chain::Key, chain::Row>>(&self) -> Replica<S, M> {
         let replica = Replica::with(self.timeouts.clone(), self.mechanisms.clone());
         let replica = replica.copies(self.copies).retaining(self.retain_bytes);
@@ -167,7 +168,7 @@ impl<M: Mechanisms> ChainActors<M> {
         if self.probes { replica.probing() } else { replica }
     }
 
-    /// A gateway that begins in `view`, and reads from the `nearest` replica.
+    /// Builds a gateway that begins in `view`, and reads from the `nearest` replica.
     pub fn gateway<S: Store<chain::Key, chain::Row>>(
         &self,
         client: Id,
@@ -178,8 +179,8 @@ impl<M: Mechanisms> ChainActors<M> {
         chain::Gateway::with(client, nearest, view, timeouts, mechanisms).copies(self.copies)
     }
 
-    /// A coordinator on the node of `replica`. It tells views to these gateways, and takes the
-    /// other coordinators to keep `usual` copies.
+    /// Builds a coordinator for the node of `replica`. It announces views to `gateways`, and
+    /// assumes that the other coordinators' `min-copies` is `usual`.
     pub fn coordinator<S: Store<chain::Key, chain::Row>>(
         &self,
         gateways: Vec<Id>,
@@ -203,17 +204,17 @@ pub struct RingActors<M> {
 }
 
 impl<M: Mechanisms> RingActors<M> {
-    /// With registers that remember so many `recent` operations.
+    /// Creates a builder with all features on. Registers remember `recent` operations.
     pub fn new(timeouts: ring::Timeouts, recent: usize, mechanisms: M) -> Self {
         RingActors { timeouts, recent, attempts: None, rewrites: true, mechanisms }
     }
 
-    /// The same, with gateways that make at most so many attempts of an operation.
+    /// Limits the number of ballots that a gateway tries for one operation.
     pub fn attempts(self, attempts: u32) -> Self {
         RingActors { attempts: Some(attempts), ..self }
     }
 
-    /// The same, with a feature switched off.
+    /// Switches a feature off.
     pub fn without(mut self, feature: Feature) -> Self {
         match feature {
             Feature::Deadlines => self.timeouts.deadline = None,
@@ -232,7 +233,7 @@ impl<M: Mechanisms> RingActors<M> {
         self
     }
 
-    /// The features that are off, by `without` or by a setting.
+    /// Returns the features that are off, by `without` or by a setting.
     pub fn switched_off(&self) -> Vec<Feature> {
         let is_off = |feature: &Feature| match feature {
             Feature::Deadlines => self.timeouts.deadline.is_none(),
@@ -251,19 +252,20 @@ impl<M: Mechanisms> RingActors<M> {
         Feature::OF_RING.iter().copied().filter(is_off).collect()
     }
 
-    /// A node. `client` is the one in its process, which writes keys again for it.
+    /// Builds a replica. `client` runs in the same process, and rewrites keys for it.
     pub fn node<S: Store<ring::Key, ring::Row>>(&self, client: Option<Id>) -> Node<S, M> {
         let node = Node::with(self.recent, self.timeouts.clone(), self.mechanisms.clone());
         client.into_iter().filter(|_| self.rewrites).fold(node, Node::rewriting)
     }
 
-    /// A gateway of these clients.
+    /// Builds a gateway for these clients.
     pub fn gateway<S: Store<ring::Key, ring::Row>>(&self, clients: Vec<Id>) -> ring::Gateway<S, M> {
         let (timeouts, mechanisms) = (self.timeouts.clone(), self.mechanisms.clone());
         ring::Gateway::with(clients, self.recent, self.attempts, timeouts, mechanisms)
     }
 
-    /// A coordinator that tells views to these gateways, and gives lost nodes up after so long.
+    /// Builds a coordinator that announces views to `gateways`. It consents to force-removing nodes
+    /// when keys have lacked a majority for the time `give_up`.
     pub fn coordinator<S: Store<ring::Key, ring::Row>>(
         &self,
         gateways: Vec<Id>,
@@ -280,7 +282,7 @@ mod tests {
     use crate::mechanism::Intact;
     use crate::store::MapStore;
 
-    /// The actors say all of their settings when they are printed.
+    /// An actor's `Debug` output shows all its settings, so the test compares that.
     #[test]
     fn each_feature_of_a_chain_is_on_until_it_is_switched_off() {
         type Disk = MapStore<chain::Key, chain::Row>;

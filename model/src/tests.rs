@@ -1,5 +1,4 @@
-//! One actor by itself, for the unit tests of all protocols: a test tells it events, and reads what
-//! it does.
+//! A harness for unit tests, which delivers events to one actor and returns its messages.
 
 use stateright::actor::{Actor, Command, Id, Out};
 use std::borrow::Cow;
@@ -11,17 +10,17 @@ pub(crate) struct Solo<A: Actor> {
     pub actor: A,
     pub id: Id,
     pub state: A::State,
-    /// What it has saved last.
+    /// The store as last saved.
     pub disk: Option<A::Storage>,
     /// The timers that are set, each with its duration.
     timers: Vec<(A::Timer, Range<Duration>)>,
 }
 
-/// The messages of a step, each behind the number of its receiver.
+/// The messages of a step, each with its receiver's id.
 pub(crate) type Sent<A> = Vec<(usize, <A as Actor>::Msg)>;
 
 impl<A: Actor> Solo<A> {
-    /// Starts an actor of this number from this store.
+    /// Starts an actor with this id from this store.
     pub fn start(actor: A, id: usize, store: A::Storage) -> Self {
         let (id, disk, mut out) = (Id::from(id), Some(store), Out::new());
         let state = actor.on_start(id, &disk, &mut out);
@@ -30,7 +29,7 @@ impl<A: Actor> Solo<A> {
         solo
     }
 
-    /// The actor crashes, and starts with what it has saved.
+    /// Crashes the actor, and restarts it from its saved store.
     pub fn restart(&mut self) -> Sent<A> {
         let mut out = Out::new();
         self.timers.clear();
@@ -38,7 +37,7 @@ impl<A: Actor> Solo<A> {
         self.perform(out)
     }
 
-    /// The actor receives a message from the actor of this number.
+    /// Delivers a message from `src`, and returns the messages that the actor sends.
     pub fn hears(&mut self, src: usize, msg: A::Msg) -> Sent<A> {
         let (mut state, mut out) = (Cow::Borrowed(&self.state), Out::new());
         self.actor.on_msg(self.id, &mut state, Id::from(src), msg, &mut out);
@@ -46,14 +45,14 @@ impl<A: Actor> Solo<A> {
         self.perform(out)
     }
 
-    /// Whether the actor would do nothing at all about a message.
+    /// Tells whether a message would cause no change of state and no output.
     pub fn ignores(&self, src: usize, msg: A::Msg) -> bool {
         let (mut state, mut out) = (Cow::Borrowed(&self.state), Out::new());
         self.actor.on_msg(self.id, &mut state, Id::from(src), msg, &mut out);
         *state == self.state && out.is_empty()
     }
 
-    /// A timer ends. It has to be set.
+    /// Fires a timer, which must be set.
     #[track_caller]
     pub fn fires(&mut self, timer: A::Timer) -> Sent<A> {
         assert!(self.timer(&timer).is_some(), "{timer:?} is not among {:?}", self.timers);
@@ -64,12 +63,12 @@ impl<A: Actor> Solo<A> {
         self.perform(out)
     }
 
-    /// For how long a timer was set, if it is set.
+    /// Returns a timer's duration, if it is set.
     pub fn timer(&self, timer: &A::Timer) -> Option<Range<Duration>> {
         self.timers.iter().find(|(set, _)| set == timer).map(|(_, lasts)| lasts.clone())
     }
 
-    /// Takes a timer away, so that a test sees whether the next step sets it anew.
+    /// Cancels a timer, so that a test can see whether the next step sets it again.
     pub fn cancel(&mut self, timer: &A::Timer) {
         self.timers.retain(|(set, _)| set != timer);
     }

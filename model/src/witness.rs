@@ -1,27 +1,27 @@
-//! What the nodes of a cluster remember of each other's disks.
+//! Detection of a disk that was rolled back, from what other nodes remember of it.
 //!
-//! Every protocol here rests on one sentence: a disk keeps what was synced. A node that starts with
-//! last week's copy of its directory breaks it, and nothing on that disk says so. It has forgotten
-//! votes, promises and entries that others rely on. But *others* can know better. So each node has
-//! a *witness* beside its actors, and asks the witnesses of the others before any of its actors
-//! starts.
+//! Every protocol here rests on one assumption: a disk keeps what was synced. A node that starts
+//! with last week's copy of its directory breaks it, and nothing on that disk says so. It has
+//! forgotten votes, promises and entries that others rely on. But *others* can know better. So each
+//! node has a [`RollbackDetector`], its *witness*, and asks the witnesses of the others before any
+//! of its actors starts.
 //!
 //! | message | from → to | purpose |
 //! |---|---|---|
 //! | [`Grown`](Msg::Grown) | disk → its witness | the disk has more records now |
-//! | [`Ask`](Msg::Ask) | witness → witness | my disk is that far: how far have you seen it? |
-//! | [`Answer`](Msg::Answer) | witness → witness | that far |
+//! | [`Ask`](Msg::Ask) | witness → witness | sends the history of the sender's disk |
+//! | [`Answer`](Msg::Answer) | witness → witness | the furthest state in which that disk was seen |
 //!
 //! # The protocol
 //!
 //! 1. A disk has a [`DiskHistory`]: which store it is, how many records it has had, and how many of
 //!    them it had at each of the last starts of its node. A start is on the disk before the witness
-//!    says a word and before the node writes a record.
+//!    sends anything and before the node writes a record.
 //! 2. A witness that is asked remembers how far it has seen the asker's disk: a [`Mark`], which is
-//!    a start and a number of records. It saves that before it answers. A past that lacks the mark
-//!    changes nothing, so a disk that went back cannot talk a witness out of what it has seen.
+//!    a start and a number of records. It saves that before it answers. A history that lacks the
+//!    mark changes nothing, so a rolled-back disk cannot erase the evidence.
 //! 3. A witness that starts asks all others, and its node waits. If another witness has seen
-//!    records that the past of the disk lacks, or another store, the disk *went back in time*, and
+//!    records that the disk's history lacks, or another store, the disk *went back in time*, and
 //!    the node does not start.
 //! 4. If some are silent, the node does not wait for ever: it has to start while another one is
 //!    down. Its witness goes on asking. If it learns later that the disk went back, the node ends.
@@ -31,25 +31,25 @@
 //!    witness that it did not know of, and that asks, is one of the others from then on: its node
 //!    has joined.
 //!
-//! A past lacks a mark where it has another start in the place of the seen one, or went on from
-//! there with fewer records:
+//! A history lacks a mark if it has another start in place of the marked one, or continued from
+//! that start with fewer records:
 //!
 //! ```text
 //! seen            start 1 ──────── 400 ── start 2 ────────── 900
 //! an older copy   start 1 ──────── 400 ── start 3 ── 700 ── start 4 ──── 1100   lacks 500 records
 //! ```
 //!
-//! Answers to an earlier start do not count: they are of a time when the others had seen less. So
-//! each start has a number of its own, drawn at random, as a disk that went back cannot count.
+//! Answers to an earlier start do not count, because the others had seen less then. So each start
+//! has its own number. It is random, since a rolled-back disk would repeat a counter.
 //!
 //! # What no witness can see
 //!
 //! - All disks went back together, or all nodes that knew better are lost, or silent.
-//! - A copy lacks the records of the last moment before a crash alone. A disk tells its witness
-//!   that it has grown about once a second, and when its node stops; not with each write. (A member
-//!   of a chain finds that out from the others, if it lacks a committed entry.)
+//! - A copy lacks only the last records before a crash. A disk tells its witness that it has grown
+//!   about once a second, and when its node stops; not with each write. (A member of a chain finds
+//!   that out from the others, if it lacks a committed entry.)
 //! - A node served with an older copy while all that knew better were silent, and started
-//!   [`STARTS`] times before it heard one of them: a past goes no farther back.
+//!   [`STARTS`] times before it heard one of them: a history goes no farther back.
 
 use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, Rule, Rules, Without, impl_keeps};
 use crate::release::Release;
@@ -65,45 +65,45 @@ pub use self::{
     DiskHistory as Past, RollbackDetector as Witness, RollbackDetectorState as WitnessState,
 };
 
-/// How many starts a disk remembers.
+/// Number of starts that a disk's history keeps.
 pub const STARTS: usize = 32;
 
-/// What a disk has been through.
+/// A disk's identity, its recent starts, and the number of records written to it.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct DiskHistory {
-    /// Which store it is: drawn when it was made.
+    /// The store's id, chosen at random when it was created.
     pub store: u128,
     /// The last starts of its node, oldest first; at most [`STARTS`], and at least one.
     pub starts: Vec<Start>,
-    /// How many records it has had.
+    /// Total number of records ever written.
     pub records: u64,
 }
 
 /// A start of a node, as its disk remembers it.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Start {
-    /// Which one. No two starts have the same number, whatever the disk says.
+    /// The start's id, which is unique even if the disk was rolled back.
     pub number: u64,
-    /// How many records the disk had then.
+    /// The disk's record count at this start.
     pub began: u64,
 }
 
-/// How far a disk was seen.
+/// A point in a disk's history, as another node has seen it.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Mark {
-    /// Which store it was.
+    /// The store's id.
     pub store: u128,
-    /// The number of the newest start of its node.
+    /// Id of the last start in which the disk got a record.
     pub start: u64,
-    /// How many records it had had.
+    /// The disk's record count.
     pub records: u64,
 }
 
 impl DiskHistory {
-    /// Notes that the node starts. This has to be durable before its witness runs.
+    /// Notes that the node starts. This has to be durable before its rollback detector runs.
     pub fn start(&mut self, number: u64) {
         if self.starts.len() >= STARTS {
-            // One without a record says nothing, and goes before the oldest.
+            // A start without records is no evidence, so drop it in preference to the oldest.
             let ends = self.starts.iter().skip(1).map(|start| start.began).chain([self.records]);
             let idle = self.starts.iter().zip(ends).position(|(start, end)| start.began == end);
             self.starts.remove(idle.unwrap_or(0));
@@ -111,13 +111,13 @@ impl DiskHistory {
         self.starts.push(Start { number, began: self.records });
     }
 
-    /// The number of the newest start.
+    /// Returns the id of the newest start.
     pub fn newest(&self) -> u64 {
         self.starts.last().map_or(0, |start| start.number)
     }
 
-    /// How far the disk is, by the last start in which it had a record. A start without any, as one
-    /// that was refused, says nothing that the disk as it was before would lack.
+    /// Returns the disk's current point, under the last start that wrote a record. Later starts,
+    /// such as refused ones, added nothing that another copy of the disk could lack.
     pub fn mark(&self) -> Mark {
         let grown = self.starts.iter().rev().find(|start| start.began < self.records);
         let start = grown.map_or(self.newest(), |start| start.number);
@@ -125,50 +125,50 @@ impl DiskHistory {
     }
 }
 
-/// What a witness hears.
+/// A message to a rollback detector.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Msg {
-    /// When the disk beside it has more records, which are durable.
+    /// The detector's own disk now has this many durable records.
     Grown(u64),
-    /// When another witness has started, or its disk has grown.
+    /// Another node has started, or its disk has grown.
     Ask(Ask),
-    /// When another witness answers that.
+    /// Another detector answers an `Ask`.
     Answer(Answer),
 }
 
-/// A witness to another one, until it has an answer.
+/// A request to record the sender's disk, and to say how far it was seen. Repeated until answered.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Ask {
-    /// What its disk has been through.
+    /// The history of the sender's disk.
     pub own: DiskHistory,
 }
 
-/// A witness that was asked.
+/// A rollback detector's answer to an [`Ask`].
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Answer {
     /// The newest start in the [`Ask`].
     pub start: u64,
-    /// The farthest that the asker's disk was seen.
+    /// The furthest point at which the asker's disk was seen.
     pub seen: Mark,
 }
 
-/// What a witness does after a while.
+/// The timers of a rollback detector.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Timer {
-    /// When some others have not answered: it asks them again.
+    /// Fires to repeat the request to the detectors that have not answered.
     Again,
-    /// When its node has waited long enough for those that are silent.
+    /// Fires when the node should start without the missing answers.
     Patience,
 }
 
-/// How long a witness waits for what.
+/// The timeouts of a rollback detector.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Timeouts {
-    /// For an answer, while its node waits.
+    /// Retry interval while the node waits to start.
     pub first: Range<Duration>,
-    /// For an answer, later.
+    /// Retry interval after the node has started.
     pub again: Range<Duration>,
-    /// For all answers, before its node starts without them.
+    /// Time after which the node starts even if answers are missing.
     pub patience: Range<Duration>,
 }
 
@@ -180,47 +180,47 @@ impl Default for Timeouts {
     }
 }
 
-/// What a witness starts from, and saves.
+/// The durable state of a rollback detector.
 #[derive(Clone, Debug, Eq, Hash, PartialEq, Serialize, Deserialize)]
 pub struct Memory {
-    /// What the disk beside this witness has been through.
+    /// The history of this node's disk.
     pub own: DiskHistory,
-    /// The farthest that the disk of each other node was seen.
+    /// The furthest point at which each other node's disk was seen.
     pub seen: BTreeMap<Id, Mark>,
 }
 
-/// What a witness has found out of the disk beside it.
+/// A rollback detector's judgement of its own node's disk.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub enum Verdict {
-    /// Nothing yet: its node waits.
+    /// Answers are missing, and the node waits to start.
     Open,
-    /// No other witness that has answered has seen more of the disk than there is.
+    /// No node that has answered has seen records that the disk lacks.
     Sound,
-    /// Another one has.
+    /// Another node has seen records that the disk lacks, or a different store.
     WentBack {
-        /// Which witness.
+        /// The detector that has seen them.
         witness: Id,
-        /// What it has seen.
+        /// The point at which that detector saw the disk.
         seen: Mark,
     },
 }
 
-/// What a witness knows.
+/// The state of a rollback detector.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct RollbackDetectorState {
-    /// What it has saved last.
+    /// The durable state, as last saved.
     pub memory: Memory,
-    /// All other witnesses that it knows of.
+    /// The detectors of all other known nodes.
     pub others: BTreeSet<Id>,
-    /// Those that have not answered since it started.
+    /// The detectors that have not answered since this start.
     pub silent: BTreeSet<Id>,
-    /// Those that have not said that they have seen how far the disk is.
+    /// The detectors that have not confirmed the disk's current record count.
     pub ignorant: BTreeSet<Id>,
-    /// What it makes of the answers.
+    /// The judgement of this node's disk, given the answers so far.
     pub verdict: Verdict,
 }
 
-/// A witness, as a value. Its state is a [`RollbackDetectorState`].
+/// The configuration of a rollback detector actor. Its state is a [`RollbackDetectorState`].
 #[derive(Clone, Debug)]
 pub struct RollbackDetector<M = Intact> {
     others: BTreeSet<Id>,
@@ -232,28 +232,28 @@ pub struct RollbackDetector<M = Intact> {
 impl_keeps!(RollbackDetector<M>, rules);
 
 impl RollbackDetector {
-    /// The witness of a node, beside these others.
+    /// Creates a node's detector, given those of the other nodes.
     pub fn new(others: impl IntoIterator<Item = Id>, timeouts: Timeouts) -> Self {
         RollbackDetector::with(others, timeouts, Intact)
     }
 }
 
 impl RollbackDetector<Without> {
-    /// The mutant of this witness that breaks a rule.
+    /// Returns the mutant of this detector that breaks `rule`.
     pub fn breaking(self, rule: Rule) -> Self {
         RollbackDetector { rules: Rules::without(rule), ..self }
     }
 }
 
 impl<M: Mechanisms> RollbackDetector<M> {
-    /// A witness that has these mechanisms.
+    /// Creates a detector with the given mechanisms, of which a mutant lacks one.
     pub fn with(others: impl IntoIterator<Item = Id>, timeouts: Timeouts, mechanisms: M) -> Self {
         let (others, rules) = (others.into_iter().collect(), Rules::default());
         RollbackDetector { others, timeouts, mechanisms, rules }
     }
 
-    /// The witnesses whose nodes this one's node does not listen to: they might refuse its disk, or
-    /// one has.
+    /// Returns the detectors whose nodes this node must ignore: those that have not answered, and
+    /// so might refuse its disk, or all unless the verdict is `Sound`.
     pub fn ignored(&self, state: &RollbackDetectorState) -> BTreeSet<Id> {
         match state.verdict {
             Verdict::Sound if !self.keeps(Rule::SilentIgnored) => BTreeSet::new(),
@@ -262,8 +262,8 @@ impl<M: Mechanisms> RollbackDetector<M> {
         }
     }
 
-    /// Whether a disk lacks something of what was seen of it. After the start that was seen, it
-    /// went on from the fewest records that it had at any later one.
+    /// Tells whether a disk lacks records that were seen on it. Of the marked start it has kept the
+    /// lowest record count with which any later start began.
     fn lacks(&self, own: &DiskHistory, seen: Mark) -> bool {
         if seen.store != own.store {
             return self.keeps(Mechanism::StoresCompared);
@@ -279,8 +279,8 @@ impl<M: Mechanisms> RollbackDetector<M> {
         seen.records > fewest.unwrap_or(own.records)
     }
 
-    /// The disk has grown: all others are to know. If it has not, the node wants those asked again
-    /// that do not know yet: it has heard one of them, or it is about to stop.
+    /// Records that the disk has grown, and tells all others. An unchanged count only repeats the
+    /// open requests, which a node does when it hears a silent peer, or is about to stop.
     fn on_grown(
         &self,
         state: &mut Cow<'_, RollbackDetectorState>,
@@ -297,7 +297,8 @@ impl<M: Mechanisms> RollbackDetector<M> {
         self.ask(state, out);
     }
 
-    /// Another witness says how far its disk is, and asks how far it was seen.
+    /// Records how far another node's disk is, unless it went back, and answers with the furthest
+    /// point seen.
     fn on_ask(
         &self,
         state: &mut Cow<'_, RollbackDetectorState>,
@@ -306,7 +307,7 @@ impl<M: Mechanisms> RollbackDetector<M> {
         out: &mut Out<Self>,
     ) {
         if !(1..=STARTS).contains(&theirs.starts.len()) {
-            return; // no witness says that
+            return; // malformed
         }
         let (before, mark) = (state.memory.seen.get(&src).copied(), theirs.mark());
         let is_kept = before.is_some_and(|before| {
@@ -329,7 +330,7 @@ impl<M: Mechanisms> RollbackDetector<M> {
         }
     }
 
-    /// Another witness says how far it has seen the disk.
+    /// Checks this node's disk against the point at which another node has seen it.
     fn on_answer(
         &self,
         state: &mut Cow<'_, RollbackDetectorState>,
@@ -358,13 +359,13 @@ impl<M: Mechanisms> RollbackDetector<M> {
         }
     }
 
-    /// Whether an answer is to an earlier start than this one.
+    /// Tells whether an answer is to an earlier start than this one.
     fn is_late(&self, state: &RollbackDetectorState, answer: &Answer) -> bool {
         answer.start != state.memory.own.newest() && self.keeps(Mechanism::AnswersOfStart)
     }
 
-    /// Whether a message can matter no more, where starts are numbered upwards: the checker alone
-    /// asks.
+    /// Tells whether a message can never have an effect again. Only the checker asks, and its
+    /// starts have increasing numbers.
     pub fn is_obsolete(&self, state: &RollbackDetectorState, msg: &Msg) -> bool {
         match msg {
             Msg::Answer(answer) => self.is_late(state, answer),
@@ -372,7 +373,7 @@ impl<M: Mechanisms> RollbackDetector<M> {
         }
     }
 
-    /// Asks all that do not know how far the disk is; a disk that went back has nothing to say.
+    /// Sends the disk's history to all that have not confirmed it, unless the disk was rolled back.
     fn ask(&self, state: &RollbackDetectorState, out: &mut Out<Self>) {
         if state.ignorant.is_empty() || matches!(state.verdict, Verdict::WentBack { .. }) {
             return;
@@ -391,7 +392,7 @@ impl<M: Mechanisms> Actor for RollbackDetector<M> {
     type Storage = Memory;
     type Random = ();
 
-    /// The process gives it what there is; its node waits for the verdict.
+    /// Starts from the memory that the node has loaded, and asks the other detectors.
     fn on_start(
         &self,
         _: Id,

@@ -1,4 +1,4 @@
-//! How long a coordinator gives a ballot before it begins another one.
+//! The backoff between a coordinator's ballots.
 //!
 //! A ballot takes two round trips and four syncs. Where that is longer than the wait, every ballot
 //! would be cut short by the next, and no view would ever be decided. So the wait grows with the
@@ -8,24 +8,25 @@ use super::Timeouts;
 use std::ops::Range;
 use std::time::Duration;
 
-/// The rounds that wait no longer than the first. Some rounds pass while a lease ends.
+/// Number of rounds before the backoff begins. Some rounds normally pass while a lease expires.
 const PROMPT_ROUNDS: u32 = 8;
 
-/// After how many further rounds the wait doubles.
+/// Number of further rounds per doubling of the wait.
 const ROUNDS_A_DOUBLING: u32 = 4;
 
-/// How often it doubles at the most.
+/// Maximum number of doublings of the wait.
 const DOUBLINGS: u32 = 4;
 
 impl Timeouts {
-    /// [`drive`](Self::drive) for a ballot of this round. Only the end of the range grows, which
-    /// also moves rival proposers apart.
+    /// Returns the [`drive`](Self::drive) timeout for a ballot of this round. Only the end of the
+    /// range grows, which also moves rival proposers apart.
     pub(super) fn drive_in(&self, round: u32) -> Range<Duration> {
         let doublings = round.saturating_sub(PROMPT_ROUNDS).div_ceil(ROUNDS_A_DOUBLING);
         self.drive.start..self.drive.end * (1 << doublings.min(DOUBLINGS))
     }
 
-    /// Long enough for a grant to end, and then for those that have voted to ask once more.
+    /// Returns how long to withhold grants for a proposed view: enough for a grant to expire, and
+    /// for its voters to propose it again.
     pub(super) fn withholding(&self, round: u32) -> Range<Duration> {
         let again = self.drive_in(round).end;
         let after = self.grant + again;

@@ -1,11 +1,11 @@
-//! What no coordinator is to believe.
+//! Validation of a coordinator's incoming messages.
 
 use super::{Msg, MsgOf, View};
 use crate::coordinator::msg::{Accept, Install, Prepare, Promise};
 use stateright::actor::Id;
 
-/// Views are decided among coordinators: what any other actor says of that is not listened to. Nor
-/// are numbers that cannot be, since no actor counts that far.
+/// Tells whether to accept a message. Consensus messages must come from a coordinator, and their
+/// epochs must be too small to overflow.
 pub(super) fn is_believable<V: View>(decided: &V, src: Id, msg: &MsgOf<V>) -> bool {
     let is_one_of_them = || decided.coordinators().contains(&src);
     let is_epoch = |view: &V| view.epoch() < u64::MAX / 2;
@@ -27,7 +27,7 @@ mod tests {
     use crate::chain::View;
     use crate::coordinator::msg::{Accepted, Ask, Ballot};
 
-    /// All that is said about a view among coordinators.
+    /// Returns each kind of message that carries a view.
     fn words(view: View) -> Vec<MsgOf<View>> {
         let ballot = Ballot { round: 1, proposer: Id::from(9) };
         vec![

@@ -7,20 +7,20 @@ use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::collections::BTreeSet;
 
-/// How many epochs a [`recovered`] view skips, so that it is newer than any view that only the lost
-/// nodes knew.
+/// Number of epochs that a [`recovered`] view skips, so that it is newer than any view that only
+/// the lost nodes knew.
 pub const RECOVERY_GAP: u64 = 1000;
 
-/// The view that an operator imposes when a majority of the coordinators is gone for good: the same
-/// members with these coordinators. No consensus decides it. It is safe only if `newest` is the
-/// newest view that was decided, and if the lost coordinators stay off.
+/// Returns the view that an operator imposes when a majority of the coordinators is gone for good:
+/// the same members with these coordinators. No consensus decides it. It is safe only if `newest`
+/// is the newest view that was decided, and if the lost coordinators stay off.
 pub fn recovered<V: View>(newest: &V, coordinators: &BTreeSet<Id>) -> Option<V> {
     coordinators.first()?;
     newest.with_coordinators(newest.epoch() + RECOVERY_GAP, coordinators.iter().copied().collect())
 }
 
-/// The view after this one that has these coordinators, if that is one change: one of them is
-/// added, removed, or replaced by another.
+/// Returns the next view with the `wanted` coordinators. Gives `None` unless `view` is settled and
+/// exactly one coordinator is added, removed or replaced.
 pub fn changed<V: View>(view: &V, wanted: &BTreeSet<Id>) -> Option<V> {
     let old = view.coordinators();
     let (kept, removed): (Vec<Id>, Vec<Id>) = old.iter().partition(|id| wanted.contains(id));
@@ -32,25 +32,25 @@ pub fn changed<V: View>(view: &V, wanted: &BTreeSet<Id>) -> Option<V> {
 }
 
 impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
-    /// The same, where the set of coordinators may change. All coordinators of a cluster must be
-    /// configured alike in this.
+    /// Allows the set of coordinators to change. Set this on all coordinators of a cluster or on
+    /// none.
     pub fn reconfigurable(mut self) -> Self {
         self.is_reconfigurable = true;
         self
     }
 
-    /// The mutant that breaks this rule.
+    /// Returns the mutant of this coordinator that breaks `rule`.
     pub fn breaking(mut self, rule: Rule) -> Self {
         self.rules = Rules::without(rule);
         self
     }
 
-    /// Whether its newest view does not name it, so that it only follows views.
+    /// Tells whether the newest view omits this coordinator, which then only follows views.
     pub(super) fn is_standby(&self, id: Id, state: &StateOf<V, S>) -> bool {
         !state.decided.coordinators().contains(&id) && self.keeps(Rule::StandbyAbstains)
     }
 
-    /// Whether this message tells of a decided view. All coordinators that the receiver knows may
+    /// Tells whether a message carries a decided view. All coordinators that the receiver knows may
     /// have been replaced since, so the sender need not be one of them.
     pub(super) fn carries_decided_view(&self, src: Id, msg: &MsgOf<V>) -> bool {
         let view = match msg {
@@ -63,8 +63,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self.is_reconfigurable && view.is_some_and(|view| view.epoch() < u64::MAX / 2)
     }
 
-    /// Whether a report bears on what follows this view. A request for other coordinators is kept
-    /// until its epoch has passed.
+    /// Tells whether a report is relevant to the view after `view`. A request for other
+    /// coordinators is kept until its epoch has passed.
     pub(super) fn heeds(&self, view: &V, src: Id, report: &V::Report) -> bool {
         match V::requested(report) {
             Some((epoch, _)) => self.is_reconfigurable && epoch >= view.epoch(),
@@ -72,7 +72,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
     }
 
-    /// The view to have next. A change of the members goes before one of the coordinators.
+    /// Chooses the next view. A change of members takes priority over a change of coordinators.
     pub(super) fn next_view(&self, copies: usize, state: &StateOf<V, S>) -> Option<V> {
         let view = &state.decided;
         let mut of_members = state.reports.clone();
@@ -84,14 +84,14 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         })
     }
 
-    /// Whether `next` may follow `view`: it changes the members, or the coordinators.
+    /// Tells whether `next` may follow `view`, as a change of either members or coordinators.
     pub(super) fn permits(&self, view: &V, next: &V) -> bool {
         let is_change = || changed(view, &next.coordinators().iter().copied().collect());
         view.permits(next) || self.is_reconfigurable && is_change().as_ref() == Some(next)
     }
 
-    /// Whether a grant for a heartbeat of this epoch could be counted towards a majority of
-    /// coordinators that are replaced.
+    /// Tells whether a grant for a heartbeat of `epoch` could count towards a majority of an
+    /// outdated set of coordinators.
     pub(super) fn may_be_replaced(&self, state: &StateOf<V, S>, epoch: u64) -> bool {
         let is_older = epoch < state.decided.epoch() && self.keeps(Rule::GrantsInEpoch);
         let is_change = |(_, view): &(_, V)| view.coordinators() != state.decided.coordinators();
@@ -100,7 +100,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self.is_reconfigurable && (is_older || has_voted)
     }
 
-    /// Prepares for a view before which other coordinators may have granted leases.
+    /// Assumes that all members hold fresh leases, if other coordinators may have granted some
+    /// before `view`.
     pub(super) fn inherit(&self, id: Id, state: &mut StateOf<V, S>, view: &V, out: &mut Out<Self>) {
         if !self.is_reconfigurable {
             return;
@@ -114,7 +115,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
                 out.set_timer(Timer::Expire(*member), self.grant());
             }
         }
-        // A standby gets no heartbeats, so the silence of members begins now.
+        // A standby has had no heartbeats, so its suspicion timers start now.
         if self.is_standby(id, state) {
             state.suspects.clear();
             for member in view.watched() {

@@ -1,4 +1,4 @@
-//! How a view is decided: one instance of Paxos an epoch.
+//! Consensus on views, with one instance of Paxos per epoch.
 
 use super::{Ballot, Coordinator, Key, Msg, Row, StateOf, Timer, View, mutants};
 use crate::coordinator::msg::{Accept, Accepted, Ask, Install, Prepare, Promise};
@@ -8,21 +8,21 @@ use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A proposal under way.
+/// A proposer's state during one ballot.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Proposal<V> {
-    /// Its ballot. Invariant: used by no other proposer, and for nothing else, in this epoch.
+    /// The ballot. Invariant: no other proposal of this epoch has it.
     pub ballot: Ballot,
     /// Phase 1: the acceptors that promised, and what each had voted for.
     pub promises: BTreeMap<Id, Option<(Ballot, V)>>,
-    /// Phase 2: what is proposed. Invariant: never another one in this ballot.
+    /// Phase 2: the proposed view. Invariant: never changes within a ballot.
     pub view: Option<V>,
-    /// Phase 2: the acceptors that voted for it.
+    /// Phase 2: the acceptors that have voted for the view.
     pub votes: BTreeSet<Id>,
 }
 
 impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
-    /// An actor wants to know whether there is a newer view.
+    /// Sends the decided view to an actor that has an older one.
     pub(super) fn on_ask(&self, state: &StateOf<V, S>, src: Id, ask: Ask, out: &mut Out<Self>) {
         if ask.epoch < state.decided.epoch() {
             let view = state.decided.clone();
@@ -30,7 +30,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
     }
 
-    /// Another coordinator knows a decided view.
+    /// Installs a decided view, if it is newer.
     pub(super) fn on_install(
         &self,
         id: Id,
@@ -43,7 +43,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
     }
 
-    /// Phase 1 at an acceptor.
+    /// Promises a higher ballot, or sends the decided view to a proposer that is behind (phase 1).
     pub(super) fn on_prepare(
         &self,
         id: Id,
@@ -76,7 +76,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         out.send(src, Msg::Promise(Promise { epoch, ballot, accepted }));
     }
 
-    /// Phase 1 at the proposer.
+    /// Counts a promise, if it is new and for this proposer's current ballot (phase 1).
     pub(super) fn on_promise(
         &self,
         id: Id,
@@ -97,7 +97,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self.note_promise(id, state.to_mut(), src, accepted, out);
     }
 
-    /// Phase 2 at an acceptor: the vote, which waits for this acceptor's own grants to end.
+    /// Votes for a view (phase 2), but not while a grant to a member that it removes may be live.
     pub(super) fn on_accept(
         &self,
         state: &mut Cow<'_, StateOf<V, S>>,
@@ -142,7 +142,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
     }
 
-    /// Phase 2 at the proposer.
+    /// Counts a vote, if it is new and for this proposer's current ballot (phase 2).
     pub(super) fn on_accepted(
         &self,
         id: Id,
@@ -162,7 +162,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self.note_vote(id, state.to_mut(), src, out);
     }
 
-    /// Proposes what it would like, unless something is under way already: then later.
+    /// Begins a ballot if the view should change. While another is in progress, sets a timer
+    /// instead.
     pub(super) fn propose(&self, id: Id, state: &mut StateOf<V, S>, out: &mut Out<Self>) {
         if self.desired_view(state).is_none() || self.is_standby(id, state) {
             return;
@@ -174,7 +175,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
     }
 
-    /// Begins a ballot above everything that it has promised, with its own promise.
+    /// Begins a ballot above all that this coordinator has promised, and promises it itself.
     pub(super) fn begin_ballot(&self, id: Id, state: &mut StateOf<V, S>, out: &mut Out<Self>) {
         let round = state.promised.map_or(0, |promised| promised.round);
         let Some(round) = round.checked_add(1) else { return }; // no ballot is used twice
@@ -192,8 +193,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self.note_promise(id, state, id, accepted, out);
     }
 
-    /// Counts a promise; a majority of them fixes what is proposed: the newest vote among them,
-    /// which may have been decided already, or else what this coordinator would like.
+    /// Records a promise. With a majority, proposes the view of their newest vote, which may
+    /// already be decided, or else this coordinator's own choice.
     fn note_promise(
         &self,
         id: Id,
@@ -220,7 +221,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             state.withheld.insert(view.clone());
         }
         let Some(view) = newest.map(|(_, view)| view).or(desired_view) else {
-            state.proposal = None; // what it was begun for has passed
+            state.proposal = None; // the view no longer needs to change
             return;
         };
         let ballot = proposal.ballot;
@@ -229,7 +230,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self.vote_for_own(id, state, out);
     }
 
-    /// The proposer's own vote, which waits as everyone's does: tried again when a grant ends.
+    /// Casts the proposer's own vote, under the same conditions as any other. It is retried
+    /// whenever a grant expires.
     pub(super) fn vote_for_own(&self, id: Id, state: &mut StateOf<V, S>, out: &mut Out<Self>) {
         let Some(Proposal { ballot, view: Some(view), votes, .. }) = &state.proposal else {
             return;
@@ -248,7 +250,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self.note_vote(id, state, id, out);
     }
 
-    /// Counts a vote; a majority of them has decided.
+    /// Records a vote. With a majority, installs the view and announces it.
     fn note_vote(&self, id: Id, state: &mut StateOf<V, S>, src: Id, out: &mut Out<Self>) {
         let majority = self.majority(state);
         let Some(proposal) = &mut state.proposal else { return };
@@ -271,8 +273,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         out.broadcast(&audience, &Msg::Install(Install { view }));
     }
 
-    /// Moves on to the epoch after a decided view. What was promised and voted for up to it is
-    /// dropped; grants are not: a member keeps its lease from one view to the next.
+    /// Installs a decided view, and drops the promise and the vote. Grants are kept, because a
+    /// member's lease outlasts a view change.
     fn install(&self, id: Id, state: &mut StateOf<V, S>, view: V, out: &mut Out<Self>) {
         let members = view.members();
         self.note_failed(state, &view);
@@ -287,7 +289,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
         let (watched, leased) = (state.decided.watched(), state.decided.leased());
         for member in &view.watched() {
-            // That another member is left out is no sign of its life: its silence goes on.
+            // Keep a running suspicion timer: a new view is no sign that this member is alive.
             let is_as_before = leased.contains(member) == view.leased().contains(member);
             if watched.contains(member) && is_as_before && !state.suspects.contains(member) {
                 continue;
@@ -326,7 +328,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
     }
 
-    /// How many coordinators decide.
+    /// Returns the number of coordinators that form a quorum.
     fn majority(&self, state: &StateOf<V, S>) -> usize {
         if !self.keeps(Mechanism::ViewsByMajority) {
             return 1;

@@ -1,4 +1,4 @@
-//! What a heartbeat means: its member lives, and is granted a part of a lease.
+//! A coordinator's handling of heartbeats and lease grants.
 
 use super::{Coordinator, Key, Msg, Row, StateOf, Timer, View};
 use crate::coordinator::msg::{Ask, Heartbeat, Install, Lease};
@@ -10,7 +10,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
-    /// A member lives, and wants a lease. Only a new heartbeat says so: a late one is history.
+    /// Records that a member is alive, and grants it a lease if that is safe. A late or duplicate
+    /// heartbeat does neither.
     pub(super) fn on_heartbeat(
         &self,
         id: Id,
@@ -35,7 +36,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         let state = state.to_mut();
         let before = state.heard.insert(src, (boot, n)).map(|(boot, _)| boot);
         let was_suspected = state.suspects.remove(&src);
-        state.reports.retain(|_, report| !V::is_urgent(report)); // it is not lost
+        state.reports.retain(|_, report| !V::is_urgent(report)); // no need to re-bootstrap
         let left_out = state.doubt.left_out.remove(&src);
         if was_suspected && before == Some(boot) || left_out == Some(boot) {
             self.doubt(state);
@@ -43,7 +44,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             self.trust(state);
         }
         if was_suspected && self.desired_view(state).is_some() {
-            // What waited behind the suspicion.
+            // Propose any change that the suspicion has held up.
             out.set_timer(Timer::Drive, self.timeouts.drive.clone());
         }
         out.set_timer(
@@ -69,14 +70,14 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
 }
 
 impl<V: View, S: Store<Key, Row<V>>> StateOf<V, S> {
-    /// Whether none of its own grants to those that `view` leaves out may be live.
+    /// Tells whether this coordinator's grants to all members that `view` removes have expired.
     pub(super) fn may_leave_out(&self, view: &V) -> bool {
         let mut left_out = self.decided.leased().iter().filter(|id| !view.leased().contains(id));
         left_out.all(|member| self.leases.get(member) != Some(&true))
     }
 
-    /// Whether its newest vote, in an epoch that it does not know to be decided, leaves the member
-    /// out, or a view that it is asked to vote for does.
+    /// Tells whether a view that this coordinator has voted for, or was asked to vote for, removes
+    /// the member. Only a mutant passes `false`, which ignores the vote.
     pub(super) fn is_against(&self, member: Id, has_voted_alone: bool) -> bool {
         let without = |view: &V| !view.leased().contains(&member);
         self.withheld.iter().any(without)

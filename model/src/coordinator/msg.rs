@@ -1,4 +1,4 @@
-//! What coordinators, members and followers say to each other.
+//! The messages about views and leases.
 
 use super::View;
 use serde::{Deserialize, Serialize};
@@ -10,132 +10,129 @@ use std::fmt::{self, Debug, Formatter};
 pub struct Ballot {
     /// Grows with every attempt.
     pub round: u32,
-    /// Whose attempt it is: makes ballots of one round different.
+    /// The proposer, which makes the ballots of one round distinct.
     pub proposer: Id,
 }
 
-/// What coordinators, members and followers say to each other; the [module's table](super) tells
-/// which actor says it to which.
+/// A message to or from a coordinator. The [module's table](super) lists senders and receivers.
 #[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Msg<V, R> {
-    /// When a member is alive, and wants a lease.
+    /// A member shows that it is alive, and asks for a lease.
     Heartbeat(Heartbeat),
-    /// When a coordinator grants its part of a lease.
+    /// A coordinator grants its part of a lease.
     Lease(Lease),
-    /// When a follower wants to know whether there is a newer view.
+    /// An actor asks whether there is a newer view.
     Ask(Ask),
-    /// When a view is decided, and when a sender shows that it does not know the view.
+    /// A decided view is announced, or sent to an actor that is behind.
     Install(Install<V>),
-    /// When a member has something to say that bears on the next view.
+    /// A member or an operator gives information for choosing the next view.
     Report(R),
-    /// When a proposer begins a ballot for the epoch after `decided`.
+    /// A proposer begins a ballot for the next epoch.
     Prepare(Prepare<V>),
-    /// When an acceptor takes part in a ballot.
+    /// An acceptor promises to take part in no lower ballot.
     Promise(Promise<V>),
-    /// When a proposer asks for votes.
+    /// A proposer asks for votes.
     Accept(Accept<V>),
-    /// When an acceptor has voted.
+    /// An acceptor has voted.
     Accepted(Accepted),
-    /// When a coordinator still does not hear a member that was left out.
+    /// A coordinator still receives nothing from a removed member.
     Unheard(Unheard),
 }
 
-/// A member to every coordinator, every [`heartbeat`](super::Timeouts::heartbeat): it lives, and
-/// wants a lease.
+/// A member's sign of life and request for a lease. It goes to all coordinators at each
+/// [`heartbeat`](super::Timeouts::heartbeat) interval.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Heartbeat {
-    /// Which start of the member.
+    /// Number of the member's current start.
     pub boot: u32,
-    /// The number of this heartbeat in that start.
+    /// Sequence number of the heartbeat within that start.
     pub n: u64,
     /// The epoch that the member has installed.
     pub epoch: u64,
 }
 
-/// A coordinator to a member, for one heartbeat: its part of a lease, which counts from when that
-/// was sent.
+/// One coordinator's grant for a heartbeat. The grants of a majority form a lease, which is timed
+/// from the sending of the heartbeat.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Lease {
-    /// Of the heartbeat.
+    /// The member's start number, copied from the heartbeat.
     pub boot: u32,
-    /// Of the heartbeat.
+    /// Sequence number of the granted heartbeat.
     pub n: u64,
 }
 
-/// A follower, a member or another coordinator to a coordinator (on a ring, to a node or a gateway,
-/// too): is there a newer view? If there is, the answer is an [`Install`].
+/// A request for a newer view, answered with an [`Install`] if there is one. Coordinators answer
+/// it, and so do a ring's nodes and gateways.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Ask {
     /// The epoch of the newest view that the sender knows.
     pub epoch: u64,
 }
 
-/// A coordinator to members, followers and the other coordinators, when a view is decided; and to a
-/// sender that shows that it does not know the view (on a ring, a node or a gateway says so, too).
+/// A decided view. Its proposer announces it to members, gateways and coordinators. It is also the
+/// answer to a message that shows an older epoch.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Install<V> {
     /// The decided view.
     pub view: V,
 }
 
-/// A proposer to the other coordinators, when it begins a ballot for the epoch after `decided`
-/// (Paxos, phase 1).
+/// A proposer's request for promises, for the epoch after `decided` (Paxos, phase 1).
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Prepare<V> {
-    /// The decided view that it follows.
+    /// The proposer's newest decided view.
     pub decided: V,
-    /// Its ballot.
+    /// The ballot to promise.
     pub ballot: Ballot,
 }
 
-/// An acceptor to a proposer: it takes part in no lower ballot. Saved before it is sent.
+/// An acceptor's promise to take part in no lower ballot. It is saved before it is sent.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Promise<V> {
     /// The epoch to be decided.
     pub epoch: u64,
-    /// The ballot.
+    /// The promised ballot.
     pub ballot: Ballot,
-    /// Its newest vote.
+    /// The acceptor's newest vote in this epoch.
     pub accepted: Option<(Ballot, V)>,
 }
 
-/// A proposer to the other coordinators, when a majority has promised (Paxos, phase 2).
+/// A proposer's request for votes, once a majority has promised (Paxos, phase 2).
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Accept<V> {
-    /// The ballot.
+    /// The proposal's ballot.
     pub ballot: Ballot,
     /// The view to vote for.
     pub view: V,
 }
 
-/// An acceptor to a proposer: it has voted. Saved before it is sent.
+/// An acceptor's vote. It is saved before it is sent.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Accepted {
     /// The epoch to be decided.
     pub epoch: u64,
-    /// The ballot.
+    /// The ballot that was voted for.
     pub ballot: Ballot,
 }
 
-/// A coordinator to the other coordinators, again and again: it does not hear a member that was
-/// left out, and would have it left out again. A coordinator that hears the member passes this on,
-/// once.
+/// A coordinator's repeated notice that it does not hear a removed member, and so would remove it
+/// again. A coordinator that does hear the member relays the notice once.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Unheard {
-    /// The member that was left out.
+    /// The removed member.
     pub member: Id,
-    /// The coordinator that does not hear it.
+    /// The coordinator that does not hear the member.
     pub by: Id,
-    /// The replica on the node of that coordinator, if there is one.
+    /// The replica on the same node as `by`, if there is one.
     pub beside: Option<Id>,
-    /// The epoch of the view that the coordinator follows.
+    /// Epoch of the newest view that `by` knows.
     pub epoch: u64,
-    /// The number of this among all that the coordinator has said so since it started.
+    /// Sequence number of this notice among those that `by` has sent since it started.
     pub n: u64,
 }
 
 impl<V: Debug, R: Debug> Debug for Msg<V, R> {
-    /// As the payload, which has the name of its variant.
+    /// Prints only the payload, since its type has the variant's name.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Msg::Heartbeat(payload) => payload.fmt(f),
@@ -152,11 +149,11 @@ impl<V: Debug, R: Debug> Debug for Msg<V, R> {
     }
 }
 
-/// A message among coordinators of these views.
+/// The message type of coordinators with the view type `V`.
 pub type MsgOf<V> = Msg<V, <V as View>::Report>;
 
 impl Debug for Ballot {
-    /// `round.proposer`, short enough for sequence diagrams.
+    /// Prints `round.proposer`, short enough for sequence diagrams.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}", self.round, usize::from(self.proposer))
     }

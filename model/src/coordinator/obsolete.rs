@@ -1,4 +1,4 @@
-//! Which messages can matter to a coordinator no more. The checker alone asks.
+//! Rules for when a message can never again affect a coordinator. Only the checker uses them.
 
 use super::{Ballot, Coordinator, Key, Msg, MsgOf, Row, StateOf, View};
 use crate::coordinator::msg::{Accept, Accepted, Install, Prepare, Promise};
@@ -8,12 +8,13 @@ use crate::store::Store;
 use stateright::actor::Id;
 
 impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
-    /// Decided epochs stay decided, and ballots below a promise stay below it.
+    /// Tells whether a message can never affect this coordinator. Its epoch and its promise only
+    /// grow.
     pub(crate) fn is_obsolete(&self, state: &StateOf<V, S>, msg: &MsgOf<V>) -> bool {
         let next = state.decided.epoch() + 1;
         let lasting = self.keeps(Mechanism::PromiseSaved);
         let below = |ballot: &Ballot| lasting && Some(*ballot) < state.promised;
-        // A ballot that it does not pursue now it will not pursue again.
+        // A proposer never returns to an abandoned ballot.
         let pursued =
             |ballot: &Ballot| state.proposal.as_ref().filter(|proposal| proposal.ballot == *ballot);
         let foreign = |ballot: &Ballot| {

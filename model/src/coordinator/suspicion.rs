@@ -1,5 +1,4 @@
-//! Which view a coordinator would have next: which members it suspects, and what was reported to
-//! it.
+//! Suspicions and reports, from which a coordinator chooses the next view.
 
 use super::{Coordinator, Key, Msg, Row, StateOf, Timeouts, Timer, View};
 use crate::coordinator::msg::Unheard;
@@ -11,29 +10,30 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-/// How many heartbeats of each member come in time before a coordinator doubts its suspicions less.
+/// Number of timely heartbeats per member after which a lengthened suspicion timeout is halved.
 pub(super) const STABLE_HEARTBEATS: usize = 100;
 
-/// Up to how many heartbeats a start of a member is too young to be the one that fell silent.
+/// A member with at most this many heartbeats has only just restarted, so its removal was no false
+/// suspicion.
 const STARTUP_HEARTBEATS: u64 = 20;
 
-/// How far a coordinator doubts its own suspicions. All of it is volatile, and nothing where
-/// [`Timeouts::doublings`] is 0, as in models: there silence has no length.
+/// The lengthening of the suspicion timeout after false suspicions. It is not saved, and is unused
+/// if [`Timeouts::doublings`] is 0, as in models, whose timers have no duration.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct SuspicionBackoff {
-    /// How often the silence after which it suspects is doubled.
+    /// Number of times that the suspicion timeout is currently doubled.
     pub level: u32,
-    /// How many heartbeats it has heard since the last false suspicion, or since the level fell.
+    /// Number of heartbeats since the last false suspicion or the last decrease of `level`.
     pub calm: u32,
-    /// How many suspicions were false since it started: a member that was suspected, or left out,
-    /// was alive all the time.
+    /// Number of false suspicions since the start: a suspected or removed member had been alive.
     pub wrong: u64,
-    /// The members that were left out, each in the start in which it was heard last.
+    /// Each removed member, with the `boot` of its last heartbeat.
     pub left_out: BTreeMap<Id, u32>,
 }
 
 impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
-    /// A member says something that bears on the next view. The first coordinator acts at once.
+    /// Records a report. If the view should then change, the first coordinator proposes at once,
+    /// and the others after a delay.
     pub(super) fn on_report(
         &self,
         id: Id,
@@ -59,7 +59,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         state.reports.insert(src, report);
         self.watch(id, state, out);
         if is_urgent && self.desired_view(state).is_none() {
-            state.reports.remove(&src); // it does not wait for its time
+            state.reports.remove(&src); // an urgent report is not kept for later
         } else if is_urgent || state.decided.coordinators().first() == Some(&id) {
             self.propose(id, state, out);
         } else if self.desired_view(state).is_some() {
@@ -67,7 +67,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
     }
 
-    /// Parts of the data may have lost their majority, or have one again.
+    /// Starts the give-up timer when some keys lose their majority. When they regain it, cancels
+    /// the timer and withdraws this coordinator's consent.
     pub(super) fn watch(&self, id: Id, state: &mut StateOf<V, S>, out: &mut Out<Self>) {
         let Some(after) = self.timeouts.give_up else { return };
         let is_unserved = state.decided.unserved(&state.reports).is_some();
@@ -85,8 +86,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
     }
 
-    /// They have had none for long: it says to all coordinators, and to itself, which nodes it
-    /// would give up; again and again.
+    /// Tells all coordinators, repeatedly, which nodes this one would force-remove, after keys have
+    /// lacked a majority for too long.
     pub(super) fn give_up(&self, id: Id, state: &mut StateOf<V, S>, out: &mut Out<Self>) {
         let alone = !self.keeps(Mechanism::GiveUpByMajority);
         let lost = state.decided.unserved(&state.reports);
@@ -98,8 +99,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self.propose(id, state, out);
     }
 
-    /// A newcomer that is dropped has to wait longer each time; one that became a
-    /// member is trusted again.
+    /// Doubles the rejoin delay of a learner that `view` drops, and clears that of a new member.
     pub(super) fn note_failed(&self, state: &mut StateOf<V, S>, view: &V) {
         let (members, learners) = (view.members(), view.on_probation());
         state.failed.retain(|id, _| !members.contains(id) || learners.contains(id));
@@ -112,9 +112,9 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
     }
 
-    /// A member that was left out is still silent. This coordinator tells the others, and will do
-    /// so again before they heed the member's reports; unless it hears so few members that any node
-    /// is welcome.
+    /// Tells the other coordinators that a removed member is still silent, and sets a timer to
+    /// repeat that before they would readmit it. Sends nothing while fewer than `min-copies`
+    /// members are heard.
     pub(super) fn miss(&self, id: Id, state: &mut StateOf<V, S>, member: Id, out: &mut Out<Self>) {
         state.unheard.insert(member, (id, 0));
         let heard = state.decided.leased().iter().filter(|it| !state.suspects.contains(*it));
@@ -129,9 +129,10 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         out.set_timer(Timer::Suspect(member), again..again);
     }
 
-    /// A coordinator does not hear a member that was left out. If this one does, the member has to
-    /// wait. The others are told, too, for they may not hear that coordinator. To them this shows
-    /// that its node lives: whether the member there is silent is for those to say that hear it.
+    /// Handles a notice that a removed member is silent. If this coordinator hears the member, it
+    /// delays the rejoin, and relays the notice to coordinators that may be cut off from its
+    /// author. A relayed notice shows that the author's node is alive, and ends the suspicion of
+    /// its replica.
     pub(super) fn on_unheard(
         &self,
         id: Id,
@@ -150,16 +151,17 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         state.said.insert(by, unheard.clone());
         let members = state.decided.members();
         let is_missed = state.unheard.get(&member).is_some_and(|(by, _)| *by == id);
-        // Where both miss this node, a cut link between the two themselves has to be noticed.
+        // If both coordinators miss the same member, a cut link between the two must still be
+        // noticed.
         let shows_life = src != by && !is_missed;
         if let Some(beside) = beside.filter(|it| shows_life && members.contains(it)) {
             let silence = self.timeouts.heartbeat.end * self.timeouts.pause;
             state.suspects.remove(&beside);
             out.set_timer(Timer::Suspect(beside), silence..silence);
         }
-        // The node beside the coordinator that misses another one.
+        // Finds the replica on the node whose coordinator does not hear `other`.
         let misses = |other: &Id| state.said.get(&state.unheard.get(other)?.0)?.beside;
-        // Two that do not hear each other do not both wait: the first of them comes in.
+        // Of two removed nodes that cannot hear each other, the one with the lower id may rejoin.
         let goes_first = beside.is_some_and(|it| member < it && misses(&it) == Some(member));
         if is_missed || goes_first || state.suspects.contains(&member) {
             return;
@@ -171,8 +173,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
     }
 
-    /// A node reports, so this coordinator does not miss it any more. Whether the node has to wait
-    /// all the same, because another coordinator does not hear it.
+    /// Notes that a removed node is heard again. Returns whether to ignore its report, because
+    /// another coordinator still does not hear it.
     fn has_to_wait(&self, id: Id, state: &mut StateOf<V, S>, src: Id, out: &mut Out<Self>) -> bool {
         let pause = self.timeouts.pause;
         if pause == 0
@@ -191,8 +193,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         false
     }
 
-    /// How long a member may be silent. One that is none yet is given long as it is, and others
-    /// wait behind it.
+    /// Returns a member's suspicion timeout at the backoff level `doubt`. A learner's doubles only
+    /// once, because it is long already, and other joiners wait for it.
     pub(super) fn suspect(&self, view: &V, id: Id, member: Id, doubt: u32) -> Range<Duration> {
         let is_newcomer = !view.leased().contains(&member);
         let Timeouts { suspect, suspect_newcomer, .. } = &self.timeouts;
@@ -202,15 +204,15 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self.staggered(view, id, &(silence.start * factor..silence.end * factor))
     }
 
-    /// How long to wait for more suspicions, and for suspects that are heard again. Where most are
-    /// suspected at once, it is likely that this coordinator was late itself, or its machine.
+    /// Returns the delay between a suspicion and the proposal. It is longer if most members are
+    /// suspected, since this coordinator or its machine was then probably stalled itself.
     pub(super) fn gathering(&self, state: &StateOf<V, S>) -> Range<Duration> {
         let Timeouts { gather, suspect, .. } = &self.timeouts;
         let is_majority = state.suspects.len() * 2 > state.decided.watched().len();
         if is_majority { suspect.clone() } else { *gather..*gather }
     }
 
-    /// A suspicion was false: the next one takes longer.
+    /// Records a false suspicion, and doubles the suspicion timeout up to its limit.
     pub(super) fn doubt(&self, state: &mut StateOf<V, S>) {
         if self.timeouts.doublings > 0 {
             let doubt = &mut state.doubt;
@@ -220,7 +222,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
     }
 
-    /// A heartbeat came in time.
+    /// Counts a timely heartbeat, and halves a lengthened suspicion timeout after enough of them.
     pub(super) fn trust(&self, state: &mut StateOf<V, S>) {
         if state.doubt.level == 0 {
             return;
@@ -231,9 +233,9 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
     }
 
-    /// A member that is left out is remembered, in the start in which it was heard: heard in the
-    /// same again, it had not died. But a member that restarts is heard before it learns that it
-    /// was left out, above all on its own node. That start was never silent.
+    /// Remembers the `boot` of each removed member: a later heartbeat with it proves the suspicion
+    /// false. Skips a member that has restarted and was heard before its removal, which is most
+    /// likely on its own node. That start was never silent.
     pub(super) fn note_left_out(&self, state: &mut StateOf<V, S>, members: &[Id]) {
         if self.timeouts.doublings > 0 {
             let (doubt, heard, suspects) = (&mut state.doubt, &state.heard, &state.suspects);
@@ -245,27 +247,27 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
     }
 
-    /// The view that this coordinator would have next.
+    /// Returns the view that this coordinator would propose, if the view should change.
     pub(super) fn desired_view(&self, state: &StateOf<V, S>) -> Option<V> {
         let copies = if self.keeps(Mechanism::CopiesKept) { self.copies } else { 1 };
         self.next_view(copies, state)
     }
 
-    /// Whether this coordinator may vote for a view that leaves everyone out: it hears none of
-    /// them.
+    /// Tells whether this coordinator suspects all members, if `view` removes all of them. It is
+    /// true for any other view.
     pub(super) fn suspects_all_abandoned(&self, state: &StateOf<V, S>, view: &V) -> bool {
         let is_gone = |member: &Id| state.suspects.contains(member);
         !state.decided.abandons(view) || state.decided.leased().iter().all(is_gone)
     }
 
-    /// Whether a proposer votes for this view when all votes of a majority are there but its own:
-    /// others may refuse it, because they keep more copies, or hear a member that it leaves out.
+    /// Tells whether the proposer must cast the last vote for `view`, because others may refuse it:
+    /// they may have a higher `min-copies`, or still hear the members that it abandons.
     pub(super) fn votes_last(&self, state: &StateOf<V, S>, view: &V) -> bool {
         let is_unusual = !state.decided.keeps(view, self.usual) || state.decided.abandons(view);
         is_unusual && self.keeps(Mechanism::UnusualVotedLast)
     }
 
-    /// Whether this coordinator may vote for a view, as to how many copies it leaves.
+    /// Tells whether `view` satisfies this coordinator's `min-copies`.
     pub(super) fn keeps_copies(&self, state: &StateOf<V, S>, view: &V) -> bool {
         state.decided.keeps(view, self.copies)
             || !self.keeps(Mechanism::CopiesKept)
@@ -276,7 +278,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self.staggered(view, id, &self.timeouts.first_heartbeat)
     }
 
-    /// Coordinators suspect one after the other, so that one proposes and the others find it done.
+    /// Lengthens a timeout by this coordinator's position, so that usually only the first proposes.
     fn staggered(&self, view: &V, id: Id, silence: &Range<Duration>) -> Range<Duration> {
         let index = view.coordinators().iter().position(|coordinator| *coordinator == id);
         let stagger = self.timeouts.stagger * index.unwrap_or(0) as u32;

@@ -1,5 +1,4 @@
-//! What a coordinator does, step by step, where no model asks; and what the tests of its parts
-//! share.
+//! Tests of a coordinator's behaviour that no model checks, and fixtures for its modules' tests.
 
 use super::suspicion::STABLE_HEARTBEATS;
 use super::*;
@@ -12,7 +11,7 @@ use std::collections::VecDeque;
 
 type ChainStore = Nested<MapStore<ChainKey, ChainRow>>;
 
-/// A coordinator of a chain, by itself.
+/// A chain's coordinator under test.
 pub(super) type One = Solo<Coordinator<Chain, ChainStore>>;
 
 pub(super) const HEAD: usize = 3;
@@ -23,14 +22,14 @@ pub(super) const ALL: [usize; 3] = [HEAD, MIDDLE, TAIL];
 pub(super) const JOIN: MsgOf<Chain> = Msg::Report(Report::Join);
 pub(super) const BEGIN_ANEW: MsgOf<Chain> = Msg::Report(Report::BeginAnew { epoch: 1 });
 
-/// A coordinator that has started for the first time, and follows this view.
+/// Starts a coordinator from a new store with this view.
 pub(super) fn solo(coordinator: Coordinator<Chain, ChainStore>, id: usize, first: Chain) -> One {
     let mut store = Nested(MapStore::default());
     Coordinator::init(&mut store, first);
     Solo::start(coordinator, id, store)
 }
 
-/// The state of such a coordinator.
+/// Returns the state of a coordinator that has started from a new store with this view.
 fn started(
     coordinator: &Coordinator<Chain, ChainStore>,
     this: Id,
@@ -39,7 +38,7 @@ fn started(
     Cow::Owned(solo(coordinator.clone(), this.into(), first).state.expect("it has a store"))
 }
 
-/// One of the coordinators 0, 1 and 2, configured by default, with these members in epoch 1.
+/// Starts one of the coordinators 0, 1 and 2, configured by default, with these members in epoch 1.
 pub(super) fn coordinator(id: usize, members: &[usize]) -> One {
     solo(Coordinator::new(Vec::new(), Timeouts::default()), id, view(1, members))
 }
@@ -48,12 +47,12 @@ pub(super) fn known(this: &One) -> &StateOf<Chain, ChainStore> {
     this.state.as_ref().expect("it has a store")
 }
 
-/// A view of the coordinators 0, 1 and 2.
+/// Returns a view with these members and the coordinators 0, 1 and 2.
 pub(super) fn view(epoch: u64, members: &[usize]) -> Chain {
     Chain::new(epoch, Id::vec_from(members.to_vec())).decided_by(Id::vec_from(0..3))
 }
 
-/// The same, which names the newcomer as its learner.
+/// Returns a view with these members and `NEWCOMER` as its learner.
 pub(super) fn teaching(epoch: u64, members: &[usize]) -> Chain {
     Chain { learner: Some((NEWCOMER.into(), epoch)), ..view(epoch, members) }
 }
@@ -86,17 +85,17 @@ pub(super) fn expire(member: usize) -> Timer {
     Timer::Expire(member.into())
 }
 
-/// What coordinator 0 sends when it tells the other two.
+/// Returns a broadcast from coordinator 0 to the other two.
 pub(super) fn to_others<M: Clone>(msg: M) -> [(usize, M); 2] {
     [(1, msg.clone()), (2, msg)]
 }
 
-/// Whether the coordinator is to propose after the usual random wait.
+/// Tells whether the coordinator will propose after the usual random delay.
 pub(super) fn drives(this: &One) -> bool {
     this.timer(&Timer::Drive) == Some(Timeouts::default().drive)
 }
 
-/// A member sends its heartbeat of this number: whether the coordinator grants it a lease.
+/// Delivers a member's heartbeat `n`, and returns whether it is granted a lease.
 pub(super) fn grants(this: &mut One, member: usize, n: u64) -> bool {
     let sent = this.hears(member, heartbeat(n, known(this).decided.epoch));
     sent.contains(&(member, Msg::Lease(Lease { boot: 1, n })))
@@ -165,8 +164,7 @@ fn proposers_that_disagree_do_not_keep_grants_alive() {
     assert_eq!([members[0], stays, members[1]].map(is_granted), [false, true, false]);
 }
 
-/// Joins again and again, and is dropped each time: it is named later each time, and at once again
-/// when it has become a member.
+/// A learner that is dropped repeatedly waits longer each time, until it has once become a member.
 #[test]
 fn who_keeps_failing_is_named_after_a_growing_pause() {
     let (this, member, newcomer) = (Id::from(0), Id::from(1), Id::from(2));
@@ -200,8 +198,7 @@ fn who_keeps_failing_is_named_after_a_growing_pause() {
     assert!(state.failed.is_empty());
 }
 
-/// Two have died, and one of them is left out: that is no sign of life of the other, which is found
-/// out when it would have been.
+/// Two members have died. The removal of one must not delay the suspicion of the other.
 #[test]
 fn silence_goes_on_when_somebody_else_is_left_out() {
     let (this, other) = (Id::from(0), Id::from(1));
@@ -225,13 +222,12 @@ fn silence_goes_on_when_somebody_else_is_left_out() {
             _ => false,
         })
     };
-    // The one that was left out is missed as long as it would have been.
+    // The removed member's suspicion timer keeps running too.
     assert!(!members.iter().any(|member| touched(*member)));
 }
 
-/// Members fall silent and are heard again in the same start: silence may last twice as long each
-/// time, eight times at the most, and shorter again as heartbeats come in time. One that starts
-/// anew had died, and is no reason.
+/// Each false suspicion doubles the timeout, up to eightfold, and timely heartbeats shorten it
+/// again. The suspicion of a member that has restarted was not false.
 #[test]
 fn false_suspicions_take_longer_each_time() {
     type Heard = Out<Coordinator<Chain, ChainStore>>;
@@ -271,7 +267,7 @@ fn false_suspicions_take_longer_each_time() {
     let silences: Vec<_> = heartbeats.map(|member| alive(&mut state, *member, 2)).collect();
     assert_eq!(silences.last(), Some(&1200));
 
-    // It is left out, and returns as it was.
+    // The member is removed, and returns without having restarted.
     state.to_mut().doubt.level = 0;
     suspect(&mut state, members[2]);
     for timer in [Timer::Drive, Timer::Expire(members[2])] {
@@ -309,7 +305,7 @@ fn who_suspects_most_waits_again() {
 }
 
 /// An operator may be wrong about a lost member. A coordinator that hears the member does not vote
-/// for a chain that begins anew without it, whoever proposes that.
+/// for a re-bootstrap without it, whoever proposes that.
 #[test]
 fn a_member_that_is_heard_keeps_its_chain_from_beginning_anew() {
     let (this, other, third) = (Id::from(0), Id::from(1), Id::from(2));
@@ -331,9 +327,8 @@ fn a_member_that_is_heard_keeps_its_chain_from_beginning_anew() {
     assert!(is_voted_for(2, &[Timer::Suspect(member)]));
 }
 
-/// It may be the only one that takes the member for lost, and its vote could not be taken back: the
-/// chain would begin anew at the member's next pause, long after the operator was told that it does
-/// not.
+/// The proposer may be alone in suspecting the member, and could not withdraw its vote. The chain
+/// would then be re-bootstrapped at the member's next pause, long after the operator was refused.
 #[test]
 fn a_proposer_votes_last_for_a_chain_that_begins_anew() {
     let (this, other, third) = (Id::from(0), Id::from(1), Id::from(2));
@@ -353,15 +348,15 @@ fn a_proposer_votes_last_for_a_chain_that_begins_anew() {
     let proposed = state.proposal.as_ref().and_then(|proposal| proposal.view.as_ref());
     assert_eq!(proposed.map(|view| &view.chain[..]), Some(&[removed][..]));
     assert_eq!(state.accepted, None, "another one has to vote first");
-    // The member is heard after all: nothing is left of it.
+    // A heartbeat arrives after all, and the proposal is dropped without a trace.
     let alive = Msg::Heartbeat(Heartbeat { boot: 1, n: 1, epoch: 1 });
     coordinator.receive(this, &mut state, member, alive, out);
     coordinator.timeout(this, &mut state, &Timer::Drive, out);
     assert_eq!((&state.proposal, &state.accepted), (&None, &None));
 }
 
-/// A coordinator that has missed that a member was left out and has returned: whatever it grants
-/// would be forgotten on its way to the newest view.
+/// The coordinator has missed a member's removal and return. It would forget any grant on its way
+/// to the newest view.
 #[test]
 fn a_coordinator_that_is_behind_grants_nothing() {
     let (this, other, third) = (Id::from(0), Id::from(1), Id::from(2));
@@ -379,7 +374,7 @@ fn a_coordinator_that_is_behind_grants_nothing() {
     assert!(!grants(&mut state, 3, 8));
 }
 
-/// Three coordinators. What they say to each other arrives at once, or never.
+/// Three coordinators, whose messages to each other arrive at once or never.
 struct Council {
     coordinator: Coordinator<Chain, ChainStore>,
     states: Vec<Cow<'static, StateOf<Chain, ChainStore>>>,
@@ -388,11 +383,11 @@ struct Council {
 }
 
 impl Council {
-    /// One of them hears something.
+    /// Delivers a message to one coordinator, and then all messages that result.
     fn hears(&mut self, dst: Id, src: Id, msg: MsgOf<Chain>) {
         let mut said = VecDeque::from([(src, dst, msg)]);
         while let Some((src, dst, msg)) = said.pop_front() {
-            // What is said to members is not looked at.
+            // Messages to members are dropped.
             let Some(state) = self.states.get_mut(usize::from(dst)) else { continue };
             if self.cut.contains(&src) && self.cut.contains(&dst) {
                 continue;
@@ -403,7 +398,7 @@ impl Council {
         }
     }
 
-    /// A timer of one of them ends.
+    /// Fires one coordinator's timer, and delivers the resulting messages.
     fn fires(&mut self, id: Id, timer: Timer) {
         let mut out = Out::new();
         self.coordinator.timeout(id, &mut self.states[usize::from(id)], &timer, &mut out);
@@ -412,14 +407,14 @@ impl Council {
         }
     }
 
-    /// What one of them knows to be decided: the members, and the learner.
+    /// Returns the members and the learner of one coordinator's decided view.
     fn view(&self, id: Id) -> (&[Id], Option<Id>) {
         let decided = &self.states[usize::from(id)].decided;
         (&decided.chain, decided.learner())
     }
 }
 
-/// What an actor sends: from, to, and the message.
+/// Returns the messages of a step, each with its sender and receiver.
 fn sent(src: Id, out: &Out<Coordinator<Chain, ChainStore>>) -> Vec<(Id, Id, MsgOf<Chain>)> {
     let sent = out.iter().filter_map(|command| match command {
         Command::Send(dst, msg) => Some((src, *dst, msg.clone())),
@@ -428,8 +423,8 @@ fn sent(src: Id, out: &Out<Coordinator<Chain, ChainStore>>) -> Vec<(Id, Id, MsgO
     sent.collect()
 }
 
-/// The link between the first and the last of three nodes is cut. So the last coordinator does not
-/// hear the first one, nor its member, and has that left out.
+/// Cuts the link between the first and the last of three nodes, so that the last coordinator has
+/// the first node's member removed.
 fn without_a_member_that_two_hear() -> Council {
     let [first, middle, last, stays, member] = [0, 1, 2, 3, 4].map(Id::from);
     let coordinator = Coordinator::new(Vec::new(), Timeouts::default());
@@ -456,8 +451,8 @@ fn without_a_member_that_two_hear() -> Council {
     council
 }
 
-/// It would be left out again and again, for as long as the link is cut. The coordinator that does
-/// not hear the member says so, also to the one that it reaches through another one only.
+/// Otherwise the member would be removed again and again while the link is cut. The notice that it
+/// is silent is relayed to the coordinator on the far side of the cut.
 #[test]
 fn a_member_that_was_left_out_waits_until_every_coordinator_hears_it() {
     let [first, middle, last, stays, member] = [0, 1, 2, 3, 4].map(Id::from);
@@ -477,7 +472,7 @@ fn a_member_that_was_left_out_waits_until_every_coordinator_hears_it() {
     assert!(council.states[usize::from(last)].unheard.is_empty());
 }
 
-/// A coordinator that has died, or that no other one hears, says nothing.
+/// No notices arrive from a coordinator that has died or is cut off.
 #[test]
 fn a_coordinator_that_is_gone_keeps_no_node_out() {
     let [first, middle, stays, member] = [0, 1, 3, 4].map(Id::from);
@@ -490,7 +485,7 @@ fn a_coordinator_that_is_gone_keeps_no_node_out() {
     assert_eq!(council.view(middle), (&[stays][..], Some(member)));
 }
 
-/// Both were left out, and each is missed by the coordinator beside the other one. If both waited,
+/// Both nodes were removed, and each one's coordinator reports the other as silent. If both waited,
 /// they would do so for as long as the link between them is cut.
 #[test]
 fn of_two_nodes_that_do_not_hear_each_other_one_is_let_in() {
@@ -509,7 +504,7 @@ fn of_two_nodes_that_do_not_hear_each_other_one_is_let_in() {
     assert_eq!(state.reports.keys().collect::<Vec<_>>(), [&node]);
 }
 
-/// A coordinator that hears fewer members than copies are to be kept does not keep any node out.
+/// A coordinator that hears fewer members than `min-copies` does not keep any node out.
 #[test]
 fn a_node_that_is_needed_is_let_in() {
     let (this, other) = (Id::from(0), Id::from(1));
@@ -529,9 +524,8 @@ fn a_node_that_is_needed_is_let_in() {
     assert!(!says_so(members[2]), "one member is heard, and two are to be");
 }
 
-/// What a coordinator says through another one shows that its node lives: the member there is no
-/// suspect, for the one between them hears it. It counts once, and not after a newer view. No node
-/// waits for a coordinator beside a suspect.
+/// A relayed notice shows that its author's node is alive, so the member there is no suspect. It
+/// counts once, and not after a newer view. Notices from a suspect's node delay no rejoin.
 #[test]
 fn a_node_lives_that_speaks_through_another_one() {
     let [this, between, speaker, stays, member, node] = [0, 1, 2, 3, 4, 5].map(Id::from);

@@ -1,64 +1,61 @@
-//! What a coordinator waits for, and for how long.
+//! The timers and timeouts of a coordinator.
 
 use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
 use std::ops::Range;
 use std::time::Duration;
 
-/// How much the clocks of two machines may differ: the slower one runs at 5/6 of the rate of the
-/// faster one, at least. So a lease ends before its grant, which is armed later, if `lease * 6 <=
-/// grant * 5`. This is the one assumption about clocks.
+/// The bound on clock drift: any machine's clock runs at least 5/6 as fast as any other's. So a
+/// lease ends before its grant, which is armed later, if `lease * 6 <= grant * 5`. This is the one
+/// assumption about clocks.
 pub const RATES: (u32, u32) = (5, 6);
 
 /// The timers of a coordinator.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Timer {
-    /// When a member has been silent for too long, also one that was left out.
+    /// Fires when a current or removed member has been silent for too long.
     Suspect(Id),
-    /// When the newest grant to a member has certainly ended there.
+    /// Fires when the lease from the newest grant to this member has certainly expired.
     Expire(Id),
-    /// When an epoch is still undecided: propose, or propose again.
+    /// Fires while a view change is undecided, to begin a new ballot.
     Drive,
-    /// When parts of the data have been without a majority for long: say which nodes it would give
-    /// up.
+    /// Fires when keys have lacked a majority for too long, to propose force-removing their nodes.
     GiveUp,
 }
 
-/// How long to wait for what, in the business of views.
+/// The timeouts for views and leases.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Timeouts {
-    /// How often a member sends a heartbeat.
+    /// Interval between a member's heartbeats.
     pub heartbeat: Range<Duration>,
     /// How long a lease lasts, from when its heartbeat was sent. It must be less than `grant` by
     /// more than the rates of two clocks may differ: see [`RATES`].
     pub lease: Duration,
     /// How long a coordinator waits for a lease that it granted to end ([`Timer::Expire`]).
     pub grant: Duration,
-    /// After how much silence a member is suspected ([`Timer::Suspect`]).
+    /// Time without a heartbeat after which a member is suspected ([`Timer::Suspect`]).
     pub suspect: Range<Duration>,
-    /// The same, for a member that a coordinator has not heard since its own start. The nodes of a
-    /// cluster do not all start in the same instant, and a member that is removed has to join anew.
+    /// Suspicion timeout for a member that the coordinator has not heard since its own start. Nodes
+    /// do not all start at once, and a removed member has to join again.
     pub first_heartbeat: Range<Duration>,
-    /// How much later each further coordinator acts on the same thing, so that one proposes and the
-    /// others find it done.
+    /// Extra delay of each further coordinator's suspicions, so that usually only one proposes.
     pub stagger: Duration,
-    /// After how much silence a newcomer is suspected. It may hold no lease yet, so nothing waits
-    /// for it; and if it is dropped, what it has learned so far is lost.
+    /// Suspicion timeout for a learner. It can be long, because nothing waits for a learner, and
+    /// dropping one wastes its copy.
     pub suspect_newcomer: Range<Duration>,
     /// How long a coordinator waits after a suspicion before it proposes. So members that fail
     /// together are left out together; and a coordinator that was late itself hears them meanwhile.
     pub gather: Duration,
-    /// Of [`Timer::Drive`].
+    /// Initial delay of [`Timer::Drive`].
     pub drive: Range<Duration>,
-    /// How often the silence after which a coordinator suspects is doubled at the most: once for
-    /// each suspicion that proves false, and once less after each while of calm. 0 never doubles
-    /// it.
+    /// Maximum number of doublings of the suspicion timeout. Each false suspicion adds one, and
+    /// each stable period removes one.
     pub doublings: u32,
-    /// How many reports of a newcomer that fell silent are ignored; twice as many each time, up to
-    /// 64 times as many. So many, too, of a node that another coordinator does not hear. Reports
-    /// come as often as heartbeats. 0 ignores none, and misses no member that was left out.
+    /// Number of join requests to ignore from a learner that was dropped. It doubles with each
+    /// failure, up to 64-fold. As many are ignored from a node that another coordinator does not
+    /// hear. Requests come as often as heartbeats. 0 turns off both delays.
     pub pause: u32,
-    /// Of [`Timer::GiveUp`]; `None` waits for nodes that are gone.
+    /// Delay of [`Timer::GiveUp`]; with `None`, lost nodes are never force-removed automatically.
     pub give_up: Option<Duration>,
 }
 

@@ -1,51 +1,50 @@
-//! What coordinators need to know of a view.
+//! The interface between coordinators and a protocol's views.
 
 use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::hash::Hash;
 
-/// Which actors serve in an epoch. Coordinators decide a sequence of these, and know nothing else
-/// of them.
+/// The membership of one epoch. Coordinators decide a sequence of views, and know a protocol only
+/// through this trait.
 pub trait View: Clone + Debug + Eq + Hash + Ord {
-    /// What members report that bears on the next view.
+    /// Information from members or operators for choosing the next view.
     type Report: Clone + Debug + Eq + Hash + Ord;
 
-    /// The number of this view.
+    /// Returns the number of this view.
     fn epoch(&self) -> u64;
 
-    /// The coordinators, which decide the next view.
+    /// Returns the coordinators, which decide the next view.
     fn coordinators(&self) -> &[Id];
 
-    /// All that serve, in whatever role.
+    /// Returns all members, including learners.
     fn members(&self) -> Vec<Id>;
 
-    /// The members that send heartbeats, and are suspected when they fall silent. None, where
-    /// another actor detects failures and reports them.
+    /// Returns the members that send heartbeats, and are suspected when those stop. It is empty if
+    /// a separate failure detector reports failures.
     fn watched(&self) -> Vec<Id> {
         self.members()
     }
 
-    /// The members that are still to become full members. One that is dropped has to wait before
-    /// its reports are heeded again.
+    /// Returns the learners. One that is dropped has to wait before it may try to join again.
     fn on_probation(&self) -> Vec<Id> {
         let mut members = self.members();
         members.retain(|member| !self.leased().contains(member));
         members
     }
 
-    /// The members that may hold leases. The next view *leaves out* those that it does not
-    /// name here, too.
+    /// Returns the members that may hold leases. The next view *leaves out* a member if its own
+    /// list lacks that member.
     fn leased(&self) -> &[Id];
 
-    /// Whether `next`, with the same coordinators, may follow this view.
+    /// Tells whether `next`, with the same coordinators, may follow this view.
     fn permits(&self, next: &Self) -> bool;
 
-    /// The view to have next, if another one than this: a permitted one, a function of what is
-    /// known. The reports are those that this view [`heeds`](Self::heeds).
+    /// Chooses the next view, or `None` for no change. The result must be permitted, and depend
+    /// only on the arguments. The reports are those that this view [`heeds`](Self::heeds).
     fn next(&self, suspects: &BTreeSet<Id>, reports: &BTreeMap<Id, Self::Report>) -> Option<Self>;
 
-    /// The same, where no more members may be left out than leave so many [copies](Self::keeps).
+    /// Chooses the next view like [`next`](Self::next), but [keeps](Self::keeps) enough copies.
     fn next_keeping(
         &self,
         _copies: usize,
@@ -55,56 +54,56 @@ pub trait View: Clone + Debug + Eq + Hash + Ord {
         self.next(suspects, reports)
     }
 
-    /// Whether `next`, if it leaves any member out, leaves so many copies, or as many as an
-    /// operator said suffice.
+    /// Tells whether `next` removes no member, or leaves at least the given number, or as many as
+    /// an operator has allowed.
     fn keeps(&self, _next: &Self, _copies: usize) -> bool {
         true
     }
 
-    /// Whether `next` leaves out everyone, by an operator's word, so that a coordinator votes for
-    /// it only where it hears none of them.
+    /// Tells whether `next` removes all members on an operator's order. A coordinator votes for
+    /// that only if it suspects all of them.
     fn abandons(&self, _next: &Self) -> bool {
         false
     }
 
-    /// Whether a report counts only as long as its sender says nothing else: every coordinator acts
-    /// on it at once.
+    /// Tells whether every coordinator should act on a report at once. Such a report is dropped if
+    /// it changes nothing now, and at the next heartbeat of any member.
     fn is_urgent(_report: &Self::Report) -> bool {
         false
     }
 
-    /// Whether a report bears on what follows this view; others are forgotten.
+    /// Tells whether a report is relevant to the next view. Other reports are dropped.
     fn heeds(&self, src: Id, report: &Self::Report) -> bool;
 
-    /// The nodes that are gone, by these reports, where parts of the data have no majority without
-    /// them.
+    /// Returns the nodes that are reported as gone, if some keys have no majority without them.
     fn unserved(&self, _: &BTreeMap<Id, Self::Report>) -> Option<BTreeSet<Id>> {
         None
     }
 
-    /// What a coordinator says that would give these up; nothing where no node is ever given up.
-    /// `alone`, it speaks for all, which only a mutant does.
+    /// Returns a coordinator's consent to force-remove these nodes, or `None` if the protocol has
+    /// no such report. Only a mutant sets `_alone`, which makes that one report sufficient.
     fn would_give_up(&self, _lost: BTreeSet<Id>, _alone: bool) -> Option<Self::Report> {
         None
     }
 
-    /// The same members in another epoch, with these coordinators; `None` if they cannot change.
+    /// Returns this view with another epoch and other coordinators, or `None` if they cannot
+    /// change.
     fn with_coordinators(&self, _epoch: u64, _coordinators: Vec<Id>) -> Option<Self> {
         None
     }
 
-    /// Whether a new epoch with the same members would undo no work, so that the coordinators may
-    /// change.
+    /// Tells whether a new epoch with the same members would undo no work, so that the coordinators
+    /// may change.
     fn is_settled(&self) -> bool {
         true
     }
 
-    /// The report that asks for these coordinators in the view after `epoch`.
+    /// Returns the report that asks for these coordinators in the view after `epoch`.
     fn request(_epoch: u64, _coordinators: BTreeSet<Id>) -> Option<Self::Report> {
         None
     }
 
-    /// The epoch and the coordinators of a report that is such a [request](Self::request).
+    /// Returns the epoch and the coordinators of a report made by [`request`](Self::request).
     fn requested(_report: &Self::Report) -> Option<(u64, &BTreeSet<Id>)> {
         None
     }

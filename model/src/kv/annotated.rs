@@ -7,8 +7,8 @@ use super::Value;
 use super::batch::{Annotated, Payload};
 
 impl Value {
-    /// These bytes with a deadline in milliseconds since 1970, and with the whole name of a key
-    /// that is too long for a register. Only a machine gives either a meaning.
+    /// Attaches an expiry time in milliseconds since 1970, and the full name of a key that is too
+    /// long for a register. Only a machine interprets them.
     pub fn annotated(self, deadline: Option<i64>, name: Option<Value>) -> Self {
         let bytes = self.annotation().map_or_else(|| self.clone(), |it| it.bytes.clone());
         if deadline.is_none() && name.is_none() {
@@ -17,17 +17,17 @@ impl Value {
         Value::holding(Payload::Annotated(Annotated { bytes, deadline, name }))
     }
 
-    /// Its deadline: see [`annotated`](Self::annotated).
+    /// Returns the expiry time that [`annotated`](Self::annotated) has attached.
     pub fn deadline(&self) -> Option<i64> {
         self.annotation()?.deadline
     }
 
-    /// The whole name of its key: see [`annotated`](Self::annotated).
+    /// Returns the full key name that [`annotated`](Self::annotated) has attached.
     pub fn name(&self) -> Option<&Value> {
         self.annotation()?.name.as_ref()
     }
 
-    /// How many bytes it has with its name.
+    /// Returns the size in bytes of the value and its attached key name.
     pub(crate) fn weight(&self) -> usize {
         self.len() + self.name().map_or(0, |name| name.len())
     }
@@ -38,8 +38,8 @@ impl Value {
     }
 }
 
-/// For what a register holds. The first two cases have the bytes of an `Option`, and a
-/// format such as JSON has only those.
+/// Serialization of a register's optional value. The first two cases have the bytes of an `Option`,
+/// and a format such as JSON has only those.
 pub(crate) mod held {
     use super::{Annotated, Payload, Value};
     use serde::{Deserialize, Deserializer, Serialize, Serializer};

@@ -1,7 +1,7 @@
 //! How keys, values, operations and outcomes are serialized.
 //!
 //! A key and a value are each one byte string. An operation or outcome that holds a
-//! [payload](super::batch) is a variant behind all others, and a key's table is written by whatever
+//! [payload](super::batch) is an extra, last variant, and a key's table is written by whatever
 //! holds the key. So everything without batches has the bytes that it had in every release.
 
 use super::batch::Payload;
@@ -57,7 +57,7 @@ impl From<RowKey> for Key {
     }
 }
 
-/// For a list of keys with their tables.
+/// Serialization of a list of keys with their tables.
 pub(super) mod keys {
     use super::{Deserialize, Deserializer, Key, RowKey, Serializer};
 
@@ -70,7 +70,7 @@ pub(super) mod keys {
     }
 }
 
-/// For a list of writes.
+/// Serialization of a list of writes, with the tables of their keys.
 pub(super) mod writes {
     use super::{Deserialize, Deserializer, Key, RowKey, Serializer, Value};
 

@@ -1,9 +1,9 @@
-//! Pasts of disks, and witnesses one by one.
+//! Tests of disk histories and of the rollback detector.
 
 use super::*;
 use crate::tests::Solo;
 
-/// A disk with as many records at its starts, and now.
+/// Returns a history with these starts, each an id and a record count, and this current count.
 fn past(starts: &[(u64, u64)], records: u64) -> DiskHistory {
     let starts = starts.iter().map(|(number, began)| Start { number: *number, began: *began });
     DiskHistory { store: 1, starts: starts.collect(), records }
@@ -20,23 +20,23 @@ fn a_past_lacks_what_it_had_not_when_it_went_on() {
     assert!(!lacks(&own, 3, 700) && lacks(&own, 3, 701));
     assert!(!lacks(&own, 4, 1100));
     assert!(lacks(&own, 2, 401), "it never had that start");
-    // The journal alone went back, and the starts beside it did not.
+    // Only the journal was rolled back, and not the list of starts.
     assert!(lacks(&past(&[(1, 0), (2, 400), (3, 100)], 500), 1, 400));
 }
 
-/// An older copy was refused, and its start was seen by a witness that knew no better. The
-/// newest disk, which is brought back, has never had that start.
+/// An older copy was refused, but a detector that knew no better recorded its start. The newest
+/// disk, which is then restored, has never had that start.
 #[test]
 fn a_start_that_was_refused_does_not_speak_against_the_newest_disk() {
     let copy = past(&[(1, 0), (3, 400)], 400);
     assert_eq!(copy.mark(), Mark { store: 1, start: 1, records: 400 });
     let newest = past(&[(1, 0), (2, 900)], 900);
     assert!(!lacks(&newest, copy.mark().start, copy.mark().records));
-    // However often it was refused.
+    // The mark stays the same however often the copy is refused.
     let mut copy = copy;
     (4..100).for_each(|number| copy.start(number));
     assert_eq!((copy.starts.len(), copy.mark().start), (STARTS, 1));
-    // One that served is found out.
+    // A copy that has written a record is marked with its own start.
     let served = past(&[(1, 0), (3, 400)], 401);
     assert!(lacks(&newest, served.mark().start, 901) && served.mark().start == 3);
 }
@@ -66,18 +66,18 @@ fn a_witness_takes_no_past_that_no_witness_has() {
     }
 }
 
-/// Witness 0 in the second start of its node, with 400 records of the first one.
+/// Starts detector 0 for its node's second start, with 400 records from the first.
 fn started(others: &[usize]) -> Solo<RollbackDetector> {
     let witness = RollbackDetector::new(others.iter().copied().map(Id::from), Timeouts::default());
     Solo::start(witness, 0, Memory { own: past(&[(1, 0), (2, 400)], 400), seen: BTreeMap::new() })
 }
 
-/// The question of such a witness, whose disk has so many records now.
+/// Returns the request of the detector from `started`, once its disk has `records` records.
 fn ask(records: u64) -> Msg {
     Msg::Ask(Ask { own: past(&[(1, 0), (2, 400)], records) })
 }
 
-/// An answer to it: the disk was seen with so many records after this start.
+/// Returns an answer that the disk was seen with `records` records in the start `start`.
 fn seen(start: u64, records: u64) -> Msg {
     Msg::Answer(Answer { start: 2, seen: Mark { store: 1, start, records } })
 }

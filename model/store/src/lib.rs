@@ -65,9 +65,10 @@ use std::sync::Arc;
 /// All durable state of one actor: an ordered map from keys to rows.
 ///
 /// A clone is a snapshot: what is written to one of the two afterwards does not show in the other.
-/// `K` and `V` are enums with a variant a table, so that a scan of one table is a range of keys.
+/// `K` and `V` are enums with one variant per table, so that a scan of one table is a range of
+/// keys.
 pub trait Store<K, V>: Clone + Debug + PartialEq + Hash {
-    /// The row at `key`.
+    /// Returns the row at `key`.
     fn get(&self, key: &K) -> Option<V>;
 
     /// Writes the row at `key`.
@@ -76,18 +77,20 @@ pub trait Store<K, V>: Clone + Debug + PartialEq + Hash {
     /// Removes the row at `key`, if there is one.
     fn delete(&mut self, key: &K);
 
-    /// The first `limit` rows whose keys lie between the bounds, in ascending order of keys.
+    /// Returns the first `limit` rows whose keys lie between the bounds, in ascending order of
+    /// keys.
     ///
-    /// The lower bound has to stand first, and the two may not exclude the same key: there is
-    /// nothing between such bounds, and a [`MapStore`] panics, as [`BTreeMap::range`] does.
+    /// `from` must not be above `to`, and the two must not exclude the same key. Otherwise a
+    /// [`MapStore`] panics, as [`BTreeMap::range`] does.
     fn scan(&self, from: Bound<&K>, to: Bound<&K>, limit: usize) -> Vec<(K, V)>;
 
-    /// The keys of these rows alone, where no row needs to be read for that.
+    /// Returns only the keys of a [`scan`](Self::scan). A store can override this to skip the rows.
     fn keys(&self, from: Bound<&K>, to: Bound<&K>, limit: usize) -> Vec<K> {
         self.scan(from, to, limit).into_iter().map(|(key, _)| key).collect()
     }
 
-    /// The last `limit` rows whose keys lie between the bounds, in descending order of keys.
+    /// Returns the last `limit` rows whose keys lie between the bounds, in descending order of
+    /// keys.
     ///
     /// The bounds are those of [`scan`](Self::scan): `from` is the lower one. The default reads
     /// all rows between them, so a store that wraps another should pass the call on.
@@ -100,16 +103,15 @@ pub trait Store<K, V>: Clone + Debug + PartialEq + Hash {
 ///
 /// Law: `a < b` exactly if `a.to_bytes() < b.to_bytes()`, and `from_bytes` inverts `to_bytes`.
 pub trait OrderedKey: Ord + Clone + Debug {
-    /// The key's bytes: 1 to 511 of them (LMDB's limits).
+    /// Encodes the key in 1 to 511 bytes, which are LMDB's limits.
     fn to_bytes(&self) -> Vec<u8>;
 
-    /// Writes the same bytes behind others. A key that is looked up often does it without a vector
-    /// of its own.
+    /// Appends the encoded key to `bytes`. Override this to save an allocation for frequent keys.
     fn write_bytes(&self, bytes: &mut Vec<u8>) {
         bytes.extend(self.to_bytes());
     }
 
-    /// The key with these bytes; `None` for bytes that no key has.
+    /// Decodes a key, or returns `None` for invalid bytes.
     fn from_bytes(bytes: &[u8]) -> Option<Self>;
 }
 
@@ -122,17 +124,17 @@ pub struct MapStore<K, V> {
 }
 
 impl<K: Ord + Hash, V: Hash> MapStore<K, V> {
-    /// All rows, in ascending order of keys.
+    /// Returns all rows, in ascending order of keys.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         self.rows.iter()
     }
 
-    /// The row at `key`, where it is.
+    /// Returns the row at `key` without cloning it.
     pub fn row(&self, key: &K) -> Option<&V> {
         self.rows.get(key)
     }
 
-    /// A digest of all rows: equal for equal contents.
+    /// Returns a digest of all rows, which is equal for equal contents.
     pub fn digest(&self) -> u64 {
         self.digest
     }
@@ -251,7 +253,7 @@ mod tests {
         assert_eq!(store.scan(Unbounded, Unbounded, 1), [(1, ())]);
     }
 
-    /// A store with the required methods alone.
+    /// A store that implements only the required methods.
     #[derive(Clone, Debug, Default, Hash, PartialEq)]
     struct Plain(MapStore<u8, ()>);
 

@@ -1,4 +1,4 @@
-//! What a coordinator does where the set of coordinators may change.
+//! Tests of changes to the set of coordinators.
 
 use super::*;
 use crate::chain::{Report, View as Chain};
@@ -26,7 +26,7 @@ fn request(epoch: u64, wanted: &[usize]) -> MsgOf<Chain> {
     Msg::Report(Chain::request(epoch, set(wanted)).unwrap())
 }
 
-/// Coordinator 1 promises the first ballot of coordinator 0: what that one then proposes.
+/// Delivers a promise for coordinator 0's first ballot, and returns the view that it proposes.
 fn proposed(this: &mut One) -> Option<Chain> {
     let epoch = known(this).decided.epoch + 1;
     this.hears(1, Msg::Promise(Promise { epoch, ballot: ballot(1, 0), accepted: None }));

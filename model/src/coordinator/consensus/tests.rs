@@ -1,4 +1,4 @@
-//! What an acceptor and a proposer do, step by step, and what a decided view changes.
+//! Tests of the acceptor, the proposer, and the installation of a view.
 
 use super::*;
 use crate::chain::View as Chain;
@@ -17,7 +17,7 @@ fn without_tail() -> Chain {
     view(2, &[HEAD, MIDDLE])
 }
 
-/// Coordinator 0 suspects the tail, and has begun its first ballot. Its grants still live.
+/// Returns coordinator 0 in its first ballot to remove the tail, while its grants are still live.
 fn proposer() -> One {
     let mut this = coordinator(0, &ALL);
     this.fires(suspect(TAIL));
@@ -25,7 +25,7 @@ fn proposer() -> One {
     this
 }
 
-/// Coordinator 0 has voted in ballot 2.1 to name the newcomer, and saw no `Prepare` before.
+/// Returns coordinator 0 after a vote in ballot 2.1 for adding a learner, without a `Prepare`.
 fn voter() -> One {
     let mut this = coordinator(0, &ALL);
     let sent = this.hears(1, accept(ballot(2, 1), teaching(2, &ALL)));

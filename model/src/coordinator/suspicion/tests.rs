@@ -1,4 +1,4 @@
-//! When a coordinator heeds a report, misses a member, suspects one, and gives nodes up.
+//! Tests of reports, suspicions, rejoin delays and automatic force-removal.
 
 use super::*;
 use crate::chain::{Report, View as Chain};
@@ -9,13 +9,14 @@ use crate::ring;
 use crate::store::MapStore;
 use crate::tests::Solo;
 
-/// A coordinator beside a replica says in epoch 1 that it does not hear a member.
+/// Returns the notice of coordinator `by` in epoch 1 that it does not hear `member`.
 fn unheard(member: usize, by: usize, beside: usize, n: u64) -> MsgOf<Chain> {
     let [member, by, beside] = [member, by, beside].map(Id::from);
     Msg::Unheard(Unheard { member, by, beside: Some(beside), epoch: 1, n })
 }
 
-/// Coordinator 0 is beside the head. Epoch 1 has left out the tail, which it has just missed.
+/// Returns coordinator 0, on the head's node, after its first notice that the removed tail is
+/// silent.
 fn missing_the_tail() -> One {
     let coordinator = Coordinator::new(Vec::new(), Timeouts::default()).beside(HEAD.into());
     let mut this = solo(coordinator, 0, view(0, &ALL));
@@ -48,7 +49,8 @@ fn a_member_that_reports_is_still_awaited() {
     assert!(this.timer(&suspect(HEAD)).is_some());
 }
 
-/// The replica has failed as a learner, another coordinator misses it, and this one is not first.
+/// Three delays apply to other reports here: the sender was a failed learner, another coordinator
+/// does not hear it, and this coordinator is not the first.
 #[test]
 fn the_word_to_begin_anew_waits_for_nothing() {
     let mut this = solo(Coordinator::new(Vec::new(), Timeouts::default()), 1, teaching(0, &[HEAD]));
@@ -101,7 +103,7 @@ fn a_wish_to_join_is_dropped_when_another_coordinator_misses_the_node() {
 #[test]
 fn a_word_at_first_hand_is_passed_on_by_a_coordinator_that_hears_the_member() {
     let mut this = coordinator(0, &ALL);
-    // It does not matter which replica is beside the speaker, even if it is the missed one.
+    // The replica on the sender's node does not matter, even if it is the silent one.
     for (n, beside) in (0..).zip(ALL) {
         let notice = unheard(MIDDLE, 2, beside, n);
         assert_eq!(this.hears(2, notice.clone()), to_others(notice));
@@ -121,7 +123,7 @@ fn a_node_that_speaks_through_another_one_is_awaited_anew_if_it_is_a_member() {
     assert_eq!(this.timer(&suspect(TAIL)), None);
 }
 
-/// Models are configured so, and each trace of the past would multiply their states.
+/// Models use these settings, and any leftover would multiply their states.
 #[test]
 fn without_pause_and_doublings_nothing_is_left_of_a_dropped_learner() {
     let timeouts = Timeouts { pause: 0, doublings: 0, ..Timeouts::default() };
@@ -218,7 +220,7 @@ fn give_up(nodes: &[usize]) -> MsgOf<ring::View> {
     Msg::Report(ring::Report::GiveUp { epoch: 1, lost })
 }
 
-/// Coordinator 0 of a ring of the nodes 3, 4 and 5 was told that two of them are gone.
+/// Returns coordinator 0 of the ring 3, 4, 5, after a report that two of those nodes are gone.
 fn without_a_majority() -> Solo<OfRing> {
     let mut store = MapStore::default();
     OfRing::init(&mut store, ring_view(1));

@@ -12,7 +12,7 @@ fn encoded(value: &impl Serialize) -> Option<Vec<u8>> {
     bincode::serde::encode_to_vec(value, bincode::config::standard()).ok()
 }
 
-/// The bytes of a value, from which it is read back as it was.
+/// Serializes a value, and checks that it deserializes unchanged.
 #[track_caller]
 fn bytes<T: Debug + DeserializeOwned + PartialEq + Serialize>(value: T) -> Vec<u8> {
     let bytes = encoded(&value).expect("it is serialized");
