@@ -257,7 +257,7 @@ mod tests {
         assert_ne!(digest(&rows(Status::Alive).0), digest(&rows(Status::Dead).0));
         assert_ne!(digest(&rows(Status::Alive).0[..1]), digest(&rows(Status::Alive).0));
         // Nodes of different builds compare digests.
-        assert_eq!(digest(&rows(Status::Alive).0), digest(&rows(Status::Alive).0.clone()));
+        assert_eq!(digest(&rows(Status::Dead).0), 0xbda2_f8ef_2581_f158);
         assert_eq!(mix(0), 0xe220_a839_7b1d_cdaf, "the generator's first output");
     }
 

@@ -263,6 +263,7 @@ fn a_node_is_a_replica_if_either_ring_makes_it_one() {
 
 #[test]
 fn a_node_that_stays_fetches_only_where_its_replica_set_changes_in_size() {
+    // Nodes 0 and 1 may have acknowledged a write that node 2 lacks.
     assert_eq!(View::joint(2, ring(0..3), ring([2])).newcomers(), ids([2]));
     assert_eq!(View::joint(2, ring(0..3), ring(1..4)).newcomers(), ids([3]));
 }
