@@ -280,7 +280,7 @@ mod tests {
 
     /// A view that no coordinator sent, or that has no member, changes nothing.
     #[test]
-    fn nobody_listens_to_strangers() {
+    fn views_from_unknown_senders_or_without_members_are_ignored() {
         let (replica, gateway, coordinator) = (Id::from(0), Id::from(1), Id::from(9));
         let first = View::new(1, vec![replica]).decided_by(vec![coordinator]);
         let later = View { epoch: 2, ..first.clone() };
@@ -337,7 +337,7 @@ mod tests {
 
     /// Otherwise the disks of a chain would sync one after the other.
     #[test]
-    fn what_a_replica_tells_others_of_a_write_waits_for_no_disk() {
+    fn replication_messages_wait_for_no_sync() {
         let actor: Tested = ChainActor::Replica(Replica::new(Timeouts::default()));
         for msg in [update(TERM, 1), durable(TERM, 1), ack(1), done(1)] {
             assert!(actor.leaves_at_once(Id::from(0), Id::from(1), &msg), "{msg:?}");
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn only_timers_of_routine_wait_for_company() {
+    fn only_periodic_timers_are_coalesced() {
         let actor: Tested = ChainActor::Replica(Replica::new(Timeouts::default()));
         let timers = [Timer::Heartbeat, Timer::Follow, Timer::Lapse(0), Timer::Resend];
         assert_eq!(timers.map(|timer| actor.waits_for_company(&timer)), [true, true, false, false]);

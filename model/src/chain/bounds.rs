@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_that_no_store_takes_are_not_believed() {
+    fn messages_with_oversized_keys_are_invalid() {
         let id = OpId { gateway: Id::from(9), incarnation: 1, lane: 0, seq: 1 };
         let of = |length: usize| {
             let (op, reads) = (Op::Get, Reads::Any);
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_is_believed_in_a_request_and_its_effects_in_an_update() {
+    fn a_batch_is_valid_in_a_request_and_its_effects_in_an_update() {
         let id = OpId { gateway: Id::from(9), incarnation: 1, lane: 0, seq: 1 };
         let believed = |length: usize, op: Op| {
             let entry = Entry { id, key: key(length), op: op.clone() };

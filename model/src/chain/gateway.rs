@@ -434,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_store_takes_is_refused() {
+    fn oversized_operations_are_refused() {
         let invoke = Invoke { key: vec![b'k'; kv::MAX_KEY_BYTES + 1].into(), ..read() };
         let sent = started(&[0]).hears(CLIENT, Msg::Invoke(invoke));
         assert_eq!(sent, [returned(Outcome::Refused(Refusal::TooLarge))]);

@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_script_gives_up_what_was_under_way_when_its_gateway_starts_again() {
+    fn a_script_abandons_its_operation_when_its_gateway_restarts() {
         let mut client = started(false);
         let id = OpId { incarnation: 2, ..op_id(1) };
         let next = Msg::Invoke(Invoke { id, key: "x".into(), op: Op::Get, reads: Reads::Any });

@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_off_was_never_there() {
+    fn truncated_entries_leave_no_trace() {
         let mut window = Window::default();
         window.push(4, entry(1, 0, 1, "a"));
         let before = window.clone();

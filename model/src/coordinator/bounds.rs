@@ -39,7 +39,7 @@ mod tests {
     }
 
     #[test]
-    fn views_are_believed_of_coordinators_alone_and_within_bounds() {
+    fn views_are_accepted_only_from_coordinators_and_within_bounds() {
         let (coordinator, replica) = (Id::from(9), Id::from(0));
         let decided = View::new(1, vec![replica]).decided_by(vec![coordinator]);
         let next = |epoch| words(View { epoch, ..decided.clone() });

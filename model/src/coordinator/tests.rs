@@ -166,7 +166,7 @@ fn proposers_that_disagree_do_not_keep_grants_alive() {
 
 /// A learner that is dropped repeatedly waits longer each time, until it has once become a member.
 #[test]
-fn who_keeps_failing_is_named_after_a_growing_pause() {
+fn a_learner_that_keeps_failing_waits_longer_each_time() {
     let (this, member, newcomer) = (Id::from(0), Id::from(1), Id::from(2));
     let timeouts = Timeouts { pause: 3, ..Timeouts::default() };
     let coordinator = Coordinator::new(Vec::new(), timeouts);
@@ -283,7 +283,7 @@ fn false_suspicions_take_longer_each_time() {
 /// A coordinator that was late itself finds all members silent, and then hears one after the other.
 /// So it waits as long again before it proposes.
 #[test]
-fn who_suspects_most_waits_again() {
+fn a_coordinator_that_suspects_most_members_waits_again() {
     type Told = Out<Coordinator<Chain, ChainStore>>;
     let this = Id::from(0);
     let members: Vec<_> = (2..5).map(Id::from).collect();
@@ -307,7 +307,7 @@ fn who_suspects_most_waits_again() {
 /// An operator may be wrong about a lost member. A coordinator that hears the member does not vote
 /// for a re-bootstrap without it, whoever proposes that.
 #[test]
-fn a_member_that_is_heard_keeps_its_chain_from_beginning_anew() {
+fn a_live_member_prevents_a_rebootstrap() {
     let (this, other, third) = (Id::from(0), Id::from(1), Id::from(2));
     let (member, removed) = (Id::from(3), Id::from(4));
     let coordinator = Coordinator::new(Vec::new(), Timeouts::default());
@@ -330,7 +330,7 @@ fn a_member_that_is_heard_keeps_its_chain_from_beginning_anew() {
 /// The proposer may be alone in suspecting the member, and could not withdraw its vote. The chain
 /// would then be re-bootstrapped at the member's next pause, long after the operator was refused.
 #[test]
-fn a_proposer_votes_last_for_a_chain_that_begins_anew() {
+fn a_proposer_votes_last_for_a_rebootstrap() {
     let (this, other, third) = (Id::from(0), Id::from(1), Id::from(2));
     let (member, removed) = (Id::from(3), Id::from(4));
     let coordinator = Coordinator::new(Vec::new(), Timeouts::default());
@@ -527,7 +527,7 @@ fn a_node_that_is_needed_is_let_in() {
 /// A relayed notice shows that its author's node is alive, so the member there is no suspect. It
 /// counts once, and not after a newer view. Notices from a suspect's node delay no rejoin.
 #[test]
-fn a_node_lives_that_speaks_through_another_one() {
+fn a_relayed_notice_shows_that_its_node_is_alive() {
     let [this, between, speaker, stays, member, node] = [0, 1, 2, 3, 4, 5].map(Id::from);
     let coordinator = Coordinator::new(Vec::new(), Timeouts::default());
     let view = Chain::new(2, vec![stays, member]).decided_by(vec![this, between, speaker]);

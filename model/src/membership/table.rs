@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_gone_when_nobody_speaks_for_it() {
+    fn a_node_is_gone_when_all_its_members_are() {
         let of = |node: usize, status| Entry { node: Id::from(node), incarnation: 1, status };
         let suspect = Status::Suspect { by: Id::from(9) };
         let table = table([

@@ -163,7 +163,7 @@ fn a_suspicion_is_refuted_at_once_and_saved_first() {
 }
 
 #[test]
-fn whatever_strangers_send_is_survived() {
+fn a_member_survives_malformed_gossip() {
     let mut member = Running::new(0, [1, 2]);
     let before = member.state().table.clone();
     assert!(member.is_told(1, entry(0, u64::MAX, Status::Dead)).is_empty());

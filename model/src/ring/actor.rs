@@ -217,7 +217,7 @@ mod tests {
     type Disk = MapStore<Key, Row>;
 
     #[test]
-    fn a_member_reports_to_its_coordinator_in_the_words_of_the_ring() {
+    fn a_members_report_becomes_a_report_of_the_ring() {
         let (node, own, coordinator) = (Id::from(0), 1, 2);
         let mut store = Nested(Disk::default());
         Member::init(&mut store);
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn asking_for_views_waits_for_company_and_operations_do_not() {
+    fn view_polls_are_coalesced_and_operation_timers_are_not() {
         let gateway = RingActor::<Disk>::Gateway(Gateway::new(Vec::new(), 1, Timeouts::default()));
         assert!(gateway.waits_for_company(&Timer::Follow));
         for timer in [Timer::Resend(0), Timer::Backoff(0), Timer::Deadline(0)] {

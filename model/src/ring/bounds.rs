@@ -122,7 +122,7 @@ mod tests {
 
     /// A node ignores malformed messages, but answers their well-formed counterparts.
     #[test]
-    fn what_nobody_sends_is_not_listened_to() {
+    fn malformed_messages_are_ignored() {
         let node: RingActor<MapStore<Key, Row>, Intact> =
             RingActor::Node(Node::new(16, Timeouts::default()));
         let (this, gateway) = (Id::from(0), Id::from(9));
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn ballots_and_versions_leave_room_to_count_on() {
+    fn ballots_and_versions_near_overflow_are_invalid() {
         let id = OpId { gateway: Id::from(9), incarnation: 1, lane: 0, seq: 1 };
         for (far, is_believed) in [(BEYOND - 1, true), (BEYOND, false)] {
             let mut msgs = vec![listed("k".into(), Ballot { n: far, ..Ballot::default() }, 1)];

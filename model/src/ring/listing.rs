@@ -188,7 +188,7 @@ mod tests {
     /// A delete was abandoned after reaching one replica. The other two are a majority, from which
     /// a client may still read the key. So the listing has to read it too.
     #[test]
-    fn a_key_of_which_replicas_say_different_things_is_asked_for() {
+    fn a_key_on_which_replicas_disagree_has_to_be_read() {
         let view = View::stable(1, Ring::with((0..3).map(Id::from), 8, 3));
         let key = Key::from("k");
         let held = |n| BTreeMap::from([((position(&key), key.clone()), n)]);

@@ -14,7 +14,7 @@ fn lacks(own: &DiskHistory, start: u64, records: u64) -> bool {
 }
 
 #[test]
-fn a_past_lacks_what_it_had_not_when_it_went_on() {
+fn a_history_lacks_the_records_beyond_its_next_start() {
     let own = past(&[(1, 0), (3, 400), (4, 700)], 1100);
     assert!(!lacks(&own, 1, 400) && lacks(&own, 1, 401));
     assert!(!lacks(&own, 3, 700) && lacks(&own, 3, 701));
@@ -42,7 +42,7 @@ fn a_start_that_was_refused_does_not_speak_against_the_newest_disk() {
 }
 
 #[test]
-fn a_past_is_bounded_and_forgets_the_oldest_starts() {
+fn a_history_is_bounded_and_forgets_the_oldest_starts() {
     let mut own = past(&[], 0);
     for number in 1..100 {
         own.start(number);
@@ -55,7 +55,7 @@ fn a_past_is_bounded_and_forgets_the_oldest_starts() {
 }
 
 #[test]
-fn a_witness_takes_no_past_that_no_witness_has() {
+fn a_malformed_history_is_ignored() {
     let witness = RollbackDetector::new([Id::from(1)], Timeouts::default());
     let state = witness.on_start(Id::from(0), &None, &mut Out::new());
     for starts in [0, STARTS + 1] {

@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_view_of_new_coordinators_is_believed_of_one_of_them() {
+    fn a_view_with_new_coordinators_is_accepted_from_one_of_them() {
         let mut this = started(replica(), 1, view(5, &[0, 1], None), []);
         this.gets_grant_of(COORDINATOR);
         this.fires(Timer::Heartbeat);

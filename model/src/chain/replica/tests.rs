@@ -215,7 +215,7 @@ fn long_values_fill_a_window() {
 }
 
 #[test]
-fn what_is_retained_is_counted_in_a_bounded_number_of_stretches() {
+fn the_retained_log_has_a_bounded_number_of_segments() {
     let (mut held, bytes, entries) =
         (RetainedLog::default(), retained_bytes(&"x".into()), 4 * SEGMENTS);
     for index in 1..=entries as u64 {

@@ -135,7 +135,7 @@ fn grants_are_assumed_after_a_change_and_after_a_gap() {
 }
 
 #[test]
-fn views_are_believed_of_coordinators_that_it_does_not_know() {
+fn decided_views_are_accepted_from_unknown_coordinators() {
     let mut this = reconfigurable(0);
     assert!(this.ignores(STANDBY, install(view(u64::MAX / 2, &ALL))));
     assert!(this.ignores(STANDBY, prepare(ballot(1, STANDBY), view(1, &ALL))));

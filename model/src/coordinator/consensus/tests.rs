@@ -92,7 +92,7 @@ fn an_acceptor_that_hears_of_no_decision_proposes_its_vote() {
 }
 
 #[test]
-fn a_new_wish_gives_a_ballot_under_way_its_time() {
+fn a_further_change_does_not_interrupt_a_ballot() {
     for mut this in [proposer(), voter()] {
         this.cancel(&Timer::Drive);
         assert_eq!(this.hears(NEWCOMER, JOIN), []);
@@ -183,7 +183,7 @@ fn a_proposer_casts_the_last_vote_for_fewer_copies_than_usual() {
 }
 
 #[test]
-fn a_proposer_that_hears_the_member_after_all_does_not_vote_to_begin_anew() {
+fn a_proposer_that_hears_the_member_after_all_does_not_vote_to_rebootstrap() {
     for (is_heard, member) in [(false, NEWCOMER), (true, HEAD)] {
         let mut this = coordinator(0, &[HEAD]);
         this.fires(suspect(HEAD));

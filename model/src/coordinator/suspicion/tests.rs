@@ -52,7 +52,7 @@ fn a_member_that_reports_is_still_awaited() {
 /// Three delays apply to other reports here: the sender was a failed learner, another coordinator
 /// does not hear it, and this coordinator is not the first.
 #[test]
-fn the_word_to_begin_anew_waits_for_nothing() {
+fn a_rebootstrap_request_is_never_delayed() {
     let mut this = solo(Coordinator::new(Vec::new(), Timeouts::default()), 1, teaching(0, &[HEAD]));
     this.hears(2, install(view(1, &[HEAD])));
     this.fires(suspect(HEAD));
@@ -62,7 +62,7 @@ fn the_word_to_begin_anew_waits_for_nothing() {
 }
 
 #[test]
-fn the_word_to_begin_anew_is_not_kept_for_a_later_pause_of_the_member() {
+fn a_rebootstrap_request_is_not_kept_for_a_later_pause_of_the_member() {
     let mut this = coordinator(0, &[HEAD]);
     assert!(this.ignores(NEWCOMER, BEGIN_ANEW), "the member is no suspect");
     this.fires(suspect(HEAD));
@@ -101,7 +101,7 @@ fn a_wish_to_join_is_dropped_when_another_coordinator_misses_the_node() {
 }
 
 #[test]
-fn a_word_at_first_hand_is_passed_on_by_a_coordinator_that_hears_the_member() {
+fn a_direct_notice_is_relayed_by_a_coordinator_that_hears_the_member() {
     let mut this = coordinator(0, &ALL);
     // The replica on the sender's node does not matter, even if it is the silent one.
     for (n, beside) in (0..).zip(ALL) {
@@ -114,7 +114,7 @@ fn a_word_at_first_hand_is_passed_on_by_a_coordinator_that_hears_the_member() {
 }
 
 #[test]
-fn a_node_that_speaks_through_another_one_is_awaited_anew_if_it_is_a_member() {
+fn a_relayed_notice_restarts_the_suspicion_timer_of_a_member_only() {
     let mut this = coordinator(0, &[HEAD, MIDDLE]);
     this.fires(suspect(MIDDLE));
     this.hears(1, unheard(NEWCOMER, 2, MIDDLE, 0));
@@ -234,7 +234,7 @@ fn without_a_majority() -> Solo<OfRing> {
 }
 
 #[test]
-fn a_coordinator_proposes_to_give_up_when_its_own_word_makes_a_majority() {
+fn a_coordinator_proposes_a_force_removal_when_its_consent_makes_a_majority() {
     let mut this = without_a_majority();
     assert_eq!(this.hears(1, give_up(&[4, 5])), []);
     let prepare = Msg::Prepare(Prepare { decided: ring_view(1), ballot: ballot(1, 0) });
@@ -242,7 +242,7 @@ fn a_coordinator_proposes_to_give_up_when_its_own_word_makes_a_majority() {
 }
 
 #[test]
-fn the_word_to_give_up_is_repeated_and_is_taken_back_when_all_data_is_served() {
+fn consent_to_a_force_removal_is_repeated_and_withdrawn_when_all_data_is_served() {
     let mut this = without_a_majority();
     for _ in 0..2 {
         assert_eq!(this.fires(Timer::GiveUp), to_others(give_up(&[4, 5])));
@@ -254,7 +254,7 @@ fn the_word_to_give_up_is_repeated_and_is_taken_back_when_all_data_is_served() {
 }
 
 #[test]
-fn the_wait_to_give_up_begins_anew_with_each_view_that_leaves_data_unserved() {
+fn the_give_up_timer_restarts_with_each_view_that_leaves_data_unserved() {
     let mut this = without_a_majority();
     this.fires(Timer::GiveUp);
     this.hears(1, Msg::Install(Install { view: ring_view(2) }));

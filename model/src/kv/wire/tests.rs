@@ -22,7 +22,7 @@ fn bytes<T: Debug + DeserializeOwned + PartialEq + Serialize>(value: T) -> Vec<u
 }
 
 #[test]
-fn what_has_no_batch_has_the_bytes_of_every_release() {
+fn values_without_batches_keep_their_released_bytes() {
     let v = || Value::from("v");
     for (op, wanted) in [
         (Op::Get, &b"\x00"[..]),
@@ -67,7 +67,7 @@ fn batches_and_the_tables_of_keys_come_back_as_they_were() {
 }
 
 #[test]
-fn what_would_come_back_as_something_else_is_not_serialized() {
+fn values_that_would_not_round_trip_are_not_serialized() {
     let Op::Put(payload) = Op::of_written(Vec::new()) else { panic!("a payload is in a put") };
     assert_eq!((encoded(&row(Table::Keys, "k")), encoded(&payload)), (None, None));
 }

@@ -184,7 +184,7 @@ fn a_gateway_serves_only_its_own_clients_and_only_in_its_own_name() {
 }
 
 #[test]
-fn what_no_store_takes_is_refused() {
+fn oversized_operations_are_refused() {
     let get = |bytes| Msg::Invoke(Invoke { id: id(), key: vec![b'k'; bytes].into(), op: Op::Get });
     let mut gateway = started();
     let refused = returns(Outcome::Refused(Refusal::TooLarge));

@@ -54,7 +54,7 @@ fn a_majority_of_the_coordinators_gives_up_who_is_gone() {
 
 /// `can_spare_one` must agree with what the coordinators decide.
 #[test]
-fn who_can_be_spared_is_who_may_leave() {
+fn can_spare_one_agrees_with_the_coordinators() {
     for (members, spares) in [(1, false), (2, true), (3, false), (4, true), (5, true)] {
         let view = View::stable(1, ring(0..members));
         assert_eq!(view.can_spare_one(), spares, "of {members}");

@@ -30,7 +30,7 @@ fn change<const N: usize>(from: u64, rows: [(Key, Row); N]) -> Msg {
 }
 
 #[test]
-fn what_is_about_to_be_removed_is_no_log() {
+fn a_learner_that_deletes_its_data_recovers_no_log() {
     assert!(learner(Cursor::Emptying, history(0, [1])).knows().window.is_empty());
 }
 
@@ -67,7 +67,7 @@ fn a_learner_with_a_log_asks_about_it_in_the_next_view_too() {
 }
 
 #[test]
-fn a_learner_heeds_only_what_its_tail_says_in_this_teaching() {
+fn a_learner_accepts_only_its_tails_messages_of_this_transfer() {
     for (src, since, is_heeded) in [(TAIL, 5, true), (TAIL, 4, false), (STRANGER, 5, false)] {
         let changes = vec![vec![data("x", 1)]];
         for (place, msg) in [

@@ -62,7 +62,7 @@ fn a_learner_that_says_nothing_is_reported_again_and_again() {
 }
 
 #[test]
-fn a_tail_waits_anew_whenever_its_learner_speaks_and_as_long_as_it_has_one() {
+fn each_message_of_a_learner_restarts_its_tails_timer() {
     let mut tail = started(replica(), 0, view(4, &[0], None), []);
     tail.installs(view(5, &[0], Some((LEARNER, 5))));
     assert!(tail.timer(&Timer::Silence).is_some());
@@ -76,7 +76,7 @@ fn a_tail_waits_anew_whenever_its_learner_speaks_and_as_long_as_it_has_one() {
 }
 
 #[test]
-fn only_the_tail_teaches() {
+fn only_the_tail_transfers_state() {
     let head = started(replica(), 0, view(5, &[0, 2], Some((LEARNER, 5))), []);
     assert!(head.ignores(LEARNER, fetch(None)));
     assert_eq!(head.timer(&Timer::Silence), None);
@@ -145,7 +145,7 @@ fn a_learner_goes_on_only_where_the_tail_retains_its_last_entry_and_all_since() 
 }
 
 #[test]
-fn a_tail_in_doubt_does_not_make_a_learner_begin_anew() {
+fn a_tail_in_doubt_does_not_force_a_full_copy() {
     let mut tail = started(retaining(8), 2, view(5, &[0, 2], Some((LEARNER, 5))), history(0, [1]));
     assert_eq!(tail.hears(LEARNER, resume(1)), []);
     tail.hears(0, ack(1));

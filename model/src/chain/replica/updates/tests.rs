@@ -43,7 +43,7 @@ fn a_tail_replies_and_acknowledges_when_all_disks_have_an_entry() {
 }
 
 #[test]
-fn a_stranger_neither_moves_a_log_nor_is_told_of_it() {
+fn a_non_member_can_neither_change_nor_query_a_log() {
     let mut middle = member(1, 0);
     middle.hears(0, update(TERM, 1));
     for msg in [update(TERM, 2), durable(TERM, 1), missing(1)] {
@@ -161,7 +161,7 @@ fn each_start_of_a_head_begins_a_term() {
 }
 
 #[test]
-fn in_a_new_term_an_entry_counts_when_the_head_has_said_it_again() {
+fn in_a_new_term_an_entry_counts_when_the_head_has_resent_it() {
     let mut middle = member(1, 0);
     for index in 1..=4 {
         middle.hears(0, update(TERM, index));
