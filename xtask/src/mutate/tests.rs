@@ -203,10 +203,12 @@ fn each_reason_names_a_mutation_that_exists() {
     let search = |source: &Source<'_>| Finder::search(source, 1).map_err(|why| why.to_string());
     let files = each_source(super::root(), &BTreeSet::new(), search).expect("it is Rust");
     let points: Vec<_> = files.values().flat_map(|edits| &edits.points).collect();
-    let mut reasons = report::read(super::root(), REASONS).expect("they can be read");
-    reasons.retain(|reason| !points.iter().any(|point| reason.is_of(point)));
-    let stale: Vec<_> = reasons.iter().map(|reason| &reason.of).collect();
-    assert!(stale.is_empty(), "{REASONS}: {stale:#?}");
+    for file in [REASONS, ARMS] {
+        let mut reasons = report::read(super::root(), file).expect("they can be read");
+        reasons.retain(|reason| !points.iter().any(|point| reason.is_of(point)));
+        let stale: Vec<_> = reasons.iter().map(|reason| &reason.of).collect();
+        assert!(stale.is_empty(), "{file}: {stale:#?}");
+    }
 }
 
 /// What stood behind the tests of a file would be in no digest.
