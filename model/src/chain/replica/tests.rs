@@ -181,6 +181,50 @@ fn an_only_member_needs_a_lease_to_take_a_write_and_to_reply() {
 }
 
 #[test]
+fn only_a_learner_starts_with_a_timer_for_its_transfer() {
+    let view = view(5, &[0], Some((1, 5)));
+    assert_eq!(started(replica(), 0, view.clone(), []).timer(&Timer::Learn), None);
+    let learner = started(replica(), 1, view, [learning(Cursor::Done)]);
+    assert_eq!(learner.timer(&Timer::Learn), Some(Timeouts::default().resend));
+}
+
+#[test]
+fn a_handover_resends_nothing_if_all_entries_are_committed() {
+    let mut tail = started(replica(), 0, view(5, &[0], Some((1, 5))), []);
+    let ready = report(Report::Ready { since: 5 });
+    assert_eq!(tail.hears(1, caught(0, true)), [(COORDINATOR, ready)]);
+    assert_eq!(tail.timer(&Timer::Resend), None);
+}
+
+#[test]
+fn a_new_view_resends_the_log_only_if_it_has_uncommitted_entries() {
+    for uncommitted in [None, Some(1)] {
+        let mut head = started(replica(), 0, view(5, &[0, 1, 2], None), history(0, uncommitted));
+        let sent = head.installs(view(6, &[0, 2], None));
+        assert_eq!(sent.iter().any(|(dst, _)| *dst == 2), uncommitted.is_some());
+        assert_eq!(head.timer(&Timer::Resend).is_some(), uncommitted.is_some());
+    }
+}
+
+#[test]
+fn a_renewed_lease_cancels_the_timer_of_the_previous_one() {
+    let mut member = started(replica(), 0, view(5, &[0, 1], None), []);
+    let timers = |member: &Tested| [0, 1].map(|slot| member.timer(&Timer::Lapse(slot)).is_some());
+    member.gets_grant_of(COORDINATOR);
+    member.fires(Timer::Heartbeat);
+    assert_eq!(timers(&member), [true, true]);
+    member.gets_grant_of(COORDINATOR);
+    assert_eq!(timers(&member), [false, true]);
+}
+
+#[test]
+fn a_request_waits_for_the_disk_of_its_gateway_but_not_of_a_forwarding_replica() {
+    let read = request(Entry { op: Op::Get, ..entry(1) });
+    let leaves = |src: usize| crate::chain::leaves_at_once(src.into(), Id::from(1), &read);
+    assert_eq!([GATEWAY, 0].map(leaves), [false, true]);
+}
+
+#[test]
 fn no_long_value_stays_in_the_log() {
     for (retained, row) in [(0, None), (8, Some(touched(1).1))] {
         let mut alone = started(retaining(retained), 0, view(5, &[0], None), []);
