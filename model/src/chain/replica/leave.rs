@@ -10,7 +10,7 @@ use crate::mechanism::Mechanisms;
 use crate::store::Store;
 use stateright::actor::Out;
 
-/// The message that tells a replica to be in its chain, or to leave it.
+/// Returns the message that tells a replica to be in its chain, or to leave it.
 pub fn belong(wanted: bool) -> Msg {
     Message::encode(if wanted { Message::Join } else { Message::Leave })
 }
@@ -30,7 +30,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 }
 
 impl<S: Store<Key, Row>> ReplicaState<S> {
-    /// Whether an operator has told this replica to leave its chain.
+    /// Tells whether an operator has told this replica to leave its chain.
     pub fn is_leaving(&self) -> bool {
         encoding::is_leaving(&self.store)
     }
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_view_of_new_coordinators_is_believed_of_one_of_them() {
+    fn a_view_with_new_coordinators_is_accepted_from_one_of_them() {
         let mut this = started(replica(), 1, view(5, &[0, 1], None), []);
         this.gets_grant_of(COORDINATOR);
         this.fires(Timer::Heartbeat);

@@ -3,7 +3,7 @@ use crate::chain::msg::Unsure;
 use crate::chain::replica::tests::*;
 use crate::chain::{Cursor, Timeouts};
 
-/// A member of the chain 0, 1, 2, whose learner is 3. It starts with so many entries in its log.
+/// Starts a member of the chain 0, 1, 2, whose learner is 3, with this many uncommitted entries.
 fn member(own: usize, entries: u64) -> Tested {
     started(replica(), own, view(5, &[0, 1, 2], Some((3, 5))), history(0, 1..=entries))
 }
@@ -14,7 +14,7 @@ fn missing(next: u64) -> Msg {
 
 const UNSURE: Msg = Msg::Unsure(Unsure { epoch: 5 });
 
-/// How often a replica sends its window again before it complains, if it ever does.
+/// Returns the number of resends before a replica reports its successor, if it ever does.
 fn max_unheard(replica: &mut Tested) -> Option<u32> {
     (0..20).find(|_| replica.fires(Timer::Resend).iter().any(|(dst, _)| *dst == COORDINATOR))
 }
@@ -43,7 +43,7 @@ fn a_tail_replies_and_acknowledges_when_all_disks_have_an_entry() {
 }
 
 #[test]
-fn a_stranger_neither_moves_a_log_nor_is_told_of_it() {
+fn a_non_member_can_neither_change_nor_query_a_log() {
     let mut middle = member(1, 0);
     middle.hears(0, update(TERM, 1));
     for msg in [update(TERM, 2), durable(TERM, 1), missing(1)] {
@@ -161,7 +161,7 @@ fn each_start_of_a_head_begins_a_term() {
 }
 
 #[test]
-fn in_a_new_term_an_entry_counts_when_the_head_has_said_it_again() {
+fn in_a_new_term_an_entry_counts_when_the_head_has_resent_it() {
     let mut middle = member(1, 0);
     for index in 1..=4 {
         middle.hears(0, update(TERM, index));
