@@ -12,6 +12,8 @@
 //! [`chain::Replica`] from top to bottom: it is the protocol.
 
 pub mod chain;
+#[doc(hidden)]
+pub mod clocks;
 pub mod coordinator;
 #[doc(hidden)]
 pub mod encoding;

@@ -1,0 +1,165 @@
+use super::*;
+use stateright::actor::Command;
+
+const MS: Micros = 1000;
+const YEAR: Micros = 365 * 86_400_000 * MS;
+
+/// Node 0, whose peers are numbered from 1.
+struct Node {
+    actor: Timekeeper,
+    state: Cow<'static, State>,
+}
+
+impl Node {
+    fn start(peers: usize, own: Micros) -> Self {
+        let (peers, monotonic) = ((1..=peers).map(Id::from).collect(), 7000 * MS);
+        let actor = Timekeeper { peers, monotonic, wall: monotonic + own, ..Timekeeper::default() };
+        Node { state: Cow::Owned(actor.on_start(0.into(), &None, &mut Out::new())), actor }
+    }
+
+    fn wait(&mut self, time: Micros) {
+        self.actor.monotonic += time;
+        self.actor.wall += time;
+    }
+
+    /// Begins a round, checks its questions, and returns the milliseconds until the next one.
+    fn round(&mut self) -> u128 {
+        let mut out = Out::new();
+        self.actor.on_timeout(0.into(), &mut self.state, &(), &mut out);
+        let [questions @ .., Command::SetTimer((), pause)] = &out[..] else { panic!("{out:?}") };
+        let question = Msg::Question { sent: self.actor.monotonic };
+        assert!(questions.iter().all(|it| matches!(it, Command::Send(_, it) if *it == question)));
+        assert_eq!(questions.len(), self.actor.peers.len());
+        pause.start.as_millis()
+    }
+
+    /// Delivers an answer that was read at the end of its round trip, and returns the offset.
+    fn hear(&mut self, peer: usize, offset: Micros, trip: Micros) -> Option<Micros> {
+        let now = self.actor.monotonic;
+        let answer = Msg::Answer { sent: now - trip, wall: now.saturating_add(offset) };
+        self.actor.on_msg(0.into(), &mut self.state, peer.into(), answer, &mut Out::new());
+        self.state.offset()
+    }
+
+    /// Runs a round in which the first peers answer at once.
+    fn compare(&mut self, offsets: &[Micros]) -> Option<Micros> {
+        self.wait(1000 * MS);
+        self.round();
+        (1..).zip(offsets).for_each(|(peer, offset)| _ = self.hear(peer, *offset, 0));
+        self.state.offset()
+    }
+}
+
+#[test]
+fn any_node_gets_an_answer_in_the_released_bytes() {
+    let (mut node, mut out, question) = (Node::start(1, 5), Out::new(), Msg::Question { sent: 3 });
+    node.actor.wall = 4;
+    node.actor.on_msg(0.into(), &mut node.state, 9.into(), question, &mut out);
+    let [Command::Send(to, answer)] = &out[..] else { panic!("{out:?}") };
+    let bytes = bincode::serde::encode_to_vec((question, answer), bincode::config::standard());
+    assert_eq!((*to, bytes.unwrap()), (9.into(), vec![0, 6, 1, 6, 8]));
+}
+
+#[test]
+fn a_first_time_is_near_both_bounds() {
+    for (own, others, first) in [
+        (1, &[][..], None),
+        (1, &[9], Some(1)),
+        (0, &[60 * MS], Some(30 * MS)),
+        (0, &[-60 * MS], Some(-30 * MS)),
+        (0, &[60 * MS + 1], None),
+        (YEAR, &[1, 2], Some(2)),
+        (-YEAR, &[2, 1], Some(1)),
+        (1, &[Micros::MIN, 2], Some(1)),
+        (1, &[Micros::MAX, 2], Some(2)),
+        (0, &[-YEAR, 5000 * MS], Some(0)),
+        (0, &[YEAR, -5000 * MS - 1], None),
+    ] {
+        assert_eq!(Node::start(2, own).compare(others), first, "{own} {others:?}");
+    }
+    assert_eq!(Node::start(2, 0).hear(1, 0, 60 * MS + 1), None);
+    assert_eq!(MARGIN, 2 * (PRECISION + 20 * MS));
+}
+
+#[test]
+fn the_time_moves_only_as_far_as_a_quorum_requires() {
+    let mut node = Node::start(2, 0);
+    assert_eq!(node.round(), 50);
+    for (others, offset) in [
+        (&[0][..], 0),
+        (&[], 0),
+        (&[-4000 * MS], 0),
+        (&[YEAR], 0),
+        (&[YEAR, 2 * YEAR], 0),
+        (&[YEAR + 1, YEAR], YEAR),
+        (&[5], 5),
+    ] {
+        assert_eq!(node.compare(others), Some(offset), "{others:?}");
+    }
+    assert_eq!(node.hear(1, -900 * MS, 900 * MS + 3), Some(3));
+    assert_eq!(node.round(), 1000);
+}
+
+#[test]
+fn a_quorum_is_a_majority_of_the_last_round_and_enough_to_serve() {
+    let mut node = Node::start(4, 0);
+    node.actor.quorum = 3;
+    assert_eq!([node.compare(&[0]), node.compare(&[0, 0, 0])], [None, Some(0)]);
+    node.actor.quorum = 2;
+    assert_eq!([(); 2].map(|()| node.compare(&[YEAR, YEAR])), [Some(0), Some(YEAR)]);
+}
+
+#[test]
+fn only_fresh_answers_of_peers_count() {
+    for (peer, trip, count) in [(1, 1000 * MS - 1, 1), (1, 1000 * MS, 0), (1, -1, 0), (3, 0, 0)] {
+        let mut node = Node::start(2, 0);
+        node.hear(peer, 0, trip);
+        assert_eq!((node.state.answers.len(), node.state.late.len()), (count, count), "{trip}");
+    }
+    for (age, offset) in [(1000 * MS - 1, Some(YEAR)), (1000 * MS, None)] {
+        let mut node = Node::start(2, 0);
+        node.hear(1, YEAR, 0);
+        node.round();
+        node.wait(age);
+        assert_eq!(node.hear(2, YEAR, 0), offset);
+        node.compare(&[]);
+        assert!(node.state.answers.is_empty());
+    }
+}
+
+#[test]
+fn a_peer_is_far_after_eight_late_round_trips_in_a_row() {
+    for (seventh, first) in [(30 * MS, None), (30 * MS + 1, Some(20 * MS))] {
+        let mut node = Node::start(1, 0);
+        for _ in 0..6 {
+            node.wait(200 * MS);
+            assert_eq!([(); 3].map(|()| node.hear(1, -50 * MS, 200 * MS)), [None; 3]);
+        }
+        node.wait(200 * MS);
+        node.hear(1, YEAR, seventh);
+        assert_eq!(node.state.answers[&1.into()].0, Interval(YEAR, YEAR + seventh));
+        node.wait(200 * MS);
+        assert_eq!(node.hear(1, -50 * MS, 200 * MS), first);
+        assert_eq!(node.state.late.is_empty(), first.is_some());
+    }
+}
+
+#[test]
+fn a_node_trusts_its_own_clock_only_while_it_serves_alone_and_hears_no_other() {
+    let mut node = Node::start(1, 7);
+    assert_eq!([(); 12].map(|()| node.compare(&[])), [None; 12]);
+    node.actor.serves_alone = true;
+    for _ in 0..2 {
+        assert_eq!([(); 9].map(|()| node.compare(&[])), [None; 9]);
+        assert_eq!([(); 2].map(|()| node.compare(&[])), [Some(7); 2]);
+        assert_eq!(node.compare(&[YEAR]), None);
+    }
+    node.compare(&[7]);
+    node.actor.wall += 1;
+    assert_eq!([(); 12].map(|()| node.compare(&[])), [Some(7); 12]);
+    let peers = std::mem::take(&mut node.actor.peers);
+    assert_eq!((node.round(), node.state.offset()), (1000, Some(8)));
+    (node.actor.peers, node.actor.serves_alone) = (peers, false);
+    assert_eq!(node.compare(&[]), None);
+    assert_eq!(Node::start(0, 7).state.offset(), Some(7));
+}

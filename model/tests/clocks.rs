@@ -1,0 +1,292 @@
+//! Models of [`chainring_model::clocks`], with a mutant for each rule.
+//!
+//! A step is one round of one node: the clocks take any values that the model allows, and each
+//! answer takes any trip. An answer depends only on its sender's wall clock, so the rounds of
+//! different nodes commute, and most models follow one node. Rounds and restarts are unbounded.
+//! Monotonic clocks count from the start of the round, so an offset is the error of a node's time.
+
+use chainring_model::clocks::{MARGIN, Micros, Msg, ROUND, Rule, State, Timekeeper};
+use stateright::actor::{Actor, Command, Id, Out};
+use stateright::{Checker, HasDiscoveries, Model, Property};
+use std::borrow::Cow;
+
+const MS: Micros = 1000;
+const YEAR: Micros = 365 * 86_400_000 * MS;
+
+/// The assumed error of a right clock.
+const ERROR: Micros = 10 * MS;
+
+/// The assumed drift between two rounds in which most clocks are right and answer promptly.
+const DRIFT: Micros = 10 * MS;
+
+/// The assumed round trip of a prompt answer.
+const PROMPT: Micros = 30 * MS;
+
+const ACCURATE: &str = "a node's time is within half the margin of the true time";
+const NOT_EARLY: &str = "no key ends early by more than the margin";
+const HAS_TIME: &str = "a node has a time from its first good round until it restarts";
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Trip {
+    /// The peer is down, or a message is lost.
+    Lost,
+    /// The delays of the question and of the answer.
+    Takes(Micros, Micros),
+    /// An answer from an earlier round arrives. The peer's clock was a year ahead then.
+    Stale,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+enum Action {
+    Round { node: usize, clocks: Vec<Micros>, trips: Vec<Trip> },
+    Drift(usize, Micros),
+    Restart(usize),
+    RestartAll,
+    SetKey(usize),
+}
+
+#[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
+struct Node {
+    state: State,
+    has_drifted: bool,
+    had_good_round: bool,
+    /// Whether most clocks were wrong alike since the last good round.
+    is_misled: bool,
+}
+
+impl Node {
+    fn error(&self) -> Option<Micros> {
+        self.state.offset().filter(|_| !self.is_misled)
+    }
+}
+
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
+struct World {
+    nodes: Vec<Node>,
+    /// The error of the time from which a key's deadline was computed.
+    key: Option<Micros>,
+}
+
+#[derive(Clone)]
+struct Clocks {
+    /// The number of nodes whose states are followed. The others only answer.
+    followed: usize,
+    /// The possible errors of all wall clocks in a round.
+    clocks: Vec<Vec<Micros>>,
+    trips: Vec<Trip>,
+    drifts: &'static [Micros],
+    /// The state of a node that starts.
+    start: State,
+    without: Option<Rule>,
+}
+
+/// Returns all sequences of `length` values.
+fn sequences<T: Copy>(values: &[T], length: usize) -> Vec<Vec<T>> {
+    (0..length).fold(vec![Vec::new()], |all, _| {
+        all.iter()
+            .flat_map(|it| values.iter().map(move |last| [it, &[*last][..]].concat()))
+            .collect()
+    })
+}
+
+impl Clocks {
+    /// Creates a model in which at most `wrong` clocks are wrong in one round.
+    fn new(nodes: usize, errors: &[Micros], wrong: usize) -> Self {
+        let mut clocks = sequences(errors, nodes);
+        clocks.retain(|it| it.iter().filter(|error| error.abs() > ERROR).count() <= wrong);
+        let (trips, start) = (vec![Trip::Lost, Trip::Takes(0, 0)], State::default());
+        Clocks { followed: 1, clocks, trips, drifts: &[], start, without: None }
+    }
+
+    fn round(&self, node: &mut Node, own: usize, clocks: &[Micros], trips: &[Trip]) {
+        let actor = |of: usize, now| Timekeeper {
+            peers: (0..clocks.len()).filter(|peer| *peer != of).map(Id::from).collect(),
+            quorum: 1, // a single coordinator
+            serves_alone: false,
+            monotonic: now,
+            wall: now + clocks[of],
+            without: self.without,
+        };
+        let (mut answers, is_right) = (Vec::new(), |of: usize| clocks[of].abs() <= ERROR);
+        let mut good = usize::from(is_right(own));
+        for (peer, trip) in (0..clocks.len()).filter(|peer| *peer != own).zip(trips) {
+            match *trip {
+                Trip::Lost => {}
+                Trip::Stale => answers.push((0, peer, Msg::Answer { sent: -ROUND, wall: YEAR })),
+                Trip::Takes(there, back) => {
+                    let (question, mut out) = (Msg::Question { sent: 0 }, Out::new());
+                    let state = &mut Cow::default();
+                    actor(peer, there).on_msg(peer.into(), state, own.into(), question, &mut out);
+                    let [Command::Send(_, answer)] = out[..] else { panic!("{out:?}") };
+                    answers.push((there + back, peer, answer));
+                    good += usize::from(is_right(peer) && there + back <= PROMPT);
+                }
+            }
+        }
+        answers.sort_by_key(|(arrival, ..)| *arrival);
+        let (mut state, out) = (Cow::Owned(std::mem::take(&mut node.state)), &mut Out::new());
+        let mut offsets = Vec::new();
+        for (arrival, peer, answer) in answers {
+            actor(own, arrival).on_msg(own.into(), &mut state, peer.into(), answer, out);
+            offsets.extend(state.offset());
+        }
+        actor(own, ROUND).on_timeout(own.into(), &mut state, &(), out);
+        node.state = state.into_owned();
+        node.state.late.values_mut().for_each(|(_, arrival)| *arrival = 0);
+
+        node.is_misled |= clocks.iter().filter(|it| **it == YEAR).count() > clocks.len() / 2;
+        // Show the properties a bad time that a later answer of the round has corrected.
+        let bad = offsets.into_iter().find(|it| it.abs() > MARGIN / 2 && !node.is_misled);
+        node.state.agreed = bad.or(node.state.agreed);
+        if good > clocks.len() / 2 {
+            (node.had_good_round, node.has_drifted, node.is_misled) = (true, false, false);
+        }
+    }
+
+    fn started(&self) -> Node {
+        Node { state: self.start.clone(), ..Node::default() }
+    }
+}
+
+impl Model for Clocks {
+    type State = World;
+    type Action = Action;
+
+    fn init_states(&self) -> Vec<World> {
+        vec![World { nodes: vec![self.started(); self.followed], key: None }]
+    }
+
+    fn actions(&self, world: &World, actions: &mut Vec<Action>) {
+        for (node, Node { has_drifted, .. }) in world.nodes.iter().enumerate() {
+            for trips in sequences(&self.trips, self.clocks[0].len() - 1) {
+                let round = |clocks| Action::Round { node, clocks, trips: trips.clone() };
+                actions.extend(self.clocks.iter().cloned().map(round));
+            }
+            let drifts = self.drifts.iter().filter(|_| !has_drifted);
+            actions.extend(drifts.map(|by| Action::Drift(node, *by)));
+            actions.extend((self.followed > 1).then_some(Action::SetKey(node)));
+            actions.push(Action::Restart(node));
+        }
+        actions.push(Action::RestartAll);
+    }
+
+    fn next_state(&self, world: &World, action: Action) -> Option<World> {
+        let World { mut nodes, mut key } = world.clone();
+        match action {
+            Action::Round { node, clocks, trips } => {
+                self.round(&mut nodes[node], node, &clocks, &trips);
+            }
+            Action::Drift(node, by) => {
+                *nodes[node].state.agreed.as_mut()? += by;
+                nodes[node].has_drifted = true;
+            }
+            Action::Restart(node) => nodes[node] = self.started(),
+            Action::RestartAll => nodes.fill(self.started()),
+            Action::SetKey(node) => key = Some(nodes[node].error()?),
+        }
+        Some(World { nodes, key })
+    }
+
+    /// A node without a time gets at most two late answers in a row from each peer.
+    fn within_boundary(&self, world: &World) -> bool {
+        world.nodes.iter().flat_map(|node| node.state.late.values()).all(|(count, _)| *count <= 2)
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        fn errors(world: &World) -> impl Iterator<Item = Micros> {
+            world.nodes.iter().filter_map(Node::error)
+        }
+        vec![
+            Property::always(ACCURATE, |_, world| errors(world).all(|it| it.abs() <= MARGIN / 2)),
+            Property::always(NOT_EARLY, |_, world: &World| {
+                world.key.is_none_or(|set| errors(world).all(|error| error - set <= MARGIN))
+            }),
+            Property::always(HAS_TIME, |_, world: &World| {
+                world.nodes.iter().all(|it| !it.had_good_round || it.state.offset().is_some())
+            }),
+            Property::sometimes("all nodes have a time", |_, world: &World| {
+                errors(world).count() == world.nodes.len()
+            }),
+        ]
+    }
+}
+
+/// One wrong clock, which may be another in each round, with drift and every kind of trip.
+fn delays(nodes: usize) -> Clocks {
+    let errors = [-4000 * MS, -70 * MS, -ERROR, ERROR, 70 * MS, YEAR];
+    let mut model = Clocks { drifts: &[-DRIFT, DRIFT], ..Clocks::new(nodes, &errors, 1) };
+    for delay in [PROMPT, 400 * MS] {
+        model.trips.extend([Trip::Takes(delay, 0), Trip::Takes(0, delay)]);
+    }
+    model.trips.push(Trip::Stale);
+    model
+}
+
+/// One node sets a key and another ends it, while nodes are down or restart, also all at once.
+fn restarts() -> Clocks {
+    Clocks { followed: 2, ..Clocks::new(3, &[-4000 * MS, 0, 50 * MS, YEAR], 1) }
+}
+
+/// Any clocks are a year ahead, and are corrected.
+fn corrected() -> Clocks {
+    Clocks { followed: 2, ..Clocks::new(3, &[0, YEAR], 3) }
+}
+
+/// Two clocks of three are wrong in different ways.
+fn scattered() -> Clocks {
+    Clocks { clocks: vec![vec![0; 3], vec![0, YEAR, 2 * YEAR]], ..Clocks::new(3, &[], 0) }
+}
+
+/// Two clocks of five become wrong alike, while all nodes answer.
+fn five() -> Clocks {
+    let start = State { heard: 4, ..State::default() };
+    let trips = vec![Trip::Takes(0, 0), Trip::Takes(0, PROMPT)];
+    Clocks { start, trips, ..Clocks::new(5, &[0, YEAR], 2) }
+}
+
+#[test]
+fn the_margin_holds() {
+    let states =
+        [delays(2), delays(3), restarts(), corrected(), scattered(), five()].map(|model| {
+            let checker =
+                model.checker().finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
+            checker.assert_properties();
+            println!("{} steps, to a depth of {}", checker.state_count(), checker.max_depth());
+            checker.unique_state_count()
+        });
+    assert_eq!(states, [0; 6]);
+}
+
+#[test]
+fn each_rule_is_needed() {
+    for (rule, model, property) in [
+        (Rule::TwoClocks, restarts(), NOT_EARLY),
+        (Rule::Majority, five(), ACCURATE),
+        (Rule::RoundTrip, delays(3), ACCURATE),
+        (Rule::Fresh, delays(2), ACCURATE),
+        (Rule::NarrowStart, restarts(), NOT_EARLY),
+        (Rule::Holdover, restarts(), HAS_TIME),
+        (Rule::StepBack, corrected(), ACCURATE),
+        (Rule::Spread, scattered(), ACCURATE),
+        (Rule::Alone, delays(2), ACCURATE),
+    ] {
+        let mutant = Clocks { without: Some(rule), ..model };
+        assert!(violates(&mutant, property), "{rule:?}");
+    }
+}
+
+/// Searches breadth first, and stops at the first violation. Stateright would go on for another
+/// thousand states, each of which has thousands of steps here.
+fn violates(model: &Clocks, property: &'static str) -> bool {
+    let (holds, mut seen) = (model.property(property).condition, std::collections::HashSet::new());
+    let mut queue = std::collections::VecDeque::from(model.init_states());
+    while let Some(world) = queue.pop_front() {
+        for next in model.next_states(&world).into_iter().filter(|it| model.within_boundary(it)) {
+            if !holds(model, &next) {
+                return true;
+            }
+            queue.extend(seen.insert(next.clone()).then_some(next));
+        }
+    }
+    false
+}
