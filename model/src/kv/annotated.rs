@@ -10,11 +10,29 @@ impl Value {
     /// These bytes with a deadline in milliseconds since 1970, and with the whole name of a key
     /// that is too long for a register. Only a machine gives either a meaning.
     pub fn annotated(self, deadline: Option<i64>, name: Option<Value>) -> Self {
+        self.annotated_at(None, deadline, name)
+    }
+
+    /// Annotates these bytes as [`annotated`](Self::annotated) does, and with the time of their
+    /// write. Nodes understand a time from feature level 2 on.
+    #[doc(hidden)]
+    pub fn annotated_at(
+        self,
+        time: Option<i64>,
+        deadline: Option<i64>,
+        name: Option<Value>,
+    ) -> Self {
         let bytes = self.annotation().map_or_else(|| self.clone(), |it| it.bytes.clone());
-        if deadline.is_none() && name.is_none() {
+        if deadline.is_none() && name.is_none() && time.is_none() {
             return bytes;
         }
-        Value::holding(Payload::Annotated(Annotated { bytes, deadline, name }))
+        Value::holding(Payload::Annotated(Annotated { bytes, deadline, name, time }))
+    }
+
+    /// Returns the time that [`annotated_at`](Self::annotated_at) was given.
+    #[doc(hidden)]
+    pub fn time(&self) -> Option<i64> {
+        self.annotation()?.time
     }
 
     /// Its deadline: see [`annotated`](Self::annotated).
@@ -49,6 +67,7 @@ pub(crate) mod held {
         Nothing,
         Plain(V),
         Annotated(A),
+        Timed(A, i64),
     }
 
     pub fn serialize<S: Serializer>(held: &Option<Value>, to: S) -> Result<S::Ok, S::Error> {
@@ -57,7 +76,9 @@ pub(crate) mod held {
         }
         let wire: Held<&Value, &Annotated> = match held {
             None => Held::Nothing,
-            Some(value) => value.annotation().map_or(Held::Plain(value), Held::Annotated),
+            Some(value) => value.annotation().map_or(Held::Plain(value), |it| {
+                it.time.map_or(Held::Annotated(it), |time| Held::Timed(it, time))
+            }),
         };
         wire.serialize(to)
     }
@@ -70,6 +91,7 @@ pub(crate) mod held {
             Held::Nothing => None,
             Held::Plain(value) => Some(value),
             Held::Annotated(annotated) => Some(Value::holding(Payload::Annotated(annotated))),
+            Held::Timed(it, time) => Some(it.bytes.annotated_at(Some(time), it.deadline, it.name)),
         })
     }
 }
@@ -93,5 +115,16 @@ mod tests {
             assert_eq!(value.annotated(None, None), plain);
         }
         assert_eq!((plain.deadline(), plain.name(), plain.weight()), (None, None, 3));
+    }
+
+    #[test]
+    fn a_time_follows_the_released_annotation() {
+        let value = Value::from("v").annotated_at(Some(4), None, None);
+        assert_eq!((value.time(), &*value), (Some(4), &b"v"[..]));
+        let content = crate::ring::Content { value: Some(value), ..Default::default() };
+        let config = bincode::config::standard();
+        let bytes = bincode::serde::encode_to_vec(&content, config).unwrap();
+        assert_eq!(bytes, [0, 3, 1, b'v', 0, 0, 8, 0]);
+        assert_eq!(bincode::serde::decode_from_slice(&bytes, config).unwrap(), (content, 8));
     }
 }

@@ -73,6 +73,9 @@ pub(super) struct Annotated {
     pub bytes: Value,
     pub deadline: Option<i64>,
     pub name: Option<Value>,
+    /// Serialized beside the other fields, which keep their released bytes.
+    #[serde(skip)]
+    pub time: Option<i64>,
 }
 
 impl Batch {
