@@ -29,12 +29,15 @@
 
 mod digest;
 mod frames;
+mod inputs;
 mod replay;
 mod saved;
 mod timers;
 
 pub use crate::compat::Made;
 pub use digest::digest_of;
+#[doc(hidden)]
+pub use inputs::{record_input, replayed_input};
 pub use replay::{ReplayError, Replayed, Watcher, about, began, replay};
 pub use saved::Saved;
 
@@ -128,6 +131,8 @@ enum Record<'a, Msg: Clone, Timer> {
         out: Vec<Output<'a, Msg, Timer>>,
         state: u64,
     },
+    /// The values that the next step has read from outside its event.
+    Inputs(Vec<Vec<u8>>),
 }
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
@@ -227,6 +232,10 @@ impl Tracer {
             Event::Timeout { timer } => Cause::Timeout { timer: *timer },
             Event::Random { random: () } => return, // traced actors make no random choices
         };
+        let inputs = inputs::INPUTS.take();
+        if !inputs.is_empty() {
+            write(trace, &RecordOf::<P>::Inputs(inputs.into()));
+        }
         let out = step.out.iter().filter_map(output::<P>).collect();
         self.steps += 1;
         let state = P::digest(step.state, self.steps);

@@ -1,6 +1,7 @@
 //! Replays traces through the same actors, and compares every step.
 
 use super::frames::{Frames, Rest};
+use super::inputs::INPUTS;
 use super::timers::TimerChecker;
 use super::{
     Cause, CauseOf, FORMAT, Header, Output, OutputOf, Record, RecordOf, Saved, Traced, digest_of,
@@ -161,6 +162,7 @@ pub fn replay<P: Traced>(
 ) -> Result<Replayed, ReplayError> {
     // A store unwinds on an undecodable row. Report that as an invalid trace.
     let replayed = catch_unwind(AssertUnwindSafe(|| replay_all::<P>(paths, watcher)));
+    INPUTS.take(); // a torn trace may end with inputs that no step has used
     replayed.unwrap_or_else(|panic| match panic.downcast::<Failed>() {
         Ok(failed) => Err(ReplayError::NoTrace {
             path: paths.first().cloned().unwrap_or_default(),
@@ -253,6 +255,7 @@ impl ReplayState {
                         actor.rows.extend(rows);
                     }
                 }
+                Record::Inputs(inputs) => INPUTS.set(inputs.into()),
                 Record::Step { id, now, event, out, state } => {
                     replay.step += 1;
                     self.replayed.calls += u64::from(replay.judge(id, &event)?);

@@ -1,0 +1,25 @@
+//! Values that a handler gets from outside its event, such as the time of a batch.
+//!
+//! A trace has them before their step, and a replay gives them to the handler in the same order.
+
+use crate::codec;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::cell::RefCell;
+use std::collections::VecDeque;
+
+thread_local! {
+    /// The encoded inputs of the step that this thread runs or replays.
+    pub(super) static INPUTS: RefCell<VecDeque<Vec<u8>>> = const { RefCell::new(VecDeque::new()) };
+}
+
+/// Records an input of the running step. Call this only if the step is traced, since only a
+/// [`Tracer`](super::Tracer) removes it again.
+pub fn record_input(input: &impl Serialize) {
+    INPUTS.with_borrow_mut(|inputs| inputs.extend(codec::encode(input).ok()));
+}
+
+/// Returns the next input of the step that is being replayed, if it has one.
+pub fn replayed_input<T: DeserializeOwned>() -> Option<T> {
+    codec::decode(&INPUTS.with_borrow_mut(VecDeque::pop_front)?).ok()
+}
