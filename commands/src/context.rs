@@ -1,6 +1,7 @@
 //! What a command runs in. Other modules add methods for keys, collections and notifications.
 
 use crate::buffer::Buffer;
+use crate::clock::Clock;
 use crate::error::{Error, Result, Wait};
 use crate::glob::Pattern;
 use crate::message::{Message, MessageKind};
@@ -11,6 +12,8 @@ use crate::stopwatch::Stopwatch;
 pub(crate) struct Context<'a> {
     pub buffer: Buffer<'a>,
     pub header: &'a Header<'a>,
+    /// The executing node's clock. Without one, each run has the time in its header.
+    pub node_clock: Option<&'a Clock>,
     scripts: &'a [&'a [u8]],
     /// On a ring: the key of the one register that commands may use, if there is one.
     pub register: Option<Option<&'a [u8]>>,
@@ -46,6 +49,7 @@ impl<'a> Context<'a> {
             random: buffer.index.unwrap_or(0).wrapping_mul(0xd134_2543_de82_ef95),
             buffer,
             header,
+            node_clock: None,
             scripts,
             register: None,
             db: 0,
@@ -71,7 +75,7 @@ impl<'a> Context<'a> {
 
     /// The time in ms since 1970, if the clocks can be trusted.
     pub fn clock(&self) -> Option<i64> {
-        self.header.now
+        self.node_clock.map_or(self.header.now, Clock::millis)
     }
 
     /// The time in ms since 1970, for a command that cannot do without it.
@@ -82,7 +86,8 @@ impl<'a> Context<'a> {
     /// The microseconds that `TIME` adds to [`now`](Self::now). Queues make ids of them, so they
     /// grow from item to item.
     pub fn micros(&self) -> i64 {
-        (self.header.seed % 1000 + self.answered).min(999) as i64
+        let stamped = (self.header.seed % 1000 + self.answered).min(999) as i64;
+        self.node_clock.map_or(stamped, Clock::show_micros)
     }
 
     /// The next number of a deterministic sequence (SplitMix64).

@@ -4,9 +4,12 @@ use crate::answer::{
     put_blocked, put_needs_write, put_page, put_reply, put_too_large, put_watched,
 };
 use crate::buffer::Buffer;
+use crate::clock::Clock;
+use crate::codec::Reader;
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::invoke::undoing;
+use crate::layout::TIME_ROW;
 use crate::limits::{ENTRY_BYTES, ENTRY_TARGET_BYTES, ENTRY_TARGET_WORK, READ_REPLY_BYTES};
 use crate::message::encode_signal;
 use crate::reply::Reply;
@@ -36,11 +39,31 @@ pub struct Executed {
 /// Each of `scripts` is 40 hex digits of a SHA-1 and then the script's body. The first item always
 /// gets an answer. A run that cannot be decoded gets none.
 pub fn execute(runs: &[&[u8]], scripts: &[&[u8]], index: u64, rows: &dyn Rows) -> Executed {
-    execute_in(runs, scripts, index, rows, None)
+    execute_at(None, runs, scripts, index, rows)
 }
 
-/// The same, perhaps on a register: see [`Context::register`].
+/// Executes runs as [`execute`] does, by a node's clock if there is one.
+pub fn execute_at(
+    clock: Option<&Clock>,
+    runs: &[&[u8]],
+    scripts: &[&[u8]],
+    index: u64,
+    rows: &dyn Rows,
+) -> Executed {
+    if let Some(clock) = clock {
+        clock.resume(rows.get(Table::Parts, TIME_ROW).and_then(|row| Reader(&row.value).i64()));
+    }
+    let mut done = execute_in(clock, runs, scripts, index, rows, None);
+    if let Some(time) = clock.and_then(Clock::to_store) {
+        let at = done.writes.partition_point(|it| (it.0, &*it.1) < (Table::Parts, TIME_ROW));
+        done.writes.insert(at, (Table::Parts, TIME_ROW.into(), Some(time.to_be_bytes().into())));
+    }
+    done
+}
+
+/// Executes runs on the rows of a chain or of a register: see [`Context::register`].
 pub(crate) fn execute_in(
+    clock: Option<&Clock>,
     runs: &[&[u8]],
     scripts: &[&[u8]],
     index: u64,
@@ -50,7 +73,7 @@ pub(crate) fn execute_in(
     let runs: Vec<_> = runs.iter().map(|run| Run::decode(run)).collect();
     let header = Header::default();
     let mut context = Context::new(Buffer::new(rows, Some(index)), &header, scripts);
-    context.register = register;
+    (context.register, context.node_clock) = (register, clock);
     let mut replies = vec![Vec::new(); runs.len()];
     // The bytes of the replies to earlier runs.
     let mut replied = 0;
@@ -101,11 +124,18 @@ pub(crate) fn execute_in(
 /// No further item is answered once the answers have `room` bytes. One answer has at most
 /// [`READ_REPLY_BYTES`].
 pub fn read(run: &[u8], rows: &dyn Rows, room: usize) -> Vec<u8> {
-    read_in(run, rows, room, None)
+    read_at(None, run, rows, room)
 }
 
-/// The same, perhaps on a register.
+/// Executes a run as [`read`] does, by a node's clock if there is one. It does not read the stored
+/// time: most entries write that row, so only the tail could answer.
+pub fn read_at(clock: Option<&Clock>, run: &[u8], rows: &dyn Rows, room: usize) -> Vec<u8> {
+    read_in(clock, run, rows, room, None)
+}
+
+/// Reads the rows of a chain or of a register.
 pub(crate) fn read_in(
+    clock: Option<&Clock>,
     run: &[u8],
     rows: &dyn Rows,
     room: usize,
@@ -114,7 +144,7 @@ pub(crate) fn read_in(
     let Some(run) = Run::decode(run) else { return Vec::new() };
     let mut out = Vec::with_capacity(room.min(run.items.len() * USUAL_ANSWER));
     let mut context = Context::new(Buffer::new(rows, None), &run.header, &[]);
-    context.register = register;
+    (context.register, context.node_clock) = (register, clock);
     context.start_run(&run.header);
     for item in &run.items {
         let start = out.len();
@@ -152,9 +182,16 @@ fn answer(
         Item::Command { .. } => perform(context, run, item, out, limit),
         _ => undoing(context, |context| perform(context, run, item, out, limit)),
     };
+    context.node_clock.inspect(|clock| clock.end_item());
+    // A node sends such an item again, so it is refused only as the first of its run, and ends it.
+    let awaits_time = context.node_clock.is_some() && result == Err(Error::NoTime);
+    if awaits_time && start > 0 {
+        out.truncate(start);
+        return Ok(false);
+    }
     let result = if result == Err(Error::NoTime) { Err(Error::TRY_AGAIN) } else { result };
     context.answered += 1;
-    let goes_on = result.is_ok() || matches!(result, Err(Error::Reply(_)));
+    let goes_on = !awaits_time && matches!(result, Ok(()) | Err(Error::Reply(_)));
     match result {
         Ok(()) => {}
         Err(Error::Reply(text)) => {

@@ -37,6 +37,9 @@ pub(crate) struct Wait {
     pub words: Vec<Vec<u8>>,
 }
 
+/// The text of the error reply to an item that needs the time while there is none.
+pub const NO_TIME: &str = "TRYAGAIN the nodes do not agree on the time yet; check their clocks";
+
 impl Error {
     pub const SYNTAX: Error = Error::fixed("ERR syntax error");
     pub const WRONG_TYPE: Error =
@@ -45,8 +48,7 @@ impl Error {
     pub const NOT_FLOAT: Error = Error::fixed("ERR value is not a valid float");
     pub const NO_SUCH_KEY: Error = Error::fixed("ERR no such key");
     pub const OVERFLOW: Error = Error::fixed("ERR increment or decrement would overflow");
-    pub const TRY_AGAIN: Error =
-        Error::fixed("TRYAGAIN the nodes do not agree on the time; check their clocks");
+    pub const TRY_AGAIN: Error = Error::fixed(NO_TIME);
     /// A row does not have the layout that this release writes.
     pub const CORRUPT: Error =
         Error::fixed("ERR a stored row cannot be decoded; it is damaged or from a later release");

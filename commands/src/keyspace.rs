@@ -115,7 +115,7 @@ impl Context<'_> {
     }
 
     pub fn is_due(&self, deadline: Option<i64>) -> bool {
-        deadline.zip(self.clock()).is_some_and(|(deadline, now)| now > deadline)
+        deadline.is_some_and(|deadline| self.clock().is_some_and(|now| now > deadline))
     }
 
     pub fn stored(&mut self, key: &[u8]) -> Result<Option<Stored>> {

@@ -26,6 +26,7 @@
 //! | `g`, object number | a collection with element rows that remain to be deleted: see below |
 //! | `g`, object number, prefix | empty; its elements with that prefix remain to be deleted |
 //! | `n` | the flags of keyspace notifications (2); absent if there are none |
+//! | `t` | the last time that an entry has used, in µs since 1970 (8); from feature level 2 on |
 //! | `w`, bucket (2) | empty; rewritten when a key of that hash bucket is deleted, for `WATCH` |
 //! | `x` | the number of keys that have expired (8); absent if none has |
 //!
@@ -59,6 +60,7 @@ pub(crate) const DEADLINE: u8 = b'd';
 pub(crate) const ELEMENT: u8 = b'e';
 pub(crate) const GARBAGE: u8 = b'g';
 pub(crate) const NOTIFICATIONS: u8 = b'n';
+pub(crate) const TIME_ROW: &[u8] = b"t";
 const DELETED: u8 = b'w';
 
 /// The row of [`Table::Parts`](crate::Table::Parts) that counts the keys that have expired. Its

@@ -24,6 +24,7 @@ mod args;
 mod buffer;
 #[doc(hidden)]
 pub mod channel;
+mod clock;
 mod codec;
 mod collection;
 mod context;
@@ -84,3 +85,9 @@ pub use run::{Header, OVER_MEMORY, Rights, RunWriter, Version, describe};
 pub use scripts::{SCRIPT_BYTES, check_script, script_sha};
 pub use spec::Spec;
 pub use table::{all, lookup};
+#[doc(hidden)]
+pub use {
+    clock::Clock,
+    entry::{execute_at, read_at},
+    error::NO_TIME,
+};

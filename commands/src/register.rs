@@ -6,6 +6,7 @@ pub use crate::error::SEVERAL_KEYS;
 pub use crate::invoke::{refusal, takes};
 pub use crate::register_layout::{Held, key, name};
 
+use crate::clock::Clock;
 use crate::entry::{execute_in, read_in};
 use crate::rows::{Bytes, Order, Row, Rows, Table};
 use crate::run::{Item, Run};
@@ -47,15 +48,41 @@ impl<'a> Register<'a> {
         runs: &[&[u8]],
         scripts: &[&[u8]],
     ) -> (Option<Option<Held>>, Vec<Vec<u8>>) {
-        let done = execute_in(runs, scripts, self.version + 1, self, Some(self.key));
+        self.execute_at(None, runs, scripts)
+    }
+
+    /// Executes runs as [`execute`](Self::execute) does, by a node's clock if there is one.
+    #[doc(hidden)]
+    pub fn execute_at(
+        &self,
+        clock: Option<&Clock>,
+        runs: &[&[u8]],
+        scripts: &[&[u8]],
+    ) -> (Option<Option<Held>>, Vec<Vec<u8>>) {
+        clock.inspect(|clock| clock.resume(self.time()));
+        let done = execute_in(clock, runs, scripts, self.version + 1, self, Some(self.key));
+        let time = clock.and_then(Clock::to_store).or(self.time());
         let mut values = done.writes.into_iter().map(|(.., value)| value);
-        let write = values.next().map(|value| Some(Held::of_rows(value?, values.next().flatten())));
+        let write = values
+            .next()
+            .map(|value| Some(Held { time, ..Held::of_rows(value?, values.next().flatten()) }));
         (write, done.replies)
     }
 
     /// As [`read`](crate::read). A `WATCH` needs a write, since a read brings no version.
     pub fn read(&self, run: &[u8], room: usize) -> Vec<u8> {
-        read_in(run, self, room, Some(self.key))
+        self.read_at(None, run, room)
+    }
+
+    /// Executes a run as [`read`](Self::read) does, by a node's clock if there is one.
+    #[doc(hidden)]
+    pub fn read_at(&self, clock: Option<&Clock>, run: &[u8], room: usize) -> Vec<u8> {
+        clock.inspect(|clock| clock.resume(self.time()));
+        read_in(clock, run, self, room, Some(self.key))
+    }
+
+    fn time(&self) -> Option<i64> {
+        self.held.as_ref()?.time
     }
 }
 

@@ -27,12 +27,15 @@ pub struct Held {
     pub deadline: Option<i64>,
     /// The key, if the register's key has only its hash.
     pub name: Option<Bytes>,
+    /// The last time that a write of the key has used, in microseconds since 1970.
+    #[doc(hidden)]
+    pub time: Option<i64>,
 }
 
 impl Held {
     /// See the fields.
     pub fn new(value: Bytes, deadline: Option<i64>, name: Option<Bytes>) -> Self {
-        Held { value, deadline, name }
+        Held { value, deadline, name, time: None }
     }
 
     /// Commands see a register as two rows with the empty key: the string in `Strings`, and this in
@@ -49,7 +52,7 @@ impl Held {
     pub(crate) fn of_rows(value: Bytes, notes: Option<Bytes>) -> Self {
         let mut reader = Reader(notes.as_deref().unwrap_or_default());
         let deadline = reader.optional().flatten().and_then(|bytes| Reader(bytes).i64());
-        Held { value, deadline, name: reader.optional().flatten().map(Bytes::from) }
+        Held::new(value, deadline, reader.optional().flatten().map(Bytes::from))
     }
 }
 

@@ -191,10 +191,12 @@ static XINFO: &[Spec] = &[
         .doc("5.0.0", "", "Lists the subcommands."),
 ];
 
-/// Returns the time for IDs and deliveries. No stand-in will do: an entry with too early a time
-/// would be trimmed by age, or claimed from its consumer, as soon as the clocks agree.
+/// Returns the time for IDs and deliveries. A node refuses without one: an entry with too early a
+/// time would be trimmed by age, or claimed from its consumer, as soon as the clocks agree. A
+/// library's caller that gives no time gets 0.
 fn now(context: &Context) -> Result<i64> {
-    Ok(context.now()?.max(0))
+    let now = if context.node_clock.is_some() { Some(context.now()?) } else { context.clock() };
+    Ok(now.unwrap_or(0).max(0))
 }
 
 /// Calls `visit` with the name of each consumer of a group, for as long as it returns `true`.

@@ -3,6 +3,7 @@
 use crate::layout::{ELEMENT, ELEMENT_PREFIX};
 use crate::rows::{Bytes, Row};
 use crate::{Answer, Answers, Header, MemoryRows, Message, Order, Rows, RunWriter, Table, execute};
+use crate::{Clock, execute_at};
 use std::cell::Cell;
 use std::ops::Bound::{self, Unbounded};
 
@@ -11,6 +12,8 @@ pub(crate) struct Store {
     pub rows: MemoryRows,
     pub index: u64,
     pub header: Header<'static>,
+    /// A node's clock, which replaces the time in `header`.
+    pub clock: Option<Clock>,
     pub db: u8,
     pub may_block: bool,
     /// Each is 40 hex digits and a body.
@@ -26,6 +29,7 @@ impl Store {
             rows: MemoryRows::default(),
             index: 0,
             header: Header { now: Some(1_000_000), ..Header::default() },
+            clock: None,
             db: 0,
             may_block: true,
             scripts: Vec::new(),
@@ -39,7 +43,8 @@ impl Store {
         write(&mut run);
         self.index += 1;
         let scripts: Vec<_> = self.scripts.iter().map(Vec::as_slice).collect();
-        let mut executed = execute(&[run.as_bytes()], &scripts, self.index, &self.rows);
+        let mut executed =
+            execute_at(self.clock.as_ref(), &[run.as_bytes()], &scripts, self.index, &self.rows);
         self.rows.apply(self.index, &executed.writes);
         assert_eq!(executed.keys, self.rows.keys());
         for message in &executed.messages {

@@ -151,7 +151,7 @@ fn without_a_clock_nothing_expires() {
 
 #[test]
 fn without_a_clock_an_item_that_needs_one_is_refused_whole_on_a_chain_and_a_ring() {
-    let refused = "1; -TRYAGAIN the nodes do not agree on the time; check their clocks; 2";
+    let refused = "1; -TRYAGAIN the nodes do not agree on the time yet; check their clocks; 2";
     let check = |write: &dyn Fn(&mut RunWriter)| {
         let mut run = RunWriter::new(&Header::default());
         run.command(0, ["INCR", "k"], false, 0);

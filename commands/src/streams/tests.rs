@@ -166,6 +166,7 @@ fn idle_times_follow_the_clock_and_none_is_made_up_without_one() {
         ("XPENDING s g IDLE 7 - + 9", r#"[["1000000-0", "b", 7, 1]]"#),
     ]);
     store.header.now = None;
+    store.clock = Some(crate::Clock::new(None, true));
     let before = store.rows.clone();
     for line in [
         "XADD s * f v",
@@ -181,6 +182,11 @@ fn idle_times_follow_the_clock_and_none_is_made_up_without_one() {
     }
     store.check(&[("XADD s 1000000-* f v", r#""1000000-3""#), ("XACK s g 1000000-0", "1")]);
     assert_eq!(count_entries(&store.run("XREAD STREAMS s 0")), 4);
+
+    // A library's caller needs no time.
+    store.clock = None;
+    store.check(&[("XADD s * f v", r#""1000000-4""#), ("XADD new * f v", r#""0-1""#)]);
+    assert_eq!(count_entries(&store.run("XREADGROUP GROUP g a STREAMS s >")), 4);
 }
 
 #[test]
