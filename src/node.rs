@@ -52,6 +52,7 @@ pub mod shard;
 pub mod stores;
 mod syncs;
 mod terms;
+mod time;
 mod topics;
 pub mod trace;
 mod turns;
@@ -370,7 +371,8 @@ impl<P: Operate> Running<P> {
 
         let roster = Arc::clone(&members.roster);
         let board = Board::of(&configs, &roster);
-        let watches = Watches::of(&board, trace.is_some());
+        let (time, is_traced) = (time::Time::new(), trace.is_some());
+        let watches = Watches::of(&board, is_traced);
         #[cfg(feature = "otlp")]
         let watches = board::spans::WithSpans::new(watches, tuning, cluster.cluster, node.id);
         let driver = driver::<P>(configs, Timed(disks, http.syncs()), watches, trace);
@@ -406,7 +408,7 @@ impl<P: Operate> Running<P> {
         admit(&members, || ()).await?; // a peer that was silent may have removed this node
         let turns = driver.start(Router::new(routes, transport_ref.post()))?;
         let (mut actors, farewell) = (JoinSet::new(), witness.farewell());
-        actors.spawn(async { Ok(turns::turn(turns, receiver).await?) });
+        actors.spawn(time.scope(is_traced, async { Ok(turns::turn(turns, receiver).await?) }));
         actors.spawn(async { Err(witness.attend().await) });
         actors.spawn(until_removed(Arc::clone(&members)));
         let access = follow_files(options.follow, base, &members, &terms, &transport, &mut beside);
@@ -424,7 +426,7 @@ impl<P: Operate> Running<P> {
             room,
             full: Mutex::default(),
             cut_off: Mutex::default(),
-            clocks: Clocks::default(),
+            clocks: Clocks::new(time),
             http: http.address(),
         });
         beside.spawn(watch_clocks(Arc::clone(&context), clocks));

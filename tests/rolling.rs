@@ -2,6 +2,7 @@
 //!
 //! `.ci/upgrade` builds that release, names it in `CHAINRING_PREVIOUS`, and runs these tests.
 
+use crate::clocks::until_level;
 use crate::harness::{Cluster, Protocol, Setup, Stop, answer, chainring, eventually};
 use redis::Commands;
 use rustix::process::Signal;
@@ -9,7 +10,7 @@ use std::fs;
 use std::net::SocketAddr;
 use std::os::unix::fs::symlink;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Stops a node with SIGTERM.
 fn stop(cluster: &Cluster, node: usize) {
@@ -19,8 +20,10 @@ fn stop(cluster: &Cluster, node: usize) {
     eventually("it has stopped", || stops() > before);
 }
 
-/// Counts up, at one node after the other. Every count that was acknowledged has to stay.
+/// Counts up, at one node after the other. Every count that was acknowledged has to stay, and a
+/// lock has to last for its lifetime less the margin.
 fn count(nodes: &[SocketAddr], done: &AtomicBool, acknowledged: &AtomicU64) {
+    let mut granted = None;
     for node in nodes.iter().cycle().take_while(|_| !done.load(Relaxed)) {
         let Ok(mut client) = chainring_client::connect(*node, Duration::from_secs(30)) else {
             continue;
@@ -28,6 +31,13 @@ fn count(nodes: &[SocketAddr], done: &AtomicBool, acknowledged: &AtomicU64) {
         for _ in 0..5 {
             let Ok(count) = client.incr::<_, _, u64>("count", 1) else { break };
             assert!(count > acknowledged.swap(count, Relaxed), "a write is lost at {count}");
+            let sent = Instant::now();
+            let lock =
+                redis::cmd("SET").arg(&["lock", "held", "NX", "PX", "300"]).query(&mut client);
+            if let Ok(redis::Value::Okay) = lock {
+                let held = granted.replace(sent).map(|before| before.elapsed().as_millis());
+                assert!(held.is_none_or(|held| held >= 200), "a lock ended after {held:?} ms");
+            }
             _ = client.pset_ex::<_, _, ()>(format!("brief:{count}"), count, 200);
             std::thread::sleep(Duration::from_millis(2));
         }
@@ -57,6 +67,7 @@ fn is_upgraded_under_load_and_can_go_back(protocol: Protocol) {
             symlink(build, &installed).unwrap();
             cluster.restart(node);
             eventually("all are members", || cluster.words().starts_with("HEALTHY"));
+            until_level(&cluster, if node == 2 { 2 } else { 1 });
             let before = acknowledged.load(Relaxed);
             eventually("all nodes take writes", || acknowledged.load(Relaxed) > before + 15);
         }
@@ -67,6 +78,10 @@ fn is_upgraded_under_load_and_can_go_back(protocol: Protocol) {
         assert!((1..=3600).contains(&answer::<i64>(|| client.ttl("lasting"))));
         eventually("brief keys expire", || answer::<Vec<String>>(|| client.keys("*")).len() == 2);
     }
+    stop(&cluster, 0);
+    fs::remove_file(&installed).unwrap();
+    symlink(&previous, &installed).unwrap();
+    assert!(cluster.refused(0).contains("the cluster uses feature level 2"));
 }
 
 #[test]

@@ -13,17 +13,25 @@ use chainring_runtime::codec;
 use chainring_runtime::disk::DiskError;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
 /// The level that has the messages of a chain's audit.
 pub(crate) const AUDIT: u32 = 1;
 
+/// The level from which a batch stores its time, in a row of a chain or in a register of a ring.
+pub(crate) const STORED_TIME: u32 = 2;
+
 /// The level that every release of this wire version supports. A cluster starts with it.
 const OLDEST: u32 = 1;
 
 /// The level that this release supports.
-const NEWEST: u32 = 1;
+const NEWEST: u32 = 2;
+
+/// How often a silent node may hold the level back before that is a warning. The nodes of a new
+/// cluster need a moment to greet each other.
+const SILENT_CHECKS: u32 = 10;
 
 /// The file in a node's directory with the level in use. Without it that is [`OLDEST`].
 const FILE: &str = "level";
@@ -40,20 +48,20 @@ pub(crate) struct Levels {
 }
 
 impl Levels {
-    /// Those in a greeting.
+    /// Reads the levels in a greeting.
     pub fn of(greeting: &[u8]) -> Option<Self> {
         let (said, _) = codec::decode_message::<Settings>(greeting).ok()?;
         let level = |name| said.get(name)?.parse().ok();
         Some(Levels { supported: level(SUPPORTED)?, in_use: level(IN_USE)? })
     }
 
-    /// As a greeting has them.
+    /// Returns the levels as entries of a greeting.
     pub fn said(self) -> [(String, String); 2] {
         [(SUPPORTED, self.supported), (IN_USE, self.in_use)]
             .map(|(name, level)| (name.to_string(), level.to_string()))
     }
 
-    /// The level to use, given those of all other nodes; `None` stands for one that is silent.
+    /// Returns the level to use, given the levels of all other nodes; `None` is a silent node.
     fn next(self, others: &[Option<Levels>]) -> u32 {
         let supported = others.iter().map(|other| other.map_or(0, |other| other.supported));
         let in_use = others.iter().flatten().map(|other| other.in_use);
@@ -65,6 +73,8 @@ impl Levels {
 pub(crate) struct Level {
     file: PathBuf,
     levels: watch::Sender<Levels>,
+    /// The calls of [`follow`](Self::follow) that remain until a low level is a warning.
+    checks_left: AtomicU32,
 }
 
 impl Level {
@@ -86,11 +96,12 @@ impl Level {
             Err(error) if error.kind() == ErrorKind::NotFound => OLDEST,
             Err(error) => return Err(DiskError::io("inspect", &file, error)),
         };
-        let level = Level { file, levels: watch::Sender::new(Levels { supported, in_use }) };
+        let levels = watch::Sender::new(Levels { supported, in_use });
+        let level = Level { file, levels, checks_left: SILENT_CHECKS.into() };
         level.check(in_use).map(|()| level)
     }
 
-    /// The node's levels at this moment.
+    /// Returns the node's current levels.
     pub fn get(&self) -> Levels {
         *self.levels.borrow()
     }
@@ -108,6 +119,9 @@ impl Level {
     pub async fn follow(&self, others: &[Option<Levels>]) -> Result<(), DiskError> {
         let (level, file) = (self.get().next(others), self.file.clone());
         self.check(level)?;
+        let has_older = others.iter().flatten().any(|it| it.supported < self.get().supported);
+        let left = if has_older { 0 } else { self.checks_left.load(Relaxed).saturating_sub(1) };
+        self.checks_left.store(left, Relaxed);
         // If it cannot be written, as on a full disk, the node stays at its level and tries again.
         if level > self.get().in_use
             && let Ok(Ok(())) = spawn_blocking(move || write(&file, level)).await
@@ -135,11 +149,11 @@ impl Level {
         })
     }
 
-    /// Adds the levels, and that an upgrade is not finished.
+    /// Adds the levels to a health report, with a warning if an upgrade is not finished.
     pub fn report(&self, health: &mut NodeHealth) {
         let Levels { supported, in_use } = self.get();
         (health.feature_level, health.supported_feature_level) = (Some(in_use), Some(supported));
-        if in_use < supported {
+        if in_use < supported && self.checks_left.load(Relaxed) == 0 {
             health.warnings.push(format!(
                 "it supports feature level {supported}, and uses level {in_use} until all nodes \
                  are upgraded and answer"
@@ -168,6 +182,18 @@ mod tests {
         assert_eq!(next(&[at(4, 3), None]), 3);
         assert_eq!(next(&[at(1, 1)]), 2, "it is never lowered");
         assert_eq!(next(&[at(5, 5)]), 5, "which this node then refuses");
+    }
+
+    #[tokio::test]
+    async fn a_silent_node_becomes_a_warning_only_after_a_while() {
+        let dir = tempfile::tempdir().unwrap();
+        let (level, mut health) = (Level::open(dir.path()).unwrap(), NodeHealth::default());
+        for _ in 0..SILENT_CHECKS {
+            assert!(health.warnings.is_empty());
+            level.follow(&[None]).await.unwrap();
+            level.report(&mut health);
+        }
+        assert_eq!(health.warnings.len(), 1);
     }
 
     #[tokio::test]

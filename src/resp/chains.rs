@@ -13,6 +13,7 @@ mod memory;
 mod scripts;
 mod stamps;
 mod subscribers;
+mod time_wait;
 mod waiters;
 
 pub(crate) use backup::Frozen;
@@ -34,7 +35,9 @@ use std::fmt;
 use std::iter::once;
 use std::sync::Arc;
 use subscribers::Subscribers;
+use time_wait::{TimeWait, lacks_time};
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, sleep};
 use waiters::Waiters;
 
 /// The chains of a cluster, or its ring, which execute batches of commands. Only a node makes one.
@@ -49,6 +52,7 @@ struct Inner {
     events: Arc<Events>,
     scripts: Scripts,
     memory: MemoryLimit,
+    time_wait: TimeWait,
 }
 
 /// What connections need of the node. Chains are numbered from 0.
@@ -163,8 +167,8 @@ impl Chains {
         queues: Vec<mpsc::UnboundedSender<Run>>,
         events: Arc<Events>,
     ) -> Self {
-        let (scripts, memory) = Default::default();
-        Chains(Arc::new(Inner { node: Box::new(node), queues, events, scripts, memory }))
+        let (scripts, memory, time_wait) = Default::default();
+        Chains(Arc::new(Inner { node: Box::new(node), queues, events, scripts, memory, time_wait }))
     }
 
     pub(crate) fn node(&self) -> &dyn Backend {
@@ -183,7 +187,8 @@ impl Chains {
         &self.0.memory
     }
 
-    /// Sends encoded items to a chain as one run, stamped with the time.
+    /// Sends encoded items to a chain as one run. Its stamp is for a node of release 0.1.8, since
+    /// later ones read the time when they execute a run.
     pub(super) fn send(
         &self,
         chain: usize,
@@ -207,12 +212,29 @@ impl Chains {
         header.home = (placement.chains > 1).then_some((placement, chain as u32)); // of those
         let mut run = RunWriter::new(&header);
         items.for_each(|item| run.append(item));
-        let (reply_to, answers) = oneshot::channel();
-        let (bytes, key) = (run.as_bytes().into(), key.cloned());
-        // The task ends only with the node. Then the run is dropped, which is handled below.
-        let _ = self.0.queues[chain].send(Run { bytes, key, scripts, reads, reply_to });
+        let (this, bytes, key) = (self.clone(), Value::from(run.as_bytes()), key.cloned());
+        let submit = move |chains: &Chains| {
+            let (reply_to, answers) = oneshot::channel();
+            let (bytes, key, scripts) = (bytes.clone(), key.clone(), scripts.clone());
+            // The task ends only with the node. Then the run is dropped, which is handled below.
+            let _ = chains.0.queues[chain].send(Run { bytes, key, scripts, reads, reply_to });
+            answers
+        };
         let dropped = if reads.is_some() { Failure::Unavailable } else { Failure::Unknown };
-        async move { answers.await.unwrap_or(Err(dropped)) }
+        let (mut pending, mut refused_at) = (submit(self), None);
+        async move {
+            loop {
+                let answers = pending.await.unwrap_or(Err(dropped))?;
+                let mut retries =
+                    |now| this.0.time_wait.retries(*refused_at.get_or_insert(now), now);
+                if !lacks_time(&answers) || !retries(Instant::now()) {
+                    return Ok(answers);
+                }
+                // The box keeps the future of every other run small.
+                Box::pin(sleep(time_wait::PAUSE)).await;
+                pending = submit(&this);
+            }
+        }
     }
 
     /// Executes one item: as a read if `reads` allows that and it needs no write, and otherwise

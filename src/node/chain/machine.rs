@@ -1,5 +1,6 @@
-//! Redis's commands as the machine of a chain: the two crates' types for the same things.
+//! Redis's commands as the machine of a chain: converts between the two crates' types.
 
+use crate::node::time::with_clock;
 use chainring_commands::{self as commands, Bytes};
 use chainring_model::kv::{Batch, Effects, Key, Table, Value};
 use chainring_model::machine::{Machine, Order, Rows};
@@ -13,7 +14,8 @@ impl Machine for Redis {
     fn execute(&self, batch: &Batch, index: u64, rows: &dyn Rows) -> Effects {
         let [runs, scripts] = [&batch.runs, &batch.shared]
             .map(|parts| parts.iter().map(|part| &part[..]).collect::<Vec<_>>());
-        let done = commands::execute(&runs, &scripts, index, &Stored(rows));
+        let done =
+            with_clock(|clock| commands::execute_at(clock, &runs, &scripts, index, &Stored(rows)));
         let writes = done.writes.into_iter();
         let writes = writes.map(|(of, key, value)| (Key::of(table(of), key), value.map(Value::of)));
         let replies = done.replies.into_iter().map(Value::from).collect();
@@ -23,7 +25,7 @@ impl Machine for Redis {
     }
 
     fn read(&self, run: &Value, room: usize, rows: &dyn Rows) -> Value {
-        commands::read(run, &Stored(rows), room).into()
+        with_clock(|clock| commands::read_at(clock, run, &Stored(rows), room)).into()
     }
 }
 

@@ -1,5 +1,6 @@
-//! Redis's commands as the machine of a ring: the two crates' types for the same things.
+//! Redis's commands as the machine of a ring: converts between the two crates' types.
 
+use crate::node::time::with_clock;
 use chainring_commands::limits::ENTRY_TARGET_BYTES;
 use chainring_commands::register::{self, Held, Register};
 use chainring_model::kv::{Batch, Key, Value};
@@ -14,7 +15,7 @@ impl Machine for Redis {
         let [runs, scripts] = [&batch.runs, &batch.shared]
             .map(|parts| parts.iter().map(|part| &part[..]).collect::<Vec<_>>());
         let register = Register::new(key, version, value.map(held));
-        let (write, replies) = register.execute(&runs, &scripts);
+        let (write, replies) = with_clock(|clock| register.execute_at(clock, &runs, &scripts));
         let replies = replies.into_iter().map(Value::from).collect();
         Executed::new(write.map(|held| held.map(stored)), replies)
     }
@@ -22,7 +23,7 @@ impl Machine for Redis {
     fn read(&self, batch: &Batch, key: &Key, value: Option<&Value>) -> Vec<Value> {
         let (register, mut room) = (Register::new(key, 0, value.map(held)), ENTRY_TARGET_BYTES);
         let reply = |run: &Value| {
-            let reply = register.read(run, room);
+            let reply = with_clock(|clock| register.read_at(clock, run, room));
             room = room.saturating_sub(reply.len());
             reply.into()
         };
@@ -30,7 +31,7 @@ impl Machine for Redis {
     }
 }
 
-/// The database and the name of the key whose register holds this value.
+/// Returns the database and the name of the key whose register holds this value.
 pub(crate) fn named<'a>(key: &'a Key, value: &'a Value) -> (u8, &'a [u8]) {
     let (db, name) = register::name(key);
     (db, name.or(value.name().map(|name| &**name)).unwrap_or(key))
@@ -38,9 +39,11 @@ pub(crate) fn named<'a>(key: &'a Key, value: &'a Value) -> (u8, &'a [u8]) {
 
 fn held(value: &Value) -> Held {
     let name = value.name().cloned().map(Value::into_shared);
-    Held::new(value.clone().into_shared(), value.deadline(), name)
+    let mut held = Held::new(value.clone().into_shared(), value.deadline(), name);
+    held.time = value.time();
+    held
 }
 
 fn stored(held: Held) -> Value {
-    Value::of(held.value).annotated(held.deadline, held.name.map(Value::of))
+    Value::of(held.value).annotated_at(held.time, held.deadline, held.name.map(Value::of))
 }

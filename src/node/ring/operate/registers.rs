@@ -30,7 +30,9 @@ struct Node {
 /// Starts the tasks that batches need.
 pub(super) fn start(context: &Arc<Context<RingProtocol>>, tasks: &mut JoinSet<()>) -> Chains {
     let (runs, gathered) = mpsc::unbounded_channel();
-    tasks.spawn(gather(context.doors[0].clone(), Arc::clone(context.board.sizes()), gathered));
+    let batches = gather(context.doors[0].clone(), Arc::clone(context.board.sizes()), gathered);
+    // This task executes the commands without a key, such as `TIME`.
+    tasks.spawn(context.clocks.time.scope(false, batches));
     let ring = Chains::new(Node { context: Arc::clone(context) }, vec![runs], Arc::default());
     tasks.spawn(delete_due_keys(Arc::clone(context), ring.clone()));
     ring
