@@ -9,6 +9,7 @@ use crate::node::ring::RingProtocol;
 use crate::node::session::batches::{Runs, fail_batch, take_batch};
 use crate::node::session::door::Door;
 use crate::node::session::sizes::Sizes;
+use crate::node::time::with_clock;
 use crate::resp::{Failure, LARGE, Run};
 use chainring_commands::register::Register;
 use chainring_commands::{Answer, Answers};
@@ -107,7 +108,8 @@ pub(super) async fn gather(
 /// Executes commands without a key, which need no other node.
 fn execute_here(run: Run) {
     let scripts: Vec<_> = run.scripts.iter().map(|script| &script[..]).collect();
-    let (_, replies) = Register::default().execute(&[&run.bytes], &scripts);
+    let (_, replies) =
+        with_clock(|clock| Register::default().execute_at(clock, &[&run.bytes], &scripts));
     drop(run.reply_to.send(Ok(replies.concat().into())));
 }
 
