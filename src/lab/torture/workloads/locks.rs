@@ -14,12 +14,18 @@ use redis::Value;
 /// How many locks there are.
 const LOCKS: u64 = 3;
 
-/// How far the cluster's time may be from the true time, in milliseconds: clocks that differ by
-/// less count as agreeing.
-const TOLERANCE: i64 = 5000;
+/// The most by which a lock may end early, in milliseconds, as `docs/guarantees.md` states.
+const MARGIN: i64 = chainring_model::clocks::MARGIN / 1000;
 
-/// A lifetime that outlasts the tolerance, so that an early end of the lock can be told.
-const LONG: i64 = 2 * TOLERANCE;
+/// How far a node's time may be from the true time, both when it sets a deadline and when it
+/// judges one.
+const TOLERANCE: i64 = MARGIN / 2;
+
+/// A lifetime that outlasts most faults, so that an early end of the lock can be told.
+const LONG: i64 = 10_000;
+
+/// A lifetime that outlasts the margin, for a lock that is left to expire.
+const MEDIUM: i64 = 4 * MARGIN;
 
 /// Takes the lock and its counter, then an action, a token and a lifetime. Replies with the lock,
 /// the counter, whether the action succeeded, and the deadline.
@@ -112,7 +118,11 @@ impl Client<'_> {
         let dice = &mut self.session.dice;
         let (short, plan) = (dice.within(5..80) as i64, dice.below(8));
         // A long grant with an unknown outcome blocks its lock, so only one lock gets those.
-        let lifetime = if plan == 0 && lock == 0 { LONG } else { short };
+        let lifetime = match (plan, lock) {
+            (0, 0) => LONG,
+            (4.., 1) => MEDIUM,
+            _ => short,
+        };
         let state = self.act(lock, Action::Acquire { lifetime });
         let Some(token) = state.filter(|state| state.succeeded).and_then(|state| state.holder)
         else {

@@ -60,8 +60,12 @@ impl Shared {
 
     /// When the run began, in milliseconds since 1970.
     pub fn epoch(&self) -> i64 {
-        let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        wall.saturating_sub(self.start.elapsed()).as_millis() as i64
+        let read = || {
+            let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+            wall.saturating_sub(self.start.elapsed()).as_millis() as i64
+        };
+        // A pause between the two clocks makes a reading too early.
+        read().max(read())
     }
 
     /// A number that no client has had.

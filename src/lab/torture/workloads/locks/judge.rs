@@ -1,7 +1,7 @@
 //! A lock only moves forward: held with token 1, free, held with token 2, and so on. It is free
 //! only after a release or after its deadline, and deadlines follow the true time.
 
-use super::{Action, Op, State, TOLERANCE};
+use super::{Action, MARGIN, Op, State, TOLERANCE};
 use crate::lab::torture::workloads::{Finding, Outcome, Sent, described};
 use chainring_proofs::checker::run::grouped;
 use std::collections::{BTreeMap, HashMap};
@@ -67,10 +67,9 @@ pub fn judge(history: &[Entry]) -> Finding {
     }
     let summary = format!(
         "{} locks were granted and {} expired; tokens only grew, no lock came back, and none ended \
-         more than {} s early",
+         more than {MARGIN} ms early",
         grouped(grants),
-        grouped(expired),
-        TOLERANCE / 1000
+        grouped(expired)
     );
     Finding { summary, violations, gap: (grants == 0).then_some("no lock was granted") }
 }
@@ -173,7 +172,7 @@ mod tests {
     fn a_lock_is_granted_again_only_after_its_deadline_or_a_release() {
         let (first, second) = (grant(0, 1, LONG), grant(100, 2, 50));
         judge(&[first, grant(LONG as u64, 2, 50)]).assert("");
-        judge(&[first, second]).assert("before its deadline");
+        judge(&[first, grant(LONG as u64 - 56, 2, 50)]).assert("before its deadline");
         judge(&[first, at(100, Action::Read, None, 1)]).assert("before its deadline");
         judge(&[first, at(50, Action::Release { token: 1 }, None, 1), second]).assert("");
         judge(&[first, release(50, Outcome::Unknown), second]).assert("");
@@ -207,7 +206,7 @@ mod tests {
 
     #[test]
     fn a_deadline_follows_the_true_time() {
-        for (shift, words) in [(TOLERANCE, ""), (60_000, "wrong clock"), (-60_000, "wrong clock")] {
+        for (shift, words) in [(55, ""), (-50, ""), (56, "wrong clock"), (-51, "wrong clock")] {
             let mut entry = grant(0, 1, 50);
             entry.1.state.as_mut().unwrap().deadline = Some(50 + shift);
             judge(&[entry]).assert(words);
