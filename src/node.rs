@@ -1,5 +1,5 @@
-//! A node: a replica, its gateways and perhaps a coordinator, their stores, a socket and a front
-//! door, in one process.
+//! A node: a replica, its gateways and perhaps a coordinator, their stores, a UDP socket and a
+//! Redis server, in one process.
 //!
 //! One thread computes for all of them: actors, datagrams and clients' connections take turns on it
 //! (`turns`), so that what a client asks passes from its connection to the gateway, the replica and
@@ -22,6 +22,7 @@
 //! | `shaper` | which messages are dropped or delayed on purpose |
 //! | `board` | the status that each actor publishes after its steps |
 //! | `members`, `level` | which nodes there are and where; which feature level all of them support |
+//! | `time` | the agreed time, as batches read it |
 //! | `operate` | answers operators' commands, and listings of keys |
 //! | `chain`, `ring` | each protocol's implementation of `protocol`, `board` and `operate` |
 //! | [`stores`], [`trace`] | create and open a node's stores; replay its recorded steps |
@@ -111,38 +112,38 @@ const AUDIT_BYTES: usize = 4096;
 /// Why a node did not start, or ended.
 #[derive(Debug, Error)]
 pub enum NodeError {
-    /// When a store is missing, or not the one that it has to be.
+    /// A store is missing, or belongs to another node or cluster.
     #[error("{0}")]
     Stores(#[from] StoresError),
-    /// When there is nothing to seal links with.
+    /// The cluster key, which encrypts the links, cannot be read.
     #[error("{0}")]
     Keys(#[from] KeysError),
-    /// When the socket cannot be had.
+    /// The UDP socket cannot be opened.
     #[error("{0}")]
     Transport(#[from] TransportError),
-    /// When an actor did not start, or ended by itself.
+    /// An actor did not start, or has failed.
     #[error("{0}")]
     Driver(#[from] DriverError),
-    /// When the front door cannot be had.
+    /// The port for Redis clients cannot be opened.
     #[error(
         "could not listen for Redis clients at {address}: {source}. {}",
         chainring_runtime::transport::bind_advice(source).unwrap_or("Is another program using that port?")
     )]
     Resp {
-        /// Where.
+        /// The address to listen on.
         address: SocketAddr,
-        /// What the operating system said.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// When the threads for connections cannot be had.
+    /// The threads for connections cannot be started.
     #[error("could not start the node's threads: {0}. Lower `threads` in the cluster file")]
     Loops(#[source] io::Error),
-    /// When the file has no users and needs some, the certificate cannot be used, `hash-tags` is
+    /// The cluster file has no users and needs some, the certificate cannot be used, `hash-tags` is
     /// not what the stores were created with, the node's name has no address, it was forgotten, or
     /// the address in `http` cannot be bound.
     #[error("{0}")]
     Door(String),
-    /// When another node has seen more of this one's disk than there is.
+    /// This node's disk was rolled back: another node has seen a newer state of it.
     #[error(
         "node {node} refuses to serve: its disk was rolled back to an older copy, and node \
          {witness} has seen a newer one. An older copy lacks data that other nodes rely on. \
@@ -152,10 +153,10 @@ pub enum NodeError {
     WentBack {
         /// The number of this node.
         node: u32,
-        /// That of the other one.
+        /// The number of the node that has seen the newer disk.
         witness: u32,
     },
-    /// When another node has seen other stores under this one's number.
+    /// Another node knows this node's number with different stores.
     #[error(
         "node {node} refuses to serve: node {witness} knows it with other stores. Recreated \
          stores lack data that other nodes rely on. Restore the original ones; or leave the node \
@@ -165,36 +166,35 @@ pub enum NodeError {
     OtherStores {
         /// The number of this node.
         node: u32,
-        /// That of the other one.
+        /// The number of the node that knows the original stores.
         witness: u32,
     },
-    /// When an actor ended while the node was starting, and does not say why.
+    /// An actor stopped without an error while the node was starting.
     #[error("an actor stopped while the node was starting")]
     EndedEarly,
-    /// When the trace cannot be written.
+    /// The trace cannot be written.
     #[error("cannot write the trace {}: {source}", path.display())]
     Trace {
-        /// Where.
+        /// The trace file.
         path: PathBuf,
-        /// What the operating system said.
+        /// The operating system's error.
         source: io::Error,
     },
 }
 
-/// What a node may be told beyond its cluster file.
+/// A node's options that are not in the cluster file.
 #[derive(Clone, Debug, Default)]
 pub struct NodeOptions {
-    /// Record every step of its actors in this file, behind what is there.
+    /// The file to which every step of the actors is appended.
     pub trace: Option<PathBuf>,
-    /// Look at this cluster file while the node runs, and learn of nodes that are added to it.
+    /// The cluster file to watch for changes, such as added nodes.
     pub follow: Option<PathBuf>,
-    /// What says what the actors do next, in place of time and arrival.
+    /// A scheduler that chooses the actors' steps, in place of timers and the order of arrival.
     #[cfg(feature = "mutants")]
     pub lead: Option<Leader>,
 }
 
-/// Makes what leads a node's actors. Only a build that can be tortured without a mechanism has
-/// this.
+/// Creates the scheduler of a node's actors. Only a build with mutants has this.
 #[cfg(feature = "mutants")]
 #[derive(Clone)]
 pub struct Leader(pub Arc<dyn Fn() -> Box<dyn Lead> + Send + Sync>);
@@ -206,10 +206,10 @@ impl std::fmt::Debug for Leader {
     }
 }
 
-/// A node that runs.
+/// A running node.
 pub struct Node(Kind);
 
-/// What it runs.
+/// A running node of either protocol.
 enum Kind {
     Chain(Running<ChainProtocol>),
     Ring(Running<RingProtocol>),
@@ -217,10 +217,9 @@ enum Kind {
 
 /// A node that runs a protocol.
 struct Running<P: Operate> {
-    /// The tasks that turn the actors, look after the node's witness, and audit its replica. The
-    /// node ends with the first of them.
+    /// The tasks that run the actors, detect a rollback and audit the replica. The node ends with
+    /// the first of them.
     actors: JoinSet<Result<(), NodeError>>,
-    /// The ways in to the actors.
     inboxes: Vec<(Id, Inbox<P::Msg>)>,
     context: Arc<Context<P>>,
     stopping: Stopping,
@@ -234,11 +233,11 @@ struct Running<P: Operate> {
 }
 
 impl Node {
-    /// Opens the node's stores and starts its actors; returns when its front door can be knocked
-    /// at. A process that will not wait for that may end: its stores bear a crash at any moment.
+    /// Opens the node's stores, starts its actors, and returns when clients can connect. The
+    /// process may exit before that, since the stores survive a crash at any moment.
     ///
     /// # Errors
-    /// When any part of it cannot start. Nothing of it runs then.
+    /// When any part of the node cannot start. No part runs then.
     pub async fn start(
         cluster: &Cluster,
         node: &NodeConfig,
@@ -251,11 +250,11 @@ impl Node {
         Self::start_with(cluster, &tuning, node, base, options).await
     }
 
-    /// The same with this tuning. [`start`](Self::start) takes that of the file that the node
+    /// Starts a node with this tuning. [`start`](Self::start) takes that of the file that the node
     /// [follows](NodeOptions::follow), and the default where there is none.
     ///
     /// # Errors
-    /// As of [`start`](Self::start).
+    /// As for [`start`](Self::start).
     pub async fn start_with(
         cluster: &Cluster,
         tuning: &Tuning,
@@ -288,7 +287,7 @@ impl Node {
         })
     }
 
-    /// Where Redis clients connect.
+    /// Returns the address for Redis clients.
     pub fn resp(&self) -> SocketAddr {
         match &self.0 {
             Kind::Chain(running) => running.resp,
@@ -296,7 +295,7 @@ impl Node {
         }
     }
 
-    /// Where it listens for other nodes.
+    /// Returns the address for other nodes.
     pub fn udp(&self) -> SocketAddr {
         match &self.0 {
             Kind::Chain(running) => running.context.node.udp,
@@ -304,7 +303,7 @@ impl Node {
         }
     }
 
-    /// What the node's transport has done and lost.
+    /// Returns the counters of the node's transport.
     pub fn transport(&self) -> TransportCounters {
         let transport = match &self.0 {
             Kind::Chain(running) => running.context.transport.get(),
@@ -322,7 +321,7 @@ impl Node {
     /// would remove those that have ended from the view, and these would have to join anew.
     ///
     /// # Errors
-    /// When an actor ended by itself: why.
+    /// When an actor has failed.
     pub async fn serve(self, shutdown: impl Future<Output = ()>) -> Result<(), NodeError> {
         let (stop, stopped) = oneshot::channel();
         let mut serving = self.serve_boxed(stopped);
@@ -394,7 +393,7 @@ impl<P: Operate> Running<P> {
         let topics =
             [(AUDIT, of_audit), (CLOCKS, of_clocks), (FIGURES, of_peers), (STOPPING, of_stops)];
         let routes = routes.beside(node.witness(), dispatch(topics, witness.listener()));
-        // Actors that are led must not lose a message.
+        // Actors under a scheduler must not lose a message.
         let routes = Arc::new(if is_led { routes } else { routes.filter(witness.filter()) });
 
         let (attached, mut receiver) = endpoint.attach(members.book.clone(), Arc::clone(&routes));
@@ -440,7 +439,7 @@ impl<P: Operate> Running<P> {
             .await
     }
 
-    /// Waits until the actors have started, and opens the front door.
+    /// Waits until the actors have started, and then listens for clients.
     async fn open(
         mut self,
         front: Front<P>,
@@ -542,8 +541,8 @@ fn follow_files(
     access
 }
 
-/// Opens a node's stores on a thread beside its own: with many keys that takes seconds, in which
-/// the node may be told to end.
+/// Opens a node's stores on another thread: with many keys that takes seconds, in which the node
+/// may be told to end.
 async fn open_stores<P: Protocol>(
     cluster: &Cluster,
     hash_tags: bool,
@@ -558,7 +557,7 @@ async fn open_stores<P: Protocol>(
     });
     match opening.await {
         Ok(opened) => Ok(opened?),
-        // Nothing cancels it.
+        // The task is never cancelled, so this is a panic.
         Err(panicked) => std::panic::resume_unwind(panicked.into_panic()),
     }
 }
@@ -572,7 +571,7 @@ fn start_tasks<P: Operate>(
     context.check_removals();
     beside.spawn(links::tell(Arc::clone(context)));
     beside.spawn(watch_disks(Arc::clone(context)));
-    // Actors that are led take the steps of a model of operations, and answer when told to.
+    // A scheduler replays a model of single operations, so no batch or other task may interfere.
     let chains = if is_led { None } else { P::chains(context, beside) };
     if !is_led {
         beside.spawn(watch_contact(Arc::clone(context)));
@@ -593,8 +592,8 @@ fn hear_audit() -> (topics::Listener, mpsc::Receiver<(Id, Vec<u8>)>) {
     (Box::new(listener), heard)
 }
 
-/// Audits the node's replica, until another node's shows that this one's disk went back, or the
-/// cluster uses a feature level that this release does not support.
+/// Audits the node's replica. Ends if another replica shows that this node's disk was rolled back,
+/// or if the cluster uses a feature level that this release does not support.
 fn audit<P: Operate>(
     context: Arc<Context<P>>,
     inboxes: &[(Id, Inbox<P::Msg>)],
@@ -651,7 +650,7 @@ fn transport_config(
 
 type DriverOf<P> = Driver<<P as Protocol>::Actor, Timed<DisksOf<P>>>;
 
-/// The driver of a node's actors, which keeps what they show.
+/// Creates the driver of a node's actors, with their observer and trace.
 fn driver<P: Operate>(
     actors: ActorsOf<P>,
     disks: Timed<DisksOf<P>>,
@@ -672,7 +671,7 @@ fn driver<P: Operate>(
     }
 }
 
-/// A door before each gateway.
+/// Creates the in-process client of each gateway.
 fn doors<P: Operate>(
     node: &NodeConfig,
     board: &Board<P>,
@@ -689,7 +688,7 @@ fn doors<P: Operate>(
     node.doors().zip(gateways).map(door).collect()
 }
 
-/// The ways to what is in this process: actors, and doors.
+/// Builds the routes to this process's actors and to the gateways' clients.
 fn routes<P: Operate>(
     node: &NodeConfig,
     inboxes: &[(Id, Inbox<P::Msg>)],
@@ -706,11 +705,11 @@ fn routes<P: Operate>(
     routes
 }
 
-/// The way out for what is no actor: to the actors of this process, and onto the wire.
+/// A router for senders that are not actors. It reaches local actors and the network.
 type Out<Msg> = Router<Msg, Post<Msg>>;
 
-/// Sends the messages of doors, once there is a way out. They are few: operations do not go this
-/// way.
+/// Returns the function through which gateways' clients send, once `out` is set. The lock is rarely
+/// taken, since operations go straight to the gateway.
 fn courier<Msg>(out: Arc<OnceLock<Mutex<Out<Msg>>>>) -> Arc<Courier<Msg>>
 where
     Msg: Serialize + Send + 'static,

@@ -1,4 +1,4 @@
-//! What the commands of a [`Batch`] mean. The protocol knows rows, writes and replies, and no
+//! The state machine that executes a [`Batch`]. The protocol knows rows, writes and replies, and no
 //! command.
 //!
 //! The head of a chain executes a batch once, and the log holds the [`Effects`] (van Renesse &
@@ -10,12 +10,12 @@ use std::fmt::Debug;
 use std::ops::Bound;
 use std::panic::RefUnwindSafe;
 
-/// Pure functions from commands and rows to writes and replies.
+/// Functions from commands and rows to writes and replies.
 ///
-/// A machine has no clock and draws no random number: its input holds all of that. It does not
-/// panic on any input, since a gateway would take the same batch to each new head. It may stop in
-/// the middle of a run, and then says so in its reply. An empty reply says that nothing of that run
-/// was executed.
+/// A node's machine also reads the agreed time. That is safe, since the effects are replicated and
+/// no other replica computes them. A machine does not panic on any input, since a gateway would
+/// take the same batch to each new head. It may stop in the middle of a run, and then says so in
+/// its reply. An empty reply says that nothing of that run was executed.
 pub trait Machine: Debug + Send + Sync + RefUnwindSafe {
     /// Executes the runs of a batch in order, as the entry at `index` of the log.
     fn execute(&self, batch: &Batch, index: u64, rows: &dyn Rows) -> Effects;
@@ -27,13 +27,13 @@ pub trait Machine: Debug + Send + Sync + RefUnwindSafe {
 
 /// The rows that a machine reads. Each has the index of the entry that wrote it.
 pub trait Rows {
-    /// The row at a key.
+    /// Returns the row at a key.
     fn get(&self, key: &Key) -> Option<(u64, Value)>;
 
-    /// The first `limit` rows of a range, in this order.
+    /// Returns the first `limit` rows of a range, in this order.
     fn scan(&self, range: Range<'_>, order: Order, limit: usize) -> Vec<(Key, u64, Value)>;
 
-    /// How many clients' keys there are.
+    /// Returns the number of clients' keys.
     fn keys(&self) -> u64;
 }
 

@@ -32,17 +32,17 @@ use std::collections::BTreeMap;
 use std::ops::Bound::Unbounded;
 use std::ops::RangeBounds;
 
-/// The machine as it should be.
+/// The machine with all of its rules.
 pub const INTACT: &dyn Machine = &Small(None);
 
-/// What follows the value of a key that has a deadline.
+/// The suffix of a value whose key has a deadline.
 const EXPIRES: char = '!';
 
 /// The machine, which may break one rule.
 #[derive(Debug)]
 struct Small(Option<Rule>);
 
-/// The machine that breaks a rule, if the rule is a machine's.
+/// Returns the machine that breaks a rule, if the rule is a machine's.
 pub fn breaking(rule: Rule) -> Option<&'static dyn Machine> {
     static BROKEN: [Small; 4] = [
         Small(Some(Rule::DueNeedsWrite)),
@@ -53,25 +53,25 @@ pub fn breaking(rule: Rule) -> Option<&'static dyn Machine> {
     Some(BROKEN.iter().find(|machine| machine.0 == Some(rule))?)
 }
 
-/// A script's batch that may write. ` | ` separates its runs.
+/// Builds a batch that may write. ` | ` separates its runs.
 pub fn writing(runs: &str) -> (Key, Op) {
     let runs = runs.split(" | ").map(Value::from).collect();
     ("".into(), Op::of_batch(Batch::writing(runs, Vec::new())))
 }
 
-/// A script's batch that any member may answer.
+/// Builds a batch that any member may answer.
 pub fn reading(runs: &str) -> (Key, Op) {
     ("".into(), Op::of_batch(Batch::reading(runs.split(" | ").map(Value::from).collect())))
 }
 
-/// Whether a run is stamped late, and the words of each of its commands.
+/// Returns whether a run is stamped late, and the words of each of its commands.
 pub fn parse(run: &Value) -> (bool, Vec<Vec<&str>>) {
     let text = str::from_utf8(run).unwrap_or_default();
     let commands = text.strip_prefix("late ").unwrap_or(text).split(", ");
     (text.starts_with("late "), commands.map(|command| command.split(' ').collect()).collect())
 }
 
-/// The key of a row: of a client's key, or of one that the machine keeps for itself.
+/// Returns the row key of a client's key, or of the machine's own bookkeeping.
 fn row(name: &str) -> Key {
     let table = match name {
         "x" => Table::Plain,
@@ -81,7 +81,7 @@ fn row(name: &str) -> Key {
     Key::of(table, name.as_bytes().into())
 }
 
-/// Commands under way, with what they have written.
+/// The state of a running batch, with its writes so far.
 struct Execution<'a> {
     breaks: Option<Rule>,
     rows: &'a dyn Rows,
@@ -136,7 +136,7 @@ impl Execution<'_> {
         replies.join(" ").as_str().into()
     }
 
-    /// The reply to a command. Nothing where a read needs a write.
+    /// Executes a command and returns its reply, or `None` if a read needs a write.
     fn command(&mut self, words: &[&str]) -> Option<String> {
         let shown = |value: Option<String>| {
             Some(value.map_or("nil".to_string(), |it| it.trim_end_matches(EXPIRES).to_string()))
@@ -186,7 +186,7 @@ impl Execution<'_> {
         Some("ok".to_string())
     }
 
-    /// The index of the entry that wrote a row, and its value.
+    /// Returns the index of the entry that wrote a row, and its value.
     fn get(&self, name: &str) -> Option<(u64, String)> {
         let (index, value) = match self.writes.get(&row(name)) {
             Some(written) => (self.index, written.clone()?),
@@ -206,7 +206,8 @@ impl Execution<'_> {
         self.writes.insert(row(name), value.map(|value| value.as_str().into()));
     }
 
-    /// The value of a key, which is deleted first if it is due. Nothing where a read cannot do so.
+    /// Returns a key's value, after deleting it if it is due. `None` means that a read needs that
+    /// write.
     fn live(&mut self, key: &str) -> Option<Option<String>> {
         let value = self.get(key).map(|(_, value)| value);
         if !(self.is_late && value.as_ref().is_some_and(|value| value.ends_with(EXPIRES))) {
@@ -246,7 +247,7 @@ impl Execution<'_> {
         }
     }
 
-    /// The index of the newest entry that wrote or deleted `x`.
+    /// Returns the index of the newest entry that wrote or deleted `x`.
     fn version(&self) -> String {
         self.get("x").or_else(|| self.get("deleted")).map_or(0, |(index, _)| index).to_string()
     }

@@ -55,40 +55,41 @@ struct Inner {
     time_wait: TimeWait,
 }
 
-/// What connections need of the node. Chains are numbered from 0.
+/// The node's services to its connections. Chains are numbered from 0.
 pub(crate) trait Backend: Send + Sync {
-    /// How keys are spread over the chains.
+    /// Returns how keys are spread over the chains.
     fn placement(&self) -> Placement;
-    /// Microseconds since 1970, if the cluster's clocks agree.
+    /// Returns the agreed time in microseconds since 1970, if the node has one.
     fn micros(&self) -> Option<i64>;
     /// See [`Service::full`](super::Service::full).
     fn full(&self, chain: usize) -> Option<String>;
     /// See [`Service::size_hint`](super::Service::size_hint).
     fn size_hint(&self, key: &[u8]) -> usize;
-    /// How many members the shortest chain has.
+    /// Returns how many members the shortest chain has.
     fn members(&self) -> usize;
     /// How far the node's replica has committed, if it is a member of this chain with a lease.
     fn follows(&self, chain: usize) -> Option<u64>;
-    /// How many keys have expired in the chain of the node's replica since the node started.
+    /// Returns how many keys have expired in the chain of the node's replica since the node
+    /// started.
     fn expired(&self) -> u64;
 
-    /// The rows of the node's replica, with every write that has been acknowledged so far. `None`
-    /// if it is no member with a lease. It waits for as long as entries do not commit.
+    /// Snapshots the rows of the node's replica, with every write that has been acknowledged so
+    /// far. `None` if it is no member with a lease. It waits for as long as entries do not commit.
     fn freeze(&self) -> BoxFuture<'_, Option<Frozen>> {
         Box::pin(std::future::ready(None))
     }
 
-    /// What a ring offers beside runs; `None` in a cluster of chains.
+    /// Returns the listing of a ring's registers, or `None` in a cluster of chains.
     fn registers(&self) -> Option<&dyn Registers> {
         None
     }
 
-    /// How many chains there are.
+    /// Returns the number of chains.
     fn count(&self) -> usize {
         self.placement().chains as usize
     }
 
-    /// The chain of a key.
+    /// Returns the chain of a key.
     fn place(&self, key: &[u8]) -> usize {
         self.placement().place(key) as usize
     }
@@ -98,9 +99,9 @@ pub(crate) trait Backend: Send + Sync {
 #[doc(hidden)]
 pub struct Run {
     pub bytes: Value,
-    /// On a ring: its register, unless it has no keys.
+    /// On a ring, the key of the run's register, unless its commands have no key.
     pub key: Option<Key>,
-    /// The scripts that it calls.
+    /// The scripts that the run calls.
     pub scripts: Vec<Value>,
     /// Which replica may answer it; `None` if it goes through the log.
     pub reads: Option<Reads>,
@@ -114,15 +115,15 @@ pub(crate) type RunResult = Result<Value, Failure>;
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[doc(hidden)]
 pub enum Failure {
-    /// Nothing of it has happened, or will.
+    /// No command of the run has taken effect, or will.
     Unavailable,
-    /// Any prefix of it may have happened, or still may.
+    /// Any prefix of the run may have taken effect, or still may.
     Unknown,
-    /// Its effects fit no entry. Nothing has happened.
+    /// The run's effects are too large for a log entry. Nothing has changed.
     TooLarge,
 }
 
-/// What is the same for all items of a run.
+/// The options that all items of a run share.
 #[derive(Clone, Copy, Default)]
 pub(super) struct RunOptions<'a> {
     pub(super) resp3: bool,
@@ -130,11 +131,11 @@ pub(super) struct RunOptions<'a> {
     pub(super) reads: Option<Reads>,
     /// As [`Run::key`].
     pub(super) key: Option<&'a Key>,
-    /// Whose rights hold inside scripts and transactions.
+    /// The user whose rights apply inside scripts and transactions.
     pub(super) user: Option<&'a User>,
 }
 
-/// Those who wait for what the node's replica commits.
+/// The blocked clients and subscribers that wait for the replica's commits.
 #[derive(Default)]
 pub(crate) struct Events {
     pub(super) waiters: Waiters,
@@ -144,7 +145,7 @@ pub(crate) struct Events {
 }
 
 impl Events {
-    /// The replica has committed the entry at `index`.
+    /// Wakes blocked clients and delivers messages for the committed entry at `index`.
     pub(crate) fn committed(&self, index: u64, effects: &Effects) {
         let rows = effects.writes.iter().filter(|(key, _)| key.table() == Table::Keys);
         self.waiters.wake(rows.map(|(key, value)| (&key[..], value.is_some())));
@@ -198,7 +199,7 @@ impl Chains {
         stamps: &mut Stamps,
     ) -> impl Future<Output = RunResult> + use<> {
         let RunOptions { resp3, reads, key, user } = options;
-        // Every read of a ring is a quorum's.
+        // A ring always reads from a quorum, whatever the read policy.
         let reads = if key.is_some() { reads.and(Some(Reads::Any)) } else { reads };
         let full = if reads.is_none() { self.node().full(chain) } else { None };
         let mut header = Header::default();
@@ -209,7 +210,7 @@ impl Chains {
         header.over_memory = self.memory().is_exceeded();
         header.rights = user.map(User::inside_scripts).unwrap_or_default();
         let placement = self.node().placement();
-        header.home = (placement.chains > 1).then_some((placement, chain as u32)); // of those
+        header.home = (placement.chains > 1).then_some((placement, chain as u32));
         let mut run = RunWriter::new(&header);
         items.for_each(|item| run.append(item));
         let (this, bytes, key) = (self.clone(), Value::from(run.as_bytes()), key.cloned());
@@ -243,7 +244,7 @@ impl Chains {
         self.ask_as(chain, RunOptions { reads, ..RunOptions::default() }, item).await
     }
 
-    /// The same, in any manner.
+    /// Executes one item as [`ask`](Self::ask) does, with these options.
     pub(super) async fn ask_as(
         &self,
         chain: usize,
@@ -276,7 +277,7 @@ impl Chains {
     }
 }
 
-/// The bytes of the items that `write` adds.
+/// Returns the bytes of the items that `write` adds.
 pub(super) fn encoded(write: impl FnOnce(&mut RunWriter)) -> Vec<u8> {
     let mut items = RunWriter::without_header();
     write(&mut items);

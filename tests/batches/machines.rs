@@ -1,6 +1,6 @@
 //! Models run a small machine in place of Redis's commands, so what they prove holds for a node
 //! only if the two agree. This gives both the same random batches, and compares replies, messages
-//! and keys. The time goes back and forth, as stamps from different nodes do.
+//! and keys. The time goes back and forth, as it may in reads at different nodes.
 
 use chainring_commands::register::{Held, Register};
 use chainring_commands::{Answer, Answers, Header, MemoryRows, RunWriter, Version};

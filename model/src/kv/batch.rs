@@ -26,15 +26,15 @@ pub const MAX_ROW_BYTES: usize = 2 << 20;
 #[derive(Clone, Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
 #[non_exhaustive]
 pub struct Batch {
-    /// Whether any member may answer it. Then it changes nothing.
+    /// Whether the batch only reads, so that any member may answer it.
     pub is_read: bool,
     /// The commands of each client, in a form that only the machine knows.
     pub runs: Vec<Value>,
-    /// What several runs may refer to, such as the text of a script.
+    /// Data that several runs may refer to, such as the text of a script.
     pub shared: Vec<Value>,
 }
 
-/// What a batch does, on the log prefix on which it was executed.
+/// The result of a batch. It is valid only after the log prefix on which it was executed.
 #[derive(Clone, Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
 #[non_exhaustive]
 pub struct Effects {
@@ -45,29 +45,29 @@ pub struct Effects {
     pub keys: u64,
     /// The reply to each run.
     pub replies: Vec<Value>,
-    /// What every member tells its listener when this is committed.
+    /// The messages that every member passes to its listener when the entry commits.
     pub messages: Vec<Value>,
 }
 
-/// What a [`Value`] holds in place of bytes.
+/// The structured content that a [`Value`] may hold in place of bytes.
 #[derive(Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
 pub(super) enum Payload {
-    /// In a request.
+    /// The batch of a request.
     Batch(Batch),
-    /// In an entry of the log.
+    /// The effects in a log entry.
     Effects(Effects),
-    /// In an entry that is committed and retained: which rows it wrote.
+    /// The keys that a committed and retained entry wrote.
     Wrote(#[serde(with = "super::wire::keys")] Vec<Key>),
-    /// In a reply.
+    /// The reply to each run.
     Replies(Vec<Option<Value>>),
-    /// In a register of a ring.
+    /// A ring's value with its deadline, name or time.
     Annotated(Annotated),
     /// In a gateway of a ring: a batch, and the outcome of each of its proposals.
     #[serde(skip)]
     Proposed(Op, Vec<Outcome>),
 }
 
-/// A string with what a machine keeps beside it: see [`Value::annotated`].
+/// A string with its metadata: see [`Value::annotated`].
 #[derive(Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
 pub(super) struct Annotated {
     pub bytes: Value,
@@ -79,17 +79,17 @@ pub(super) struct Annotated {
 }
 
 impl Batch {
-    /// Runs that may write.
+    /// Creates a batch that may write.
     pub fn writing(runs: Vec<Value>, shared: Vec<Value>) -> Self {
         Batch { is_read: false, runs, shared }
     }
 
-    /// Runs that only read.
+    /// Creates a batch that only reads.
     pub fn reading(runs: Vec<Value>) -> Self {
         Batch { is_read: true, runs, shared: Vec::new() }
     }
 
-    /// Whether a chain takes it.
+    /// Returns whether the batch is within [`MAX_BATCH_BYTES`].
     pub(crate) fn fits(&self) -> bool {
         self.bytes() <= MAX_BATCH_BYTES
     }
@@ -100,30 +100,31 @@ impl Batch {
 }
 
 impl Effects {
-    /// Effects without messages.
+    /// Creates effects without messages.
     pub fn new(writes: Vec<(Key, Option<Value>)>, keys: u64, replies: Vec<Value>) -> Self {
         Effects { writes, keys, replies, messages: Vec::new() }
     }
 
-    /// What it writes at a key, if it writes there.
+    /// Returns the write to a key, if there is one. `Some(None)` is a delete.
     pub fn write(&self, key: &Key) -> Option<Option<&Value>> {
         let place = self.writes.binary_search_by(|(written, _)| written.cmp(key)).ok()?;
         Some(self.writes[place].1.as_ref())
     }
 
-    /// Its writes between two keys.
+    /// Returns the writes between two keys.
     pub(crate) fn within(&self, from: Bound<&Key>, to: Bound<&Key>) -> &[(Key, Option<Value>)] {
         let first = self.writes.partition_point(|(key, _)| !(from, Unbounded).contains(key));
         let writes = &self.writes[first..];
         &writes[..writes.partition_point(|(key, _)| (Unbounded, to).contains(key))]
     }
 
-    /// The outcome of its batch.
+    /// Returns the replies as the outcome of the batch.
     pub fn outcome(&self) -> Outcome {
         Outcome::of_runs(self.replies.iter().cloned().map(Some).collect())
     }
 
-    /// Whether a log and a store take it.
+    /// Returns whether the writes are sorted, and all is within the limits of the log and the
+    /// store.
     pub(crate) fn fits(&self) -> bool {
         self.writes.len() <= MAX_WRITES
             && self.bytes() <= MAX_BATCH_BYTES
@@ -137,7 +138,8 @@ impl Effects {
     }
 }
 
-/// Whether a store takes this row. A key outside the first table takes a byte for its table.
+/// Returns whether a store accepts this row. A key outside the first table takes a byte for its
+/// table.
 pub(crate) fn is_storable(key: &Key, value: Option<&Value>) -> bool {
     key.len() + usize::from(!key.is_plain()) <= MAX_KEY_BYTES
         && value.is_none_or(|value| value.payload().is_none() && value.len() <= MAX_ROW_BYTES)
@@ -174,53 +176,53 @@ impl Value {
 }
 
 impl Op {
-    /// The request for a batch. Its key is the empty one.
+    /// Wraps a batch as an operation, which is sent with the empty key.
     pub fn of_batch(batch: Batch) -> Self {
         Op::Put(Value::holding(Payload::Batch(batch)))
     }
 
-    /// What the log holds of a batch.
+    /// Wraps a batch's effects as the operation of a log entry.
     pub fn of_effects(effects: Effects) -> Self {
         Op::Put(Value::holding(Payload::Effects(effects)))
     }
 
-    /// What the log retains of a batch that is committed.
+    /// Wraps the keys that a committed batch wrote, which is all that the log retains of it.
     pub(crate) fn of_written(keys: Vec<Key>) -> Self {
         Op::Put(Value::holding(Payload::Wrote(keys)))
     }
 
-    /// The batch that it asks for, if it is no operation on a key.
+    /// Returns the batch, if this operation wraps one.
     pub fn batch(&self) -> Option<&Batch> {
         let Payload::Batch(batch) = self.payload()? else { return None };
         Some(batch)
     }
 
-    /// The effects of a batch, if it holds those.
+    /// Returns a batch's effects, if this operation wraps them.
     pub fn effects(&self) -> Option<&Effects> {
         let Payload::Effects(effects) = self.payload()? else { return None };
         Some(effects)
     }
 
-    /// The keys that a batch has written, if it holds those alone.
+    /// Returns the keys that a committed batch wrote, if this operation wraps them.
     pub(crate) fn written(&self) -> Option<&[Key]> {
         let Payload::Wrote(keys) = self.payload()? else { return None };
         Some(keys)
     }
 
-    /// The same batch, for which a ring's gateway keeps the outcome of one more proposal.
+    /// Returns this batch with the outcome of one more proposal of a ring's gateway.
     pub(crate) fn with_proposal(&self, outcome: Outcome) -> Self {
         let (op, earlier) = self.proposals();
         let outcomes = earlier.iter().cloned().chain([outcome]).collect();
         Op::Put(Value::holding(Payload::Proposed(op.clone(), outcomes)))
     }
 
-    /// The operation as it was invoked, and the outcomes that are kept with it.
+    /// Returns the operation as it was invoked, and the outcomes of its proposals.
     pub(crate) fn proposals(&self) -> (&Op, &[Outcome]) {
         let Some(Payload::Proposed(op, outcomes)) = self.payload() else { return (self, &[]) };
         (op, outcomes)
     }
 
-    /// Whether it is an operation on one key, and has nothing to do with batches.
+    /// Returns whether this is an operation on one key, and wraps nothing.
     pub fn is_plain(&self) -> bool {
         self.values().into_iter().flatten().all(|value| value.payload().is_none())
     }
@@ -232,19 +234,20 @@ impl Op {
 }
 
 impl Outcome {
-    /// The outcome of a batch: the reply to each run, or none where only the tail can answer it.
+    /// Creates the outcome of a batch: the reply to each run, or none where only the tail can
+    /// answer it.
     pub fn of_runs(replies: Vec<Option<Value>>) -> Self {
         Outcome::Value(Value::holding(Payload::Replies(replies)))
     }
 
-    /// What [`of_runs`](Self::of_runs) was given, if it is the outcome of a batch.
+    /// Returns the reply to each run, if this is the outcome of a batch.
     pub fn replies(&self) -> Option<&[Option<Value>]> {
         let Outcome::Value(value) = self else { return None };
         let Payload::Replies(replies) = value.payload()? else { return None };
         Some(replies)
     }
 
-    /// How many bytes of replies to a batch it carries.
+    /// Returns the size of a batch's replies in bytes.
     pub(crate) fn reply_bytes(&self) -> usize {
         bytes(self.replies().into_iter().flatten().flatten())
     }

@@ -29,7 +29,7 @@ fn y() -> Key {
     Key::of(Table::Keys, b"y".as_slice().into())
 }
 
-/// The rows that stand for a register. In a row, `!` marks a deadline.
+/// Returns the rows that stand for a register. In a row, `!` marks a deadline.
 fn rows(version: u64, value: Option<&Value>) -> Snapshot {
     let row = |value: &Value| {
         let mark: &[u8] = if value.deadline().is_some() { b"!" } else { b"" };

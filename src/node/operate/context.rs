@@ -1,4 +1,4 @@
-//! A node, as its operators see it: its doors, and what it can say of itself.
+//! The state that a running node's tasks share, and its sections of `INFO`.
 
 use super::{Access, Clocks, Operate};
 use crate::config::{Cluster, NodeConfig};
@@ -18,13 +18,13 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-/// A node that runs.
+/// The shared state of a running node.
 pub(crate) struct Context<P: Operate> {
-    /// With the addresses that it listens on.
+    /// The node's configuration, with the addresses that it listens on.
     pub node: NodeConfig,
-    /// Where its stores are.
+    /// The directory of the node's stores.
     pub dir: PathBuf,
-    /// One for each chain, in order.
+    /// The client of each chain's gateway, in the order of the chains.
     pub doors: Vec<Door<P>>,
     /// See [`Context::placement`].
     pub hash_tags: bool,
@@ -33,22 +33,22 @@ pub(crate) struct Context<P: Operate> {
     pub level: Level,
     pub board: Board<P>,
     pub transport: Arc<OnceLock<Transport>>,
-    /// Its users and its certificate.
+    /// The node's users and TLS certificate.
     pub access: Arc<Access>,
-    /// How much its stores can still take.
+    /// The free space of the node's stores.
     pub room: Room,
-    /// Of each door the nodes behind it whose disks are nearly full; empty where none is.
+    /// For each chain, the nodes whose disks are nearly full.
     pub full: Mutex<Vec<BTreeSet<u32>>>,
     /// See [`Context::minority`].
     pub cut_off: Mutex<Option<BTreeSet<u32>>>,
     /// See [`Context::now`].
     pub clocks: Clocks,
-    /// Its HTTP port, unless that is off.
+    /// The node's HTTP address, unless HTTP is off.
     pub http: Option<SocketAddr>,
 }
 
 impl<P: Operate> Context<P> {
-    /// The sections of `INFO`.
+    /// Returns the sections of `INFO`.
     pub fn sections(&self) -> Vec<(String, Lines)> {
         let line = |name: &str, value: String| (name.to_string(), value);
         let under_way: usize = self.doors.iter().map(Door::under_way).sum();
@@ -82,29 +82,28 @@ impl<P: Operate> Context<P> {
         vec![("Chainring".to_string(), chainring), ("Transport".to_string(), transport.collect())]
     }
 
-    /// The number, from 0, of the door behind which a key lives.
+    /// Returns the index of a key's chain, from 0.
     pub fn place(&self, key: &[u8]) -> usize {
         self.placement().place(key) as usize
     }
 
-    /// How keys are spread over the doors.
+    /// Returns how keys are spread over the chains.
     pub fn placement(&self) -> Placement {
         let chains = self.doors.len() as u32; // as many as the file has
         Placement { chains, hash_tags: self.hash_tags }
     }
 
-    /// The status of the gateway behind the door of this number, from 0.
+    /// Returns the status of the gateway to the chain with this index, from 0.
     pub fn gateway(&self, number: usize) -> Option<&ActorStatus<P>> {
         self.board.with_role(Role::Gateway).nth(number).map(|actor| &**actor)
     }
 
-    /// The cluster's number.
+    /// Returns the cluster's number.
     pub fn cluster(&self) -> u64 {
         self.with_roster(|cluster| cluster.cluster)
     }
 
-    /// The number of the node where a replica lives, as text; a question mark where it is not
-    /// known.
+    /// Returns the number of a replica's node as text, or `?` if it is unknown.
     pub fn node_of(&self, replica: Id) -> String {
         self.with_roster(|cluster| {
             let node = cluster.nodes.iter().find(|node| node.replica() == replica);
@@ -112,7 +111,7 @@ impl<P: Operate> Context<P> {
         })
     }
 
-    /// Looks at all nodes that this one knows of.
+    /// Calls `look` with the current list of nodes.
     pub fn with_roster<T>(&self, look: impl FnOnce(&Cluster) -> T) -> T {
         look(&self.roster.read().unwrap_or_else(PoisonError::into_inner))
     }

@@ -1,4 +1,5 @@
-//! The times with which the runs of one connection are stamped.
+//! The times with which the runs of one connection are stamped. Only a node of release 0.1.8 uses
+//! them, during an upgrade.
 //!
 //! Queues such as rsmq order their messages by the microseconds of `TIME`. Each item of a run gets
 //! one more than the item before it, so the next run has to begin beyond them. Within a millisecond
@@ -12,7 +13,7 @@ pub(in crate::resp) struct Stamps {
 }
 
 impl Stamps {
-    /// The milliseconds since 1970 of a run of so many items, and the microseconds of its first.
+    /// Returns a run's time in milliseconds since 1970, and the microseconds of its first item.
     pub(super) fn next(&mut self, micros: i64, items: usize) -> (i64, u64) {
         let millis = micros.div_euclid(1000);
         let unused = if millis == self.millis { self.unused } else { 0 };

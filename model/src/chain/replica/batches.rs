@@ -29,12 +29,12 @@ use stateright::actor::{Id, Out};
 /// After how many bytes of replies a member executes no further run of a batch of reads.
 const READ_BYTES: usize = 1 << 20;
 
-/// What a row that was read counts for in that: short replies may take long, too.
+/// The bytes that each row read adds towards [`READ_BYTES`], since a short reply may take long too.
 const ROW_BYTES: usize = 64;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// What the head logs for a request: an operation as it is, and of a batch its effects. Nothing
-    /// where a batch cannot be executed at this moment.
+    /// Returns the operation that the head logs: a plain one unchanged, or a batch's effects.
+    /// Returns `None` if a batch cannot be executed yet.
     pub(super) fn execute(&self, state: &ReplicaState<S>, op: Op) -> Option<Op> {
         let Some(batch) = op.batch() else { return Some(op) };
         let window = &state.window;
@@ -51,13 +51,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if effects.fits() {
             return Some(Op::of_effects(effects));
         }
-        // No successor would take it. Without replies it says that nothing was executed.
+        // No successor would accept effects this large. An entry without replies says that nothing
+        // was executed.
         let keys = rows.keys();
         Some(Op::of_effects(Effects::new(Vec::new(), keys, Vec::new())))
     }
 
-    /// A member answers the runs of a batch that it may answer, and leaves the others open: their
-    /// clients ask the tail. If it may answer none, it asks the tail itself.
+    /// Answers the runs that this member may answer; the clients of the others ask the tail. If it
+    /// may answer none, it forwards the batch to the tail.
     pub(super) fn on_read_batch(
         &self,
         id: Id,

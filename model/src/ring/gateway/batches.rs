@@ -18,19 +18,19 @@ use crate::ring::{Content, Key, MAX_KEY_BYTES, Row};
 use crate::store::Store;
 
 impl<S> Gateway<S, Without> {
-    /// The mutant of this gateway that breaks a rule.
+    /// Returns the mutant of this gateway that breaks a rule.
     pub fn breaking(self, rule: Rule) -> Self {
         Gateway { rules: Rules::without(rule), ..self }
     }
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
-    /// The same, executing batches by this machine. Without one it refuses them.
+    /// Sets the machine that executes batches. A gateway without one refuses them.
     pub fn executing(self, machine: &'static dyn Machine) -> Self {
         Gateway { machine: Some(machine), ..self }
     }
 
-    /// Refuses what no register takes.
+    /// Refuses a key, value or batch that is too large for a register.
     pub(super) fn check(&self, key: &kv::Key, op: &Op) -> Result<(), Refusal> {
         match op.batch().filter(|_| self.machine.is_some()) {
             _ if key.len() > MAX_KEY_BYTES => Err(Refusal::TooLarge),
@@ -39,7 +39,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// What a read makes of a value.
+    /// Returns the outcome of a read that has found this value.
     pub(super) fn answer(&self, pending: &Pending, value: Option<&Value>) -> Outcome {
         match pending.op.batch().zip(self.machine) {
             Some((batch, machine)) => outcome(machine.read(batch, &pending.key, value)),
@@ -77,7 +77,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         (Some(newest.after(value, id, number, self.recent)), outcome)
     }
 
-    /// The outcome of an operation that a content remembers.
+    /// Returns an operation's outcome, if `newest` shows that it has already taken effect.
     pub(super) fn recall(&self, pending: &Pending, id: OpId, newest: &Content) -> Option<Outcome> {
         let (remembered, (_, proposals)) = (newest.outcome(&id)?, pending.op.proposals());
         let (Some(number), [.., last]) = (decode_proposal(remembered), proposals) else {

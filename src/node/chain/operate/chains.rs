@@ -1,4 +1,4 @@
-//! The chains of a cluster as this node's connections see them, and the work that goes with that.
+//! Connects clients to the chains, and runs the tasks that form batches and delete expired keys.
 
 use crate::node::chain::ChainProtocol;
 use crate::node::operate::Context;
@@ -19,10 +19,11 @@ use tokio::time::{MissedTickBehavior, interval};
 /// How often the head's node looks for keys that are due, and any node at its replica's lease.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How often a small slice of a sweep begins at the most. That leaves clients most of the time.
+/// The shortest interval between two small slices of a sweep. It leaves clients most of the time.
 const SLICES: Duration = Duration::from_millis(6);
 
-/// A slice that writes more rows is of a sweep that lags, and the next one follows at once.
+/// The most rows of a small slice. A larger one shows that the sweep lags, so the next follows at
+/// once.
 const SMALL_SLICE: usize = 512;
 
 #[derive(Clone)]
@@ -66,8 +67,8 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
     chains
 }
 
-/// The head's node has keys deleted that are due, by ordinary requests. It does not matter if
-/// another node does so, too.
+/// Deletes expired keys by ordinary requests, while this node has the head. It does no harm if
+/// another node does so too.
 async fn sweep(node: Node, chains: Chains, was_large: Arc<AtomicBool>) {
     let [mut look, mut slices] = [POLL_INTERVAL, SLICES].map(interval);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -87,7 +88,7 @@ async fn sweep(node: Node, chains: Chains, was_large: Arc<AtomicBool>) {
 }
 
 impl Node {
-    /// The place of the chain of this node's replica.
+    /// Returns the index of this node's own chain, from 0.
     fn own(&self) -> usize {
         self.context.node.chain as usize - 1
     }
@@ -103,7 +104,7 @@ impl Backend for Node {
     }
 
     fn full(&self, chain: usize) -> Option<String> {
-        // It is replaced, never changed half.
+        // The list is replaced whole, so a panic cannot leave it half changed.
         let full = self.context.full.lock().unwrap_or_else(PoisonError::into_inner);
         full.get(chain).filter(|nodes| !nodes.is_empty()).map(nearly_full)
     }

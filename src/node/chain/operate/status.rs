@@ -1,4 +1,4 @@
-//! What a node of a chain says of itself.
+//! The status of a chain's node, for `INFO` and `CHAINRING STATUS`.
 
 use crate::node::board::ActorStatus;
 use crate::node::chain::ChainProtocol;
@@ -12,7 +12,7 @@ use crate::status::{
 use chainring_model::chain::View;
 use stateright::actor::Id;
 
-/// What `INFO` says of the actors.
+/// Returns the lines of `INFO` about the actors.
 pub(super) fn lines(node: &Context<ChainProtocol>) -> Lines {
     let line = |name: &str, value: String| (name.to_string(), value);
     let mut lines = Vec::new();
@@ -49,7 +49,7 @@ pub(super) fn lines(node: &Context<ChainProtocol>) -> Lines {
     lines
 }
 
-/// The reply to `CHAINRING STATUS`.
+/// Returns the reply to `CHAINRING STATUS`.
 pub(super) fn status(node: &Context<ChainProtocol>) -> String {
     let replica = node.board.with_role(Role::Replica).next().map(|actor| {
         let (view, status) = (view(actor), actor.status());
@@ -106,12 +106,12 @@ fn view(actor: &ActorStatus<ChainProtocol>) -> View {
     actor.view().unwrap_or_else(|| View::new(0, Vec::new()))
 }
 
-/// Whether a replica has a lease; `None` in a chain without coordinators, which grant them.
+/// Returns whether a replica has a lease; `None` in a chain without coordinators, which grant them.
 fn lease(is_live: bool, view: &View) -> Option<bool> {
     (!view.coordinators.is_empty()).then_some(is_live)
 }
 
-/// A replica's part in a view.
+/// Returns a replica's role in a view.
 fn role(view: &View, replica: Id) -> &'static str {
     match view.chain.iter().position(|member| *member == replica) {
         None if view.learner() == Some(replica) => "learner",

@@ -33,25 +33,25 @@ const WORK: usize = 1024;
 /// Due keys with their databases, and whether further arcs are due.
 type Found = (Vec<(u8, kv::Key)>, bool);
 
-/// What a node knows of its deadlines. Clones are the same.
+/// The earliest deadlines in a replica's store. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Deadlines(Arc<Mutex<Arcs>>);
 
 #[derive(Debug, Default)]
 struct Arcs {
-    /// When each arc is to be read. Empty until that was first asked for.
+    /// The time at which each arc is to be read. Empty until the first search.
     earliest: Vec<i64>,
     /// No arc is to be read before this.
     first: i64,
     /// The arc with which the search goes on.
     next: usize,
-    /// What is left of the arcs that are being read: behind a register, and up to a position.
+    /// The unread rest of the current arcs: a lower bound on keys, and the last position.
     reading: Option<(Bound<Key>, u64)>,
-    /// The time, and who waits for what is due by then.
+    /// The pending search: its time, and the channel for the keys that are due by then.
     question: Option<(i64, oneshot::Sender<Found>)>,
 }
 
-/// The registers with a deadline that a message brings to a replica.
+/// Returns the registers with a deadline that a message brings to a replica.
 pub(super) fn brought(msg: &Msg) -> impl Iterator<Item = (&kv::Key, i64)> {
     let (accepted, copies) = match msg {
         Msg::Accept(accept) => (Some((&accept.key, &accept.content)), &[][..]),
@@ -77,7 +77,8 @@ impl Deadlines {
         })
     }
 
-    /// The replica `id` has made a step, perhaps for a message.
+    /// Notes the deadlines in the message that replica `id` has handled, and answers a pending
+    /// search.
     pub(super) fn look(
         &self,
         id: Id,
@@ -137,7 +138,8 @@ impl Arcs {
         (due, true)
     }
 
-    /// The next arcs in a row that are to be read. Their deadlines are forgotten until then.
+    /// Returns the next adjacent arcs that are due, and forgets their deadlines until they are
+    /// read.
     fn next_arcs(&mut self, now: i64) -> Option<(Bound<Key>, u64)> {
         let first = self.next + self.earliest[self.next..].iter().position(|time| *time < now)?;
         let due = self.earliest[first..].iter_mut().take_while(|time| **time < now);
@@ -148,7 +150,7 @@ impl Arcs {
     }
 }
 
-/// After which time this replica is to delete a value, if ever.
+/// Returns the time after which this replica is to delete a value, if ever.
 fn turn(id: Id, view: &View, at: u64, value: &Value) -> Option<i64> {
     let deadline = value.deadline()?;
     let mut replicas = view.old_replicas(at).into_iter().chain(view.new.replicas(at));

@@ -1,4 +1,4 @@
-//! The ring as this node's connections see it, and the work that goes with that.
+//! Connects clients to the ring, and runs the tasks that form batches and delete expired keys.
 
 use super::batches::gather;
 use super::lists;
@@ -20,7 +20,7 @@ use tokio::time::{sleep, timeout};
 /// How often a node looks whether keys of its replica are due.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How many due keys it deletes side by side.
+/// How many expired keys a node deletes concurrently.
 const CONCURRENCY: usize = 32;
 
 struct Node {
@@ -38,8 +38,8 @@ pub(super) fn start(context: &Arc<Context<RingProtocol>>, tasks: &mut JoinSet<()
     ring
 }
 
-/// Has the due keys of the node's replica deleted, by ordinary commands: the deadline is judged
-/// again on what a quorum holds.
+/// Deletes the replica's expired keys by ordinary commands, so that each deadline is checked again
+/// against a quorum's value.
 async fn delete_due_keys(node: Arc<Context<RingProtocol>>, ring: Chains) {
     let Some(replica) = node.board.with_role(Role::Replica).next() else {
         return std::future::pending().await;
@@ -87,7 +87,7 @@ impl Backend for Node {
         None
     }
 
-    /// A ring does not count them.
+    /// Returns 0, since a ring does not count expired keys.
     fn expired(&self) -> u64 {
         0
     }
