@@ -164,10 +164,10 @@ impl Timekeeper {
         let earliest = if self.keeps(Rule::RoundTrip) { sent } else { self.monotonic };
         let mut clock =
             Interval(wall.saturating_sub(self.monotonic), wall.saturating_sub(earliest));
-        // Otherwise nodes that are far apart would never get a first time.
+        // Nodes that are far apart would never get a first time, so they favour their own clocks.
         if self.is_far(state, peer, sent) {
-            let middle = clock.0.midpoint(clock.1);
-            clock = Interval(middle, middle);
+            let nearest = self.own().max(clock.0).min(clock.1);
+            clock = Interval(nearest, nearest);
         }
         state.answers.insert(peer, (clock, sent));
         state.answers.retain(|_, (_, sent)| self.is_fresh(*sent));

@@ -139,7 +139,7 @@ fn a_peer_is_far_after_eight_late_round_trips_in_a_row() {
         node.hear(1, YEAR, seventh);
         assert_eq!(node.state.answers[&1.into()].0, Interval(YEAR, YEAR + seventh));
         node.wait(200 * MS);
-        assert_eq!(node.hear(1, -50 * MS, 200 * MS), first);
+        assert_eq!(node.hear(1, 50 * MS, 200 * MS), first);
         assert_eq!(node.state.late.is_empty(), first.is_some());
     }
 }
