@@ -48,6 +48,11 @@ impl Time {
         (offset != UNKNOWN).then(|| monotonic().saturating_add(offset))
     }
 
+    /// Returns the time for a run's header, until the feature level shows that no node needs it.
+    pub fn stamp(&self) -> Option<Micros> {
+        if self.is_stored.load(Relaxed) { None } else { self.micros() }
+    }
+
     /// Makes the batches that `task` executes read this time.
     pub fn scope<F: Future>(
         self: &Arc<Self>,

@@ -61,6 +61,10 @@ pub(crate) trait Backend: Send + Sync {
     fn placement(&self) -> Placement;
     /// Returns the agreed time in microseconds since 1970, if the node has one.
     fn micros(&self) -> Option<i64>;
+    /// Returns the same time for a run's header, while a node of release 0.1.8 may execute the run.
+    fn stamp(&self) -> Option<i64> {
+        self.micros()
+    }
     /// See [`Service::full`](super::Service::full).
     fn full(&self, chain: usize) -> Option<String>;
     /// See [`Service::size_hint`](super::Service::size_hint).
@@ -203,7 +207,7 @@ impl Chains {
         let reads = if key.is_some() { reads.and(Some(Reads::Any)) } else { reads };
         let full = if reads.is_none() { self.node().full(chain) } else { None };
         let mut header = Header::default();
-        let stamp = self.node().micros().map(|micros| stamps.next(micros, items.len()));
+        let stamp = self.node().stamp().map(|micros| stamps.next(micros, items.len()));
         (header.now, header.resp3) = (stamp.map(|(millis, _)| millis), resp3);
         header.seed = fastrand::u64(..u64::MAX / 1000) * 1000 + stamp.map_or(0, |it| it.1);
         (header.hides_due, header.full) = (reads == Some(Reads::Eventual), full.as_deref());

@@ -103,6 +103,10 @@ impl Backend for Node {
         self.context.micros()
     }
 
+    fn stamp(&self) -> Option<i64> {
+        self.context.clocks.time.stamp()
+    }
+
     fn full(&self, chain: usize) -> Option<String> {
         // The list is replaced whole, so a panic cannot leave it half changed.
         let full = self.context.full.lock().unwrap_or_else(PoisonError::into_inner);

@@ -70,6 +70,10 @@ impl Backend for Node {
         self.context.micros()
     }
 
+    fn stamp(&self) -> Option<i64> {
+        self.context.clocks.time.stamp()
+    }
+
     fn full(&self, _: usize) -> Option<String> {
         self.context.full(&[])
     }
