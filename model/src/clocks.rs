@@ -8,8 +8,8 @@
 //! A quorum has at least two clocks, and so a right one. If a quorum is ahead of the node's time,
 //! the time moves forward just until that is no longer so, and likewise backward. It therefore
 //! never moves past the right clocks, whatever a wrong one says and however late an answer is.
-//! Otherwise the time follows the monotonic clock. A node that starts has no time until the two
-//! bounds are close to each other. Nothing is stored.
+//! Otherwise the time follows the monotonic clock. A node that starts has no time until a quorum
+//! has answered, and two clocks bound it closely from each side. Nothing is stored.
 //!
 //! The time is within half of [`MARGIN`] of the true time: 10 ms for the error of a right clock,
 //! 30 ms for a start or a round trip, and 10 ms for drift. `model/tests/clocks.rs` checks that.
@@ -126,6 +126,11 @@ impl State {
     pub fn offset(&self) -> Option<Micros> {
         self.agreed.or(self.fallback)
     }
+
+    /// Stops following the node's own clock, but keeps the time, since deadlines were set by it.
+    fn end_fallback(&mut self) {
+        (self.agreed, self.fallback, self.silent) = (self.offset(), None, 0);
+    }
 }
 
 impl Timekeeper {
@@ -150,7 +155,7 @@ impl Timekeeper {
         } else if self.serves_alone || !self.keeps(Rule::Alone) {
             state.silent = SILENT_ROUNDS.min(state.silent + 1);
         } else {
-            state.silent = 0;
+            state.end_fallback();
         }
         state.fallback = (state.silent == SILENT_ROUNDS).then(|| self.own());
         out.broadcast(&self.peers, &Msg::Question { sent: self.monotonic });
@@ -160,7 +165,7 @@ impl Timekeeper {
     }
 
     fn on_answer(&self, state: &mut State, peer: Id, sent: Micros, wall: Micros) {
-        (state.fallback, state.silent) = (None, 0);
+        state.end_fallback();
         let earliest = if self.keeps(Rule::RoundTrip) { sent } else { self.monotonic };
         let mut clock =
             Interval(wall.saturating_sub(self.monotonic), wall.saturating_sub(earliest));
@@ -202,10 +207,13 @@ impl Timekeeper {
         let quorum = self.quorum.max(if self.keeps(Rule::TwoClocks) { majority } else { 1 });
         clocks.sort_by_key(|clock| clock.1);
         let upper = clocks.get(quorum - 1)?.1;
+        // One of any two clocks is right, so two bound the error of a first time.
+        let pair = quorum.min(2);
+        let from = clocks[pair - 1].1.saturating_sub(PRECISION);
         clocks.sort_by_key(|clock| clock.0);
         let lower = clocks[clocks.len() - quorum].0;
+        let to = clocks[clocks.len() - pair].0.saturating_add(PRECISION);
 
-        let (from, to) = (upper.saturating_sub(PRECISION), lower.saturating_add(PRECISION));
         let is_narrow = from <= to || !self.keeps(Rule::NarrowStart);
         let before = held.or(is_narrow.then(|| self.own().max(from).min(to)))?;
         let may_go_back = held.is_none() || self.keeps(Rule::StepBack);

@@ -24,7 +24,8 @@ const PROMPT: Micros = 30 * MS;
 
 const ACCURATE: &str = "a node's time is within half the margin of the true time";
 const NOT_EARLY: &str = "no key ends early by more than the margin";
-const HAS_TIME: &str = "a node has a time from its first good round until it restarts";
+const HAS_TIME: &str =
+    "a node has a time from a good round, or from serving alone, until it restarts";
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Trip {
@@ -49,7 +50,7 @@ enum Action {
 struct Node {
     state: State,
     has_drifted: bool,
-    had_good_round: bool,
+    must_have_time: bool,
     /// Whether most clocks were wrong alike since the last good round.
     is_misled: bool,
 }
@@ -77,7 +78,8 @@ struct Clocks {
     drifts: &'static [Micros],
     /// The state of a node that starts.
     start: State,
-    without: Option<Rule>,
+    /// The actor's settings.
+    actor: Timekeeper,
 }
 
 /// Returns all sequences of `length` values.
@@ -95,17 +97,15 @@ impl Clocks {
         let mut clocks = sequences(errors, nodes);
         clocks.retain(|it| it.iter().filter(|error| error.abs() > ERROR).count() <= wrong);
         let (trips, start) = (vec![Trip::Lost, Trip::Takes(0, 0)], State::default());
-        Clocks { followed: 1, clocks, trips, drifts: &[], start, without: None }
+        Clocks { followed: 1, clocks, trips, drifts: &[], start, actor: Timekeeper::default() }
     }
 
     fn round(&self, node: &mut Node, own: usize, clocks: &[Micros], trips: &[Trip]) {
         let actor = |of: usize, now| Timekeeper {
             peers: (0..clocks.len()).filter(|peer| *peer != of).map(Id::from).collect(),
-            quorum: 1, // a single coordinator
-            serves_alone: false,
             monotonic: now,
             wall: now + clocks[of],
-            without: self.without,
+            ..self.actor
         };
         let (mut answers, is_right) = (Vec::new(), |of: usize| clocks[of].abs() <= ERROR);
         let mut good = usize::from(is_right(own));
@@ -138,8 +138,9 @@ impl Clocks {
         // Show the properties a bad time that a later answer of the round has corrected.
         let bad = offsets.into_iter().find(|it| it.abs() > MARGIN / 2 && !node.is_misled);
         node.state.agreed = bad.or(node.state.agreed);
+        node.must_have_time |= node.state.fallback.is_some();
         if good > clocks.len() / 2 {
-            (node.had_good_round, node.has_drifted, node.is_misled) = (true, false, false);
+            (node.must_have_time, node.has_drifted, node.is_misled) = (true, false, false);
         }
     }
 
@@ -202,7 +203,7 @@ impl Model for Clocks {
                 world.key.is_none_or(|set| errors(world).all(|error| error - set <= MARGIN))
             }),
             Property::always(HAS_TIME, |_, world: &World| {
-                world.nodes.iter().all(|it| !it.had_good_round || it.state.offset().is_some())
+                world.nodes.iter().all(|it| !it.must_have_time || it.state.offset().is_some())
             }),
             Property::sometimes("all nodes have a time", |_, world: &World| {
                 errors(world).count() == world.nodes.len()
@@ -244,17 +245,31 @@ fn five() -> Clocks {
     Clocks { start, trips, ..Clocks::new(5, &[0, YEAR], 2) }
 }
 
+/// A quorum is three of five nodes, as in a ring. Any of them may be down.
+fn ring() -> Clocks {
+    let actor = Timekeeper { quorum: 3, ..Timekeeper::default() };
+    Clocks { actor, ..Clocks::new(5, &[-4000 * MS, ERROR, 80 * MS, YEAR], 1) }
+}
+
+/// A node with a right clock serves alone, and its peer may come with any clock.
+fn alone() -> Clocks {
+    let mut model = delays(2);
+    model.actor.serves_alone = true;
+    model.clocks.retain(|clocks| clocks[0].abs() <= ERROR);
+    model
+}
+
 #[test]
 fn the_margin_holds() {
-    let states =
-        [delays(2), delays(3), restarts(), corrected(), scattered(), five()].map(|model| {
-            let checker =
-                model.checker().finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
-            checker.assert_properties();
-            println!("{} steps, to a depth of {}", checker.state_count(), checker.max_depth());
-            checker.unique_state_count()
-        });
-    assert_eq!(states, [80, 137, 484, 450, 6, 2]);
+    let models =
+        [delays(2), delays(3), restarts(), corrected(), scattered(), five(), ring(), alone()];
+    let states = models.map(|model| {
+        let checker = model.checker().finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
+        checker.assert_properties();
+        println!("{} steps, to a depth of {}", checker.state_count(), checker.max_depth());
+        checker.unique_state_count()
+    });
+    assert_eq!(states, [80, 137, 484, 450, 6, 2, 0, 0]);
 }
 
 #[test]
@@ -266,11 +281,13 @@ fn each_rule_is_needed() {
         (Rule::Fresh, delays(2), ACCURATE),
         (Rule::NarrowStart, restarts(), NOT_EARLY),
         (Rule::Holdover, restarts(), HAS_TIME),
+        (Rule::Holdover, alone(), HAS_TIME),
         (Rule::StepBack, corrected(), ACCURATE),
         (Rule::Spread, scattered(), ACCURATE),
         (Rule::Alone, delays(2), ACCURATE),
     ] {
-        let mutant = Clocks { without: Some(rule), ..model };
+        let mut mutant = model;
+        mutant.actor.without = Some(rule);
         assert!(violates(&mutant, property), "{rule:?}");
     }
 }

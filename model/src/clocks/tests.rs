@@ -78,6 +78,11 @@ fn a_first_time_is_near_both_bounds() {
         assert_eq!(Node::start(2, own).compare(others), first, "{own} {others:?}");
     }
     assert_eq!(Node::start(2, 0).hear(1, 0, 60 * MS + 1), None);
+    for (own, others, first) in [(70 * MS, [0, 1], 30 * MS + 1), (-70 * MS, [0, 1], -30 * MS)] {
+        let mut node = Node::start(4, own);
+        node.actor.quorum = 3;
+        assert_eq!(node.compare(&others), Some(first));
+    }
     assert_eq!(MARGIN, 2 * (PRECISION + 20 * MS));
 }
 
@@ -149,17 +154,17 @@ fn a_node_trusts_its_own_clock_only_while_it_serves_alone_and_hears_no_other() {
     let mut node = Node::start(1, 7);
     assert_eq!([(); 12].map(|()| node.compare(&[])), [None; 12]);
     node.actor.serves_alone = true;
-    for _ in 0..2 {
-        assert_eq!([(); 9].map(|()| node.compare(&[])), [None; 9]);
-        assert_eq!([(); 2].map(|()| node.compare(&[])), [Some(7); 2]);
-        assert_eq!(node.compare(&[YEAR]), None);
-    }
-    node.compare(&[7]);
+    assert_eq!([node.compare(&[]), node.compare(&[YEAR])], [None; 2]);
+    assert_eq!([(); 9].map(|()| node.compare(&[])), [None; 9]);
+    assert_eq!(node.compare(&[]), Some(7));
+    assert_eq!([node.compare(&[]), node.compare(&[YEAR])], [Some(7); 2]);
+    assert_eq!(node.state.fallback, None);
     node.actor.wall += 1;
     assert_eq!([(); 12].map(|()| node.compare(&[])), [Some(7); 12]);
     let peers = std::mem::take(&mut node.actor.peers);
     assert_eq!((node.round(), node.state.offset()), (1000, Some(8)));
     (node.actor.peers, node.actor.serves_alone) = (peers, false);
-    assert_eq!(node.compare(&[]), None);
+    node.actor.wall += 1;
+    assert_eq!(node.compare(&[]), Some(8));
     assert_eq!(Node::start(0, 7).state.offset(), Some(7));
 }
