@@ -587,6 +587,8 @@ fn ring_rows(lines: &mut Lines) {
         Register { promised: ballot(3), accepted: ballot(2), voted: true, content: content() };
     let mut expiring = register.clone();
     expiring.content.value = Some(value().annotated(Some(300), Some("name".into())));
+    let mut timed = register.clone();
+    timed.content.value = Some(value().annotated_at(Some(7), Some(300), None));
     let transfer = Transfer {
         from: 1,
         begun: true,
@@ -601,7 +603,8 @@ fn ring_rows(lines: &mut Lines) {
         Views: Row::Views(coordinator::Row::Decided(ring_view()));
         Transfer: Row::Transfer(transfer.clone());
         Tombstone: Row::Tombstone;
-        Register: Row::Register(register.clone()), Row::Register(expiring.clone());
+        Register: Row::Register(register.clone()), Row::Register(expiring.clone()),
+            Row::Register(timed.clone());
         Members: Row::Members(membership::Row::Own { incarnation: 300 });
     }
     let voted = (coordinators_ballot(), ring_view());
