@@ -60,8 +60,8 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// The format of traces that this version writes and reads.
-const FORMAT: u32 = 4;
+/// The format of traces that this version writes. It also reads format 4, which has no inputs.
+const FORMAT: u32 = 5;
 
 /// About how many bytes of a store go into one record.
 const ROWS_BYTES: usize = 1 << 20;

@@ -354,9 +354,9 @@ impl<P: Traced> FileReplay<'_, P> {
 
     /// Rebuilds the actors at the start of a process.
     fn begin(&mut self, format: u32, process: u32, about: &str) -> Result<(), ReplayError> {
-        if format != FORMAT {
+        if !(4..=FORMAT).contains(&format) {
             return Err(self.no_trace(format!(
-                "its format is {format}, and this program reads format {FORMAT}"
+                "its format is {format}, and this program reads formats 4 to {FORMAT}"
             )));
         }
         let actors = P::actors(process, about).map_err(|why| self.no_trace(why))?;
