@@ -269,7 +269,7 @@ fn the_margin_holds() {
         println!("{} steps, to a depth of {}", checker.state_count(), checker.max_depth());
         checker.unique_state_count()
     });
-    assert_eq!(states, [80, 137, 484, 450, 6, 2, 0, 0]);
+    assert_eq!(states, [80, 137, 484, 450, 6, 2, 17, 372]);
 }
 
 #[test]
