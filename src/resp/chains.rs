@@ -13,6 +13,7 @@ mod memory;
 mod scripts;
 mod stamps;
 mod subscribers;
+mod time_wait;
 mod waiters;
 
 pub(crate) use backup::Frozen;
@@ -34,7 +35,9 @@ use std::fmt;
 use std::iter::once;
 use std::sync::Arc;
 use subscribers::Subscribers;
+use time_wait::{TimeWait, lacks_time};
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, sleep};
 use waiters::Waiters;
 
 /// The chains of a cluster, or its ring, which execute batches of commands. Only a node makes one.
@@ -49,42 +52,48 @@ struct Inner {
     events: Arc<Events>,
     scripts: Scripts,
     memory: MemoryLimit,
+    time_wait: TimeWait,
 }
 
-/// What connections need of the node. Chains are numbered from 0.
+/// The node's services to its connections. Chains are numbered from 0.
 pub(crate) trait Backend: Send + Sync {
-    /// How keys are spread over the chains.
+    /// Returns how keys are spread over the chains.
     fn placement(&self) -> Placement;
-    /// Microseconds since 1970, if the cluster's clocks agree.
+    /// Returns the agreed time in microseconds since 1970, if the node has one.
     fn micros(&self) -> Option<i64>;
+    /// Returns the same time for a run's header, while a node of release 0.1.8 may execute the run.
+    fn stamp(&self) -> Option<i64> {
+        self.micros()
+    }
     /// See [`Service::full`](super::Service::full).
     fn full(&self, chain: usize) -> Option<String>;
     /// See [`Service::size_hint`](super::Service::size_hint).
     fn size_hint(&self, key: &[u8]) -> usize;
-    /// How many members the shortest chain has.
+    /// Returns how many members the shortest chain has.
     fn members(&self) -> usize;
     /// How far the node's replica has committed, if it is a member of this chain with a lease.
     fn follows(&self, chain: usize) -> Option<u64>;
-    /// How many keys have expired in the chain of the node's replica since the node started.
+    /// Returns how many keys have expired in the chain of the node's replica since the node
+    /// started.
     fn expired(&self) -> u64;
 
-    /// The rows of the node's replica, with every write that has been acknowledged so far. `None`
-    /// if it is no member with a lease. It waits for as long as entries do not commit.
+    /// Snapshots the rows of the node's replica, with every write that has been acknowledged so
+    /// far. `None` if it is no member with a lease. It waits for as long as entries do not commit.
     fn freeze(&self) -> BoxFuture<'_, Option<Frozen>> {
         Box::pin(std::future::ready(None))
     }
 
-    /// What a ring offers beside runs; `None` in a cluster of chains.
+    /// Returns the listing of a ring's registers, or `None` in a cluster of chains.
     fn registers(&self) -> Option<&dyn Registers> {
         None
     }
 
-    /// How many chains there are.
+    /// Returns the number of chains.
     fn count(&self) -> usize {
         self.placement().chains as usize
     }
 
-    /// The chain of a key.
+    /// Returns the chain of a key.
     fn place(&self, key: &[u8]) -> usize {
         self.placement().place(key) as usize
     }
@@ -94,9 +103,9 @@ pub(crate) trait Backend: Send + Sync {
 #[doc(hidden)]
 pub struct Run {
     pub bytes: Value,
-    /// On a ring: its register, unless it has no keys.
+    /// On a ring, the key of the run's register, unless its commands have no key.
     pub key: Option<Key>,
-    /// The scripts that it calls.
+    /// The scripts that the run calls.
     pub scripts: Vec<Value>,
     /// Which replica may answer it; `None` if it goes through the log.
     pub reads: Option<Reads>,
@@ -110,15 +119,15 @@ pub(crate) type RunResult = Result<Value, Failure>;
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[doc(hidden)]
 pub enum Failure {
-    /// Nothing of it has happened, or will.
+    /// No command of the run has taken effect, or will.
     Unavailable,
-    /// Any prefix of it may have happened, or still may.
+    /// Any prefix of the run may have taken effect, or still may.
     Unknown,
-    /// Its effects fit no entry. Nothing has happened.
+    /// The run's effects are too large for a log entry. Nothing has changed.
     TooLarge,
 }
 
-/// What is the same for all items of a run.
+/// The options that all items of a run share.
 #[derive(Clone, Copy, Default)]
 pub(super) struct RunOptions<'a> {
     pub(super) resp3: bool,
@@ -126,11 +135,11 @@ pub(super) struct RunOptions<'a> {
     pub(super) reads: Option<Reads>,
     /// As [`Run::key`].
     pub(super) key: Option<&'a Key>,
-    /// Whose rights hold inside scripts and transactions.
+    /// The user whose rights apply inside scripts and transactions.
     pub(super) user: Option<&'a User>,
 }
 
-/// Those who wait for what the node's replica commits.
+/// The blocked clients and subscribers that wait for the replica's commits.
 #[derive(Default)]
 pub(crate) struct Events {
     pub(super) waiters: Waiters,
@@ -140,7 +149,7 @@ pub(crate) struct Events {
 }
 
 impl Events {
-    /// The replica has committed the entry at `index`.
+    /// Wakes blocked clients and delivers messages for the committed entry at `index`.
     pub(crate) fn committed(&self, index: u64, effects: &Effects) {
         let rows = effects.writes.iter().filter(|(key, _)| key.table() == Table::Keys);
         self.waiters.wake(rows.map(|(key, value)| (&key[..], value.is_some())));
@@ -163,8 +172,8 @@ impl Chains {
         queues: Vec<mpsc::UnboundedSender<Run>>,
         events: Arc<Events>,
     ) -> Self {
-        let (scripts, memory) = Default::default();
-        Chains(Arc::new(Inner { node: Box::new(node), queues, events, scripts, memory }))
+        let (scripts, memory, time_wait) = Default::default();
+        Chains(Arc::new(Inner { node: Box::new(node), queues, events, scripts, memory, time_wait }))
     }
 
     pub(crate) fn node(&self) -> &dyn Backend {
@@ -183,7 +192,8 @@ impl Chains {
         &self.0.memory
     }
 
-    /// Sends encoded items to a chain as one run, stamped with the time.
+    /// Sends encoded items to a chain as one run. Its stamp is for a node of release 0.1.8, since
+    /// later ones read the time when they execute a run.
     pub(super) fn send(
         &self,
         chain: usize,
@@ -193,26 +203,43 @@ impl Chains {
         stamps: &mut Stamps,
     ) -> impl Future<Output = RunResult> + use<> {
         let RunOptions { resp3, reads, key, user } = options;
-        // Every read of a ring is a quorum's.
+        // A ring always reads from a quorum, whatever the read policy.
         let reads = if key.is_some() { reads.and(Some(Reads::Any)) } else { reads };
         let full = if reads.is_none() { self.node().full(chain) } else { None };
         let mut header = Header::default();
-        let stamp = self.node().micros().map(|micros| stamps.next(micros, items.len()));
+        let stamp = self.node().stamp().map(|micros| stamps.next(micros, items.len()));
         (header.now, header.resp3) = (stamp.map(|(millis, _)| millis), resp3);
         header.seed = fastrand::u64(..u64::MAX / 1000) * 1000 + stamp.map_or(0, |it| it.1);
         (header.hides_due, header.full) = (reads == Some(Reads::Eventual), full.as_deref());
         header.over_memory = self.memory().is_exceeded();
         header.rights = user.map(User::inside_scripts).unwrap_or_default();
         let placement = self.node().placement();
-        header.home = (placement.chains > 1).then_some((placement, chain as u32)); // of those
+        header.home = (placement.chains > 1).then_some((placement, chain as u32));
         let mut run = RunWriter::new(&header);
         items.for_each(|item| run.append(item));
-        let (reply_to, answers) = oneshot::channel();
-        let (bytes, key) = (run.as_bytes().into(), key.cloned());
-        // The task ends only with the node. Then the run is dropped, which is handled below.
-        let _ = self.0.queues[chain].send(Run { bytes, key, scripts, reads, reply_to });
+        let (this, bytes, key) = (self.clone(), Value::from(run.as_bytes()), key.cloned());
+        let submit = move |chains: &Chains| {
+            let (reply_to, answers) = oneshot::channel();
+            let (bytes, key, scripts) = (bytes.clone(), key.clone(), scripts.clone());
+            // The task ends only with the node. Then the run is dropped, which is handled below.
+            let _ = chains.0.queues[chain].send(Run { bytes, key, scripts, reads, reply_to });
+            answers
+        };
         let dropped = if reads.is_some() { Failure::Unavailable } else { Failure::Unknown };
-        async move { answers.await.unwrap_or(Err(dropped)) }
+        let (mut pending, mut refused_at) = (submit(self), None);
+        async move {
+            loop {
+                let answers = pending.await.unwrap_or(Err(dropped))?;
+                let mut retries =
+                    |now| this.0.time_wait.retries(*refused_at.get_or_insert(now), now);
+                if !lacks_time(&answers) || !retries(Instant::now()) {
+                    return Ok(answers);
+                }
+                // The box keeps the future of every other run small.
+                Box::pin(sleep(time_wait::PAUSE)).await;
+                pending = submit(&this);
+            }
+        }
     }
 
     /// Executes one item: as a read if `reads` allows that and it needs no write, and otherwise
@@ -221,7 +248,7 @@ impl Chains {
         self.ask_as(chain, RunOptions { reads, ..RunOptions::default() }, item).await
     }
 
-    /// The same, in any manner.
+    /// Executes one item as [`ask`](Self::ask) does, with these options.
     pub(super) async fn ask_as(
         &self,
         chain: usize,
@@ -254,7 +281,7 @@ impl Chains {
     }
 }
 
-/// The bytes of the items that `write` adds.
+/// Returns the bytes of the items that `write` adds.
 pub(super) fn encoded(write: impl FnOnce(&mut RunWriter)) -> Vec<u8> {
     let mut items = RunWriter::without_header();
     write(&mut items);

@@ -1,4 +1,4 @@
-//! The ring as this node's connections see it, and the work that goes with that.
+//! Connects clients to the ring, and runs the tasks that form batches and delete expired keys.
 
 use super::batches::gather;
 use super::lists;
@@ -20,7 +20,7 @@ use tokio::time::{sleep, timeout};
 /// How often a node looks whether keys of its replica are due.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How many due keys it deletes side by side.
+/// How many expired keys a node deletes concurrently.
 const CONCURRENCY: usize = 32;
 
 struct Node {
@@ -30,14 +30,16 @@ struct Node {
 /// Starts the tasks that batches need.
 pub(super) fn start(context: &Arc<Context<RingProtocol>>, tasks: &mut JoinSet<()>) -> Chains {
     let (runs, gathered) = mpsc::unbounded_channel();
-    tasks.spawn(gather(context.doors[0].clone(), Arc::clone(context.board.sizes()), gathered));
+    let batches = gather(context.doors[0].clone(), Arc::clone(context.board.sizes()), gathered);
+    // This task executes the commands without a key, such as `TIME`.
+    tasks.spawn(context.clocks.time.scope(false, batches));
     let ring = Chains::new(Node { context: Arc::clone(context) }, vec![runs], Arc::default());
     tasks.spawn(delete_due_keys(Arc::clone(context), ring.clone()));
     ring
 }
 
-/// Has the due keys of the node's replica deleted, by ordinary commands: the deadline is judged
-/// again on what a quorum holds.
+/// Deletes the replica's expired keys by ordinary commands, so that each deadline is checked again
+/// against a quorum's value.
 async fn delete_due_keys(node: Arc<Context<RingProtocol>>, ring: Chains) {
     let Some(replica) = node.board.with_role(Role::Replica).next() else {
         return std::future::pending().await;
@@ -68,6 +70,10 @@ impl Backend for Node {
         self.context.micros()
     }
 
+    fn stamp(&self) -> Option<i64> {
+        self.context.clocks.time.stamp()
+    }
+
     fn full(&self, _: usize) -> Option<String> {
         self.context.full(&[])
     }
@@ -85,7 +91,7 @@ impl Backend for Node {
         None
     }
 
-    /// A ring does not count them.
+    /// Returns 0, since a ring does not count expired keys.
     fn expired(&self) -> u64 {
         0
     }
