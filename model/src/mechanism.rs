@@ -222,6 +222,8 @@ mechanisms! {
     UnchangedChosen = "a batch without writes is answered at once",
     /// A replica whose window is full takes no further entry from its predecessor.
     FollowerBound = "only the head bounds its window",
+    /// Ring: a newcomer keeps the rows that it has fetched in earlier views of the same move.
+    FetchedKept = "each joint view erases the fetched rows",
 }
 
 mechanisms! {

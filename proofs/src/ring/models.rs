@@ -1331,6 +1331,17 @@ fn reforms() -> Vec<Named> {
             Setup::new([]).planted([0, 1, 2], value).gone([1, 2]).views(3, 1).gives_up([0]),
         ),
         entry(
+            "ring-reform-move",
+            "the only old replica is force-removed during a move: the newcomer keeps its copy",
+            Setup { ring: vec![0], ..Setup::new([Client::new(0, [Op::Get])]).of_two() }
+                .planted([0], value)
+                .gone([0])
+                .reform()
+                .views(1, 2)
+                .attempts(3)
+                .reached([ReadFound, Fetched]),
+        ),
+        entry(
             "ring-reform-all",
             "an operator gives up all who have a key: whoever gets it then does not show what it \
              had before",

@@ -31,14 +31,16 @@
 //! replicas, too. It is the view after it that does: there newcomers vote among themselves, and
 //! what they have not fetched is gone.
 
+mod plan;
+
 use super::{Node, NodeState, mutants, put};
 use crate::coordinator;
 use crate::kv;
-use crate::mechanism::{Keeps, Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
 use crate::ring::msg::{Fetch, Rows};
-use crate::ring::place::{is_majority, position};
+use crate::ring::place::position;
 use crate::ring::{
-    Ballot, Copied, Key, MAX_KEY_BYTES, Msg, Register, Report, RingActor, Row, Span, Transfer,
+    Ballot, Copied, Key, MAX_KEY_BYTES, Msg, Register, Report, RingActor, Row, Span, Transfer, View,
 };
 use crate::store::Store;
 use stateright::actor::{Id, Out};
@@ -61,6 +63,36 @@ pub(super) const READ: usize = 32;
 pub const SPANS: usize = 4;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
+    /// Replaces the transfers of the view `last` by those of the installed view. Returns whether
+    /// this node is a newcomer.
+    pub(super) fn plan_transfers(&self, id: Id, state: &mut NodeState<S>, last: &View) -> bool {
+        let mut fetched = last.fetches(id);
+        fetched.retain(|span| state.has_begun(*span) && self.keeps(Rule::FetchedKept));
+        for upto in std::mem::take(&mut state.transfers).into_keys() {
+            state.store.delete(&Key::Transfer(upto));
+        }
+        let spans = state.view.fetches(id);
+        for &span in &spans {
+            if !self.keeps(Mechanism::FetchEachView) && last.must_fetch(span.upto, id) {
+                continue;
+            }
+            let begun = Transfer { from: span.from, begun: true, ..Transfer::default() };
+            let stale = plan::subtract(span, &fetched);
+            if state.view.old_replicas(span.upto).contains(&id) {
+                // Where sets of unequal size meet, an old replica is one of its own sources.
+                let transfer = Transfer { done: BTreeSet::from([id]), ..begun };
+                self.save_progress(id, state, span.upto, transfer);
+            } else if stale != [span] && plan::continues_move(last, &state.view, span.upto) {
+                stale.into_iter().for_each(|part| state.forget(part));
+                self.save_progress(id, state, span.upto, begun);
+            } else {
+                state.put_transfer(span.upto, Transfer { begun: false, ..begun });
+            }
+        }
+        self.begin(id, state);
+        !spans.is_empty()
+    }
+
     /// Asks for what is still missing; or, if nothing is, reports.
     pub(super) fn fetch_on(&self, id: Id, state: &NodeState<S>, out: &mut Out<RingActor<S, M>>) {
         if state.transfers.is_empty() {
@@ -74,7 +106,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 
     /// Begins with the first of the spans that are left: what was there before is forgotten. A span
     /// whose old replicas were all given up has nothing to fetch, and ends there.
-    pub(super) fn begin(&self, id: Id, state: &mut NodeState<S>) {
+    fn begin(&self, id: Id, state: &mut NodeState<S>) {
         loop {
             let mut first = state.transfers.iter().take(self.spans);
             let next = first.find(|(_, transfer)| !transfer.begun);
@@ -85,7 +117,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
                 state.forget(Span { from, upto });
             }
             let transfer = Transfer { from, begun: true, ..Transfer::default() };
-            state.keep_transfer(id, upto, transfer, self.fetch_quorum());
+            self.save_progress(id, state, upto, transfer);
         }
     }
 
@@ -100,7 +132,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     ) {
         let epoch = state.view.epoch;
         let span = Span { from: transfer.from, upto };
-        for source in state.view.old_replicas(upto) {
+        for source in plan::sources(&state.view, upto) {
             if source != id && !transfer.done.contains(&source) {
                 let after = transfer.partly.get(&source).cloned();
                 out.send(source, Msg::Fetch(Fetch { epoch, span, after }));
@@ -118,10 +150,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         Fetch { span, after, .. }: Fetch,
         out: &mut Out<RingActor<S, M>>,
     ) {
-        if !state.view.old_replicas(span.upto).contains(&id) {
+        if !plan::sources(&state.view, span.upto).contains(&id) {
             return;
         }
-        let (rows, more) = state.part(span, after.clone(), self.part_rows);
+        let (rows, more) = if state.has_begun(span) {
+            state.part(span, after.clone(), self.part_rows)
+        } else {
+            (Vec::new(), false)
+        };
         let (floors, epoch) = (state.floors, state.view.epoch);
         out.send(src, Msg::Rows(Rows { epoch, span, after, rows, more, floors }));
     }
@@ -141,7 +177,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         if transfer.from != span.from
             || transfer.done.contains(&src)
             || transfer.partly.get(&src) != after.as_ref()
-            || !state.view.old_replicas(span.upto).contains(&src)
+            || !plan::sources(&state.view, span.upto).contains(&src)
         {
             return;
         }
@@ -163,7 +199,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
                 transfer.done.insert(src);
             }
         }
-        state.keep_transfer(id, span.upto, transfer, self.fetch_quorum());
+        self.save_progress(id, state, span.upto, transfer);
         self.begin(id, state);
         out.save(state.store.clone());
         if state.transfers.is_empty() {
@@ -184,12 +220,19 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         out.broadcast(&state.view.coordinators, &Msg::Views(report));
     }
 
-    /// How many old replicas a fetch needs: a majority, or, in a mutant, any.
-    pub(super) fn fetch_quorum(&self) -> fn(&[Id], &BTreeSet<Id>) -> bool {
-        if self.keeps(Mechanism::FetchMajority) {
-            |old, done| is_majority(old, |id| done.contains(&id))
+    /// Stores a span's progress, or removes the transfer once it is complete.
+    fn save_progress(&self, id: Id, state: &mut NodeState<S>, upto: u64, transfer: Transfer) {
+        debug_assert!(state.view.new.replicas(upto).contains(&id), "only new replicas fetch");
+        let is_complete = if self.keeps(Mechanism::FetchMajority) {
+            plan::is_complete(&state.view, upto, id, &transfer.done)
         } else {
-            |_, done| !done.is_empty()
+            !transfer.done.is_empty()
+        };
+        if is_complete {
+            state.transfers.remove(&upto);
+            state.store.delete(&Key::Transfer(upto));
+        } else {
+            state.put_transfer(upto, transfer);
         }
     }
 }
@@ -246,27 +289,14 @@ impl<S: Store<Key, Row>> NodeState<S> {
         }
     }
 
-    pub(super) fn put_transfer(&mut self, upto: u64, transfer: Transfer) {
+    fn put_transfer(&mut self, upto: u64, transfer: Transfer) {
         self.store.put(Key::Transfer(upto), Row::Transfer(transfer.clone()));
         self.transfers.insert(upto, transfer);
     }
 
-    /// Keeps how far a span is; forgets it when a quorum has given everything.
-    pub(super) fn keep_transfer(
-        &mut self,
-        id: Id,
-        upto: u64,
-        transfer: Transfer,
-        is_enough: fn(&[Id], &BTreeSet<Id>) -> bool,
-    ) {
-        let old = self.view.old_replicas(upto);
-        debug_assert!(self.view.new.replicas(upto).contains(&id), "only new replicas fetch");
-        if is_enough(&old, &transfer.done) {
-            self.transfers.remove(&upto);
-            self.store.delete(&Key::Transfer(upto));
-        } else {
-            self.put_transfer(upto, transfer);
-        }
+    /// Returns `false` while a span waits for its turn, and so may still hold stale rows.
+    fn has_begun(&self, span: Span) -> bool {
+        self.transfers.get(&span.upto).is_none_or(|transfer| transfer.begun)
     }
 
     /// Merges a part of what one old replica has, from `after` up to `last`: of each key the

@@ -197,3 +197,67 @@ fn a_part_ends_with_the_register_that_fills_it() {
     let [(3, Msg::Rows(part))] = &sent[..] else { panic!("the node gives no part") };
     assert_eq!((part.rows.len(), part.more), (2, true));
 }
+
+/// Returns a view in which the nodes `0..lost` were force-removed, and the next three take over.
+fn force_removed(epoch: u64, lost: usize) -> View {
+    let new = Ring::of((lost..lost + 3).map(Id::from));
+    View { new, lost: (0..lost).map(Id::from).collect(), ..stable(epoch) }
+}
+
+/// Nodes 0 and 1 have acknowledged `x`, and node 3 has fetched it. Then they are lost, with or
+/// without node 2. Every new replica needs `x`, or a quorum could miss it.
+#[test]
+fn a_key_that_only_a_newcomer_has_survives_a_recovery() {
+    let recovered = coordinator::recovered(&joint(2), &[Id::from(98)].into()).expect("a view");
+    for (lost, is_lifo) in [(2, false), (2, true), (3, false), (3, true)] {
+        let fresh = |id| (id, if id == 3 { newcomer() } else { start(usual(), id, joint(2), &[]) });
+        let mut nodes: BTreeMap<_, _> = (lost..lost + 3).map(fresh).collect();
+        let mut network = Vec::new();
+        for (id, node) in &mut nodes {
+            node.hears(0, last_part(None, &[("x", vote(1))]));
+            assert_eq!(stored(node, "x").is_some(), *id == 3);
+            node.restart();
+            node.hears(COUNCIL, install(&recovered));
+            let sent = node.hears(COUNCIL, install(&force_removed(recovered.epoch + 1, lost)));
+            assert!(sent.iter().all(|(dst, _)| dst != id), "no node asks itself");
+            network.extend(sent.into_iter().map(|sent| (*id, sent)));
+        }
+        while let Some(newest) = network.len().checked_sub(1) {
+            let (src, (dst, msg)) = network.remove(if is_lifo { newest } else { 0 });
+            let sent = nodes.get_mut(&dst).map(|node| node.hears(src, msg));
+            network.extend(sent.into_iter().flatten().map(|sent| (dst, sent)));
+        }
+        for (id, node) in &nodes {
+            assert_eq!(stored(node, "x"), Some(copy(1)), "node {id}, {lost} lost");
+            assert!(saved(node).transfers.is_empty());
+        }
+    }
+}
+
+#[test]
+fn the_next_view_of_a_move_keeps_fetched_rows_and_drops_stale_ones() {
+    let ([a, b, c], (view, [first, ..])) = (three_keys(), three_spans());
+    let one_span = View { epoch: 3, lost: view.old.members(), ..view.clone() };
+    for (next, kept, transfers) in [
+        (View { epoch: 3, ..view.clone() }, [true, false, true], 3), // the last span waits
+        (View { epoch: 4, ..view.clone() }, [false, false, true], 3),
+        (one_span, [true, false, false], 0),
+    ] {
+        let mut node = start(usual().fetching(1), 3, stable(1), &[(b, vote(1)), (c, vote(1))]);
+        node.hears(COUNCIL, install(&view));
+        node.hears(0, Msg::Rows(Rows { span: first, ..whole(&[(a, vote(1))]) }));
+        node.hears(COUNCIL, install(&next));
+        node.restart();
+        assert_eq!([a, b, c].map(|key| stored(&node, key).is_some()), kept, "{next:?}");
+        assert_eq!(saved(&node).transfers.len(), transfers);
+    }
+}
+
+#[test]
+fn a_new_replica_sends_no_stale_rows() {
+    let (view, [.., third]) = three_spans();
+    let view = View { lost: [Id::from(2)].into(), ..view };
+    let mut node = start(usual().fetching(1), 3, stable(1), &[(three_keys()[2], vote(1))]);
+    node.hears(COUNCIL, install(&view));
+    assert_eq!(node.hears(4, fetch_of(third)), [(4, nothing_in(third))]);
+}
