@@ -363,27 +363,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         state.store.put(Key::View, Row::View(state.view.clone()));
         state.sweeping.clear();
         state.walk = RepairCursor::default();
-        for upto in std::mem::take(&mut state.transfers).into_keys() {
-            state.store.delete(&Key::Transfer(upto));
-        }
-        let spans = state.view.fetches(id);
-        let is_newcomer = !spans.is_empty();
-        for span in spans {
-            if !self.keeps(Mechanism::FetchEachView) && last.must_fetch(span.upto, id) {
-                continue;
-            }
-            // An old replica that has to fetch, where sets of unequal size meet, is one of its own
-            // sources.
-            let is_source = state.view.old_replicas(span.upto).contains(&id);
-            let transfer = Transfer { from: span.from, ..Transfer::default() };
-            if is_source {
-                let transfer = Transfer { begun: true, done: BTreeSet::from([id]), ..transfer };
-                state.keep_transfer(id, span.upto, transfer, self.fetch_quorum());
-            } else {
-                state.put_transfer(span.upto, transfer);
-            }
-        }
-        self.begin(id, state);
+        let is_newcomer = self.plan_transfers(id, state, &last);
         out.save(state.store.clone());
         if is_newcomer {
             out.set_timer(Timer::Fetch, self.timeouts.fetch.clone());

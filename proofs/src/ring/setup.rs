@@ -505,7 +505,8 @@ impl Setup {
             }
             if self.reform {
                 let lost = self.gone.iter().flatten().copied().map(Id::from).collect();
-                report(outside(self.gone.len()), Report::Reform { epoch: EPOCH, lost });
+                let epoch = EPOCH + u64::from(self.decoded().removes_during_move);
+                report(outside(self.gone.len()), Report::Reform { epoch, lost });
             }
             for number in (0..4).filter(|_| self.decoded().has_standby) {
                 let mut wanted = self.deciders();

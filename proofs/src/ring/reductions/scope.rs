@@ -5,7 +5,7 @@ use crate::checker::intern::Interned;
 use crate::ring::setup::{Mortal, Setup};
 use crate::ring::world::{self, Action, EPOCH, System};
 use chainring_model::coordinator;
-use chainring_model::ring::{Msg, Phase, RingState, Timer};
+use chainring_model::ring::{Msg, Phase, Report, RingState, Timer};
 use stateright::actor::{ActorModelAction, Id};
 use std::collections::BTreeMap;
 
@@ -65,6 +65,15 @@ impl Setup {
                 open(id) && state.proposal.is_none() && state.promised.is_none()
             }
             ActorModelAction::Deliver { dst, msg, .. } => match Interned::get(*msg) {
+                Msg::Views(coordinator::Msg::Report(Report::Reform { .. }))
+                    if self.decoded().removes_during_move =>
+                {
+                    let nodes = world::nodes(system);
+                    open(dst)
+                        && nodes
+                            .iter()
+                            .any(|node| !node.view.old.has(node.id) && !node.registers.is_empty())
+                }
                 Msg::Views(coordinator::Msg::Report(_)) => open(dst),
                 _ => true,
             },

@@ -48,7 +48,9 @@ impl Display for Setup {
         if self.decoded().has_standby {
             f.write_str(", coordinators replaced by a standby")?;
         }
-        if self.reform {
+        if self.decoded().removes_during_move {
+            f.write_str(", force-removed after a fetch")?;
+        } else if self.reform {
             f.write_str(", reformed at any time")?;
         }
         for client in &self.clients {

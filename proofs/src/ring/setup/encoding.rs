@@ -2,7 +2,7 @@
 //!
 //! `Setup` cannot take a new field, so some values of its fields stand for later options.
 
-use super::{Mortal, Setup};
+use super::{Mortal, Reached, Setup};
 
 /// The number of `crashes` of a random walk.
 const UNBOUNDED: u8 = u8::MAX;
@@ -21,6 +21,8 @@ pub(in crate::ring) struct Decoded {
     pub has_standby: bool,
     /// The view of the plan in which clients list keys, counted from 1; 0 is the view before them.
     pub listed_view: u64,
+    /// The operator force-removes nodes in the second view, once a newcomer has fetched.
+    pub removes_during_move: bool,
 }
 
 impl Setup {
@@ -32,6 +34,7 @@ impl Setup {
             all_disks_slow: is_walk || self.syncs && all_crash,
             has_standby: is_walk && self.plan.is_empty() && self.coordinators == WITH_STANDBY,
             listed_view: if self.plan.is_empty() { 0 } else { self.views },
+            removes_during_move: self.reform && self.reached.contains(&Reached::Fetched),
         }
     }
 
