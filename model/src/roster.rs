@@ -230,6 +230,8 @@ mod tests {
             (None, Node(1, 10, ('b', 2), Some(8)), (('b', 2), Some(8))),
             (Some(7), Node(1, 10, ('b', 1), Some(8)), (('a', 1), Some(7))),
             (Some(7), Node(1, 10, ('b', 0), None), (('a', 1), Some(7))),
+            (Some(7), Node(1, 10, ('b', 2), Some(8)), (('b', 2), Some(7))),
+            (None, Node(1, 10, ('b', 0), Some(8)), (('a', 1), Some(8))),
             (None, Node(1, 11, ('b', 2), Some(8)), (('a', 1), None)),
             (None, Node(1, 9, ('b', 2), Some(8)), (('a', 1), None)),
         ] {
@@ -241,10 +243,17 @@ mod tests {
 
     #[test]
     fn an_unconfirmed_store_needs_every_peer_and_a_removed_node_stops() {
-        assert_eq!([None, Some(1), Some(2)].map(|it| Record::of(it, 1)), [Missing, Same, Other]);
+        assert_eq!(
+            [None, Some(0), Some(1), Some(2)].map(|it| Record::of(it, 1)),
+            [Missing, Other, Same, Other]
+        );
         for (is_removed, is_confirmed, records, expected) in [
             (true, true, [Same, Same], Standing::Removed),
             (false, true, [Missing, Missing], Standing::Serves),
+            (true, false, [Other, Missing], Standing::Removed),
+            (false, true, [Other, Same], Standing::Serves),
+            (false, false, [Missing, Missing], Standing::Waits(vec![2, 3])),
+            (false, false, [Other, Other], Standing::LostStore(2)),
             (false, false, [Same, Same], Standing::Serves),
             (false, false, [Same, Missing], Standing::Waits(vec![3])),
             (false, false, [Missing, Other], Standing::LostStore(3)),
@@ -262,6 +271,8 @@ mod tests {
         assert_eq!(against(&[1, 2, 11, 12]), [Running]);
         assert_eq!(against(&[1, 11]), [NoMajority]);
         assert_eq!(against(&[3, 11, 13]), [Needed]);
+        assert_eq!(against(&[2]), [Running, NoMajority]);
+        assert_eq!(against(&[]), [NoMajority, Needed]);
     }
 
     #[test]
@@ -272,6 +283,7 @@ mod tests {
             view.may_need(Id::from(1), &ids(answering))
         };
         assert!(!needs(&[1, 2, 3], 3, &[], &[2, 3]));
+        assert!(needs(&[1, 2, 3, 4, 5], 3, &[], &[3, 4, 5]), "one range is enough");
         assert!(needs(&[1, 2, 3], 3, &[], &[2]));
         assert!(!needs(&[1, 2], 2, &[], &[2]), "each write is on both");
         assert!(needs(&[1, 2, 3], 1, &[], &[2, 3]));
