@@ -10,7 +10,6 @@ use crate::cli::status::{self, NodeOfRing, RingReport};
 use chainring::address::Address;
 use chainring::config::{Cluster, NodeConfig, Protocol};
 use clap::Args;
-use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -233,16 +232,4 @@ pub fn run(args: &JoinArgs) -> Result<ExitCode, String> {
     say!("Start it: {} node --config {} --id {}", crate::cli::me(), file.display(), node.id);
     say!("To undo this: {} forget {} --config {}", crate::cli::me(), node.id, file.display());
     Ok(ExitCode::SUCCESS)
-}
-
-/// Makes the stores of a new node, and adds it to the cluster.
-pub fn add(
-    file: &Path,
-    chain: Option<u32>,
-    udp: Option<Address>,
-    resp: Option<Address>,
-) -> Result<(Cluster, NodeConfig), String> {
-    let change = Change::begin(file)?;
-    let newcomer = Newcomer { chain, udp, resp, ..Newcomer::default() };
-    newcomer.add(file, &change, &change.text, "join").map(|added| (added.cluster, added.node))
 }

@@ -81,7 +81,7 @@ fn newcomer(
 }
 
 /// Adds a node to the lost one's chain, and forgets the lost one, in one change of the file.
-pub fn in_place_of(
+fn in_place_of(
     file: &Path,
     change: &Change<'_>,
     lost: &NodeConfig,

@@ -10,6 +10,7 @@ mod clients;
 mod edn;
 mod nemesis;
 pub(super) mod nodes;
+mod operator;
 mod report;
 mod verdict;
 mod watch;
@@ -23,6 +24,7 @@ use chainring::config::Protocol;
 use chainring::local::processes::How;
 use chainring::node::trace::Replayed;
 use chainring_proofs::checker::run::grouped;
+use chainring_proofs::simulate::dice::Dice;
 use clap::Args;
 use clients::{Clients, Seen};
 use nemesis::{Act, Nemesis};
@@ -204,7 +206,10 @@ fn how(args: &TortureArgs) -> Result<How, String> {
 fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
     let protocol = args.protocol.into();
     let plan = Plan { protocol, nodes: Some(args.nodes), resp_port: Some(0), ..Plan::default() };
-    let mut nodes = Nodes::start(&plan, dir, how(args)?, seed)?;
+    // Nodes start up to 3 s apart for each minute of the run, so that a short run stays short.
+    let (max_stagger, mut rng) = ((args.minutes.min(5.0) * 3000.0) as u64, Dice::new(seed));
+    let pause = || Duration::from_millis(rng.below(max_stagger));
+    let mut nodes = Nodes::start_staggered(&plan, dir, how(args)?, seed, pause)?;
     let start = Instant::now();
     let mut workloads = args.workload.clone();
     workloads.sort_unstable();
@@ -212,9 +217,9 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
     let shared = Shared::new(seed, start, nodes.doors.clone(), args.read_policy.clone());
     let clients = Clients::start(&workloads, args.clients, shared)?;
     let watch = Watch::start(&nodes.cluster, start)?;
-    let mut nemesis = Nemesis::new(seed, start);
-    // The clock of a single node is the cluster's time, right or wrong.
-    if workloads.contains(&Workload::Locks) && args.nodes > 1 {
+    let mut nemesis = Nemesis::new(seed, start, max_stagger);
+    // It takes two right clocks to outvote a wrong one.
+    if args.nodes >= 3 {
         nemesis.shift_clocks();
     }
     nemesis.torture(&mut nodes, Duration::from_secs_f64(args.minutes * 60.0));
@@ -242,7 +247,7 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
     })
 }
 
-/// Waits until the cluster is whole and clients are answered, and how long that took.
+/// Waits until `status` says HEALTHY and clients are answered. Returns how long that took.
 fn heal(nodes: &mut Nodes, clients: &Clients) -> Result<Duration, String> {
     let start = Instant::now();
     loop {

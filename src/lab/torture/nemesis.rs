@@ -59,9 +59,11 @@ pub fn counted(acts: &[Act]) -> String {
 /// What does it.
 pub struct Nemesis {
     dice: Dice,
-    /// Draws the jumps of clocks, if there are any. The other faults of a seed stay the same.
+    /// Draws the jumps of clocks, if there are any.
     clocks: Option<Clocks>,
     start: Instant,
+    /// The longest delay of a node in a staggered restart, in milliseconds.
+    max_stagger: u64,
     acts: Vec<Act>,
     /// What has to be undone, when, and which act that ends.
     under_way: Vec<(Instant, Undo, usize)>,
@@ -93,14 +95,19 @@ enum Undo {
 /// How often it looks whether there is something to do.
 const LOOK: Duration = Duration::from_millis(5);
 
+/// The ranges from which a clock's error is drawn, in milliseconds: from 50 ms to a year.
+const CLOCK_ERRORS: [(u64, u64); 4] =
+    [(50, 200), (200, 5000), (5000, 7_200_000), (7_200_000, 365 * 86_400_000)];
+
 impl Nemesis {
     /// The one of a seed, in a run that began then.
-    pub fn new(seed: u64, start: Instant) -> Self {
+    pub fn new(seed: u64, start: Instant, max_stagger: u64) -> Self {
         let dice = Dice::new(seed);
         Nemesis {
             dice,
             clocks: None,
             start,
+            max_stagger: max_stagger.max(2000),
             acts: Vec::new(),
             under_way: Vec::new(),
             complaints: Vec::new(),
@@ -125,7 +132,8 @@ impl Nemesis {
             }
             if left > 0 && Instant::now() >= next {
                 if self.under_way.is_empty() {
-                    self.replace(nodes);
+                    let failed = self.operate(nodes).err();
+                    self.complaints.extend(failed);
                 }
                 self.act(nodes);
                 left -= 1;
@@ -175,8 +183,11 @@ impl Nemesis {
                 let what = format!("{victim} leaves");
                 self.began(Kind::Members, 1, what, time, Undo::ComeBack(victim));
             }
-            (6..30, _) => self.kill(nodes, vec![victim]),
-            (30..33, _) => self.kill(nodes, up),
+            (6..27, _) => self.kill(nodes, vec![victim], 2000),
+            (27..30, _) => {
+                up.into_iter().for_each(|id| self.kill(nodes, vec![id], self.max_stagger))
+            }
+            (30..33, _) => self.kill(nodes, up, 2000),
             (33..55, _) => self.put_to_sleep(nodes, vec![victim]),
             (55..60, Some(other)) if up.contains(&other) => {
                 self.put_to_sleep(nodes, vec![victim, other]);
@@ -209,10 +220,11 @@ impl Nemesis {
         }
     }
 
-    fn kill(&mut self, nodes: &mut Nodes, victims: Vec<u32>) {
+    /// Kills nodes, and restarts them together within `max_millis`.
+    fn kill(&mut self, nodes: &mut Nodes, victims: Vec<u32>, max_millis: u64) {
         let failed = victims.iter().filter_map(|victim| nodes.kill(*victim).err());
         self.complaints.extend(failed);
-        let time = self.between(0, 2000);
+        let time = self.between(0, max_millis);
         let what = format!("{} killed", list(&victims));
         self.began(Kind::Kill, victims.len(), what, time, Undo::Restart(victims));
     }
@@ -269,15 +281,12 @@ impl Nemesis {
         if let Some((victim, act)) = wrong.take() {
             self.complaints.extend(nodes.shift_clock(victim, 0).err());
             self.acts[act].ended = now;
-            *next = Instant::now() + Duration::from_millis(dice.within(1000..3000));
+            *next = Instant::now() + Duration::from_millis(dice.within(1500..3000));
             return;
         }
         let victim = dice.pick(&nodes.cluster.nodes).id;
-        // Nodes remember each other's clocks for a while, and two that are wrong alike would be a
-        // majority. So each node has large jumps of its own. Small ones move the cluster's time.
-        let large = dice.pick(&[60, 3600, 365 * 86_400]) * 1000 * u64::from(victim);
-        let size = if dice.below(2) == 0 { dice.within(50..2000) } else { large };
-        let millis = size as i64 * dice.pick(&[1, -1]);
+        let (min, max) = *dice.pick(&CLOCK_ERRORS);
+        let millis = dice.within(min..max) as i64 * dice.pick(&[1, -1]);
         self.complaints.extend(nodes.shift_clock(victim, millis).err());
         let what = format!("the clock of {victim} jumps by {:+} s", millis as f64 / 1000.0);
         *wrong = Some((victim, self.acts.len()));
@@ -296,21 +305,35 @@ impl Nemesis {
         }
     }
 
-    /// Now and then, a coordinator loses its disk while no other fault is under way.
-    fn replace(&mut self, nodes: &mut Nodes) {
-        let drawn = self.dice.below(60) as usize;
-        // A wrong clock is set right in the directory of its node.
-        if drawn >= 15 || self.clocks.as_ref().is_some_and(|clocks| clocks.wrong.is_some()) {
-            return;
+    /// Now and then, while no other fault is active, kills a coordinator for good. The operator
+    /// first makes a mistake, and then replaces it.
+    fn operate(&mut self, nodes: &mut Nodes) -> Result<(), String> {
+        let [chance, first, mistake, returns] = [4, 3, 4, 2].map(|n| self.dice.below(n) as usize);
+        let Some(coordinators) = (chance == 0).then(|| nodes.replaceable()).flatten() else {
+            return Ok(());
+        };
+        // A wrong clock is set right in the directory of its node, which may be about to go.
+        if self.clocks.as_ref().is_some_and(|clocks| clocks.wrong.is_some()) {
+            self.jump(nodes);
         }
-        match nodes.replace(drawn) {
-            Ok(None) => {}
-            Ok(Some((lost, new))) => {
-                let what = format!("coordinator {lost} loses its disk, and {new} replaces it");
-                self.began(Kind::Members, 1, what, Duration::ZERO, Undo::Nothing);
-            }
-            Err(why) => self.complaints.push(why),
-        }
+        let (lost, other) = (coordinators[first], coordinators[(first + 1) % 3]);
+        let began = self.start.elapsed().as_nanos() as u64;
+        nodes.kill(lost)?;
+        let command = match mistake {
+            0 => "recover --yes".to_string(),
+            1 => format!("forget {other}"),
+            2 => format!("replace {other}"),
+            _ => nodes.kill(other).map(|()| format!("replace {other}"))?, // it is only rebooting
+        };
+        self.complaints.extend(nodes.operator.expect_refusal(&command).err());
+        nodes.restart(other)?;
+        let new = nodes.replace(lost, returns == 1)?;
+        let fate = if returns == 1 { "returns afterwards" } else { "has lost its disk" };
+        let what =
+            format!("after a wrong `{command}`, {new} replaces coordinator {lost}, which {fate}");
+        let ended = self.start.elapsed().as_nanos() as u64;
+        self.acts.push(Act { kind: Kind::Members, count: 1, what, began, ended });
+        Ok(())
     }
 
     fn began(&mut self, kind: Kind, count: usize, what: String, time: Duration, undo: Undo) {

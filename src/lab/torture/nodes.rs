@@ -1,13 +1,12 @@
 //! The nodes of a tortured cluster: processes that can be killed, put to sleep, cut off, left
 //! without room on their disks, and joined by others.
 
-use crate::cli::common::file::CLUSTER_FILE;
-use crate::cli::common::members::Change;
-use crate::cli::common::newcomer::{Added, Newcomer};
+use super::operator::Operator;
+use crate::cli::common::file::{self, CLUSTER_FILE};
 use crate::cli::common::plan::Plan;
 use crate::cli::coordinators::group::Group;
-use crate::cli::{join, replace, status};
-use chainring::config::{self, Cluster, Protocol, TimeoutsConfig};
+use crate::cli::{join, status};
+use chainring::config::{self, Cluster, NodeConfig, Protocol, TimeoutsConfig};
 use chainring::local::links::Links;
 use chainring::local::processes::{How, Processes};
 use chainring::node::trace::{self, Replayed};
@@ -18,12 +17,14 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 /// The nodes, and the links between them.
 pub struct Nodes {
     pub cluster: Cluster,
     pub links: Links,
     pub doors: Doors,
+    pub operator: Operator,
     dir: PathBuf,
     processes: Processes,
     states: BTreeMap<u32, State>,
@@ -91,9 +92,23 @@ const NEWCOMERS: usize = 2;
 /// it. The first record of a trace fits, and has to: no restart goes on with a trace that lacks it.
 const ROOM: u64 = 4096;
 
+/// How long a replaced node may run before it has learned of its removal.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
+
 impl Nodes {
     /// Makes a cluster in a directory, and starts all of its nodes.
     pub fn start(plan: &Plan, dir: &Path, how: How, seed: u64) -> Result<Self, String> {
+        Self::start_staggered(plan, dir, how, seed, || Duration::ZERO)
+    }
+
+    /// Makes a cluster, and starts each node after a `pause`. The seed picks the first node.
+    pub fn start_staggered(
+        plan: &Plan,
+        dir: &Path,
+        how: How,
+        seed: u64,
+        mut pause: impl FnMut() -> Duration,
+    ) -> Result<Self, String> {
         let mut cluster = plan.prepare(dir)?;
         cluster.timeouts = TIMEOUTS;
         let drawn = getrandom::u32().map_err(|error| format!("got no address: {error}"))?;
@@ -103,6 +118,7 @@ impl Nodes {
             first: cluster.nodes.len(),
             links: Links::new(seed)?,
             doors: Doors::default(),
+            operator: Operator::new(dir, seed),
             dir: dir.to_path_buf(),
             processes: Processes::new(dir, how),
             states: cluster.nodes.iter().map(|node| (node.id, State::Up)).collect(),
@@ -114,7 +130,10 @@ impl Nodes {
             cluster,
         };
         nodes.connect()?;
-        nodes.processes.start(nodes.states.keys().copied())?;
+        let mut ids = nodes.which_are(State::Up);
+        ids.rotate_left(seed as usize % nodes.first);
+        let ids = ids.into_iter().inspect(|_| std::thread::sleep(pause()));
+        nodes.processes.start(ids)?;
         Ok(nodes)
     }
 
@@ -198,7 +217,7 @@ impl Nodes {
         false
     }
 
-    /// Sets a node's clock so many milliseconds ahead. The node notices within a second.
+    /// Sets a node's clock so many milliseconds ahead.
     pub fn shift_clock(&self, id: u32, millis: i64) -> Result<(), String> {
         let node = self.cluster.node(id).map_err(|error| error.to_string())?;
         write(&node.directory(&self.dir).join("clock-shift"), &millis.to_string())
@@ -209,38 +228,67 @@ impl Nodes {
         if self.cluster.nodes.len() >= self.first + NEWCOMERS {
             return Ok(None);
         }
-        let (grown, node) = join::add(&self.dir.join(CLUSTER_FILE), None, None, None)?;
-        self.cluster = grown;
-        self.connect()?;
-        self.restart(node.id)?;
-        Ok(Some(node.id))
+        self.add_node("join").map(Some)
     }
 
-    /// Destroys a coordinator's disk and starts a replacement, if the cluster is healthy and can
-    /// bear that. `drawn` picks the coordinator. Returns the lost node and the new one.
-    pub fn replace(&mut self, drawn: usize) -> Result<Option<(u32, u32)>, String> {
+    /// Lets the operator add a node by this command, and starts that node.
+    fn add_node(&mut self, command: &str) -> Result<u32, String> {
+        self.operator.add_node(command, self.home)?;
+        self.cluster = file::read(&self.dir.join(CLUSTER_FILE))?;
+        let ids = self.cluster.nodes.iter().map(|node| node.id);
+        let added: Vec<_> = ids.filter(|id| !self.states.contains_key(id)).collect();
+        let [id] = added[..] else {
+            return Err(format!("`{command}` was repeated, and has added the nodes {added:?}"));
+        };
+        self.connect()?;
+        self.restart(id).map(|()| id)
+    }
+
+    /// Returns the coordinators' nodes, if the cluster is healthy and can bear to lose one.
+    pub fn replaceable(&self) -> Option<Vec<u32>> {
         if !status::is_healthy(&self.cluster).0 {
-            return Ok(None);
+            return None;
         }
-        let group = Group::look(&self.cluster, 1).ok();
-        let group = group.filter(|it| it.coordinators.len() >= 3 && it.members.len() >= 3);
+        let Group { coordinators, members, epoch, .. } = Group::look(&self.cluster, 1).ok()?;
         // A change that is still to be decided could make the lost one indispensable.
-        let group = group.filter(|it| it.epoch > self.requested);
-        let Some(Group { coordinators, .. }) = group else { return Ok(None) };
-        let id = coordinators[drawn % coordinators.len()].node;
+        let can_spare = coordinators.len() == 3 && members.len() >= 3 && epoch > self.requested;
+        can_spare.then(|| coordinators.iter().map(|coordinator| coordinator.node).collect())
+    }
+
+    /// Replaces a killed node, and returns the new one. The old one loses its disk, unless it
+    /// `returns`.
+    pub fn replace(&mut self, id: u32, returns: bool) -> Result<u32, String> {
         let lost = self.cluster.node(id).map_err(|error| error.to_string())?.clone();
-        self.kill(id)?;
+        if !returns {
+            let removed = std::fs::remove_dir_all(lost.directory(&self.dir));
+            removed.map_err(|error| format!("cannot remove the data of node {id}: {error}"))?;
+        }
+        let new = self.add_node(&format!("replace {id}"))?;
         self.states.remove(&id);
         self.replaced.push(id);
-        let removed = std::fs::remove_dir_all(lost.directory(&self.dir));
-        removed.map_err(|error| format!("cannot remove the data of node {id}: {error}"))?;
-        let file = self.dir.join(CLUSTER_FILE);
-        let added = replace::in_place_of(&file, &Change::begin(&file)?, &lost, Newcomer::default());
-        let Added { cluster, node, .. } = added?;
-        self.cluster = cluster;
-        self.connect()?;
-        self.restart(node.id)?;
-        Ok(Some((id, node.id)))
+        if returns {
+            self.start_replaced(lost)?;
+        }
+        Ok(new)
+    }
+
+    /// Starts a replaced node with its old file, and sends clients to it until it exits.
+    fn start_replaced(&mut self, node: NodeConfig) -> Result<(), String> {
+        let (id, mut with_node, start) = (node.id, self.cluster.clone(), Instant::now());
+        with_node.nodes.push(node);
+        self.doors.set(&with_node);
+        self.processes.spawn(id)?;
+        while !self.processes.has_ended(id) && start.elapsed() < EXIT_TIMEOUT {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        let has_exited = self.processes.has_ended(id);
+        self.doors.set(&self.cluster);
+        self.processes.kill(id)?;
+        let log = std::fs::read_to_string(self.processes.log(id)).unwrap_or_default();
+        if has_exited && log.contains("has forgotten this node") {
+            return Ok(());
+        }
+        Err(format!("node {id} was replaced, and did not exit for that reason: see log-{id}"))
     }
 
     /// Asks through a node that it becomes a coordinator in place of another one, or that it gives

@@ -1,0 +1,80 @@
+//! An operator whose commands are killed halfway, or name the wrong node.
+
+use crate::cli::common::{directories, file};
+use chainring::local::ports::somewhere;
+use chainring_proofs::simulate::dice::Dice;
+use std::fs::File;
+use std::io::{self, Write};
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+/// How long a command is repeated while the cluster refuses it.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Runs this program's commands on a cluster, and appends their output to `log-operator`.
+pub struct Operator {
+    dir: PathBuf,
+    rng: Dice,
+}
+
+impl Operator {
+    pub fn new(dir: &Path, seed: u64) -> Self {
+        Operator { dir: dir.to_path_buf(), rng: Dice::new(seed) }
+    }
+
+    /// Runs a command that would do harm. Returns an error unless it is refused.
+    pub fn expect_refusal(&self, command: &str) -> Result<(), String> {
+        match self.run(command).map_err(|error| format!("cannot run `{command}`: {error}"))? {
+            Some(1) => Ok(()),
+            _ => Err(format!("`{command}` was a mistake, and was not refused: see log-operator")),
+        }
+    }
+
+    /// Runs `join` or `replace`, kills it at a random moment, and repeats it until it succeeds.
+    pub fn add_node(&mut self, command: &str, host: Ipv4Addr) -> Result<(), String> {
+        let failed = |error| format!("cannot run `{command}`: {error}");
+        let udp = somewhere(|port| UdpSocket::bind((Ipv4Addr::LOCALHOST, port))?.local_addr());
+        let resp = somewhere(|port| TcpListener::bind((host, port))?.local_addr());
+        let (udp, resp) = (udp.map_err(failed)?, resp.map_err(failed)?);
+        let command = format!("{command} --udp {udp} --resp {resp}");
+        self.interrupt(&command).map_err(failed)?;
+        let start = Instant::now();
+        while self.run(&command).map_err(failed)? != Some(0) {
+            if start.elapsed() >= RETRY_TIMEOUT {
+                return Err(format!("`{command}` keeps failing: see log-operator"));
+            }
+            sleep(Duration::from_millis(500));
+        }
+        Ok(())
+    }
+
+    /// Kills a command soon after it has created the new node's directory.
+    fn interrupt(&mut self, command: &str) -> io::Result<()> {
+        let cluster = file::read(&self.dir.join(file::CLUSTER_FILE)).map_err(io::Error::other)?;
+        let before = directories::all(&cluster, &self.dir);
+        let mut child = self.spawn(command)?;
+        while child.try_wait()?.is_none() && directories::all(&cluster, &self.dir) == before {
+            sleep(Duration::from_millis(2));
+        }
+        let max_millis = 1 << self.rng.below(10);
+        sleep(Duration::from_millis(self.rng.below(max_millis)));
+        child.kill()?;
+        child.wait().map(drop)
+    }
+
+    fn run(&self, command: &str) -> io::Result<Option<i32>> {
+        Ok(self.spawn(command)?.wait()?.code())
+    }
+
+    fn spawn(&self, command: &str) -> io::Result<Child> {
+        let mut log =
+            File::options().create(true).append(true).open(self.dir.join("log-operator"))?;
+        writeln!(log, "$ {command}")?;
+        let mut program = Command::new(std::env::current_exe()?);
+        program.args(command.split(' ')).arg("--config").arg(self.dir.join(file::CLUSTER_FILE));
+        program.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()
+    }
+}
