@@ -43,14 +43,17 @@ pub struct PasswdArgs {
     cluster: Where,
 }
 
-/// What a user may do.
+/// A permission. The aliases allow a space after a comma.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Right {
     /// Read values, and list keys.
+    #[value(alias = " read")]
     Read,
     /// Write and delete.
+    #[value(alias = " write")]
     Write,
     /// Change membership, and list or close other clients' connections.
+    #[value(alias = " admin")]
     Admin,
 }
 

@@ -34,7 +34,7 @@ const IGNORED_BESIDE: &[(&str, &[&str], &[&str])] = &[
 pub fn parse<P: Parser>(words: impl IntoIterator<Item = OsString>) -> Result<P, clap::Error> {
     let mut program =
         help::grouped(P::command()).mut_subcommands(|command| command.mut_args(with_home));
-    let matches = program.try_get_matches_from_mut(words)?;
+    let matches = program.try_get_matches_from_mut(respell_node(words.into_iter().collect()))?;
     if let Some((name, given)) = matches.subcommand()
         && let Some(command) = program.find_subcommand_mut(name)
         && let Some(why) = ignored(command, given)
@@ -42,6 +42,19 @@ pub fn parse<P: Parser>(words: impl IntoIterator<Item = OsString>) -> Result<P, 
         return Err(command.error(ErrorKind::ArgumentConflict, why));
     }
     P::from_arg_matches(&matches)
+}
+
+/// Lets a command begin with its node in either spelling: `node 1`, `replace --id 1`.
+fn respell_node(mut args: Vec<OsString>) -> Vec<OsString> {
+    let arg = |index: usize| args.get(index).and_then(|arg| arg.to_str()).unwrap_or_default();
+    match (arg(1), arg(2)) {
+        ("node" | "init" | "join", id) if id.parse::<u32>().is_ok() => {
+            args.insert(2, "--id".into())
+        }
+        ("replace" | "forget" | "leave" | "move", _) => args.retain(|arg| arg != "--id"),
+        _ => {}
+    }
+    args
 }
 
 /// Lets a path begin with `~`, which shells leave as it is in `--config=~/cluster.toml`.
