@@ -83,9 +83,13 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns whether coordinators were imposed earlier, and writes wait for members that are down.
+/// Returns whether an interrupted run may have imposed the coordinators: the epoch has jumped, they
+/// all answer, and writes wait for members that are down.
+///
+/// A later outage can look the same. Then this command only does what `force-remove --all` does.
 fn is_half_recovered(group: &Group<'_>) -> bool {
     group.epoch > RECOVERY_GAP
+        && group.coordinators.iter().all(|one| group.live.contains(&one.node))
         && matches!(awaited(group.cluster, group.chain, &lost(group)), Ok(Some(_)))
 }
 

@@ -19,6 +19,25 @@ fn log(cluster: &Cluster, node: usize) -> String {
     fs::read_to_string(cluster.log_file(node)).unwrap()
 }
 
+/// Waits until `status` prints all these parts.
+fn until_status(cluster: &Cluster, parts: &[&str]) {
+    eventually(&format!("`status` says {parts:?}"), || {
+        let printed = cluster.words();
+        parts.iter().all(|part| printed.contains(part))
+    });
+}
+
+/// Repeats a command until it prints `what`. Nodes take time to notice a peer's crash or return,
+/// and refuse for another reason until then.
+fn until_prints(cluster: &Cluster, args: &str, should_succeed: bool, what: &str) {
+    eventually(&format!("`{args}` says {what:?}"), || {
+        let (has_succeeded, printed) = command(cluster, args);
+        println!("{printed}");
+        assert_eq!(has_succeeded, should_succeed && printed.contains(what));
+        printed.contains(what)
+    });
+}
+
 fn free_address() -> SocketAddr {
     let bind = |port| UdpSocket::bind(TcpListener::bind(("127.0.0.1", port))?.local_addr()?);
     somewhere(bind).unwrap().local_addr().unwrap()
@@ -43,9 +62,9 @@ fn a_replaced_node_that_is_switched_on_again_does_not_serve() {
     let mut cluster = Cluster::start(2);
     cluster.give_file(0, |text| text);
     cluster.kill(0);
-    eventually("`status` has the cure", || cluster.words().contains("for good, run `recover`"));
+    until_status(&cluster, &["for good, run `recover`"]);
     eventually("the last lease ends", || command(&cluster, "recover --yes").0);
-    assert!(cluster.words().contains("node 1 is down: `replace` it"));
+    until_status(&cluster, &["node 1 is down: `replace` it"]);
     succeeds(&cluster, &format!("replace 1 --udp {0} --resp {0}", free_address()), "node 3");
     assert!(cluster.refused(0).contains("has forgotten this node"));
     cluster.kill(1); // it remembers that with no node to ask
@@ -62,11 +81,11 @@ fn the_last_copy_of_a_write_is_not_replaced() {
     lose(&mut cluster, 2);
     cluster.kill(2);
     cluster.restart(0);
-    fails(&cluster, "replace 3", "node 3 may have the last copy");
+    until_prints(&cluster, "replace 3", false, "node 3 may have the last copy");
     let (node, list) = removal(&cluster, 3);
     assert!(node.tell(&list).unwrap_err().contains("node 3 may have the last copy"));
     cluster.restart(2);
-    succeeds(&cluster, "replace 2", "node 4 replaces node 2");
+    until_prints(&cluster, "replace --id 2", true, "node 4 replaces node 2");
     assert_eq!(get(&cluster, 0), Some(1));
 }
 
@@ -114,7 +133,7 @@ fn an_interrupted_replace_is_finished_and_an_older_file_harms_no_node() {
     lose(&mut cluster, 3);
     assert!(cluster.refused(2).contains(" replace 3 --config"));
     for _ in 0..2 {
-        succeeds(&cluster, "replace 3", "node 4 replaces node 3");
+        until_prints(&cluster, "replace 3", true, "node 4 replaces node 3");
         assert!(file(&cluster).node(4).is_ok() && !cluster.dir.path().join("node-5").exists());
         fs::write(&path, &old).unwrap(); // as if it was killed before it wrote the file
     }
@@ -160,7 +179,7 @@ fn an_interrupted_join_or_init_leaves_nothing_behind() {
     let line = format!("store = \"{}\"", second.unwrap());
     fs::write(cluster.file(), text(&cluster).replace(&line, "")).unwrap();
     cut_short();
-    fails(&cluster, "node --id 2", "was interrupted: run it again");
+    fails(&cluster, "node 2", "was interrupted: run it again");
     succeeds(&cluster, "init --id 2", "has its stores");
     succeeds(&cluster, "init --id 2 --write", "Recorded");
 }
@@ -194,7 +213,7 @@ fn nodes_with_empty_volumes_wait_for_the_node_that_knows_better() {
         eventually("it exits", || empty[node].0.try_wait().unwrap().is_some());
         assert!(log(&cluster, node).contains("knows it with other stores"));
     }
-    succeeds(&cluster, "recover --yes", "serves again");
+    until_prints(&cluster, "recover --yes", true, "serves again");
     assert_eq!(get(&cluster, 2), Some(1));
 }
 
@@ -203,22 +222,25 @@ fn an_interrupted_recover_is_finished_and_the_ring_misses_its_copies() {
     let mut cluster = Cluster::of(Protocol::Ring, 3);
     [2, 3].into_iter().for_each(|id| lose(&mut cluster, id));
     let own = usize::from(file(&cluster).nodes[0].coordinator_actor());
-    let first_step = redis::cmd("CHAINRING").arg("RECOVER").arg(1).arg(own).take();
-    let mut connection = cluster.connect(0);
-    eventually("node 1 misses the others", || first_step.exec(&mut connection).is_ok());
+    eventually("node 1 misses the others", || {
+        let epoch = cluster.report()["epoch"].as_u64();
+        let first_step = redis::cmd("CHAINRING").arg("RECOVER").arg(epoch).arg(own).take();
+        first_step.exec(&mut cluster.connect(0)).is_ok()
+    });
     eventually("it takes over", || command(&cluster, "coordinators").1.ends_with(": node 1\n"));
-    succeeds(&cluster, "recover --yes", "the ring serves again");
-    eventually("the lost nodes are out", || cluster.words().contains(": 1 of 1 node"));
-    let said = cluster.words();
-    assert!(said.starts_with("DEGRADED") && said.contains("keys have 1 of 3 copies"), "{said}");
-    assert!(said.contains("nodes 2, 3 are down: `replace` them"), "{said}");
+    until_prints(&cluster, "recover --yes", true, "the ring serves again");
+    let advice = "nodes 2, 3 are down: `replace` them";
+    until_status(&cluster, &["DEGRADED: 1 of 1 node", "keys have 1 of 3 copies", advice]);
     fails(&cluster, "recover --yes", "nothing to recover");
     for id in [2, 3] {
-        succeeds(&cluster, &format!("replace {id}"), "Start it");
+        until_prints(&cluster, &format!("replace {id}"), true, "Start it");
         start_newest(&mut cluster);
     }
     until_healthy(&cluster, "3 of 3 nodes");
-    assert!(cluster.words().contains(" coordinators --count 3`"));
+    until_status(&cluster, &[" coordinators --count 3`"]);
+    succeeds(&cluster, "coordinators --count 3", "node 1, node 4, node 5");
+    cluster.kill(4); // an earlier recovery is no reason for another
+    fails(&cluster, "recover --yes", "nothing to recover");
 }
 
 #[test]
@@ -233,6 +255,34 @@ fn a_ring_with_keys_in_another_database_is_not_restored_into() {
     assert!(String::from_utf8_lossy(&restore().stderr).contains("run FLUSHALL"));
     answer(|| redis::cmd("FLUSHALL").exec(&mut connection));
     assert!(restore().status.success());
+}
+
+#[test]
+fn an_incomplete_restore_into_a_cluster_can_be_run_again() {
+    let cluster = Cluster::start(1);
+    let (backup, into) = (cluster.dir.path().join("backup"), cluster.file());
+    let mut connection = cluster.connect(0);
+    let notify = redis::cmd("CONFIG").arg(&["SET", "notify-keyspace-events", "KA"]).take();
+    answer(|| notify.exec(&mut connection));
+    answer(|| redis::pipe().atomic().del("list").rpush("list", &[1, 2]).exec(&mut connection));
+    succeeds(&cluster, &format!("backup {}", backup.display()), "");
+    answer(|| redis::cmd("FLUSHALL").exec(&mut connection));
+
+    let original = text(&cluster);
+    let permit = |more: &str| {
+        let user = format!("[[user]]\nname = 'default'\npermissions = ['read', 'write'{more}]");
+        fs::write(&into, format!("{original}\n{user}\n")).unwrap();
+        let is_admin = || redis::cmd("ACL").arg("USERS").exec(&mut cluster.connect(0)).is_ok();
+        eventually("the node has the permissions", || is_admin() != more.is_empty());
+    };
+    let restore = || run(&["restore", backup.to_str().unwrap(), "--into", into.to_str().unwrap()]);
+    permit(""); // the last step needs `admin`
+    assert!(String::from_utf8_lossy(&restore().stderr).contains("run this command again"));
+    permit(", 'admin'");
+    assert!(restore().status.success());
+    assert_eq!(answer::<Vec<String>>(|| cluster.connect(0).keys("*")), ["list"]);
+    assert_eq!(answer::<Vec<u32>>(|| cluster.connect(0).lrange("list", 0, -1)), [1, 2]);
+    assert!(!restore().status.success(), "a complete cluster is not overwritten");
 }
 
 #[test]
