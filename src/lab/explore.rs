@@ -31,7 +31,7 @@ pub struct ExploreArgs {
     model: Option<String>,
     /// Where to serve both explorers. There is no login: anyone who reaches this address can start
     /// searches.
-    #[arg(long, default_value = "127.0.0.1:3000")]
+    #[arg(long, default_value = "127.0.0.1:3000", value_parser = listen_address)]
     addr: SocketAddr,
     /// Explore a mutant, which is the protocol with one deliberate bug. `chainring check --mutants
     /// --list` prints their names.
@@ -63,6 +63,13 @@ struct Site {
     /// The model of stateright's routes at the root.
     first: Variant,
     workers: Workers,
+}
+
+/// Parses `IP:PORT`. A port alone, or with `localhost`, is on loopback.
+fn listen_address(text: &str) -> Result<SocketAddr, &'static str> {
+    let port = text.strip_prefix("localhost:").unwrap_or(text).parse::<u16>();
+    let address = port.map(|port| ([127, 0, 0, 1], port).into()).or_else(|_| text.parse());
+    address.map_err(|_| "write a port, or an IP address and a port, such as 127.0.0.1:3000")
 }
 
 /// Serves the pages until the process ends.
@@ -176,6 +183,14 @@ fn response(answer: Answer) -> Response<std::io::Cursor<Vec<u8>>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_port_without_an_ip_address_is_on_loopback() {
+        for text in ["3000", "localhost:3000", "127.0.0.1:3000"] {
+            assert_eq!(listen_address(text).unwrap().to_string(), "127.0.0.1:3000");
+        }
+        assert!(listen_address("localhost").is_err());
+    }
 
     #[test]
     fn what_is_not_there_gets_a_sentence() {
