@@ -176,7 +176,7 @@ fn an_operator_gives_up_a_member_for_want_of_which_writes_wait() {
     assert!(words.contains("2 copies, min-copies = 3: lowered to 2"), "{words}");
     let log = || std::fs::read_to_string(cluster.log_file(0)).unwrap();
     eventually("the log says it", || {
-        log().contains("min-copies lowered to 2") && log().contains("is force-removing members")
+        log().contains("min-copies capped at 2") && log().contains("is force-removing members")
     });
 
     cluster.restart(2);

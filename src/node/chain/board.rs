@@ -190,7 +190,7 @@ impl Observe for ChainProtocol {
         let learner = view.learner().map(|learner| format!(", learner {}", nodes(&[learner])));
         let word = |copies| match view.is_begun_anew() {
             true => ", re-bootstrapped from older data by an operator".to_string(),
-            false => format!(", min-copies lowered to {copies} by an operator"),
+            false => format!(", min-copies capped at {copies} since a force-remove"),
         };
         let allowed = view.allowed.map(word).unwrap_or_default();
         let (members, learner) = (nodes(&view.chain), learner.unwrap_or_default());
