@@ -22,7 +22,7 @@ use std::fmt::{self, Debug, Formatter};
 pub const DIVERGED: Transfer = Transfer::Learning { since: 0, place: Cursor::After(None) };
 
 /// [`View::allowed`] of a chain that an operator has re-bootstrapped from older data.
-pub(super) const REBOOTSTRAPPED: Option<u32> = Some(0);
+pub const REBOOTSTRAPPED: Option<u32> = Some(0);
 
 /// [`Term::boot`] of the final term of an epoch, in which the log is frozen.
 const FINAL_BOOT: u32 = u32::MAX;
