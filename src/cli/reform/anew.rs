@@ -10,6 +10,7 @@ use crate::cli::common::plural::count;
 use crate::cli::me;
 use crate::cli::status::{self, Chain, NodeOfChain, Role};
 use chainring::config::Cluster;
+use chainring_model::chain::encoding::REBOOTSTRAPPED;
 use std::process::ExitCode;
 use std::time::Instant;
 
@@ -57,7 +58,7 @@ pub(super) fn run(args: &ReformArgs, cluster: &Cluster, node: u32) -> Result<Exi
         refused = status::order(cluster, of_node, &["BEGINANEW", &epoch.to_string()]).err();
         std::thread::sleep(AGAIN);
         let now = look()?;
-        if now.allowed == Some(0) && now.members().any(|member| member.node == Some(node)) {
+        if now.allowed == REBOOTSTRAPPED && now.members().any(|member| member.node == Some(node)) {
             say!(
                 "re-bootstrapped: chain {chain} is at epoch {} with the data that node {from} had \
                  at index {committed}. Node {lost} was removed: if it comes back, this data \

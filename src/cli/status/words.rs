@@ -3,6 +3,7 @@
 use super::report::{Chain, Coordinator, NodeOfChain, Replica, Report, Role};
 use crate::cli::common::plural::count;
 use chainring::status::Learning;
+use chainring_model::chain::encoding::REBOOTSTRAPPED;
 use std::collections::BTreeSet;
 use std::fmt::{self, Display, Formatter};
 
@@ -58,7 +59,7 @@ impl Chain {
         let Some(least) = self.min_copies else { return Ok(()) };
         write!(f, "  {}, min-copies = {least}", count(members, "copy", "copies"))?;
         match self.allowed {
-            Some(0) => f.write_str(
+            REBOOTSTRAPPED => f.write_str(
                 ": re-bootstrapped from older data by an operator, so earlier acknowledged writes \
                  may be lost",
             )?,
