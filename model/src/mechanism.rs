@@ -33,7 +33,7 @@ pub trait Mechanisms: Clone + Debug + Send + Sync + 'static {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Intact;
 
-/// All mechanisms, but for one at most: what is checked, as it is and as a mutant.
+/// All mechanisms except at most one. Models use it for both the protocol and its mutants.
 #[derive(Clone, Copy, Debug)]
 pub struct Without(pub Option<Mechanism>);
 
@@ -55,7 +55,7 @@ impl Mechanisms for Without {
 pub(crate) struct Rules(Option<Rule>);
 
 impl Rules {
-    /// All but this one.
+    /// Returns all rules except `rule`.
     pub(crate) fn without(rule: Rule) -> Self {
         Rules(Some(rule))
     }
@@ -117,7 +117,7 @@ macro_rules! mechanisms {
         }
 
         impl $name {
-            /// Every one, in the order of the protocol's text.
+            /// All variants, in the order of their declaration.
             pub const ALL: &[$name] = &[$($name::$variant,)+];
 
             /// The name of the mutant that lacks it, as `chainring check --mutants` prints it.
@@ -127,7 +127,7 @@ macro_rules! mechanisms {
                 }
             }
 
-            /// What it is, in a sentence or two.
+            /// Returns a description of one or two sentences.
             pub fn sentence(self) -> &'static str {
                 match self {
                     $($name::$variant => concat!($($doc),+).trim_start(),)+
@@ -142,11 +142,13 @@ mechanisms! {
     #[non_exhaustive]
     Rule:
 
-    /// A tail in doubt whose head is silent, and cannot be removed, hands over with its log.
+    /// A tail that does not know whether its log is committed hands that log to its learner, if the
+    /// head is silent and cannot be removed.
     TeachesInDoubt = "a tail in doubt waits for its head",
-    /// Such a tail calls its learner ready only when the learner has that log.
+    /// A tail reports its learner ready only when that has every entry which may be committed.
     ReadyWithLog = "a learner is ready without the log",
-    /// A learner reports a silent tail that cannot be removed, so that another member teaches.
+    /// A learner reports a silent tail that cannot be removed, so that another member sends the
+    /// data.
     TailMissed = "a learner waits for its tail",
     /// A member stops when it hears of a committed entry that it lacks.
     RollbackStops = "a member ignores that it lacks a committed entry",
@@ -156,7 +158,7 @@ mechanisms! {
     MembersProbed = "a member starts without probing",
     /// A member whose rows differ installs no view in which it is still a member.
     DivergedStaysOut = "a member that differs stays in the next view",
-    /// A node ignores the nodes whose witnesses have not answered since it started.
+    /// A node ignores each peer that has not checked its disk for a rollback since it started.
     SilentIgnored = "a node listens to one that may refuse its disk",
     /// Ring: a copy of a tombstone below a promise does not count as held.
     HeldAsVote = "a copy below a promise counts as held",
@@ -188,11 +190,14 @@ mechanisms! {
     RangesChecked = "a range is checked by the keys that it has",
     /// A listener is told of an entry when that is committed.
     ToldWhenCommitted = "a message is delivered before its commit",
-    /// The change of a batch leaves a row that was replaced to the entry that replaced it.
+    /// The changes that a learner gets for a batch omit the rows that a later entry has
+    /// overwritten.
     ReplacedRowsLeft = "a change carries the rows of later entries",
-    /// A learner is not whole until it has committed as much as the tail had for its newest part.
+    /// A learner's data is incomplete until it has committed the index at which its newest rows
+    /// were read.
     WholeAfterParts = "a learner is whole with newer parts",
-    /// A learner is not whole until it has the entries to which changes have left rows.
+    /// A learner's data is incomplete until it has the later entries whose rows earlier changes
+    /// omitted.
     WholeAfterChanges = "a learner is whole with half a batch",
     /// A read that finds a deadline passed does not answer: it needs a write.
     DueNeedsWrite = "a reader answers absent by its own clock",
@@ -236,7 +241,7 @@ mechanisms! {
     LogAdmission = "operation admitted by table alone",
     /// Operations of different incarnations of a gateway are different, and the older one is older.
     IncarnationCheck = "no incarnation check",
-    /// Operations of different lanes are different.
+    /// Operations in different request slots of a gateway are never duplicates of each other.
     LanesApart = "lanes mixed up",
     /// A gateway's incarnation grows, durably, at each of its starts.
     IncarnationGrows = "incarnation reused after a restart",
@@ -248,7 +253,7 @@ mechanisms! {
     DirtyForwarded = "dirty key answered locally",
     /// A key is dirty to every reader, whichever gateway's update is pending.
     DirtyToAll = "a dirty key answered to gateways that do not write it",
-    /// A replica that is not the tail lists no stretch of keys of which one is dirty.
+    /// A replica that is not the tail lists no range of keys that has an uncommitted write.
     StretchClean = "a stretch listed with dirty keys in it",
     /// A replica acknowledges what it has applied, not what it has only received.
     ApplyThenAcknowledge = "acknowledge before applying",
@@ -260,33 +265,33 @@ mechanisms! {
     OwnSynced = "commit before the own log is durable",
     /// A replica calls its log durable when the disk has it.
     SyncedThenSaid = "durable said before the sync",
-    /// Updates are of a term: of one start of one head.
+    /// Each update carries its term, which identifies one start of one head.
     Terms = "no terms",
     /// An update of an older term is not taken.
     TermOrder = "an older term goes on",
     /// Which term a replica has entered survives a crash.
     TermRecovered = "term forgotten in a crash",
-    /// That the log was durable in another term says nothing in this one.
+    /// A Durable message counts only in its own term.
     DurableOfTerm = "durable of another term counts",
-    /// In a new term the log counts as far as the head has said it again.
+    /// In a new term, a logged entry counts only once the head has sent it again.
     SaidAgain = "old entries count in a new term",
     /// In a new term the log counts as durable only as far as it was synced in that term.
     SyncedAgain = "an old sync counts in a new term",
     /// An entry that replaces another one replaces all after it.
     RestCut = "entries after a replaced one kept",
-    /// An entry that is said again stays, and so does what is after it.
+    /// Receiving an entry that is already logged does not truncate the log.
     SameStays = "the log dropped in a new term",
     /// In a new term a replica drops the entries that the head did not have when the term began.
     LostCut = "entries that the head has lost kept",
-    /// A replica that does not know what becomes of its log asks the head.
+    /// A replica that does not know whether its log is committed asks the head.
     HeadAsked = "nobody asks what becomes of a log",
-    /// An acknowledgement leaves, too, where word of the disks leaves with it.
+    /// An Ack is not dropped in favour of a Durable that is sent with it.
     AcksStay = "an acknowledgement left out for word of the disks",
-    /// A start is durable before anything is said in it.
+    /// A replica syncs its restart before it sends a message.
     StartSynced = "start not synced",
-    /// An install is durable before anything is said in it.
+    /// A replica syncs a new view before it sends a message in it.
     InstallSynced = "install not synced",
-    /// A handover is durable before anything is said after it.
+    /// A tail syncs its handover before it sends a further message.
     HandoverSynced = "handover not synced",
     /// A tail that has started answers no dirty key before it has committed what it had logged.
     DoubtOnStart = "dirty keys answered after a restart",
@@ -301,7 +306,7 @@ mechanisms! {
     LearnerRecovers = "a learner forgets its log in a crash",
     /// A learner whose log holds entries commits them, and takes no changes meanwhile.
     LogBeforeChanges = "changes taken beside a log",
-    /// What is saved is sent, and not before; but for updates.
+    /// A step's messages leave only after its save, except for updates.
     SaveThenSend = "send before save",
     /// A replica that recovers resumes from the log in its store.
     LogRecovery = "log forgotten in a crash",
@@ -311,7 +316,7 @@ mechanisms! {
     WindowBound = "window without a bound",
     /// A replica reports a neighbour that it hears nothing from.
     SilenceReported = "silence is not reported",
-    /// What the successor has not acknowledged is sent again.
+    /// Entries that the successor has not acknowledged are sent again.
     Retransmission = "no retransmission",
     /// A write whose deadline has passed is unknown.
     UnknownIsUnknown = "timed-out write called refused",
@@ -349,13 +354,13 @@ mechanisms! {
     GrantsRemembered = "grants forgotten on an install",
     /// A coordinator grants nothing to a heartbeat of a newer view than it knows.
     GrantsInView = "a coordinator that is behind grants leases",
-    /// No coordinator wishes or votes for a view that leaves fewer copies than are to be kept.
+    /// No coordinator proposes or votes for a view with fewer members than min-copies.
     CopiesKept = "a chain shrinks as far as it is suspected",
-    /// An acceptor votes for no such view, whatever the proposer's setting.
+    /// An acceptor enforces its own min-copies, whatever the proposer's setting.
     CopiesVoted = "an acceptor votes for fewer copies than it keeps",
-    /// A proposer votes last for a view that leaves fewer copies than others are taken to keep.
+    /// A proposer votes last for a view that the other coordinators' min-copies may forbid.
     UnusualVotedLast = "a proposer votes first for what others refuse",
-    /// A head logs nothing new while its chain has fewer members than copies are to be kept.
+    /// A head logs nothing new while its chain has fewer members than min-copies.
     CopiesAwaited = "updates are taken on fewer copies",
     /// An only member takes and acknowledges updates only while it has a lease.
     AloneWithLease = "an only member goes on without a lease",
@@ -373,9 +378,9 @@ mechanisms! {
     TableWhole = "a scan without data ends with its first part",
     /// A key that was deleted leaves a tombstone until the learner has taken the next part.
     TombstonesKept = "tombstone dropped during the scan",
-    /// A learner takes rows and changes of its own teaching only.
+    /// A learner accepts rows and changes only from the current state transfer.
     RowsOfThisSince = "rows of an earlier since accepted",
-    /// A tail heeds its learner only in what it says in this teaching.
+    /// A tail accepts its learner's progress reports only from the current state transfer.
     CaughtOfThisSince = "caught of an earlier since accepted",
     /// Coordinators forget reports that do not bear on the view that they follow.
     ReportsHeeded = "ready of an earlier since accepted",
@@ -387,17 +392,17 @@ mechanisms! {
     ChangesWhole = "the first of several changes taken for all of them",
     /// A learner keeps the newer of two rows of a key.
     RowsByAge = "an older row replaces a newer one",
-    /// A learner keeps the newer of two operations of a lane.
+    /// A learner keeps the newer of two operations in a request slot.
     LanesByAge = "an older operation replaces a newer one in the table",
-    /// A tail goes on teaching the same learner in the next view.
+    /// A state transfer continues in the next view if its tail and learner stay the same.
     TeachingGoesOn = "every view ends what is retained",
     /// A member that returns removes what it had received and did not know committed.
     LogDropped = "who returns keeps its uncommitted entries",
-    /// A learner that was in its scan when it went away begins anew.
+    /// A learner whose scan was incomplete when it left does a full resync.
     WholePrefix = "half a scan taken for a prefix",
-    /// A tail lets a learner go on that lacks nothing but what it retains.
+    /// A tail allows a partial resync only if it retains every entry that the learner lacks.
     ResumeWithin = "a tail lets go on who lacks what it has trimmed",
-    /// A tail lets a learner go on whose last operation is in its own history, at that index.
+    /// A tail allows a partial resync only if the learner's last operation matches its own log.
     PrefixOfThisHistory = "a prefix of another history taken for its own",
     /// A tail that starts resumes with what it retained.
     RetainedRecovered = "retained entries forgotten in a crash",
@@ -405,9 +410,9 @@ mechanisms! {
     ScanBeforeChanges = "changes before the first part",
     /// A learner's place in its scan survives a crash.
     PlaceDurable = "scan place forgotten in a crash",
-    /// That a tail has handed over survives a crash.
+    /// A tail remembers its handover after a crash.
     HandoverDurable = "handover forgotten in a crash",
-    /// That a tail has handed over is forgotten when its learner is another one.
+    /// A handover ends when the tail's learner changes.
     HandoverEnds = "handover kept for another since",
     /// A tail calls its learner ready when it has caught up with everything.
     ReadyWhenCaughtUp = "ready before the learner acknowledged everything",
@@ -447,40 +452,41 @@ mechanisms! {
     BallotIncarnation = "ballot reused after a restart",
     /// Ring: an attempt looks for its operation among the recent ones.
     Recent = "no recent",
-    /// Ring: what an attempt finds is held against the smallest version that any attempt saw.
+    /// Ring: a retry judges whether its operation took effect from the lowest version that any
+    /// attempt saw.
     SmallestBase = "base version of the last attempt",
-    /// Ring: an operation that was found among the recent ones is accepted at a quorum before it is
-    /// told.
+    /// Ring: an outcome found among the recent operations is returned only after a quorum has
+    /// accepted it.
     FoundAccepted = "answer from recent without a quorum",
-    /// Ring: what an operation is refused for is accepted at a quorum before that is told.
+    /// Ring: a refusal is returned only after a quorum has accepted the content that caused it.
     RefusalAccepted = "refusal without a quorum",
     /// Ring: a refusal is told only when no earlier attempt of the operation can still take effect.
     RefusalOfAll = "refused while an earlier attempt is open",
     /// Ring: a node that accepts promises the rider, the ballot of the gateway's next write.
     RiderPromised = "rider not promised",
-    /// Ring: a rider is a ballot that no other attempt has.
+    /// Ring: a piggybacked prepare has a ballot that no other attempt has.
     RiderFresh = "rider not counted",
-    /// Ring: a rider serves when a quorum has promised it.
+    /// Ring: a piggybacked prepare is used only after a quorum has promised it.
     RiderQuorum = "rider used before its quorum",
-    /// Ring: a rider is kept with the content that it rode with.
+    /// Ring: a piggybacked prepare is cached with the content of the proposal that carried it.
     RiderOfContent = "rider kept with another lane's content",
-    /// Ring: a rider serves one write.
+    /// Ring: a piggybacked prepare is used for one write only.
     RiderOnce = "rider used twice",
-    /// Ring: the content that is kept with a rider refuses no operation.
+    /// Ring: no operation is refused because of the content cached with a piggybacked prepare.
     RiderRefusesNothing = "refusal from a kept content",
-    /// Ring: a write that begins with a rider has seen the version that was kept.
+    /// Ring: a one-round write records the cached version as its base.
     RiderBase = "write in one round without a base version",
-    /// Ring: a write that begins with a rider counts as proposed.
+    /// Ring: a one-round write counts as proposed, so its outcome is unknown after a timeout.
     RiderProposed = "write in one round called unavailable",
-    /// Ring: a gateway forgets its riders in a new view.
+    /// Ring: a gateway drops its piggybacked prepares in a new view.
     RiderOfView = "rider kept in a new view",
     /// Ring: a tombstone is purged when all replicas hold it.
     PurgeAll = "purge before all hold it",
     /// Ring: a tombstone is purged when no higher ballot was promised.
     PurgePromise = "purge below a promise",
-    /// Ring: what is missing reads as having promised the ballots of what was purged.
+    /// Ring: a missing register counts as having promised the highest purged ballot.
     BallotFloor = "purge without ballot floor",
-    /// Ring: what is missing reads as of a version beyond what was purged.
+    /// Ring: a missing register has a version above those of all purged registers.
     VersionFloor = "purge without version floor",
     /// Ring: a newcomer fetches the floors too.
     FloorsFetched = "floors not fetched",
@@ -494,7 +500,7 @@ mechanisms! {
     FetchThenVote = "newcomer votes before its fetch ends",
     /// Ring: a newcomer fetches from a majority of the old replicas.
     FetchMajority = "fetch from one old replica",
-    /// Ring: a newcomer forgets what it held before.
+    /// Ring: a newcomer deletes the rows that it held before the current move.
     FetchForgets = "newcomer merges what it held before",
     /// Ring: a node that was a newcomer in the view before fetches again.
     FetchEachView = "newcomer does not fetch again",
@@ -518,9 +524,9 @@ mechanisms! {
     NewerRowsOnly = "a stale table accepted",
     /// A dead member's row stays on the table.
     TombstonesOfMembers = "the dead forgotten at once",
-    /// A member that hears worse of itself than it knows takes a higher incarnation.
+    /// A member refutes a suspicion of itself by raising its incarnation.
     Refutation = "a suspicion not refuted",
-    /// It saves that incarnation before it says so.
+    /// A member saves its raised incarnation before it announces it.
     RefutationSaved = "a refutation forgotten in a crash",
     /// A member's incarnation grows, durably, at each of its starts.
     LivesCounted = "a member restarts in its old incarnation",
@@ -528,7 +534,7 @@ mechanisms! {
     DeadSought = "no exchange with those held dead",
     /// A gateway of a chain asks the coordinators for views, again and again.
     GatewaysFollow = "a gateway does not ask for views",
-    /// A gateway of a chain sends operations again in each of its lanes.
+    /// A gateway of a chain retries the operations in all its request slots.
     RetryInEachLane = "a gateway sends again in its first lane alone",
     /// A coordinator answers a heartbeat of an older epoch with the newest view.
     OldHeartbeatsAnswered = "a heartbeat of an older epoch gets no answer",
@@ -540,11 +546,11 @@ mechanisms! {
     ProposesAgain = "a coordinator proposes once",
     /// An acceptor that hears of no decision proposes what it has voted for.
     VotesFinished = "an undecided vote is left undecided",
-    /// That a coordinator does not hear a node counts once, each time that it says so.
+    /// Each report that a coordinator does not hear a node delays that node's join only once.
     SaidOnce = "an old word keeps a node out",
     /// Ring: a gateway that gets no answers asks again.
     AsksAgain = "a gateway of a ring asks once",
-    /// Ring: a gateway that gets no answers asks again in each of its lanes.
+    /// Ring: a gateway that gets no answers retries in all its request slots.
     AsksInEachLane = "a gateway of a ring asks again in its first lane alone",
     /// Ring: a read with a quorum of votes that do not agree waits no longer for other votes.
     ReadsComplete = "a read waits for every replica",
@@ -554,23 +560,23 @@ mechanisms! {
     FetchesAgain = "a newcomer fetches once",
     /// Ring: nodes ask the coordinators for views, and to come or to go, again and again.
     NodesFollow = "a node asks for views once",
-    /// Ring: a node that is to stay where it is takes back that it wants to leave, or to join.
+    /// Ring: a node withdraws its request to leave or join when an operator cancels it.
     WishTakenBack = "a wish is not taken back",
-    /// A node that starts waits for what others remember of its disk.
+    /// A starting node waits for its peers to check its disk for a rollback.
     WitnessesAsked = "a node starts without asking",
-    /// A witness remembers the farthest mark of a disk, not the newest word of it.
+    /// A witness keeps the highest position reported for a disk, and not the latest report.
     MarksKept = "a disk talks a witness out of its mark",
     /// A witness saves a mark before it says that it has seen it.
     MarksSaved = "a mark is answered before it is saved",
-    /// Another store under a node's number is another one, however many records it has.
+    /// A recreated store never passes for a node's earlier one, however many records it has.
     StoresCompared = "a new store passes for the old one",
-    /// What a disk has had since a start does not make up for what it lacked then.
+    /// Records written after a start do not hide that the disk was rolled back before it.
     StartsCompared = "a disk that went back catches up by growing",
     /// A disk remembers the starts before the newest one, too.
     StartsKept = "a disk that went back catches up by starting once more",
-    /// An answer to an earlier start says nothing to this one.
+    /// A node ignores witnesses' answers from before its last restart.
     AnswersOfStart = "an answer to an earlier start counts",
-    /// A witness tells one that it did not know of how far its disk is, without a start.
+    /// A witness reports its disk's position to a node that joins, without waiting for a restart.
     JoinedTold = "a witness does not tell one that has joined",
     /// A witness asks again those that were silent when its node started.
     WitnessesAskedAgain = "a witness asks once",

@@ -1,8 +1,7 @@
-//! What the actors of a node show of themselves, for `INFO`, `CHAINRING STATUS` and the front door.
+//! The status of a node's actors, for `INFO`, `CHAINRING STATUS` and client connections.
 //!
-//! Actors are values that nothing looks into while they run. An observer sees each state on the
-//! actor's own thread, and keeps on the board what others may know: a status that is replaced at
-//! every step that may change it, and the view when it has changed.
+//! No other thread can read a running actor's state. So an observer on the actor's thread copies
+//! its status to the board after each relevant step, and its view when that changes.
 
 pub(super) mod hearing;
 mod sizes;
@@ -28,30 +27,30 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 /// All nodes that this one knows of; grows while it runs.
 pub(crate) type Roster = Arc<RwLock<Cluster>>;
 
-/// What an observer of a protocol's actors keeps and logs.
+/// A protocol's rules for deriving status and log lines from its actors' steps.
 pub(crate) trait Observe: Traffic {
-    /// What is shown of an actor, beside its view.
+    /// An actor's published status, apart from its view.
     type Status: Clone + Default + Send + 'static;
 
-    /// What an observer of an actor remembers from one step to the next.
+    /// The observer's private state between steps.
     type Notes: Default + Send + 'static;
 
-    /// How its steps become spans.
+    /// The rules that turn steps into tracing spans.
     #[cfg(feature = "otlp")]
     const SPANS: spans::Rules<Self>;
 
-    /// A view as the log says it, which names nodes.
+    /// Formats a view for the log. `nodes` names the nodes of some actors.
     fn words(view: &Self::View, nodes: &dyn Fn(&[Id]) -> String) -> String;
 
-    /// Looks at a step: keeps the actor's status, and logs what is to be logged.
+    /// Updates the actor's status after a step, and logs notable events.
     fn look(actor: &ActorStatus<Self>, notes: &mut Self::Notes, step: &Step<'_, Self::Actor>);
 
-    /// Whether there is something to look at in the step in which an actor hears this message.
+    /// Returns whether the step that handles this message has to be observed.
     fn tells(_msg: &Self::Msg) -> bool {
         true
     }
 
-    /// Whether an observer with these notes waits for a message that tells nothing otherwise.
+    /// Returns whether the observer is waiting for this message, although `tells` would skip it.
     fn awaits(_notes: &Self::Notes, _msg: &Self::Msg) -> bool {
         false
     }
@@ -64,16 +63,15 @@ pub(crate) struct Board<P: Observe> {
     views: Arc<Views>,
 }
 
-/// What is known of one actor.
+/// The published status and view of one actor.
 pub(crate) struct ActorStatus<P: Observe> {
     pub config: ActorConfig,
     status: Mutex<P::Status>,
     /// The newest view that it knows; `None` until it has started.
     view: Mutex<Option<P::View>>,
-    /// Whose actors are whose.
+    /// The list of nodes, for finding an actor's node.
     roster: Roster,
-    /// Of each chain, the newest view that any actor of this node has logged: one line a node is
-    /// enough.
+    /// The newest logged epoch of each chain. Actors share it, so that a node logs a view once.
     told: Arc<Mutex<BTreeMap<u32, u64>>>,
     views: Arc<Views>,
 }
@@ -117,14 +115,14 @@ impl<P: Observe> Board<P> {
 }
 
 impl<P: Observe> ActorStatus<P> {
-    /// What it shows, as of now. A copy: nothing that reads it holds the actor up.
+    /// Returns a copy of the status, so that readers do not block the actor.
     pub fn status(&self) -> P::Status {
         self.status.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Changes what it shows.
+    /// Changes the published status.
     pub fn update(&self, change: impl FnOnce(&mut P::Status)) {
-        // A change that panics ends the actor, and what it shows is no promise.
+        // A poisoned lock is harmless: the panic has ended the actor.
         change(&mut self.status.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
@@ -140,7 +138,7 @@ impl<P: Observe> ActorStatus<P> {
         node.map(|node| node.id)
     }
 
-    /// What people call the nodes of these actors.
+    /// Names the nodes of these actors, as in "nodes 1, 2".
     pub fn names(&self, actors: impl IntoIterator<Item = Id>) -> String {
         let name = |actor: Id| match self.node_of(actor) {
             Some(node) => node.to_string(),
@@ -154,8 +152,7 @@ impl<P: Observe> ActorStatus<P> {
         }
     }
 
-    /// Whether no actor of this node has logged this view of a chain yet, or a newer one; from now
-    /// on one has.
+    /// Marks a view as logged. Returns `false` if it, or a newer one, was logged before.
     fn is_news(&self, chain: u32, epoch: u64) -> bool {
         let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
         let newest = told.entry(chain).or_default();
@@ -165,7 +162,7 @@ impl<P: Observe> ActorStatus<P> {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<P::View>> {
-        // What is in here is replaced, never changed half.
+        // The view is replaced whole, so a poisoned lock is harmless.
         self.view.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -174,7 +171,7 @@ impl<P: Observe> ActorStatus<P> {
 pub(crate) struct Watches<P: Observe>(Vec<Watch<P>>, Survey<P>);
 
 impl<P: Observe> Watches<P> {
-    /// Of the actors on a board; traces them if asked to.
+    /// Creates an observer for each actor on a board, with a tracer if `traced`.
     pub fn of(board: &Board<P>, traced: bool) -> Self {
         let watch = |actor| Watch::new(Arc::clone(actor), traced.then(Tracer::default));
         Watches(board.actors().iter().map(watch).collect(), Survey::new(Arc::clone(&board.sizes)))
@@ -228,7 +225,7 @@ impl<P: Observe> Watch<P> {
         }
     }
 
-    /// In what a view differs from the one before, in words.
+    /// Describes the difference between two views.
     fn what_changes(&self, before: &P::View, now: &P::View) -> String {
         let members = |view: &P::View| view.members().into_iter().collect::<BTreeSet<Id>>();
         let (old, new) = (members(before), members(now));

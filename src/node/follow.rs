@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// How often the file is looked at.
-const LOOK: Duration = Duration::from_secs(1);
+/// The interval between reads of the cluster file.
+const INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a new text has to stay as it is. While a file is written, half a table may be there: a
 /// user whose patterns are still missing may use every key.
@@ -20,20 +20,21 @@ const SETTLES: Duration = Duration::from_millis(50);
 /// Looks at the file again and again, and takes its users, the nodes that it adds or forgets, and
 /// their addresses. A change of anything else is refused, and reported.
 pub(super) async fn follow(path: PathBuf, members: Arc<Membership>, mut clients: Follower) {
-    let mut look = interval(LOOK);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut timer = interval(INTERVAL);
+    timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut seen, mut newest, mut was_unread) = (None, None, false);
     // The nodes of a refused file may fit later, when a peer has answered or fallen silent.
     let mut is_refused = false;
     loop {
-        look.tick().await;
+        timer.tick().await;
         let file = path.clone();
         // A file that cannot be read at this moment may be read at the next.
         let read = tokio::task::spawn_blocking(move || files::read_text(&file)).await;
         let text = match read {
             Ok(Ok(text)) => text,
             Ok(Err(error)) => {
-                // An editor may replace it in two steps: what is wrong twice is.
+                // An editor may replace the file in two steps, so only a second failure is
+                // reported.
                 if std::mem::replace(&mut was_unread, true) {
                     let why = format!(
                         "this node cannot read the cluster file, and keeps its previous settings \
@@ -56,7 +57,7 @@ pub(super) async fn follow(path: PathBuf, members: Arc<Membership>, mut clients:
         }
         if newest.as_ref() != Some(&text) {
             newest = Some(text);
-            look.reset_after(SETTLES);
+            timer.reset_after(SETTLES);
             continue;
         }
         let refused = apply(&text, &path, &members, &mut clients).err();
@@ -69,7 +70,7 @@ pub(super) async fn follow(path: PathBuf, members: Arc<Membership>, mut clients:
 /// Applies the text of a newer file, as far as a node that runs can.
 ///
 /// # Errors
-/// What is not applied, and why: a sentence that any user may read.
+/// When a change is not applied. The explanation has no secrets, so any user may read it.
 fn apply(
     text: &str,
     path: &Path,
@@ -83,7 +84,7 @@ fn apply(
         "the cluster file has an error (see this node's log), so the node keeps its previous \
          settings and users"
     })?;
-    // Also where the rest of it is refused.
+    // Users are updated even if the rest of the file is refused.
     clients.follow(&newer, &Tuning::parse(text).map_err(|error| error.to_string())?);
     members.follow(text).map_err(|why| format!("cluster file change ignored: {why}"))
 }

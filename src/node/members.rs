@@ -27,18 +27,18 @@ use tokio::task::{JoinSet, spawn_blocking};
 /// Returns why a node must not be removed now.
 type RemovalCheck = Arc<dyn Fn(&NodeConfig) -> Result<(), String> + Send + Sync>;
 
-/// What a node knows of the nodes of its cluster.
+/// A node's list of the cluster's nodes, and their resolved addresses.
 pub(crate) struct Membership {
     /// This node, with the addresses that it listens on.
     pub own: NodeConfig,
-    /// The tuning that it started with, and its addresses there.
+    /// The tuning with which the node started.
     pub tuning: Tuning,
     announced: Addresses,
     dir: PathBuf,
     pub roster: Roster,
     pub book: AddressBook,
     state: Mutex<State>,
-    /// What is in the node's directory. It is locked while that is written.
+    /// The list as last saved in the node's directory. The lock is held during a save.
     saved: tokio::sync::Mutex<Option<Members>>,
     /// Wakes the resolver when there may be a new name.
     renamed: Notify,
@@ -49,13 +49,13 @@ pub(crate) struct Membership {
 struct State {
     /// The last text of the cluster file that could be applied.
     file: String,
-    /// All that the node knows, from that text too.
+    /// The merged list of nodes, from the file and from peers.
     known: Members,
-    /// The file with what is known applied to it.
+    /// The text of the cluster file with `known` applied.
     text: String,
-    /// What the resolver has found for the `udp` of other nodes, or why it has found nothing.
+    /// The result of resolving each peer's `udp` name.
     resolved: BTreeMap<Address, Result<SocketAddr, String>>,
-    /// Why the node could not take what another one knows, and why it could not save.
+    /// The last error in merging a peer's list; `unsaved` has the last error in saving.
     unlearned: Option<String>,
     unsaved: Option<String>,
     /// Whether the node's store is known not to stand in for a lost one.
@@ -67,7 +67,7 @@ struct State {
 }
 
 impl Membership {
-    /// Applies what the node has kept to its cluster file, and finds the addresses to listen on.
+    /// Applies the node's saved list to its cluster file, and finds the addresses to listen on.
     ///
     /// # Errors
     /// When the node was forgotten, or its own name has no address: a sentence.
@@ -138,7 +138,7 @@ impl Membership {
         self.roster.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Where others reach a node.
+    /// Returns the addresses that a node announces.
     pub fn addresses(&self, id: u32) -> Option<Addresses> {
         if id == self.own.id {
             return Some(self.announced.clone());
@@ -187,10 +187,10 @@ impl Membership {
         })
     }
 
-    /// Takes what another program knows.
+    /// Merges the list of a peer or a command.
     ///
     /// # Errors
-    /// When it does not fit with what is known here: a sentence. Then nothing of it is taken.
+    /// When the list conflicts with this node's. Nothing is merged then.
     fn learn(&self, other: &Members) -> Result<(), String> {
         let mut state = self.lock();
         let (file, mut known) = (state.file.clone(), state.known.clone());
@@ -229,7 +229,7 @@ impl Membership {
         Ok(())
     }
 
-    /// Makes this the roster, and enters into it and into the book where each node is.
+    /// Makes `cluster` the roster, with resolved addresses, and updates the address book.
     fn enter(&self, state: &State, mut cluster: Cluster) {
         for node in &mut cluster.nodes {
             let written = state.known.addresses(node.id).map(|addresses| &addresses.udp);
@@ -247,8 +247,8 @@ impl Membership {
         *self.roster.write().unwrap_or_else(PoisonError::into_inner) = cluster;
     }
 
-    /// Writes what is known into the node's directory, if that has changed. A node that cannot
-    /// goes on, and learns the same again after a restart.
+    /// Saves the list in the node's directory, if it has changed. After a failure the node goes on,
+    /// and learns the list again after a restart.
     async fn save(&self) {
         let mut saved = self.saved.lock().await;
         let (known, dir) = (self.lock().known.clone(), self.dir.clone());
@@ -262,7 +262,7 @@ impl Membership {
         *saved = done.ok();
     }
 
-    /// Adds what an operator should know.
+    /// Adds warnings about names, lists and addresses to the node's health.
     pub fn report(&self, health: &mut NodeHealth) {
         let state = self.lock();
         health.warnings.extend(state.resolved.values().filter_map(|found| found.clone().err()));
@@ -283,7 +283,7 @@ impl Membership {
 }
 
 impl State {
-    /// Adds what a node has kept in its directory, and returns that.
+    /// Merges the list that is saved in the node's directory, and returns that list.
     fn recall(
         &mut self,
         dir: &Path,
@@ -303,7 +303,7 @@ impl State {
     }
 }
 
-/// Where to listen for what is sent to `announced`.
+/// Returns the address to bind: `given`, or else the resolved `announced` one.
 async fn listen(
     announced: &Address,
     given: Option<SocketAddr>,
@@ -319,8 +319,8 @@ async fn listen(
     })
 }
 
-/// A cluster without what may differ while nodes run, and [`Cluster::changes`] would refuse:
-/// addresses, and the order in which the node has learned of those that joined.
+/// Normalizes the parts that may change while nodes run, but that [`Cluster::changes`] would
+/// refuse: addresses, and the order of nodes that have joined.
 fn comparable(cluster: &Cluster) -> Cluster {
     let mut cluster = cluster.clone();
     cluster.nodes.iter_mut().for_each(|node| (node.udp, node.resp) = (UNRESOLVED, UNRESOLVED));

@@ -1,4 +1,4 @@
-//! A node's stores: made once in its life, and opened only if they are what the cluster file says.
+//! Creates a node's stores, and opens them if they match the cluster file.
 
 mod rescue;
 mod upkeep;
@@ -35,9 +35,9 @@ pub enum StoresError {
     OtherStore {
         /// The node's directory.
         dir: PathBuf,
-        /// By the cluster file.
+        /// The identity in the cluster file.
         named: String,
-        /// In the store.
+        /// The identity in the store.
         found: String,
         /// A chain or a ring.
         what: &'static str,
@@ -69,10 +69,10 @@ pub enum StoresError {
     LostStore {
         /// The node's directory.
         dir: PathBuf,
-        /// The name of what is missing.
+        /// The name of the missing store.
         lost: String,
     },
-    /// When a store holds what another protocol keeps.
+    /// A store belongs to the other protocol.
     #[error(
         "the store in {} belongs to a {found}, but the cluster file says that the cluster is a \
          {what}. A store cannot change its protocol: put `protocol = \"{found}\"` back into the \
@@ -82,9 +82,9 @@ pub enum StoresError {
     OtherProtocol {
         /// The store's directory.
         dir: PathBuf,
-        /// What the store is of.
+        /// The store's protocol.
         found: &'static str,
-        /// What the file says.
+        /// The protocol in the cluster file.
         what: &'static str,
     },
     /// When a directory should be that of a node, and is not.
@@ -102,7 +102,7 @@ pub enum StoresError {
     Disk(#[from] DiskError),
 }
 
-/// Makes the stores of a node, once in its life, and returns the identity of its replica's.
+/// Creates a new node's stores, and returns the identity of the replica's store.
 ///
 /// # Errors
 /// When there are stores already, or they cannot be made.
@@ -110,7 +110,8 @@ pub fn init(cluster: &Cluster, node: &NodeConfig, base: &Path) -> Result<Identit
     init_with(cluster, &Tuning::default(), node, base)
 }
 
-/// The same with the file's tuning, which a cluster with [hash tags](Tuning::hash_tags) needs.
+/// Like [`init`], with the file's tuning, which a cluster with [hash tags](Tuning::hash_tags)
+/// needs.
 ///
 /// # Errors
 /// As of [`init`].
@@ -159,13 +160,14 @@ fn init_one<P: Protocol>(
     dir: &Path,
 ) -> Result<Identity, DiskError> {
     let (role, mut first) = (actor.role, P::first_view(cluster, actor.chain));
-    // A view of epoch 0 names all that may be coordinators, and must not make this one of them.
+    // A view of epoch 0 lists every possible coordinator. A standby must not take that for its
+    // role.
     if role == Role::Coordinator && first.epoch() == 0 {
         first = first.with_coordinators(0, Vec::new()).unwrap_or(first);
     }
     let fill = |store: &mut StoreOf<P>| P::init(role, first, store);
-    let (place, kind) = (dir.join(actor.directory(cluster)), actor.kind(cluster, hash_tags));
-    LmdbDisk::init(&place, cluster.cluster, &kind, options(role), fill)
+    let (path, kind) = (dir.join(actor.directory(cluster)), actor.kind(cluster, hash_tags));
+    LmdbDisk::init(&path, cluster.cluster, &kind, options(role), fill)
 }
 
 /// Whether the last of these actors is a standby that has never had a store, because an earlier
@@ -235,17 +237,17 @@ pub(crate) fn open<P: Protocol>(
     are_all_or_none(&dir, old.iter().map(|(actor, _)| actor.directory(cluster)))?;
     let mut disks = Vec::new();
     for (actor, _) in actors {
-        // Only when all other stores have been found to be this node's.
+        // The standby's store is created only after all other stores have passed their checks.
         if disks.len() == old.len() {
             init_one::<P>(cluster, hash_tags, actor, &dir)?;
         }
-        let place = dir.join(actor.directory(cluster));
+        let path = dir.join(actor.directory(cluster));
         let (role, kind) = (actor.role, actor.kind(cluster, hash_tags));
-        let opened = LmdbDisk::open(&place, cluster.cluster, &kind, options(role));
+        let opened = LmdbDisk::open(&path, cluster.cluster, &kind, options(role));
         let disk: DiskOf<P> =
-            opened.map_err(|error| match other_protocol::<P>(&place, cluster, &kind, &error) {
+            opened.map_err(|error| match other_protocol::<P>(&path, cluster, &kind, &error) {
                 Some(found) => {
-                    StoresError::OtherProtocol { dir: place.clone(), found, what: P::NAME }
+                    StoresError::OtherProtocol { dir: path.clone(), found, what: P::NAME }
                 }
                 None => error.into(),
             })?;
@@ -257,19 +259,18 @@ pub(crate) fn open<P: Protocol>(
         }
         let fits = match P::stored_view(role, &disk.store()) {
             Some(view) => belongs::<P>(&view, cluster, actor.chain),
-            // A gateway that has not heard of another view than the first, which is the file's.
+            // These actors store no view until they learn of one after the first.
             None => matches!(role, Role::Gateway | Role::Member),
         };
         if !fits {
-            return Err(StoresError::OtherView { dir: place, what: P::NAME });
+            return Err(StoresError::OtherView { dir: path, what: P::NAME });
         }
         disks.push(disk);
     }
     Ok(Journal::open(&dir.join(JOURNAL), disks, JournalOptions::default())?)
 }
 
-/// What the replica of a ring's node holds, while the node does not run: for tests, and to see what
-/// a lost node has left.
+/// Opens the replica's store of a stopped node of a ring, for tests and inspection.
 ///
 /// # Errors
 /// When the node could not start with its stores either.
@@ -280,13 +281,12 @@ pub fn ring_replica(
 ) -> Result<LmdbStore<ring::Key, ring::Row>, StoresError> {
     let actors = actors::<RingProtocol>(cluster, node);
     let mut journal = open::<RingProtocol>(cluster, false, node, &actors, base)?;
-    let place = actors.iter().position(|(actor, _)| actor.role == Role::Replica);
-    // Each node has one, and each store that is opened is loaded.
-    Ok(journal.load(place.unwrap_or_default())?.unwrap_or_else(LmdbStore::in_memory))
+    let index = actors.iter().position(|(actor, _)| actor.role == Role::Replica);
+    // Every node has a replica, and every opened store can be loaded.
+    Ok(journal.load(index.unwrap_or_default())?.unwrap_or_else(LmdbStore::in_memory))
 }
 
-/// Refuses a node that has lost some of its stores: neither can it start, nor may what is missing
-/// be made anew.
+/// Refuses a node that has lost some of its stores. It may neither start nor recreate them.
 fn are_all_or_none(dir: &Path, names: impl Iterator<Item = String>) -> Result<(), StoresError> {
     let (there, lost): (Vec<_>, Vec<_>) = names.partition(|name| may_be_there(dir, name));
     match lost.into_iter().next() {
@@ -297,15 +297,15 @@ fn are_all_or_none(dir: &Path, names: impl Iterator<Item = String>) -> Result<()
     }
 }
 
-/// Whether a store is there. One in a directory that this user may not read is not lost: to open it
-/// says what is wrong.
+/// Returns whether a store may exist. An unreadable directory counts, so that opening it reports
+/// the real error.
 fn may_be_there(dir: &Path, name: &str) -> bool {
     dir.join(name).try_exists().unwrap_or(true)
 }
 
-/// The other protocol, if a store that makes no sense to this one does to that.
+/// Returns the name of the other protocol, if a store that seems damaged opens as one of that.
 fn other_protocol<P: Protocol>(
-    place: &Path,
+    path: &Path,
     cluster: &Cluster,
     kind: &str,
     error: &DiskError,
@@ -317,20 +317,18 @@ fn other_protocol<P: Protocol>(
     let (number, options) = (cluster.cluster, options(Role::Replica));
     match P::NAME {
         RingProtocol::NAME => {
-            let disk = DiskOf::<ChainProtocol>::open(place, number, kind, options);
+            let disk = DiskOf::<ChainProtocol>::open(path, number, kind, options);
             is_of(disk.map(drop), ChainProtocol::NAME)
         }
         _ => {
-            let disk = DiskOf::<RingProtocol>::open(place, number, kind, options);
+            let disk = DiskOf::<RingProtocol>::open(path, number, kind, options);
             is_of(disk.map(drop), RingProtocol::NAME)
         }
     }
 }
 
-/// Whether a view can be one of a chain of the cluster file: the first one, or one that its
-/// coordinators may have decided since, of replicas that the file knows, or has forgotten, or that
-/// joined where a newer copy of it is. A node with such a view ran with this file until now, and
-/// says in its log what its file lacks.
+/// Returns whether a stored view fits the cluster file: it is the first view, or a later one whose
+/// replicas the file lists, has forgotten, or may be too old to know.
 fn belongs<P: Protocol>(view: &P::View, cluster: &Cluster, chain: u32) -> bool {
     let first = P::first_view(cluster, chain);
     // A starting view of epoch 0 says nothing of the cluster.
@@ -355,7 +353,7 @@ mod tests {
     use chainring_model::kv::{self, Key, Op, Value};
     use chainring_model::store::{OrderedKey, Store};
 
-    /// The store's and the proofs' idea of what fits are the same.
+    /// The model's limit on keys matches LMDB's.
     #[test]
     fn the_longest_key_of_a_chain_fits_its_store() {
         let longest = Key::from(vec![b'k'; kv::MAX_KEY_BYTES]);

@@ -17,18 +17,18 @@ pub struct View {
     pub epoch: u64,
     /// The members from head to tail.
     pub chain: Vec<Id>,
-    /// The learner, which is taught to become the next tail, and the epoch in which that began.
+    /// The replica that copies the tail's data to become the next tail, and the epoch in which that
+    /// transfer began.
     pub learner: Option<(Id, u64)>,
     /// The coordinators, which decide the next view. A chain without coordinators keeps its view
     /// for ever, and its members read without leases.
     pub coordinators: Vec<Id>,
-    /// How many copies suffice by an operator's word, where fewer were left than are to be kept.
-    /// None of those that were there is left, 0, where the chain [is begun
-    /// anew](Self::is_begun_anew).
+    /// A cap on `min-copies`, set when a forced removal left fewer members. It is 0 after a
+    /// [re-bootstrap](Self::is_begun_anew).
     pub allowed: Option<u32>,
 }
 
-/// A view as it is written: as before there was `allowed`, where there is none.
+/// The encoding of a view. Without `allowed` it has the bytes of releases that lack that field.
 #[derive(Serialize, Deserialize)]
 struct WireView {
     epoch: u64,
@@ -37,7 +37,7 @@ struct WireView {
     coordinators: Vec<Id>,
 }
 
-/// The learner as it is written. The first two are an `Option`'s.
+/// The encoding of `learner` and `allowed`. The first two variants match those of an `Option`.
 #[derive(Serialize, Deserialize)]
 enum WireLearner {
     None,
@@ -70,18 +70,18 @@ impl From<WireView> for View {
     }
 }
 
-/// What is reported to the coordinators.
+/// A report to the coordinators, which may lead to a new view.
 #[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Report {
     /// When a replica that is not in the view wants to be.
     Join,
     /// When the tail's learner has everything.
     Ready {
-        /// Which teaching it was.
+        /// The epoch in which the state transfer began.
         since: u64,
     },
-    /// When a member has not heard from the next one in the chain for a long time, though
-    /// coordinators may: its successor, or the tail's learner. Or a learner from its tail.
+    /// A member has long heard nothing from its successor or learner, or a learner from its tail.
+    /// The coordinators may still hear that replica.
     Silent {
         /// The member's epoch.
         epoch: u64,
@@ -108,7 +108,7 @@ impl View {
         View { epoch, chain, learner: None, coordinators: Vec::new(), allowed: None }
     }
 
-    /// The same view, whose successors these decide.
+    /// Sets the coordinators, which decide the next view.
     pub fn decided_by(mut self, coordinators: Vec<Id>) -> Self {
         self.coordinators = coordinators;
         self
@@ -141,18 +141,18 @@ impl View {
         self.learner.map(|(learner, _)| learner)
     }
 
-    /// Whether this view began a chain anew, from older data of one that was no member; or only
-    /// learners came since.
+    /// Returns whether the chain was re-bootstrapped from a former member's older data, and has
+    /// gained no member since.
     pub fn is_begun_anew(&self) -> bool {
         self.allowed == REBOOTSTRAPPED
     }
 
-    /// Whether it has one member, and others decide about it.
+    /// Returns whether `id` is the only member of a chain that has coordinators.
     pub fn is_alone(&self, id: Id) -> bool {
         self.chain == [id] && !self.coordinators.is_empty()
     }
 
-    /// The view with which a replica begins the chain anew.
+    /// Returns the view that re-bootstraps the chain from this replica.
     fn rebootstrapped(&self, from: Id) -> View {
         View {
             epoch: self.epoch + 1,
@@ -163,8 +163,8 @@ impl View {
         }
     }
 
-    /// The view that follows when an operator says that the only member is lost, and that member is
-    /// not heard. Its learner, which has not everything, is dropped.
+    /// Returns the view for an operator's request to re-bootstrap, if the only member is suspected.
+    /// Its learner has incomplete data, and is dropped.
     fn rebootstrap(&self, suspects: &BTreeSet<Id>, reports: &BTreeMap<Id, Report>) -> Option<View> {
         let requested = |report| matches!(Reported::decode(report), Reported::Rebootstrap { .. });
         let (from, _) = reports.iter().find(|(_, report)| requested(*report))?;
@@ -172,22 +172,23 @@ impl View {
         (is_gone && self.may_rebootstrap(*from)).then(|| self.rebootstrapped(*from))
     }
 
-    /// Whether the chain may begin anew from what this replica has.
+    /// Returns whether the chain may be re-bootstrapped from this replica's data.
     fn may_rebootstrap(&self, from: Id) -> bool {
         self.chain.len() == 1 && !self.chain.contains(&from) && self.learner() != Some(from)
     }
 
-    /// How many copies are to be kept: so many, or fewer by an operator's word.
+    /// Returns the effective `min-copies`: `copies`, or fewer after a forced removal.
     pub fn enough(&self, copies: usize) -> usize {
         self.allowed.map_or(copies, |allowed| copies.min(allowed as usize))
     }
 
-    /// Whether as many are members as copies are to be kept: only then is anything new logged.
+    /// Returns whether the chain has enough members to accept writes, with `copies` as
+    /// `min-copies`.
     pub fn has_copies(&self, copies: usize) -> bool {
         self.chain.len() >= self.enough(copies)
     }
 
-    /// This view with its learner for the new tail. What an operator allowed grows with the chain.
+    /// Returns the next view, with the learner as its tail. `allowed` grows with the chain.
     fn appended(&self, learner: Id) -> View {
         let mut next = View { epoch: self.epoch + 1, learner: None, ..self.clone() };
         next.chain.push(learner);
@@ -195,7 +196,7 @@ impl View {
         next
     }
 
-    /// The next view with the tail in front, so that the member before it teaches the learner.
+    /// Returns the next view with the tail in front, so that its predecessor feeds the learner.
     fn rotated(&self, learner: Id) -> View {
         let epoch = self.epoch + 1;
         let mut next = View { epoch, learner: Some((learner, epoch)), ..self.clone() };
@@ -203,7 +204,7 @@ impl View {
         next
     }
 
-    /// The next view without these; a learner begins anew where its tail is another one.
+    /// Returns the next view without these replicas. A transfer restarts if the tail changes.
     fn without(&self, gone: &BTreeSet<Id>) -> View {
         let epoch = self.epoch + 1;
         let mut next = View { epoch, ..self.clone() };
@@ -215,8 +216,8 @@ impl View {
         next
     }
 
-    /// The view that an operator asked for, which gave members up: so many copies as it leaves
-    /// suffice.
+    /// Returns the view for an operator's forced removal, which caps `min-copies` at the remaining
+    /// members.
     fn force_removed(&self, copies: usize, reports: &BTreeMap<Id, Report>) -> Option<View> {
         let lost = reports.values().find_map(|report| match Reported::decode(report) {
             Reported::ForceRemove { lost, .. } => Some(lost),
@@ -233,8 +234,8 @@ impl View {
         Some(next)
     }
 
-    /// Which of the members that do not stay are left out, if `copies` are to be left: those
-    /// closest to the tail first. The member before them is then the tail, and can teach.
+    /// Chooses the failed replicas to remove while keeping `copies` members. Those closest to the
+    /// tail go first, so that a working member becomes the tail and can feed a learner.
     fn leaving(&self, copies: usize, stays: impl Fn(&Id) -> bool) -> BTreeSet<Id> {
         let max = self.chain.len().saturating_sub(self.enough(copies).max(1));
         let gone = self.chain.iter().rev().filter(|id| !stays(id)).take(max);
@@ -253,8 +254,8 @@ impl View {
         self.successor(*last).or_else(|| self.learner())
     }
 
-    /// Whether this learner may follow: none, the same under the same tail, or one that begins
-    /// anew.
+    /// Returns whether `next` has no learner, continues the transfer under the same tail, or starts
+    /// a new transfer.
     fn permits_learner(&self, next: &View) -> bool {
         let Some((learner, since)) = next.learner else { return true };
         let goes_on = next.learner == self.learner && next.tail() == self.tail();
@@ -296,9 +297,9 @@ impl coordinator::View for View {
         &self.chain
     }
 
-    /// Remove some members, but not all, in order, with or without a change of learner; or append
-    /// the learner; or move its tail to the front. (That it was ready is its proposer's to know,
-    /// and so is what an operator said.)
+    /// Permits removing some members, with or without a change of learner; appending the learner;
+    /// moving the tail to the front; or a re-bootstrap. Only the proposer checks that the learner
+    /// was ready, or that an operator asked.
     fn permits(&self, next: &View) -> bool {
         let mut old = self.chain.iter();
         let in_order = next.chain.iter().all(|member| old.any(|other| other == member));
@@ -322,9 +323,9 @@ impl coordinator::View for View {
         self.next_keeping(1, suspects, reports)
     }
 
-    /// A learner that is ready goes first, for it may be all that is left; then what an operator
-    /// says. Then suspects are removed, all at once, and every silent one, as far as copies are
-    /// kept; then a learner is named, or gets another tail if its own is down.
+    /// Chooses the next view. A ready learner goes first, since it may be the last copy; then an
+    /// operator's request; then the removal of suspected and silent members, as far as `copies`
+    /// allows; then a new learner, or another tail for a learner whose tail is down.
     fn next_keeping(
         &self,
         copies: usize,
@@ -413,7 +414,8 @@ pub(super) mod tests {
         view.decided_by(vec![Id::from(COORDINATOR)])
     }
 
-    /// Only of one member that is not heard, and from one that is neither that nor its learner.
+    /// The only member must be suspected, and the source must be neither that member nor its
+    /// learner.
     #[test]
     fn a_chain_begins_anew_by_an_operators_word() {
         let ids = |ids: &[usize]| ids.iter().copied().map(Id::from).collect::<BTreeSet<_>>();
@@ -545,8 +547,7 @@ pub(super) mod tests {
         assert!(two.has_copies(2) && !two.has_copies(3));
     }
 
-    /// An operator gives members up: what is left suffices, until the chain has grown, and no disk
-    /// has to be read anew.
+    /// After a forced removal, the remaining members suffice until the chain has grown.
     #[test]
     fn an_operator_allows_fewer_copies() {
         let lost = |lost: &[usize]| Report::Reform {

@@ -90,7 +90,7 @@ fn twice(name: &'static str, suspects: [usize; 2], lost: [Reached; 2]) -> Named 
     entry(name, "two who put, of which one then gets, and two view changes", setup).partial()
 }
 
-/// Which client reads where, and lists what.
+/// Returns the models of read policies and listings.
 fn reads() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -157,7 +157,7 @@ fn reads() -> Vec<Named> {
     ]
 }
 
-/// Several clients that write, with crashes.
+/// Returns the models of several writers, with crashes.
 fn writers() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -200,7 +200,7 @@ fn writers() -> Vec<Named> {
     ]
 }
 
-/// Saves that are lost with what was said of them.
+/// Returns the models in which a crash loses saves that are not yet synced.
 fn syncs() -> Vec<Named> {
     use Reached::*;
     let two = || Setup::new(2, [Client::new([put("a"), Op::Get]), Client::new([put("b")])]);
@@ -249,7 +249,7 @@ fn syncs() -> Vec<Named> {
     ]
 }
 
-/// The same where the view changes.
+/// Returns the models of unsynced saves during a view change.
 fn syncs_with_views() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -316,7 +316,7 @@ fn syncs_with_views() -> Vec<Named> {
     ]
 }
 
-/// The same of what coordinators save.
+/// Returns the models of coordinators' unsynced saves.
 fn syncs_of_coordinators() -> Vec<Named> {
     use Reached::*;
     vec![entry(
@@ -330,7 +330,7 @@ fn syncs_of_coordinators() -> Vec<Named> {
     )]
 }
 
-/// Operations that compete, from several clients or lanes.
+/// Returns the models of concurrent operations, from several clients or request slots.
 fn competitors() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -395,7 +395,7 @@ fn competitors() -> Vec<Named> {
     ]
 }
 
-/// Unknown outcomes, and older views.
+/// Returns the models of unknown outcomes and outdated views.
 fn outcomes() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -523,8 +523,7 @@ fn views() -> Vec<Named> {
             four().views(1, 1).reached([ReadFound, HeadLost, MiddleLost, TailLost]),
         )
         .deep(),
-        // One crash is a replica's, a gateway's or a coordinator's: the three models together are
-        // one.
+        // A replica, a gateway or a coordinator crashes: the three models cover any one crash.
         four_crash("chain-views-four-crash-replica", Mortal::Replicas),
         four_crash("chain-views-four-crash-gateway", Mortal::Gateways),
         four_crash("chain-views-four-crash-coordinator", Mortal::Coordinators),
@@ -602,7 +601,7 @@ fn leases() -> Vec<Named> {
     ]
 }
 
-/// Readers that are paused, and what coordinators know of them.
+/// Returns the models in which a member with a lease is paused.
 fn paused_readers() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -663,9 +662,9 @@ fn paused_readers() -> Vec<Named> {
     ]
 }
 
-/// Three coordinators that grant leases, one of which crashes. Ballots are begun by the one that
-/// suspects. The other two are alike, so the first two models together are of a crash of any
-/// coordinator. The others have no client: leases alone are at stake.
+/// Returns the models in which one of three coordinators crashes. The suspecting coordinator
+/// proposes, and the other two are symmetric, so the first two models cover any one crash. The rest
+/// check only leases, without a client.
 fn council_of_one_crash() -> Vec<Named> {
     use Reached::*;
     let crash = |place, rounds| {
@@ -712,9 +711,8 @@ fn council_of_one_crash() -> Vec<Named> {
     ]
 }
 
-/// Three coordinators, of which one would leave out the tail, and another one the head. There are
-/// no clients: what reads need of leases is claimed of the leases themselves. This makes the models
-/// small enough for several ballots.
+/// Returns the models in which one coordinator wants to remove the tail, and another the head. They
+/// check leases without clients, which keeps them small enough for several ballots.
 fn rivals() -> Vec<Named> {
     use Reached::*;
     let swift = |setup| Setup { swift_leases: true, ..setup };
@@ -751,7 +749,7 @@ fn rivals() -> Vec<Named> {
     ]
 }
 
-/// How many copies are kept.
+/// Returns the models of `min-copies`.
 fn copies() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -854,7 +852,7 @@ fn outages() -> Vec<Named> {
     ]
 }
 
-/// Members compare how far they have committed, and what they hold.
+/// Returns the models in which members compare their commit indexes and their data.
 fn faulty_disks() -> Vec<Named> {
     use Reached::*;
     let one = || Client::new([Op::Increment(1)]);
@@ -891,7 +889,7 @@ fn faulty_disks() -> Vec<Named> {
     ]
 }
 
-/// A chain whose only member is said to be lost with its disk.
+/// Returns the models that re-bootstrap a chain after the loss of its only member.
 fn begins_anew() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -929,7 +927,7 @@ fn begins_anew() -> Vec<Named> {
     ]
 }
 
-/// Updates that wait for a copy; members that return, or hear nothing.
+/// Returns the models of writes that wait for `min-copies`, and of returning or cut-off members.
 fn waits() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -1022,7 +1020,7 @@ fn losses() -> Vec<Named> {
                 .reached([Appended, HandedOver, LearnerLags]),
             )
         },
-        // Of three, two can be suspected in two view changes: the three models together are one.
+        // Two view changes remove two of three members: the three models cover every pair.
         twice("chain-views-twice-head-middle", [0, 1], [HeadLost, MiddleLost]),
         twice("chain-views-twice-head-tail", [0, 2], [HeadLost, TailLost]),
         twice("chain-views-twice-middle-tail", [1, 2], [MiddleLost, TailLost]),
@@ -1109,7 +1107,7 @@ fn grows() -> Vec<Named> {
     ]
 }
 
-/// Learners with an old disk, with crashes, named again, under operations side by side.
+/// Returns the models of learners with old data, crashes, repeated joins or concurrent writes.
 fn learners() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -1170,7 +1168,7 @@ fn learners() -> Vec<Named> {
     ]
 }
 
-/// A chain of two that grows; one that lost its disk; two that would join at once.
+/// Returns the models of joining a chain of two, joining after a lost disk, and concurrent joins.
 fn grows_two() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -1227,7 +1225,7 @@ fn grows_two() -> Vec<Named> {
     ]
 }
 
-/// A member that was away goes on where it was, or begins anew.
+/// Returns the models in which a returning member does a partial or a full resync.
 fn returns() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -1352,7 +1350,7 @@ fn removed() -> Vec<Named> {
     ]
 }
 
-/// Returns whose messages are lost, or during which more happens.
+/// Returns the models of a member that rejoins under message loss or further faults.
 fn returns_lossy() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -1419,7 +1417,7 @@ fn returns_lossy() -> Vec<Named> {
     ]
 }
 
-/// As small models, with more of everything.
+/// Returns larger versions of the small models.
 fn large() -> Vec<Named> {
     use Reached::*;
     vec![

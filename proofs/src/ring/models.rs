@@ -64,15 +64,15 @@ fn write_and_read() -> Setup {
     Setup::new([Client::new(0, [put("a"), Op::Get]), Client::new(1, [put("b"), Op::Get])])
 }
 
-/// One client counts up. Another builds upon what it has counted, and deletes the key.
+/// Returns a system in which two clients increment a key, and the second then deletes it.
 fn count_and_delete() -> Setup {
     Setup::new([Client::new(0, [Op::Increment(1)]), Client::new(1, [swap("2", "5"), Op::Delete])])
 }
 
-/// Three nodes, one view: which clients write and read.
+/// Returns the models of reads and writes on three nodes in one view.
 fn reads() -> Vec<Named> {
     use Reached::*;
-    // A read that found no key, and has that accepted.
+    // The proposal of a read that found the key absent.
     let nothing = Planted { how: How::Proposed, ..Planted::tombstone(1) };
     vec![
         entry(
@@ -136,7 +136,7 @@ fn reads() -> Vec<Named> {
     ]
 }
 
-/// The same, with more attempts, or more that compete.
+/// Returns the models of reads and writes with more attempts or more clients.
 fn reads_deep() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -237,7 +237,7 @@ fn recent() -> Vec<Named> {
     ]
 }
 
-/// Two gateways that name riders, each with a client that does this.
+/// Returns a system of two gateways that piggyback prepares, with one client each.
 fn riding(first: impl IntoIterator<Item = Op>, second: impl IntoIterator<Item = Op>) -> Setup {
     Setup::new([Client::new(0, first), Client::new(1, second)]).riders()
 }
@@ -248,14 +248,14 @@ fn twice_and_once() -> Setup {
     riding([count(), count()], [count()]).reached([Reached::OneRound])
 }
 
-/// The same system, in one attempt each. No first ballot outbids a rider, so the second client
-/// writes another key before: then its gateway has counted further.
+/// Limits `setup` to one attempt for each operation. A first ballot never outbids a piggybacked
+/// prepare, so the second client writes another key first, which raises its gateway's ballot.
 fn rival_ahead(mut setup: Setup) -> Setup {
     setup.clients[1].ops.insert(0, ("y".into(), put("z")));
     setup.attempts(1).reached([Reached::RiderOutbid])
 }
 
-/// Writes in one round, and their rivals.
+/// Returns the models of one-round writes with competing writers.
 fn riders() -> Vec<Named> {
     use Reached::*;
     let count = || Op::Increment(1);
@@ -395,7 +395,7 @@ fn riders_beside() -> Vec<Named> {
     ]
 }
 
-/// Crashes, lanes, lost messages, deadlines.
+/// Returns the models of crashes, concurrent requests, lost messages and timeouts.
 fn faults() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -472,7 +472,7 @@ fn faults() -> Vec<Named> {
     ]
 }
 
-/// Disks that take their time; a gateway that knows less than the nodes.
+/// Returns the models of slow disks, and of a gateway with an outdated view.
 fn faults_alone() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -587,7 +587,7 @@ fn purges_early() -> Vec<Named> {
     )]
 }
 
-/// Where a copy, or what a part of a quorum has, could pass for what was chosen.
+/// Returns the models in which a copy, or a minority's value, could be mistaken for a chosen one.
 fn copies_as_votes() -> Vec<Named> {
     use Reached::*;
     let (old, new): (&[usize], &[usize]) = (&[0, 1, 2], &[1, 2, 3]);
@@ -697,7 +697,8 @@ fn purges_in_turn() -> Vec<Named> {
     ]
 }
 
-/// Keys that move to one node, so that no other replica makes good what that one lacks.
+/// Returns the models that move keys to a single node, so that no other replica hides a missing
+/// key.
 fn moves_to_one() -> Vec<Named> {
     use Reached::*;
     let value = Planted::value(1, "1");
@@ -746,7 +747,7 @@ fn moves_to_one() -> Vec<Named> {
     ]
 }
 
-/// Replicas that have missed a write, and get it all the same.
+/// Returns the models that repair a replica which has missed a write.
 fn repairs() -> Vec<Named> {
     use Reached::*;
     let value = Planted::value(1, "1");
@@ -1074,7 +1075,7 @@ fn moves_in_parts() -> Vec<Named> {
     ]
 }
 
-/// Rings of two, where both are every quorum: small enough for views, writes and crashes at once.
+/// Returns the models of two nodes, which are small enough for views, writes and crashes at once.
 fn pairs() -> Vec<Named> {
     use Reached::*;
     let (old, new, other): (&[usize], &[usize], &[usize]) = (&[0, 1], &[1, 2], &[0, 2]);
@@ -1208,7 +1209,7 @@ fn pairs_coordinated() -> Vec<Named> {
     ]
 }
 
-/// Rings of two beside which a third node would join, and an operator that thinks again.
+/// Returns the models of two nodes in which a third joins, or an operator cancels a `leave`.
 fn pairs_told() -> Vec<Named> {
     use Reached::*;
     let value = Planted::value(1, "1");
@@ -1240,7 +1241,8 @@ fn pairs_told() -> Vec<Named> {
     ]
 }
 
-/// Views that coordinators decide, by what nodes and watchers report.
+/// Returns the models in which coordinators decide views from reports of nodes and failure
+/// detectors.
 fn coordinated() -> Vec<Named> {
     use Reached::*;
     let value = Planted::value(1, "1");
@@ -1298,7 +1300,7 @@ fn coordinated() -> Vec<Named> {
     ]
 }
 
-/// Nodes that are given up.
+/// Returns the models of forced removal.
 fn reforms() -> Vec<Named> {
     use Reached::*;
     let value = Planted::value(1, "1");

@@ -21,30 +21,32 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 /// The name of the digest in a greeting. It sorts before the settings, which may be cut off.
 pub(crate) const DIGEST: &str = "#members";
 
-/// How often the peers are looked at.
-const LOOK: Duration = Duration::from_secs(1);
+/// The interval between checks of the peers' digests.
+const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The same in a node's first second, in which it waits for silent peers before it serves.
-const FIRST_LOOK: Duration = Duration::from_millis(100);
+/// The shorter interval of a node's first second, in which it waits for silent peers before it
+/// serves.
+const FIRST_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long a peer may take to answer.
-const PATIENCE: Duration = Duration::from_millis(600);
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(600);
 
 /// How many requests may wait. Others are lost, and sent again.
 const QUEUE: usize = 64;
 
-/// Asks the peers that may know more or less than this node; ends with the node.
+/// Exchanges lists with each peer that is silent or has another digest, until the node stops.
 pub(super) async fn ask(members: Arc<Membership>, transport: Arc<OnceLock<Transport>>) {
     let Some(transport) = transport.get() else { return };
-    let mut look = interval(LOOK);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    // Both digests at the last exchange with each peer. Some differences stay.
+    let mut timer = interval(INTERVAL);
+    timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    // Both digests at the last exchange with each peer, so that a permanent difference causes only
+    // one.
     let mut exchanged: HashMap<SocketAddr, (String, u64)> = HashMap::new();
     let started = Instant::now();
     loop {
-        look.tick().await;
-        if started.elapsed() < LOOK {
-            look.reset_after(FIRST_LOOK);
+        timer.tick().await;
+        if started.elapsed() < INTERVAL {
+            timer.reset_after(FIRST_INTERVAL);
         }
         let awaited = match members.standing() {
             Standing::Serves => Vec::new(),
@@ -66,7 +68,7 @@ pub(super) async fn ask(members: Arc<Membership>, transport: Arc<OnceLock<Transp
                 let (requester, known) = (transport.requester(), known.clone());
                 let own = members.own.clone();
                 asking.spawn_blocking(move || {
-                    let remote = Remote::ask(&requester, &peer.into(), PATIENCE).ok();
+                    let remote = Remote::ask(&requester, &peer.into(), ANSWER_TIMEOUT).ok();
                     let remote = remote.filter(|remote| remote.is_of(&known))?;
                     let is_removed = remote.members().has_forgotten(&own);
                     let is_told = !is_removed && remote.relay(&known).is_ok();

@@ -16,26 +16,26 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 /// How often the name of a silent node is resolved.
-const LOOK: Duration = Duration::from_secs(1);
+const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Keeps the addresses of names up to date; ends with the node.
 pub(super) async fn run(members: Arc<Membership>, transport: Arc<OnceLock<Transport>>) {
     let Some(transport) = transport.get() else { return };
-    let mut look = interval(LOOK);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut lookups, mut under_way) = (JoinSet::new(), BTreeSet::new());
+    let mut timer = interval(INTERVAL);
+    timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut lookups, mut in_flight) = (JoinSet::new(), BTreeSet::new());
     loop {
         tokio::select! {
-            _ = look.tick() => {}
+            _ = timer.tick() => {}
             () = members.renamed.notified() => {}
             Some(Ok((name, found))) = lookups.join_next() => {
-                under_way.remove(&name);
+                in_flight.remove(&name);
                 members.found(name, found, &transport.silent());
                 continue;
             }
         }
         for name in members.doubtful(&transport.silent()) {
-            if under_way.insert(name.clone()) {
+            if in_flight.insert(name.clone()) {
                 lookups.spawn_blocking(move || {
                     let found = name.resolve();
                     (name, found)
@@ -60,7 +60,7 @@ pub(super) async fn check_ip_version(
         name.resolve().is_ok_and(|all| choose(&all, listen, None, &[]).is_none())
     };
     let lookup = spawn_blocking(move || names.iter().all(lacks_version));
-    if !matches!(timeout(LOOK, lookup).await, Ok(Ok(true))) {
+    if !matches!(timeout(INTERVAL, lookup).await, Ok(Ok(true))) {
         return Ok(());
     }
     let (version, any) = if listen.is_ipv4() { ("IPv6", "[::]") } else { ("IPv4", "0.0.0.0") };
@@ -108,8 +108,8 @@ impl Membership {
     }
 }
 
-/// Which of a name's addresses, in ascending order, a socket at `own` is to use: the last one if
-/// that answers, and otherwise the next.
+/// Chooses among a name's sorted addresses with the IP version of `own`: the previous choice if it
+/// answers, and otherwise the next one.
 fn choose(
     all: &[SocketAddr],
     own: SocketAddr,

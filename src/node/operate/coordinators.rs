@@ -54,8 +54,8 @@ impl<P: Operate> Context<P> {
         Ok(())
     }
 
-    /// The newest view if it has this epoch, and these actors if each is a coordinator that it
-    /// names or one in a node of this chain.
+    /// Validates a request: `epoch` must be the newest, and each actor a coordinator or standby of
+    /// this chain. Returns the view and the actors.
     fn requested(&self, epoch: u64, actors: &[u32]) -> Result<(P::View, BTreeSet<Id>), String> {
         let view = self.newest_view(self.node.chain).ok_or("the node's actors have not started")?;
         if view.coordinators().is_empty() {
@@ -129,7 +129,7 @@ impl<P: Operate> Context<P> {
     }
 }
 
-/// Does a node's part, for as long as the node runs.
+/// Keeps the node's actors and standby up to date with the coordinators, until the node stops.
 pub(crate) async fn watch_coordinators<P: Operate>(node: Arc<Context<P>>) {
     let mut tick = interval(ROUND);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -1,4 +1,4 @@
-//! What a node's greeting says beside its settings, and what it makes of the levels in others'.
+//! Updates the greeting that a node sends its peers, and follows the feature levels in theirs.
 
 use super::links::greeting;
 use super::{Context, Operate};
@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// How often the levels of the other nodes are looked at.
-const LOOK: Duration = Duration::from_secs(1);
+/// The interval between checks of the peers' feature levels.
+const INTERVAL: Duration = Duration::from_secs(1);
 
-/// What a greeting has beside the settings of a node whose disk is nearly full.
+/// The entry that a node adds to its greeting while its disk is nearly full.
 pub(super) const DISK: (&str, &str) = ("disk", "nearly full");
 
 /// The part of a greeting that changes.
@@ -42,10 +42,10 @@ impl<P: Operate> Context<P> {
 /// Raises the node's feature level when it may. Ends only if the cluster uses one that this release
 /// does not support.
 pub(crate) async fn watch_levels<P: Operate>(node: Arc<Context<P>>) -> DiskError {
-    let mut look = interval(LOOK);
-    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut timer = interval(INTERVAL);
+    timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        look.tick().await;
+        timer.tick().await;
         let Some(transport) = node.transport.get() else { continue };
         let (greetings, silent) = (transport.greetings(), transport.silent());
         let others: Vec<_> = node.with_roster(|cluster| {

@@ -1,10 +1,8 @@
-//! What one node has of its cluster's keys, for a cluster that is lost: read from the node's disk,
-//! while the node does not run.
+//! Reads the keys on a stopped node's disk, for a cluster that is lost.
 //!
-//! No cluster file is asked for, since the stores say whose they are: the file may be lost with the
-//! other machines, or may have been changed in the hope of a way out. Of the node's stores only the
-//! replica's is opened, with its lock, and what the journal has beyond it is read into memory. So
-//! the node can start again as if nothing had been looked at, and a disk that is full can be read.
+//! The stores name their cluster, so no cluster file is needed: it may be lost or edited. Only the
+//! replica's store is opened and locked, and the journal is replayed in memory. So nothing changes
+//! on disk, and a full disk can be read.
 
 use super::{DiskOf, JOURNAL, StoresError};
 use crate::config;
@@ -24,11 +22,11 @@ use std::ops::Bound::Unbounded;
 use std::path::Path;
 use std::time::SystemTime;
 
-/// What a node that does not run has of its cluster's keys.
+/// The data of a stopped node, and how current it is.
 pub struct Rescue {
     /// The number of its cluster.
     pub cluster: u64,
-    /// What that ran.
+    /// The cluster's protocol.
     pub protocol: config::Protocol,
     /// Where there are several chains: which one this is, and how many there are.
     pub chain: Option<(u32, u32)>,
@@ -36,11 +34,11 @@ pub struct Rescue {
     pub epoch: u64,
     /// Whether it is a member in that view.
     pub is_member: bool,
-    /// Whether it has what a member has. Others may have been sending it that.
+    /// Whether its data is complete, with no state transfer in progress.
     pub is_whole: bool,
-    /// Of a chain: how far its history goes here.
+    /// The extent of the replica's log; `None` for a ring.
     pub history: Option<History>,
-    /// When the node last wrote anything, if its files are to be believed.
+    /// The last modification time of the node's journal.
     pub written: Option<SystemTime>,
     /// The keys, each with its value.
     pub pairs: Box<dyn Iterator<Item = (Vec<u8>, Vec<u8>)>>,
@@ -51,7 +49,7 @@ pub struct Rescue {
 pub struct History {
     /// The index of the last entry.
     pub last: u64,
-    /// How many entries up to there are not known to be committed: some may never have been
+    /// The number of final entries that are not known to be committed, and may never have been
     /// acknowledged.
     pub unsure: u64,
 }
@@ -74,7 +72,7 @@ struct Found<P: Protocol> {
 }
 
 impl Rescue {
-    /// Opens what is in the directory of a node.
+    /// Opens the replica's store in a node's directory.
     ///
     /// # Errors
     /// When it is no such directory, when the node runs, or when its replica's store or its journal
@@ -105,9 +103,9 @@ impl Rescue {
         Ok(Rescue { pairs: Box::new(pairs.map(bytes)), ..rescue })
     }
 
-    /// Opens the same, and calls `emit` for each of the Redis commands that recreate all of its
-    /// keys: with the database, the key, and the command's words. A key's commands are consecutive,
-    /// and the last is `PEXPIREAT` if it has a deadline. No [`pairs`](Self::pairs) are left then.
+    /// Opens a node's directory, and calls `emit` for each of the Redis commands that recreate its
+    /// keys: with the database, the key, and the arguments. A key's commands are consecutive, and
+    /// the last is `PEXPIREAT` if it has a deadline. The result has no [`pairs`](Self::pairs).
     ///
     /// # Errors
     /// A [`StoresError`] when the directory cannot be opened, `InvalidData` when a key cannot be
@@ -133,12 +131,12 @@ impl Rescue {
     }
 
     pub(super) fn look(dir: &Path) -> Result<(Self, Keys), StoresError> {
-        // Only a ring's nodes have members, and nearly all of them do.
+        // Only a ring's nodes have a store for the failure detector, and nearly all of them do.
         if dir.join(Role::Member.name()).exists() {
             return of_ring(dir);
         }
         match of_chain(dir) {
-            // What makes no sense as a chain's may be a ring's.
+            // A store that cannot be decoded as a chain's may be a ring's.
             Err(error @ StoresError::Disk(DiskError::Damaged { .. })) => {
                 of_ring(dir).map_err(|_| error)
             }
@@ -189,14 +187,14 @@ fn bytes((key, value): (kv::Key, kv::Value)) -> (Vec<u8>, Vec<u8>) {
 
 /// Opens the replica's store in the directory of a node, as one of this protocol.
 fn find<P: Protocol>(dir: &Path) -> Result<Found<P>, StoresError> {
-    let (place, journal) = (dir.join(Role::Replica.name()), dir.join(JOURNAL));
+    let (path, journal) = (dir.join(Role::Replica.name()), dir.join(JOURNAL));
     let none = || StoresError::NoNode { dir: dir.to_path_buf() };
-    let (cluster, kind) = whose(&place).map_err(|error| match error {
+    let (cluster, kind) = whose(&path).map_err(|error| match error {
         DiskError::Missing { .. } => none(),
         error => error.into(),
     })?;
     let (id, chain) = read_kind(&kind).ok_or_else(none)?;
-    let disk = DiskOf::<P>::open(&place, cluster, &kind, LmdbOptions::default())?;
+    let disk = DiskOf::<P>::open(&path, cluster, &kind, LmdbOptions::default())?;
     let store = Journal::look(&journal, &disk)?;
     Ok(Found { store, cluster, id, chain, written: last_written(&journal) })
 }

@@ -27,7 +27,7 @@ pub fn verify(dir: &Path) -> io::Result<(Rescue, u64)> {
     }));
     let mut rescue =
         read.map_err(|_| io::Error::other("a row of the replica cannot be read"))??;
-    // Its keys keep the replica's store open.
+    // The iterator would keep the replica's store open.
     rescue.pairs = Box::new(std::iter::empty());
     match rescue.protocol {
         config::Protocol::Chain => verify_others::<ChainProtocol>(dir, rescue.cluster),
@@ -40,16 +40,16 @@ pub fn verify(dir: &Path) -> io::Result<(Rescue, u64)> {
 /// Verifies the stores beside the replica's, and that none is missing.
 fn verify_others<P: Protocol>(dir: &Path, cluster: u64) -> Result<(), StoresError> {
     let journal = dir.join(JOURNAL);
-    // A node that has never run has none.
+    // A node that has never run has no journal.
     let mut missing = if journal.exists() { DisksOf::<P>::stores(&journal)? } else { Vec::new() };
     let unreadable = |source| DiskError::Io { what: "list", path: dir.into(), source };
     for entry in fs::read_dir(dir).map_err(unreadable)? {
-        let place = entry.map_err(unreadable)?.path();
-        if place.join(DATA).exists() {
-            let is_verified = place.ends_with(Role::Replica.name());
+        let path = entry.map_err(unreadable)?.path();
+        if path.join(DATA).exists() {
+            let is_verified = path.ends_with(Role::Replica.name());
             let check = if is_verified { Check::Identity } else { Check::Rows };
             let options = LmdbOptions { check, ..LmdbOptions::default() };
-            let disk = DiskOf::<P>::open(&place, cluster, &whose(&place)?.1, options)?;
+            let disk = DiskOf::<P>::open(&path, cluster, &whose(&path)?.1, options)?;
             if !is_verified {
                 DisksOf::<P>::look(&journal, &disk)?;
             }
@@ -68,10 +68,10 @@ fn verify_others<P: Protocol>(dir: &Path, cluster: u64) -> Result<(), StoresErro
 /// When the node runs, its replica's store is damaged, or the disk lacks space for a copy of the
 /// rows. The store is as it was then.
 pub fn compact(dir: &Path) -> Result<(u64, u64), StoresError> {
-    let (place, options) = (dir.join(Role::Replica.name()), options(Role::Replica));
+    let (path, options) = (dir.join(Role::Replica.name()), options(Role::Replica));
     let protocol = Rescue::look(dir)?.0.protocol;
     Ok(match protocol {
-        config::Protocol::Chain => DiskOf::<ChainProtocol>::compact(&place, options)?,
-        config::Protocol::Ring => DiskOf::<RingProtocol>::compact(&place, options)?,
+        config::Protocol::Chain => DiskOf::<ChainProtocol>::compact(&path, options)?,
+        config::Protocol::Ring => DiskOf::<RingProtocol>::compact(&path, options)?,
     })
 }

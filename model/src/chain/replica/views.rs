@@ -1,4 +1,4 @@
-//! What a replica has to do with views: it installs them, and asks for leases.
+//! How a replica installs views and renews its lease.
 //!
 //! A view takes effect at each replica when that replica installs it, and no message of another
 //! epoch is taken. What a new view asks of a replica is little, because entries apply only when
@@ -38,13 +38,13 @@ use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 use std::ops::Bound;
 
-/// How many bits of an index count the entries of one history; the epoch in which it began is above
-/// them.
+/// The low bits of a log index, which count entries. The high bits hold the epoch of the last
+/// re-bootstrap.
 const INDEX_BITS: u32 = 40;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// An operator wants the chain to begin anew from what is here: it tells the coordinators, if
-    /// that is a whole prefix of a history, and if it knows the view that the operator saw.
+    /// Passes an operator's request to re-bootstrap from this replica on to the coordinators, if
+    /// its data is complete and it knows the view that the operator saw.
     pub(super) fn on_rebootstrap(
         &self,
         id: Id,
@@ -59,9 +59,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out.broadcast(&state.view.coordinators, &Message::Rebootstrap { epoch }.encode());
     }
 
-    /// A chain that is begun anew counts its entries from far beyond those of the history that was
-    /// lost. So a member that returns from the lost history names an entry that this one never had,
-    /// and learns everything.
+    /// Moves the log index of a re-bootstrapped chain far beyond the lost history. A member that
+    /// returns from that history then names an unknown entry, and does a full resync.
     fn begin_history(&self, id: Id, state: &mut ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
         if !state.view.is_begun_anew() || state.view.chain != [id] {
             return;
@@ -69,7 +68,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if !state.window.is_empty() {
             self.commit_log(id, state, u64::MAX, out);
         }
-        let (lowest, highest) = (Key::Log(0), Key::Log(u64::MAX)); // what is retained is bounded
+        let (lowest, highest) = (Key::Log(0), Key::Log(u64::MAX)); // the retained log is bounded
         let log = (Bound::Included(&lowest), Bound::Included(&highest));
         for (key, _) in state.store.scan(log.0, log.1, usize::MAX) {
             state.store.delete(&key);
@@ -79,7 +78,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         (state.retained, state.held) = (state.committed + 1, RetainedLog::default());
     }
 
-    /// A newer view is decided (OSDI '04, section 3.1).
+    /// Installs a newer view (OSDI '04, section 3.1).
     pub(super) fn on_install(
         &self,
         id: Id,
@@ -108,7 +107,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         state.store.put(Key::View, Row::View(view.clone()));
         state.view = view;
-        (state.early, state.resent, state.unheard) = (0, 0, 0); // they were about another neighbour
+        (state.early, state.resent, state.unheard) = (0, 0, 0); // the successor may be new
         out.cancel_timer(Timer::Resend);
         if !goes_on {
             self.end_transfer(state);
@@ -133,12 +132,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                 _ => {
                     out.cancel_timer(Timer::Learn);
                     out.save(state.store.clone());
-                    self.heartbeat(id, state, out); // it would like to join
+                    self.heartbeat(id, state, out); // asks to join
                 }
             };
         }
         if matches!(state.transfer, Some(Transfer::Learning { .. })) {
-            state.transfer = None; // it is appended
+            state.transfer = None; // the learner has become a member
             state.store.delete(&Key::Transfer);
             out.cancel_timer(Timer::Learn);
         }
@@ -149,7 +148,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Another one may be its neighbour now: what is in the log is sent again, and asked about.
+    /// Sends the uncommitted log again, since the successor may have changed.
     pub(super) fn resend_log(
         &self,
         id: Id,
@@ -165,8 +164,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out.set_timer(Timer::Resend, self.timeouts.resend.clone());
     }
 
-    /// It is not the tail of this learner any more: nothing is retained, and nothing was handed
-    /// over.
+    /// Ends the state transfer to a former learner: undoes the handover, and trims the retained
+    /// log.
     fn end_transfer(&self, state: &mut ReplicaState<S>) {
         if state.transfer == Some(Transfer::HandedOver) && self.keeps(Mechanism::HandoverEnds) {
             state.transfer = None;
@@ -175,8 +174,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         state.trim(state.committed, self.retain_bytes, self.part_rows);
     }
 
-    /// Removes a part of what is not needed any more: entries retained for a learner that is gone,
-    /// beyond what is kept for members that return; tombstones of its own scan.
+    /// Deletes a bounded number of obsolete rows: log entries beyond `retain-bytes` that a former
+    /// learner needed, and tombstones of this replica's own state transfer.
     fn sweep(&self, id: Id, state: &mut ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
         let retains = !self.has_learner(id, state)
             && state.retained <= state.committed
@@ -189,8 +188,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Says that this replica lives. A member asks for a lease, whose time begins now; a
-    /// replica in no view asks for the newest, and to join.
+    /// Sends a heartbeat. A member asks for a lease, which is timed from now. A replica outside the
+    /// view asks for the newest view, and to join.
     pub(super) fn heartbeat(
         &self,
         id: Id,
@@ -232,7 +231,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out.broadcast(&coordinators, &heartbeat);
     }
 
-    /// A coordinator grants its part of a lease, for a heartbeat of this start and no other.
+    /// Counts a coordinator's grant towards a lease, if it answers a heartbeat sent since the last
+    /// restart.
     pub(super) fn on_lease(
         &self,
         state: &mut Cow<'_, ReplicaState<S>>,
@@ -260,9 +260,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         state.view.coordinators.is_empty() || state.lease.is_live()
     }
 
-    /// Whether this replica may say what became of updates. An only member asks no other replica,
-    /// so without this check it would go on in a history that has been given up. (Its silence is
-    /// the same as lost messages.)
+    /// Returns whether this replica may acknowledge writes. A sole member needs a lease, or it
+    /// could go on after the chain was re-bootstrapped elsewhere. A withheld reply is like a lost
+    /// message.
     pub(super) fn may_acknowledge(&self, id: Id, state: &ReplicaState<S>) -> bool {
         !self.alone_with_lease
             || !self.keeps(Mechanism::AloneWithLease)

@@ -1,8 +1,8 @@
 //! How a newcomer gets what it lacks: fetch, then vote.
 //!
 //! 1. A joint view gives a node spans of the ring. It takes some at a time. It begins each by
-//!    forgetting what it held there, durably, unless it is one of the span's old replicas. (All at
-//!    once would be a step as long as there is data.)
+//!    forgetting what it held there, durably, unless it is one of the span's old replicas or has
+//!    fetched those rows in the same move (`fetch/plan.rs`). All spans at once would be slow.
 //! 2. It asks the old replicas, part after part. A replica that answers has installed the joint
 //!    view, and takes part in nothing of an older epoch any more.
 //! 3. Of each key it keeps the content with the highest accepted ballot, and of the floors the
@@ -48,10 +48,10 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-/// How many registers a message carries at the most.
+/// The maximum number of registers in one message.
 pub(super) const PART_ROWS: usize = 1024;
 
-/// How many bytes of keys and values that is at the most, beyond the first register's.
+/// A message takes no further register once its keys and values exceed this many bytes.
 pub(super) const PART_BYTES: usize = 256 << 10;
 
 /// How many registers are read at a time, so that large values do not fill the memory.
@@ -93,7 +93,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         !spans.is_empty()
     }
 
-    /// Asks for what is still missing; or, if nothing is, reports.
+    /// Requests the next rows of the active transfers, or reports that none is left.
     pub(super) fn fetch_on(&self, id: Id, state: &NodeState<S>, out: &mut Out<RingActor<S, M>>) {
         if state.transfers.is_empty() {
             return self.report(state, out);
@@ -104,8 +104,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// Begins with the first of the spans that are left: what was there before is forgotten. A span
-    /// whose old replicas were all given up has nothing to fetch, and ends there.
+    /// Starts the next transfers, and deletes the stale rows in their spans. A transfer without
+    /// sources ends at once.
     fn begin(&self, id: Id, state: &mut NodeState<S>) {
         loop {
             let mut first = state.transfers.iter().take(self.spans);
@@ -121,7 +121,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// Asks every old replica of a span that has not given everything for more.
+    /// Requests more rows of a span from each source that has not sent all.
     fn fetch_span(
         &self,
         id: Id,
@@ -140,8 +140,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// A newcomer wants what this old replica has. By answering in this epoch it has left the one
-    /// before.
+    /// Sends a newcomer the next rows of a span. The answer also shows that this node has left the
+    /// previous epoch.
     pub(super) fn on_fetch(
         &self,
         id: Id,
@@ -162,7 +162,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         out.send(src, Msg::Rows(Rows { epoch, span, after, rows, more, floors }));
     }
 
-    /// An old replica gives what it has: merge it.
+    /// Merges a source's rows, saves the progress, and requests more.
     pub(super) fn on_rows(
         &self,
         id: Id,
@@ -238,8 +238,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 }
 
 impl<S: Store<Key, Row>> NodeState<S> {
-    /// The registers of a span after a place, as many as a message carries, of so many at the most,
-    /// and whether there are more.
+    /// Returns up to `max` registers of a span after a cursor, and whether there are more.
     fn part(&self, span: Span, after: Option<(u64, kv::Key)>, max: usize) -> (Vec<Copied>, bool) {
         let last = Key::Register(span.upto, kv::Key::from(vec![0xff; MAX_KEY_BYTES]));
         let first = Key::Register(span.from, kv::Key::from(""));
@@ -299,9 +298,8 @@ impl<S: Store<Key, Row>> NodeState<S> {
         self.transfers.get(&span.upto).is_none_or(|transfer| transfer.begun)
     }
 
-    /// Merges a part of what one old replica has, from `after` up to `last`: of each key the
-    /// content with the highest ballot. It is a vote only if every answer so far shows this ballot,
-    /// voted.
+    /// Merges one source's rows, from `after` up to `last`. Each key keeps the content with the
+    /// highest ballot, which counts as a vote only if every source so far has voted for it.
     fn merge(
         &mut self,
         span: Span,

@@ -1,4 +1,4 @@
-//! Chains with more slow disks and more crashes than the reductions leave to most models.
+//! Models of the chain with several slow disks or several crashes.
 
 use crate::chain::{Client, Mortal, Reached, Setup};
 use crate::checker::entry::Entry;
