@@ -25,7 +25,7 @@ use super::updates::reset_silence;
 use super::{Cursor, Replica, ReplicaState};
 use crate::chain::msg::{Ack, Caught};
 use crate::chain::{ChainActor, Key, Msg, Progress, Row, Term, Timer};
-use crate::mechanism::{Keeps, Mechanisms, Rule};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
@@ -37,7 +37,9 @@ const MAX_HEAD_QUERIES: u32 = 2;
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Whether `min-copies` keeps every member in the chain.
     fn has_none_to_spare(&self, state: &ReplicaState<S>) -> bool {
+        // A final term has to be finished, even if the setting was lowered since it began.
         self.copies > 1 && state.view.chain.len() <= state.view.enough(self.copies)
+            || state.is_in_final_term()
     }
 
     /// Whether this tail is in doubt, and waits for its head no longer.
@@ -60,7 +62,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out: &mut Out<ChainActor<S, M>>,
     ) -> bool {
         if !self.has_none_to_spare(state) {
-            return true;
+            // The tail may have handed over in doubt under a higher `min-copies`.
+            return upto >= state.doubt || !self.keeps(Mechanism::DoubtEndsFirst);
         }
         let (epoch, last) = (state.view.epoch, state.last());
         if upto < state.committed {

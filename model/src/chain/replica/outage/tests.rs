@@ -144,3 +144,37 @@ fn a_member_that_waits_for_its_successor_is_not_soothed_by_the_tail() {
     head.hears(TAIL, ack(0));
     assert_eq!(head.knows().unheard, 1);
 }
+
+/// The tail has acknowledged entry 2, and has forgotten that commit in a crash. It hands over in
+/// doubt, its updates to the learner are lost, and it restarts with a lower `min-copies`.
+#[test]
+fn lowering_min_copies_during_a_handover_allows_no_stale_read() {
+    let (mut tail, mut learner) = (tail(2, two(), 2), learner(1, Cursor::Done));
+    assert!(!is_ready(&mut tail, 1));
+    tail.actor = ChainActor::Replica(retaining(8).copies(1));
+    tail.restart();
+    let ready = (COORDINATOR, report(Report::Ready { since: 5 }));
+    let becomes_ready = (0..5).any(|_| {
+        let reports = learner.fires(Timer::Learn).into_iter().filter(|(dst, _)| *dst == TAIL);
+        let sent: Vec<_> = reports.flat_map(|(_, msg)| tail.hears(LEARNER, msg)).collect();
+        for (_, msg) in sent.iter().filter(|(dst, _)| *dst == LEARNER) {
+            learner.hears(TAIL, msg.clone());
+        }
+        tail.fires(Timer::Resend);
+        sent.contains(&ready)
+    });
+    assert!(becomes_ready);
+    learner.installs(view(6, &[0, TAIL, LEARNER], None));
+    learner.gets_grant_of(COORDINATOR);
+    let read = request(crate::chain::Entry { op: crate::kv::Op::Get, ..entry(9) });
+    let sent = learner.hears(GATEWAY, read);
+    assert!(!sent.iter().any(|(_, msg)| matches!(msg, Msg::Reply(_))), "{sent:?}");
+    assert_eq!(learner.knows().doubt, 3);
+}
+
+#[test]
+fn a_learner_needs_the_log_in_doubt_also_if_the_chain_has_a_member_to_spare() {
+    let rows = history(1, 1..=3).into_iter().chain([HANDED_OVER]);
+    let mut tail = started(retaining(8).copies(1), TAIL, two(), rows);
+    assert_eq!([1, 2, 3, 4].map(|upto| is_ready(&mut tail, upto)), [false, false, true, true]);
+}
