@@ -285,7 +285,7 @@ impl Nemesis {
             return;
         }
         let victim = dice.pick(&nodes.cluster.nodes).id;
-        let (min, max) = *dice.pick(&CLOCK_ERRORS);
+        let (min, max) = dice.pick(&CLOCK_ERRORS);
         let millis = dice.within(min..max) as i64 * dice.pick(&[1, -1]);
         self.complaints.extend(nodes.shift_clock(victim, millis).err());
         let what = format!("the clock of {victim} jumps by {:+} s", millis as f64 / 1000.0);
