@@ -25,6 +25,7 @@ pub fn run(args: &ForgetArgs) -> Result<ExitCode, String> {
     let base = base_of(&file);
     let change = Change::begin(&file)?;
     if change.has_removed(id) {
+        change.known.relay(&change.known.members); // the earlier run may have told only one node
         say!("node {id} was removed already, and is not in {}.", file.display());
         return Ok(ExitCode::SUCCESS);
     }

@@ -96,7 +96,12 @@ impl Known {
                 return Err(format!("node {id} does not take the change: {why}"));
             }
         }
-        Ok(self.answering.iter().filter(|(_, node)| node.relay(members).is_ok()).count())
+        Ok(self.relay(members))
+    }
+
+    /// Passes on members that one node has taken. Returns how many nodes have them now.
+    pub fn relay(&self, members: &Members) -> usize {
+        self.answering.iter().filter(|(_, node)| node.relay(members).is_ok()).count()
     }
 }
 

@@ -56,6 +56,7 @@ pub struct Added {
 
 impl Added {
     /// Finds a node that this command has added earlier, and that has not been started yet.
+    /// Tells the nodes that the earlier run did not reach.
     pub fn earlier(
         file: &Path,
         change: &Change<'_>,
@@ -70,7 +71,7 @@ impl Added {
                 && directories::creator(cluster, &dir).is_some_and(|it| it == command)
                 && is_wanted(node)
         })?;
-        let told = change.known.answering.len();
+        let told = change.known.relay(&change.known.members);
         Some(Added { cluster: cluster.clone(), node: node.clone(), told })
     }
 }
