@@ -259,7 +259,10 @@ impl Nodes {
     /// `returns`.
     pub fn replace(&mut self, id: u32, returns: bool) -> Result<u32, String> {
         let lost = self.cluster.node(id).map_err(|error| error.to_string())?.clone();
-        if !returns {
+        if returns {
+            // The links carry no requests for the list of nodes, so it gets the real addresses.
+            write(&self.processes.own_file(id), &self.cluster.to_text())?;
+        } else {
             let removed = std::fs::remove_dir_all(lost.directory(&self.dir));
             removed.map_err(|error| format!("cannot remove the data of node {id}: {error}"))?;
         }
