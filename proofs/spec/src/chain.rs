@@ -8,6 +8,9 @@
 //! *term*. Only a different entry of a newer term replaces an entry. A node joins as a *learner*:
 //! it copies the tail's rows, and commits in its place once the tail has *handed over*.
 //!
+//! A write is acknowledged only after some replica has applied it. Any member with a lease answers
+//! a read from its applied data, unless a pending entry writes the key: see [`State::may_read`].
+//!
 //! This assumes the claims of the [coordinators](crate::coordinators). Rows and clients are left
 //! out. [`logic`](crate::logic) explains the notation.
 
@@ -81,8 +84,6 @@ pub struct State {
     pub learner: Given<Map<(Epoch, Node), bool>>,
     /// The transfer that each view belongs to.
     pub transfer: Given<Map<Epoch, Transfer>>,
-    /// Whether the view cannot lose a member, not even a dead head.
-    pub at_min_copies: Given<Map<Epoch, bool>>,
     /// The epoch of each term.
     pub epoch_of: Given<Map<Term, Epoch>>,
     /// The terms that a tail begins in place of a dead head.
@@ -125,7 +126,7 @@ pub struct State {
     pub update: Sent<Map<(Term, Index, Entry), bool>>,
     /// The terms whose updates the tail passes on to the learner.
     pub forwarded: Sent<Map<Term, bool>>,
-    /// `Durable` from a node to itself, which arrives after its sync.
+    /// `Synced`, from a node to itself, which arrives after its sync.
     pub synced: Sent<Map<(Term, Node), Index>>,
     /// `Durable` from another node, by receiver.
     pub durable: Sent<Map<(Term, Node), Index>>,
@@ -154,6 +155,7 @@ pub struct State {
     disk_depends: Ghost<Map<Node, bool>>,
     update_depends: Ghost<Map<Term, bool>>,
     applied_depends: Ghost<bool>,
+    // Only `proof.rs` uses the auxiliary fields.
     passed: Auxiliary<Map<(Term, Node), bool>>,
     won: Auxiliary<Map<(Term, Node), bool>>,
     first: Auxiliary<Term>,
@@ -262,6 +264,7 @@ impl State {
 impl State {
     /// Crashes and starts from the disk. A head needs a new term, since it may have forgotten
     /// updates that it sent. A tail may have forgotten commits, so its whole log is in doubt.
+    /// The first head also gets its term by this step.
     pub fn restart(&mut self, node: Node, term: Term) -> Step {
         let is_head = self.is_head(self.epoch[node], node);
         self.need("own term", implies(is_head, self.is_head_term(self.epoch[node], term)))?;
@@ -373,16 +376,12 @@ impl State {
         Ok(())
     }
 
-    /// Stops the tail's commits. It has to know, even after a crash, how much the learner needs.
-    /// So it syncs, and ends its doubt first, unless it might wait for a dead head for ever.
+    /// Stops the tail's commits. It syncs, so that it stays stopped after a crash.
     pub fn hand_over(&mut self, node: Node) -> Step {
         let epoch = self.epoch[node];
         self.need("tail hands over", self.is_tail(epoch, node))?;
-        self.need("doubt ends first", self.is_sure(node) || self.at_min_copies[epoch])?;
         self.handed_over[node] = true;
-        if self.has_rule("handover is a barrier") {
-            self.flush(node);
-        }
+        self.flush(node);
         Ok(())
     }
 
@@ -406,7 +405,7 @@ impl State {
         self.need("ready after handover", self.handed_over[node])?;
         self.need("learner has reported", self.reported[transfer])?;
         self.need("learner has caught up", self.committed[node] <= self.caught[transfer])?;
-        self.need("learner has the log", implies(self.at_min_copies[self.epoch[node]], has_log))?;
+        self.need("learner has the log", has_log)?;
         self.ready[transfer] = true;
         Ok(())
     }
@@ -522,15 +521,13 @@ impl State {
         })
     }
 
-    /// A transfer keeps its tail and its learner, and `min-copies` is not lowered during it.
+    /// A transfer keeps its tail and its learner.
     pub fn transfers(&self) -> bool {
         self.all(|old: Epoch, new: Epoch, node: Node| {
             let same_tail = self.is_tail(old, node) == self.is_tail(new, node);
-            let same_minimum = implies(self.at_min_copies[old], self.at_min_copies[new]);
             let continues = self.transfer[old] == self.transfer[new]
                 && self.rule("one tail a transfer", same_tail)
-                && self.learner[(old, node)] == self.learner[(new, node)]
-                && self.rule("min-copies stays", same_minimum);
+                && self.learner[(old, node)] == self.learner[(new, node)];
             implies(old <= new, self.transfer[old] < self.transfer[new] || continues)
         })
     }

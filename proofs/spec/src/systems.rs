@@ -38,7 +38,6 @@ pub fn chain(description: &str) -> Snapshot {
         }
         state.end[epoch] = Position(members.len() as u8 - 1);
         state.transfer[epoch] = Transfer(numbers(view, "transfer").pop().unwrap_or(n));
-        state.at_min_copies[epoch] = number(view, "at-min-copies") == 1;
     }
     Snapshot::of(&proof::SCHEMA, &mut state)
 }

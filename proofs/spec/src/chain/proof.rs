@@ -315,17 +315,6 @@ impl State {
             })
     }
 
-    fn handover_without_doubt(&self, t: Term, c: Node) -> bool {
-        !self.is_open(t)
-            || self.all(|n: Node| {
-                let was_sure = self.handed_over[n] && !self.at_min_copies[self.epoch[n]];
-                implies(
-                    was_sure && self.can_win_before(c, t, self.transfer_of(n)),
-                    self.watched <= self.disk_committed[n],
-                )
-            })
-    }
-
     fn forwarded_later(&self) -> bool {
         self.all(|c: Node, t: Term, u: Term| {
             implies(
@@ -505,16 +494,11 @@ const HINTS: &[schema::Hint] = &[
         "tail_knows_or_doubts",
         "tail_knows_or_doubts(t,n|node) tail_passes_after_handover",
     ),
-    ("hand_over", "handover_without_doubt", "transfers tail_knows_or_doubts(t,c)"),
     ("send_rows", "forwarded_later", "winners synced_in_term"),
     ("take_update", "learner_agrees", "forwarded_later"),
     ("install", "learner_agrees", "learner_has_begun"),
     ("send_caught", "learner_agrees", "transfers"),
-    (
-        "send_ready",
-        "ready_has_caught_up",
-        "transfers tail_knows_or_doubts(t,c) handover_without_doubt(t,c)",
-    ),
+    ("send_ready", "ready_has_caught_up", "transfers tail_knows_or_doubts(t,c)"),
     ("*", "later_terms_repeat", "one_entry_a_term"),
     ("claim", "executed_on_its_prefix", "commits_keep_prefix"),
     ("*", "updates_keep_prefix commits_keep_prefix", "logs_keep_prefix"),
