@@ -33,7 +33,10 @@ pub fn nearly_full(nodes: &BTreeSet<u32>) -> String {
         several => format!("the disks of nodes {} are", several.join(", ")),
     };
     let enough = ENOUGH_ROOM >> 20;
-    format!("{which} nearly full: free some space there ({enough} MiB are enough), or delete keys")
+    format!(
+        "{which} nearly full: free some space there ({enough} MiB are enough), or delete keys; \
+         if that frees too little, stop the node and run `compact`"
+    )
 }
 
 /// What one node says of its actors.

@@ -370,7 +370,8 @@ chain 1, epoch 7: 2 members
         let report = Report::of(&cluster(), &[Ok(first), gone(), gone(), gone(), gone()]);
         let why = report.verdict(&cluster(), &Absences::default()).why;
         let expected = "; writes other than deletes are refused while the disks of nodes 2, 3 are \
-                        nearly full: free some space there (288 MiB are enough), or delete keys";
+                        nearly full: free some space there (288 MiB are enough), or delete keys; \
+                        if that frees too little, stop the node and run `compact`";
         assert!(why.ends_with(expected), "{why}");
     }
 
