@@ -48,10 +48,9 @@ impl Display for Setup {
         if self.decoded().has_standby {
             f.write_str(", coordinators replaced by a standby")?;
         }
-        if self.decoded().removes_during_move {
-            f.write_str(", force-removed after a fetch")?;
-        } else if self.reform {
-            f.write_str(", reformed at any time")?;
+        if self.reform {
+            let is_late = self.decoded().removes_during_move;
+            write!(f, ", reformed {}", if is_late { "after a fetch" } else { "at any time" })?;
         }
         for client in &self.clients {
             let ops: Vec<_> = client.ops.iter().map(|(key, op)| spell(key, op)).collect();
