@@ -278,6 +278,8 @@ fn an_incomplete_restore_into_a_cluster_can_be_run_again() {
     let restore = || run(&["restore", backup.to_str().unwrap(), "--into", into.to_str().unwrap()]);
     permit(""); // the last step needs `admin`
     assert!(String::from_utf8_lossy(&restore().stderr).contains("run this command again"));
+    let markers: Vec<String> = answer(|| cluster.connect(0).keys("chainring:restoring:*"));
+    assert!(answer::<i64>(|| cluster.connect(0).ttl(&markers[0])) > 0);
     permit(", 'admin'");
     assert!(restore().status.success());
     assert_eq!(answer::<Vec<String>>(|| cluster.connect(0).keys("*")), ["list"]);

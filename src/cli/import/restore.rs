@@ -122,38 +122,38 @@ impl Source {
     fn fill(&mut self, cluster: &Cluster, stays: bool) -> Result<(), String> {
         let mut connection = way::connect_to_any(cluster, PATIENCE)?;
         let databases = (0..DATABASES).collect();
-        if !self.ask_marker(cluster, "EXISTS", None)?
-            && has_keys(&mut connection, &databases).map_err(|error| explain(&error))?
-        {
+        if self.ask_marker(cluster, "EXISTS", &[])? {
+            say!("Continuing an incomplete restore: the backup's keys are written again.");
+        } else if has_keys(&mut connection, &databases).map_err(|error| explain(&error))? {
             return Err(nothing(
                 "the cluster has keys, so it is not a new one. To discard them, run FLUSHALL as a \
                  user with the permissions `admin` and `write`, and restore again"
                     .to_string(),
             ));
         }
-        self.ask_marker(cluster, "SET", Some("incomplete"))?;
+        // The marker expires, since a cluster that lacks only a few keys may be put to use.
+        self.ask_marker(cluster, "SET", &["incomplete", "EX", "3600"])?;
         let mut writes = Writes::new(cluster.clone(), connection);
         let written = write(&mut self.backup, &self.contents, &mut writes);
         let written = written.and_then(|()| match writes.refused() {
             0 => self.set_notifications(cluster),
             refused => Err(count(refused, "key was", "keys were") + " refused"),
         });
-        let written = written.and_then(|()| self.ask_marker(cluster, "DEL", None).map(drop));
-        let rest = if stays { ". Remove the cause, and run this command again" } else { "" };
+        let written = written.and_then(|()| self.ask_marker(cluster, "DEL", &[]).map(drop));
+        let rest = if stays {
+            ". Keep clients away, remove the cause, and run this command again"
+        } else {
+            ""
+        };
         written.map_err(|why| format!("the restore is incomplete: {why}{rest}"))
     }
 
     /// Runs a command on the key that marks an incomplete restore of this backup, and returns
     /// whether the reply is 1. A user whose patterns exclude that key restores without it.
-    fn ask_marker(
-        &self,
-        cluster: &Cluster,
-        name: &str,
-        value: Option<&str>,
-    ) -> Result<bool, String> {
+    fn ask_marker(&self, cluster: &Cluster, name: &str, args: &[&str]) -> Result<bool, String> {
         let manifest = &self.archive.manifest;
         let key = format!("chainring:restoring:{}:{}", manifest.cluster, manifest.began);
-        let command = redis::cmd(name).arg(key).arg(value).take();
+        let command = redis::cmd(name).arg(key).arg(args).take();
         let replies = pages::all(&mut way::connect_to_any(cluster, PATIENCE)?, [command]);
         match replies.and_then(|mut replies| replies.remove(0).extract_error()) {
             Ok(reply) => Ok(reply == redis::Value::Int(1)),
