@@ -73,6 +73,12 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
         };
         say!("the coordinators of {} are {}.", cluster.name_of(chain), group.names());
         remove_members(&cluster, chain, &lost)?;
+        if cluster.protocol == Protocol::Ring
+            && let Some(advice) =
+                RingReport::of(&cluster, &status::ask_each(&cluster)?).upgrade_advice()
+        {
+            say!("warning: {advice}.");
+        }
         say!(
             "{} serves again. Run `{me} replace` for each lost node, and then `{me} coordinators \
              --count {before}`.",

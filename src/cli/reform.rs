@@ -130,6 +130,9 @@ pub fn run(args: &ReformArgs) -> Result<ExitCode, String> {
         std::thread::sleep(AGAIN);
         let now = look(&args.cluster, &cluster)?;
         if now.epoch > before.epoch {
+            if let Some(advice) = now.upgrade_advice() {
+                say!("warning: {advice}.");
+            }
             return given_up(&now, &replicas);
         }
     }

@@ -186,6 +186,17 @@ impl RingReport {
         }
     }
 
+    /// Returns advice if a forced removal is unfinished while nodes run different versions.
+    pub fn upgrade_advice(&self) -> Option<&'static str> {
+        let mut versions = self.nodes.iter().filter_map(|node| node.version.as_ref());
+        let first = versions.next()?;
+        let is_mixed = versions.any(|version| version != first);
+        (is_mixed && self.nodes.iter().any(NodeOfRing::is_given_up)).then_some(
+            "ranges that lost their majority may not serve until all nodes run the same version: \
+             finish the upgrade",
+        )
+    }
+
     /// A few of the ranges that have no majority.
     pub fn names_of_lost(&self) -> String {
         /// So many are named in words; data has more.
@@ -646,6 +657,14 @@ ring, epoch 7 (joint): 2 members, 3 replicas per key, 257 ranges
         let report =
             RingReport::of(&cluster, &[no_answer(), status(2, &[1, 3], "wait"), isolated()]);
         assert_eq!((report.without_majority, report.suspects()), (192, vec![3]));
+
+        let mut report = report;
+        report.nodes[0].version = Some("0.0.1".to_string());
+        assert_eq!(report.upgrade_advice(), None);
+        report.nodes[2].role = Role::GivenUp;
+        assert!(report.upgrade_advice().is_some());
+        report.nodes[0].version = None;
+        assert_eq!(report.upgrade_advice(), None);
         assert_eq!(report.lost_ranges[0].gone, [3]);
     }
 

@@ -384,6 +384,7 @@ impl RingReport {
         notes.extend(note(&waiting, "is waiting to join", "are waiting to join"));
         if !self.stable {
             notes.push(count(self.ranges_left, "range is", "ranges are") + " still to be fetched");
+            notes.extend(self.upgrade_advice().map(String::from));
         }
         if self.copies_missing > 0 {
             notes.push(
