@@ -73,6 +73,12 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
         };
         say!("the coordinators of {} are {}.", cluster.name_of(chain), group.names());
         remove_members(&cluster, chain, &lost)?;
+        if cluster.protocol == Protocol::Ring
+            && let Some(advice) =
+                RingReport::of(&cluster, &status::ask_each(&cluster)?).upgrade_advice()
+        {
+            say!("warning: {advice}.");
+        }
         say!(
             "{} serves again. Run `{me} replace` for each lost node, and then `{me} coordinators \
              --count {before}`.",
@@ -83,9 +89,13 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, String> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns whether coordinators were imposed earlier, and writes wait for members that are down.
+/// Returns whether an interrupted run may have imposed the coordinators: the epoch has jumped, they
+/// all answer, and writes wait for members that are down.
+///
+/// A later outage can look the same. Then this command only does what `force-remove --all` does.
 fn is_half_recovered(group: &Group<'_>) -> bool {
     group.epoch > RECOVERY_GAP
+        && group.coordinators.iter().all(|one| group.live.contains(&one.node))
         && matches!(awaited(group.cluster, group.chain, &lost(group)), Ok(Some(_)))
 }
 

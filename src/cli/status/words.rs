@@ -3,6 +3,7 @@
 use super::report::{Chain, Coordinator, NodeOfChain, Replica, Report, Role};
 use crate::cli::common::plural::count;
 use chainring::status::Learning;
+use chainring_model::chain::encoding::REBOOTSTRAPPED;
 use std::collections::BTreeSet;
 use std::fmt::{self, Display, Formatter};
 
@@ -58,7 +59,7 @@ impl Chain {
         let Some(least) = self.min_copies else { return Ok(()) };
         write!(f, "  {}, min-copies = {least}", count(members, "copy", "copies"))?;
         match self.allowed {
-            Some(0) => f.write_str(
+            REBOOTSTRAPPED => f.write_str(
                 ": re-bootstrapped from older data by an operator, so earlier acknowledged writes \
                  may be lost",
             )?,
@@ -369,7 +370,8 @@ chain 1, epoch 7: 2 members
         let report = Report::of(&cluster(), &[Ok(first), gone(), gone(), gone(), gone()]);
         let why = report.verdict(&cluster(), &Absences::default()).why;
         let expected = "; writes other than deletes are refused while the disks of nodes 2, 3 are \
-                        nearly full: free some space there (288 MiB are enough), or delete keys";
+                        nearly full: free some space there (288 MiB are enough), or delete keys; \
+                        if that frees too little, stop the node and run `compact`";
         assert!(why.ends_with(expected), "{why}");
     }
 

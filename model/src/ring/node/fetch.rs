@@ -1,8 +1,8 @@
 //! How a newcomer gets what it lacks: fetch, then vote.
 //!
 //! 1. A joint view gives a node spans of the ring. It takes some at a time. It begins each by
-//!    forgetting what it held there, durably, unless it is one of the span's old replicas. (All at
-//!    once would be a step as long as there is data.)
+//!    forgetting what it held there, durably, unless it is one of the span's old replicas or has
+//!    fetched those rows in the same move (`fetch/plan.rs`). All spans at once would be slow.
 //! 2. It asks the old replicas, part after part. A replica that answers has installed the joint
 //!    view, and takes part in nothing of an older epoch any more.
 //! 3. Of each key it keeps the content with the highest accepted ballot, and of the floors the
@@ -31,14 +31,16 @@
 //! replicas, too. It is the view after it that does: there newcomers vote among themselves, and
 //! what they have not fetched is gone.
 
+mod plan;
+
 use super::{Node, NodeState, mutants, put};
 use crate::coordinator;
 use crate::kv;
-use crate::mechanism::{Keeps, Mechanism, Mechanisms};
+use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
 use crate::ring::msg::{Fetch, Rows};
-use crate::ring::place::{is_majority, position};
+use crate::ring::place::position;
 use crate::ring::{
-    Ballot, Copied, Key, MAX_KEY_BYTES, Msg, Register, Report, RingActor, Row, Span, Transfer,
+    Ballot, Copied, Key, MAX_KEY_BYTES, Msg, Register, Report, RingActor, Row, Span, Transfer, View,
 };
 use crate::store::Store;
 use stateright::actor::{Id, Out};
@@ -46,10 +48,10 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-/// How many registers a message carries at the most.
+/// The maximum number of registers in one message.
 pub(super) const PART_ROWS: usize = 1024;
 
-/// How many bytes of keys and values that is at the most, beyond the first register's.
+/// A message takes no further register once its keys and values exceed this many bytes.
 pub(super) const PART_BYTES: usize = 256 << 10;
 
 /// How many registers are read at a time, so that large values do not fill the memory.
@@ -61,7 +63,37 @@ pub(super) const READ: usize = 32;
 pub const SPANS: usize = 4;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
-    /// Asks for what is still missing; or, if nothing is, reports.
+    /// Replaces the transfers of the view `last` by those of the installed view. Returns whether
+    /// this node is a newcomer.
+    pub(super) fn plan_transfers(&self, id: Id, state: &mut NodeState<S>, last: &View) -> bool {
+        let mut fetched = last.fetches(id);
+        fetched.retain(|span| state.has_begun(*span) && self.keeps(Rule::FetchedKept));
+        for upto in std::mem::take(&mut state.transfers).into_keys() {
+            state.store.delete(&Key::Transfer(upto));
+        }
+        let spans = state.view.fetches(id);
+        for &span in &spans {
+            if !self.keeps(Mechanism::FetchEachView) && last.must_fetch(span.upto, id) {
+                continue;
+            }
+            let begun = Transfer { from: span.from, begun: true, ..Transfer::default() };
+            let stale = plan::subtract(span, &fetched);
+            if state.view.old_replicas(span.upto).contains(&id) {
+                // Where sets of unequal size meet, an old replica is one of its own sources.
+                let transfer = Transfer { done: BTreeSet::from([id]), ..begun };
+                self.save_progress(id, state, span.upto, transfer);
+            } else if stale != [span] && plan::continues_move(last, &state.view, span.upto) {
+                stale.into_iter().for_each(|part| state.forget(part));
+                self.save_progress(id, state, span.upto, begun);
+            } else {
+                state.put_transfer(span.upto, Transfer { begun: false, ..begun });
+            }
+        }
+        self.begin(id, state);
+        !spans.is_empty()
+    }
+
+    /// Requests the next rows of the active transfers, or reports that none is left.
     pub(super) fn fetch_on(&self, id: Id, state: &NodeState<S>, out: &mut Out<RingActor<S, M>>) {
         if state.transfers.is_empty() {
             return self.report(state, out);
@@ -72,9 +104,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// Begins with the first of the spans that are left: what was there before is forgotten. A span
-    /// whose old replicas were all given up has nothing to fetch, and ends there.
-    pub(super) fn begin(&self, id: Id, state: &mut NodeState<S>) {
+    /// Starts the next transfers, and deletes the stale rows in their spans. A transfer without
+    /// sources ends at once.
+    fn begin(&self, id: Id, state: &mut NodeState<S>) {
         loop {
             let mut first = state.transfers.iter().take(self.spans);
             let next = first.find(|(_, transfer)| !transfer.begun);
@@ -85,11 +117,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
                 state.forget(Span { from, upto });
             }
             let transfer = Transfer { from, begun: true, ..Transfer::default() };
-            state.keep_transfer(id, upto, transfer, self.fetch_quorum());
+            self.save_progress(id, state, upto, transfer);
         }
     }
 
-    /// Asks every old replica of a span that has not given everything for more.
+    /// Requests more rows of a span from each source that has not sent all.
     fn fetch_span(
         &self,
         id: Id,
@@ -100,7 +132,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     ) {
         let epoch = state.view.epoch;
         let span = Span { from: transfer.from, upto };
-        for source in state.view.old_replicas(upto) {
+        for source in plan::sources(&state.view, upto) {
             if source != id && !transfer.done.contains(&source) {
                 let after = transfer.partly.get(&source).cloned();
                 out.send(source, Msg::Fetch(Fetch { epoch, span, after }));
@@ -108,8 +140,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// A newcomer wants what this old replica has. By answering in this epoch it has left the one
-    /// before.
+    /// Sends a newcomer the next rows of a span. The answer also shows that this node has left the
+    /// previous epoch.
     pub(super) fn on_fetch(
         &self,
         id: Id,
@@ -118,15 +150,19 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         Fetch { span, after, .. }: Fetch,
         out: &mut Out<RingActor<S, M>>,
     ) {
-        if !state.view.old_replicas(span.upto).contains(&id) {
+        if !plan::sources(&state.view, span.upto).contains(&id) {
             return;
         }
-        let (rows, more) = state.part(span, after.clone(), self.part_rows);
+        let (rows, more) = if state.has_begun(span) {
+            state.part(span, after.clone(), self.part_rows)
+        } else {
+            (Vec::new(), false)
+        };
         let (floors, epoch) = (state.floors, state.view.epoch);
         out.send(src, Msg::Rows(Rows { epoch, span, after, rows, more, floors }));
     }
 
-    /// An old replica gives what it has: merge it.
+    /// Merges a source's rows, saves the progress, and requests more.
     pub(super) fn on_rows(
         &self,
         id: Id,
@@ -141,7 +177,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         if transfer.from != span.from
             || transfer.done.contains(&src)
             || transfer.partly.get(&src) != after.as_ref()
-            || !state.view.old_replicas(span.upto).contains(&src)
+            || !plan::sources(&state.view, span.upto).contains(&src)
         {
             return;
         }
@@ -163,7 +199,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
                 transfer.done.insert(src);
             }
         }
-        state.keep_transfer(id, span.upto, transfer, self.fetch_quorum());
+        self.save_progress(id, state, span.upto, transfer);
         self.begin(id, state);
         out.save(state.store.clone());
         if state.transfers.is_empty() {
@@ -184,19 +220,25 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         out.broadcast(&state.view.coordinators, &Msg::Views(report));
     }
 
-    /// How many old replicas a fetch needs: a majority, or, in a mutant, any.
-    pub(super) fn fetch_quorum(&self) -> fn(&[Id], &BTreeSet<Id>) -> bool {
-        if self.keeps(Mechanism::FetchMajority) {
-            |old, done| is_majority(old, |id| done.contains(&id))
+    /// Stores a span's progress, or removes the transfer once it is complete.
+    fn save_progress(&self, id: Id, state: &mut NodeState<S>, upto: u64, transfer: Transfer) {
+        debug_assert!(state.view.new.replicas(upto).contains(&id), "only new replicas fetch");
+        let is_complete = if self.keeps(Mechanism::FetchMajority) {
+            plan::is_complete(&state.view, upto, id, &transfer.done)
         } else {
-            |_, done| !done.is_empty()
+            !transfer.done.is_empty()
+        };
+        if is_complete {
+            state.transfers.remove(&upto);
+            state.store.delete(&Key::Transfer(upto));
+        } else {
+            state.put_transfer(upto, transfer);
         }
     }
 }
 
 impl<S: Store<Key, Row>> NodeState<S> {
-    /// The registers of a span after a place, as many as a message carries, of so many at the most,
-    /// and whether there are more.
+    /// Returns up to `max` registers of a span after a cursor, and whether there are more.
     fn part(&self, span: Span, after: Option<(u64, kv::Key)>, max: usize) -> (Vec<Copied>, bool) {
         let last = Key::Register(span.upto, kv::Key::from(vec![0xff; MAX_KEY_BYTES]));
         let first = Key::Register(span.from, kv::Key::from(""));
@@ -246,32 +288,18 @@ impl<S: Store<Key, Row>> NodeState<S> {
         }
     }
 
-    pub(super) fn put_transfer(&mut self, upto: u64, transfer: Transfer) {
+    fn put_transfer(&mut self, upto: u64, transfer: Transfer) {
         self.store.put(Key::Transfer(upto), Row::Transfer(transfer.clone()));
         self.transfers.insert(upto, transfer);
     }
 
-    /// Keeps how far a span is; forgets it when a quorum has given everything.
-    pub(super) fn keep_transfer(
-        &mut self,
-        id: Id,
-        upto: u64,
-        transfer: Transfer,
-        is_enough: fn(&[Id], &BTreeSet<Id>) -> bool,
-    ) {
-        let old = self.view.old_replicas(upto);
-        debug_assert!(self.view.new.replicas(upto).contains(&id), "only new replicas fetch");
-        if is_enough(&old, &transfer.done) {
-            self.transfers.remove(&upto);
-            self.store.delete(&Key::Transfer(upto));
-        } else {
-            self.put_transfer(upto, transfer);
-        }
+    /// Returns `false` while a span waits for its turn, and so may still hold stale rows.
+    fn has_begun(&self, span: Span) -> bool {
+        self.transfers.get(&span.upto).is_none_or(|transfer| transfer.begun)
     }
 
-    /// Merges a part of what one old replica has, from `after` up to `last`: of each key the
-    /// content with the highest ballot. It is a vote only if every answer so far shows this ballot,
-    /// voted.
+    /// Merges one source's rows, from `after` up to `last`. Each key keeps the content with the
+    /// highest ballot, which counts as a vote only if every source so far has voted for it.
     fn merge(
         &mut self,
         span: Span,

@@ -49,7 +49,12 @@ impl Display for Setup {
             f.write_str(", coordinators replaced by a standby")?;
         }
         if self.reform {
-            f.write_str(", an operator force-removes them at any time")?;
+            let is_late = self.decoded().removes_during_move;
+            write!(
+                f,
+                ", an operator force-removes them {}",
+                if is_late { "after a fetch" } else { "at any time" }
+            )?;
         }
         for client in &self.clients {
             let ops: Vec<_> = client.ops.iter().map(|(key, op)| spell(key, op)).collect();
