@@ -185,7 +185,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         let mut transfer = transfer.clone();
         let state = state.to_mut();
         let last = rows.last().map(|row| (position(&row.key), row.key.clone()));
-        state.merge(span, after, if more { last.clone() } else { None }, rows, is_first);
+        state.merge(src, span, after, if more { last.clone() } else { None }, rows, is_first);
         if self.keeps(Mechanism::FloorsFetched) {
             state.floors.raise(&floors);
             state.store.put(Key::Floors, Row::Floors(state.floors));
@@ -302,6 +302,7 @@ impl<S: Store<Key, Row>> NodeState<S> {
     /// highest ballot, which counts as a vote only if every source so far has voted for it.
     fn merge(
         &mut self,
+        src: Id,
         span: Span,
         after: Option<(u64, kv::Key)>,
         last: Option<(u64, kv::Key)>,
@@ -314,7 +315,12 @@ impl<S: Store<Key, Row>> NodeState<S> {
         let from = after.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
         let last =
             last.map_or(Key::Register(span.upto, longest), |(at, key)| Key::Register(at, key));
-        let held = self.store.scan(from, Bound::Included(&last), usize::MAX);
+        // A row that a new replica lacks says nothing about votes, and it may lack the whole span.
+        let held = if self.view.old_replicas(span.upto).contains(&src) {
+            self.store.scan(from, Bound::Included(&last), usize::MAX)
+        } else {
+            Vec::new()
+        };
         let given: BTreeMap<kv::Key, Copied> = (rows.into_iter())
             .filter(|row| row.accepted > Ballot::default())
             .map(|row| (row.key.clone(), row))

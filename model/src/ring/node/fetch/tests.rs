@@ -228,7 +228,8 @@ fn a_key_that_only_a_newcomer_has_survives_a_recovery() {
             network.extend(sent.into_iter().flatten().map(|sent| (dst, sent)));
         }
         for (id, node) in &nodes {
-            assert_eq!(stored(node, "x"), Some(copy(1)), "node {id}, {lost} lost");
+            let kept = stored(node, "x").expect("the key survives");
+            assert!(kept == copy(1) || lost == 3 && kept == vote(1), "node {id}, {lost} lost");
             assert!(saved(node).transfers.is_empty());
         }
     }
@@ -260,4 +261,13 @@ fn a_new_replica_sends_no_stale_rows() {
     let mut node = start(usual().fetching(1), 3, stable(1), &[(three_keys()[2], vote(1))]);
     node.hears(COUNCIL, install(&view));
     assert_eq!(node.hears(4, fetch_of(third)), [(4, nothing_in(third))]);
+}
+
+#[test]
+fn an_empty_answer_of_a_new_replica_rewrites_no_register() {
+    let mut node = start(usual(), 2, stable(1), &[("x", vote(1))]);
+    node.hears(COUNCIL, install(&force_removed(2, 2)));
+    node.hears(3, nothing_in(CIRCLE));
+    assert_eq!(node.hears(4, nothing_in(CIRCLE)), [stabilized()]);
+    assert_eq!(stored(&node, "x"), Some(vote(1)));
 }
