@@ -1,15 +1,21 @@
-//! What a front door decides, between the commands of a client and the operations of a gateway.
+//! The decisions between a client's socket and a gateway, as state machines without I/O.
 //!
-//! A client sends command after command, and many of them are carried out side by side. Two things
-//! are decided before a gateway hears of anything:
+//! A node runs these modules, and `chainring check connection` searches them:
 //!
-//! - **Which command may begin** ([`Queues`]). The commands of one connection on *one key* take
-//!   effect in the order in which they were sent: each begins when the one before it has ended. (A
-//!   write whose outcome is unknown has ended for its client, and may take effect later.) Commands
-//!   on different keys do not wait for each other.
-//! - **How an [`Exchange`] goes on**: `SET … GET`, which writes and tells what was there before. No
-//!   operation does both (it would have to be remembered with its answer, which may be a large
-//!   value), so an exchange is several.
+//! | module | decides |
+//! |---|---|
+//! | `queue` | the order of a connection's commands, their route, and the tries of a blocking pop |
+//! | `resend` | which commands go into another batch, under a new identity |
+//! | `delivery` | when subscribers are closed, and when a subscription may change |
+//!
+//! The items in this file are for servers that send single operations, which nodes do not.
+//! `chainring check front` searches them.
+//!
+//! - [`Queues`] starts the commands of a connection on one key in the order sent, each when the one
+//!   before it has ended. (A write with an unknown outcome has ended, and may take effect later.)
+//!   No server in this repository uses it.
+//! - [`Exchange`] is `SET … GET` for a program's own `Service`. No operation both writes and
+//!   returns the old value, which replicas would have to remember. So an exchange takes several.
 //!
 //! # Why an exchange is one operation
 //!
@@ -25,9 +31,15 @@
 //! given up, and has changed nothing. If the outcome of a write is *unknown*, the exchange ends,
 //! and its outcome is unknown, too. Another attempt could follow a write that did happen, write
 //! twice, and tell its own value as the one before.
-//!
-//! The front door of a node asks these values (`src/resp/`), and so do the connections in the
-//! models whose names begin with `front-`.
+
+#[doc(hidden)]
+pub mod delivery;
+#[doc(hidden)]
+pub mod queue;
+#[doc(hidden)]
+pub mod resend;
+#[doc(hidden)]
+pub mod rules;
 
 use crate::kv::{Key, Op, Outcome, Refusal, Value};
 use crate::mechanism::{Keeps, Mechanism, Mechanisms};

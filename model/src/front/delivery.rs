@@ -1,0 +1,115 @@
+//! Decides when a node's subscribers have missed a message, and when a subscription may change.
+//!
+//! Messages are part of log entries, and a node delivers them when its replica commits. A member
+//! commits every entry, with or without a lease. So subscribers are closed only if the replica is
+//! no member, or has skipped entries as a learner.
+//!
+//! The tail acknowledges a `PUBLISH` before the other members learn of the commit. But a member
+//! with a lease has *received* every acknowledged entry. So `SUBSCRIBE` and `UNSUBSCRIBE` wait at a
+//! [`Barrier`] until the entries that the replica had received are delivered.
+
+use super::rules::{Rule, Rules};
+
+/// The state of a replica that is a member of the newest view that it knows.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub struct Member {
+    /// The index of the last committed entry.
+    pub committed: u64,
+    /// The index of the last entry in the log.
+    pub received: u64,
+    /// Whether the replica may answer reads.
+    pub has_lease: bool,
+}
+
+/// The progress of a node's delivery of messages.
+#[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
+pub struct Delivery {
+    /// The index of the last entry that was delivered or skipped.
+    delivered: u64,
+    /// The commit index at the last poll. Notices up to there arrive before the next poll.
+    polled: u64,
+    rules: Rules,
+}
+
+/// The index up to which a command waits for delivery, once that is known.
+#[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
+pub struct Barrier(Option<u64>);
+
+impl Delivery {
+    /// Creates the state of a node that has just started.
+    pub fn new(rules: Rules) -> Self {
+        Delivery { delivered: 0, polled: 0, rules }
+    }
+
+    /// Handles the notice of a commit. Returns whether all subscribers must be closed first.
+    pub fn on_commit(&mut self, index: u64) -> bool {
+        let before = std::mem::replace(&mut self.delivered, index);
+        index != before + 1 && self.rules.keeps(Rule::GapCloses)
+    }
+
+    /// Handles a periodic poll of the replica. Returns whether all subscribers must be closed.
+    pub fn on_poll(&mut self, member: Option<Member>) -> bool {
+        let Some(member) = member else {
+            // The replica may come back with a shorter history.
+            *self = Delivery::new(self.rules);
+            return self.rules.keeps(Rule::RemovalCloses);
+        };
+        let due = std::mem::replace(&mut self.polled, member.committed);
+        if self.delivered < due && self.rules.keeps(Rule::SkipCloses) {
+            self.delivered = due;
+            return true;
+        }
+        !self.rules.keeps(Rule::LapseTolerated) && !member.has_lease
+    }
+
+    /// Returns whether every entry that was acknowledged before `barrier` was made is delivered.
+    pub fn has_passed(&self, barrier: &mut Barrier, member: Member) -> bool {
+        if member.has_lease || !self.rules.keeps(Rule::BarrierNeedsLease) {
+            // A new head may drop entries, but none that was acknowledged.
+            barrier.0 = Some(barrier.0.unwrap_or(u64::MAX).min(member.received));
+        }
+        let awaits = self.rules.keeps(Rule::BarrierAwaitsLog);
+        barrier.0.is_some_and(|index| index <= self.delivered || !awaits)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn member(committed: u64, received: u64, has_lease: bool) -> Member {
+        Member { committed, received, has_lease }
+    }
+
+    #[test]
+    fn a_commit_out_of_sequence_closes_subscribers() {
+        let mut delivery = Delivery::new(Rules::default());
+        let closes = [1, 2, 4, 5, 3].map(|index| delivery.on_commit(index));
+        assert_eq!(closes, [false, false, true, false, true]);
+    }
+
+    #[test]
+    fn a_poll_closes_subscribers_after_a_removal_or_a_skip() {
+        let mut delivery = Delivery::new(Rules::default());
+        assert!(!delivery.on_poll(Some(member(1, 1, false))), "the notice may be on its way");
+        assert!(!delivery.on_commit(1) && !delivery.on_commit(2));
+        let closes = [(); 3].map(|()| delivery.on_poll(Some(member(3, 4, true))));
+        assert_eq!(closes, [false, true, false]);
+        assert!(!delivery.on_commit(4) && delivery.on_poll(None));
+        assert_eq!(delivery, Delivery::default());
+    }
+
+    #[test]
+    fn a_barrier_waits_for_the_shortest_log_that_it_saw_under_a_lease() {
+        let (mut delivery, barrier) = (Delivery::default(), &mut Barrier::default());
+        assert!(!delivery.has_passed(barrier, member(0, 0, false)));
+        assert!(!delivery.has_passed(barrier, member(0, 2, true)));
+        delivery.on_commit(1);
+        assert!(!delivery.has_passed(barrier, member(2, 3, true)));
+        assert!(delivery.has_passed(&mut barrier.clone(), member(1, 1, true)));
+        for index in [2, 3] {
+            delivery.on_commit(index);
+            assert!(delivery.has_passed(barrier, member(index, 9, false)));
+        }
+    }
+}
