@@ -56,12 +56,12 @@ pub fn breaking(rule: Rule) -> Option<&'static dyn Machine> {
 /// A script's batch that may write. ` | ` separates its runs.
 pub fn writing(runs: &str) -> (Key, Op) {
     let runs = runs.split(" | ").map(Value::from).collect();
-    ("".into(), Op::of_batch(Batch::writing(runs, Vec::new())))
+    (Batch::chain_key(), Op::of_batch(Batch::writing(runs, Vec::new())))
 }
 
 /// A script's batch that any member may answer.
 pub fn reading(runs: &str) -> (Key, Op) {
-    ("".into(), Op::of_batch(Batch::reading(runs.split(" | ").map(Value::from).collect())))
+    (Batch::chain_key(), Op::of_batch(Batch::reading(runs.split(" | ").map(Value::from).collect())))
 }
 
 /// Whether a run is stamped late, and the words of each of its commands.

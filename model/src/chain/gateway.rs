@@ -44,6 +44,7 @@ pub struct Gateway<S, M = Intact> {
     view: View,
     timeouts: Timeouts,
     copies: usize,
+    persistent_from: Option<u32>,
     mechanisms: M,
     store: PhantomData<S>,
 }
@@ -100,7 +101,16 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         timeouts: Timeouts,
         mechanisms: M,
     ) -> Self {
-        Gateway { client, nearest, view, timeouts, copies: 1, mechanisms, store: PhantomData }
+        let (persistent_from, store) = (None, PhantomData);
+        Gateway { client, nearest, view, timeouts, copies: 1, persistent_from, mechanisms, store }
+    }
+
+    /// Makes the lanes from `lane` on persistent: a write that was sent is retried past its
+    /// deadline until a replica answers, so its outcome is never unknown.
+    #[doc(hidden)]
+    pub fn persistent_from(mut self, lane: u32) -> Self {
+        self.persistent_from = Some(lane);
+        self
     }
 
     /// The same, for a chain that keeps so many copies: it holds updates back while there are
@@ -332,6 +342,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             return;
         };
         let known = op.is_read() || !lane.sent || !self.keeps(Mechanism::UnknownIsUnknown);
+        if !known && self.persistent_from.is_some_and(|first| number >= first) {
+            return;
+        }
         let outcome = if known { Outcome::Refused(Refusal::Unavailable) } else { Outcome::Unknown };
         let op_id = state.op_id(id, number, lane.seq);
         out.cancel_timer(Timer::Retry(number));
@@ -482,6 +495,25 @@ mod tests {
             gateway.fires(Timer::Retry(0));
             assert_eq!(gateway.fires(Timer::Deadline(0)), [returned(outcome)]);
             assert_eq!(gateway.timer(&Timer::Retry(0)), None);
+        }
+    }
+
+    #[test]
+    fn a_persistent_lane_retries_a_sent_write_past_its_deadline() {
+        for (chain, lane, persists) in
+            [(&[0, 1][..], 0, false), (&[0, 1], 1, true), (&[0, 1], 2, true), (&[0], 1, false)]
+        {
+            let (view, mut store) = (view(5, chain, None), Ours::default());
+            let gateway = Gateway::new(CLIENT.into(), None, view, Timeouts::default());
+            Gateway::init(&mut store);
+            let gateway = ChainActor::Gateway(gateway.copies(2).persistent_from(1));
+            let mut gateway: Tested = Solo::start(gateway, GATEWAY, store);
+            let id = OpId { lane, ..op_id(1) };
+            gateway.hears(CLIENT, Msg::Invoke(Invoke { id, ..write() }));
+            assert_eq!(gateway.fires(Timer::Deadline(lane)).is_empty(), persists);
+            assert_eq!(gateway.timer(&Timer::Retry(lane)).is_some(), persists);
+            let returned = gateway.hears(1, Msg::Reply(Reply { id, outcome: Outcome::Done }));
+            assert_eq!(returned.len(), usize::from(persists));
         }
     }
 

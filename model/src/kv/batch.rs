@@ -86,6 +86,12 @@ impl Batch {
         Batch { is_read: true, runs, shared: Vec::new() }
     }
 
+    /// Returns the key of a request that carries a batch to a chain.
+    #[doc(hidden)]
+    pub fn chain_key() -> Key {
+        "".into()
+    }
+
     /// Whether a chain takes it.
     pub(crate) fn fits(&self) -> bool {
         self.bytes() <= MAX_BATCH_BYTES
