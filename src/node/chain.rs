@@ -9,6 +9,7 @@ use crate::config::{Cluster, NodeConfig};
 use crate::node::protocol::followers;
 use crate::node::protocol::{ActorConfig, Heard, Protocol, Role, StoreOf};
 use crate::node::protocol::{Has, has};
+use crate::node::session::door::LANES;
 use chainring_model::chain::encoding::Message;
 use chainring_model::chain::msg::{Invoke, Opened, Return, Scanned};
 use chainring_model::chain::{
@@ -65,7 +66,8 @@ impl Protocol for ChainProtocol {
             Role::Gateway => {
                 let nearest = (chain == node.chain).then(|| node.replica());
                 let client = of.door.unwrap_or(of.id);
-                ChainActor::Gateway(actors.gateway(client, nearest, cluster.starting_view(chain)))
+                let gateway = actors.gateway(client, nearest, cluster.starting_view(chain));
+                ChainActor::Gateway(gateway.persistent_from(LANES))
             }
         }
     }

@@ -17,6 +17,7 @@ mod waiters;
 
 pub(crate) use backup::Frozen;
 pub(super) use backup::Pages;
+pub use chainring_model::front::resend::Failure;
 pub(super) use memory::{MemoryLimit, OVER_MEMORY};
 pub(super) use scripts::Scripts;
 pub(super) use stamps::Stamps;
@@ -28,6 +29,7 @@ use super::users::User;
 use census::Census;
 use chainring_commands::{Answer, Answers, Header, Message, Placement, RunWriter, decode_signal};
 use chainring_model::chain::Reads;
+use chainring_model::front::delivery::Member;
 use chainring_model::kv::{Effects, Key, Table, Value};
 use futures_util::future::BoxFuture;
 use std::fmt;
@@ -68,6 +70,11 @@ pub(crate) trait Backend: Send + Sync {
     /// How many keys have expired in the chain of the node's replica since the node started.
     fn expired(&self) -> u64;
 
+    /// Returns the state of the node's replica, if that is a member of this chain.
+    fn member(&self, chain: usize) -> Option<Member> {
+        self.follows(chain).map(|it| Member { committed: it, received: it, has_lease: true })
+    }
+
     /// The rows of the node's replica, with every write that has been acknowledged so far. `None`
     /// if it is no member with a lease. It waits for as long as entries do not commit.
     fn freeze(&self) -> BoxFuture<'_, Option<Frozen>> {
@@ -100,23 +107,13 @@ pub struct Run {
     pub scripts: Vec<Value>,
     /// Which replica may answer it; `None` if it goes through the log.
     pub reads: Option<Reads>,
+    /// Whether it has no deadline once it is sent.
+    pub is_persistent: bool,
     pub reply_to: oneshot::Sender<RunResult>,
 }
 
 /// The answers to a run, at least one, or why there are none.
 pub(crate) type RunResult = Result<Value, Failure>;
-
-/// Why a run has no answers.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-#[doc(hidden)]
-pub enum Failure {
-    /// Nothing of it has happened, or will.
-    Unavailable,
-    /// Any prefix of it may have happened, or still may.
-    Unknown,
-    /// Its effects fit no entry. Nothing has happened.
-    TooLarge,
-}
 
 /// What is the same for all items of a run.
 #[derive(Clone, Copy, Default)]
@@ -124,6 +121,8 @@ pub(super) struct RunOptions<'a> {
     pub(super) resp3: bool,
     /// As [`Run::reads`].
     pub(super) reads: Option<Reads>,
+    /// As [`Run::is_persistent`].
+    pub(super) is_persistent: bool,
     /// As [`Run::key`].
     pub(super) key: Option<&'a Key>,
     /// Whose rights hold inside scripts and transactions.
@@ -150,10 +149,9 @@ impl Events {
         signals.for_each(|signal| self.census.receive(signal));
     }
 
-    /// Closes the connections of subscribers if the replica has skipped entries, or may do so. It
-    /// has come so far: see [`Backend::follows`].
-    pub(crate) fn look(&self, follows: Option<u64>) {
-        self.subscribers.look(follows);
+    /// Closes the connections of subscribers if the replica has skipped entries, or is no member.
+    pub(crate) fn poll(&self, member: Option<Member>) {
+        self.subscribers.poll(member);
     }
 }
 
@@ -192,7 +190,7 @@ impl Chains {
         scripts: Vec<Value>,
         stamps: &mut Stamps,
     ) -> impl Future<Output = RunResult> + use<> {
-        let RunOptions { resp3, reads, key, user } = options;
+        let RunOptions { resp3, reads, is_persistent, key, user } = options;
         // Every read of a ring is a quorum's.
         let reads = if key.is_some() { reads.and(Some(Reads::Any)) } else { reads };
         let full = if reads.is_none() { self.node().full(chain) } else { None };
@@ -210,7 +208,8 @@ impl Chains {
         let (reply_to, answers) = oneshot::channel();
         let (bytes, key) = (run.as_bytes().into(), key.cloned());
         // The task ends only with the node. Then the run is dropped, which is handled below.
-        let _ = self.0.queues[chain].send(Run { bytes, key, scripts, reads, reply_to });
+        let _ =
+            self.0.queues[chain].send(Run { bytes, key, scripts, reads, is_persistent, reply_to });
         let dropped = if reads.is_some() { Failure::Unavailable } else { Failure::Unknown };
         async move { answers.await.unwrap_or(Err(dropped)) }
     }

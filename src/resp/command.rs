@@ -110,6 +110,8 @@ pub(super) enum Action {
     Run(Item),
     /// When everything before it is answered, this work begins, and what comes after waits for it.
     Exclusive(Exclusive),
+    /// This change of subscriptions runs once all acknowledged messages are delivered.
+    AfterDelivery(fn(&mut Call<'_>) -> Result<Reply, Reply>),
 }
 
 /// Work on the whole cluster that ends with a reply. It is to let others have the thread every few

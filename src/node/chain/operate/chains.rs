@@ -7,6 +7,7 @@ use crate::node::session::batches::gather;
 use crate::resp::{Backend, Chains, Events, Frozen};
 use crate::status::nearly_full;
 use chainring_commands::Placement;
+use chainring_model::front::delivery::Member;
 use chainring_model::kv::Table;
 use futures_util::future::BoxFuture;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -16,7 +17,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// How often the head's node looks for keys that are due, and any node at its replica's lease.
+/// How often the head's node looks for keys that are due, and any node at its replica's state.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How often a small slice of a sweep begins at the most. That leaves clients most of the time.
@@ -60,7 +61,7 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             look.tick().await;
-            events.look(node.follows(node.own()));
+            events.poll(node.member(node.own()));
         }
     });
     chains
@@ -118,10 +119,15 @@ impl Backend for Node {
     }
 
     fn follows(&self, chain: usize) -> Option<u64> {
+        self.member(chain).filter(|member| member.has_lease).map(|member| member.committed)
+    }
+
+    fn member(&self, chain: usize) -> Option<Member> {
         let replica = self.context.board.with_role(Role::Replica).next()?;
         let (view, status) = (replica.view().filter(|_| chain == self.own())?, replica.status());
         let has_lease = status.lease || view.coordinators.is_empty();
-        (has_lease && view.chain.contains(&replica.config.id)).then_some(status.committed)
+        let member = Member { committed: status.committed, received: status.received, has_lease };
+        view.chain.contains(&replica.config.id).then_some(member)
     }
 
     fn expired(&self) -> u64 {
