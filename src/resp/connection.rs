@@ -26,6 +26,7 @@ mod timing;
 
 use self::blocking::Blocking;
 use self::intake::Intake;
+use self::mail::Deferred;
 use self::parts::Backlog;
 use self::pipeline::{Pipeline, invites_retry};
 use self::running::Running;
@@ -33,9 +34,10 @@ use self::runs::Runs;
 use self::switch::Switch;
 use self::timing::Timing;
 use super::budget::{BULK, Grant, ReadWindow};
-use super::chains::{Failure, RunResult};
+use super::chains::RunResult;
 use super::client::{Client, Registration};
 use super::command::{Action, Call, Command, Exclusive, NO_AUTH, Table};
+use super::item::UNAVAILABLE;
 use super::service::DynService;
 use super::settings::{Replies, Settings};
 use super::shared::Shared;
@@ -133,6 +135,9 @@ pub(super) struct Connection {
     awaits_mail: bool,
     /// The messages that have come wait for the replies before this slot.
     mail_behind: Option<u64>,
+    deferred: Option<Box<Deferred>>,
+    /// Whether the wait of the previous command also covers the next one, which had arrived by then.
+    is_delivered: bool,
     /// Whether a future waits for nodes to go.
     awaits_switch: bool,
     backlog: Option<Backlog>,
@@ -190,6 +195,8 @@ impl Connection {
             blocking: None,
             awaits_mail: false,
             mail_behind: None,
+            deferred: None,
+            is_delivered: false,
             awaits_switch: false,
             backlog: None,
             given_up: Vec::new(),
@@ -284,8 +291,9 @@ impl Connection {
             && self.reader.waiting() < self.shared.limits.waiting_bytes
             && !self.needs_login();
         // Only a read shows that a blocked client has gone.
-        let ahead = ahead || self.blocking.is_some() && self.reader.waiting() < BULK;
-        !self.closing && !self.ended && !self.intake.is_waiting && (!self.full || ahead)
+        let is_blocked = self.blocking.is_some() && self.reader.waiting() < BULK;
+        let wants = is_blocked || !self.closing && (!self.full || ahead);
+        wants && !self.ended && !self.intake.is_waiting
     }
 
     /// Whether everything that will ever be said is in `out`, once [`advance`](Self::advance) has
@@ -331,7 +339,7 @@ impl Connection {
         let backlog = self.backlog.as_ref().map_or(0, |backlog| backlog.bytes);
         let bytes = self.reader.capacity() + self.out.capacity() + backlog + self.held;
         let bytes = bytes + self.runs.bytes + self.settings.weight() + self.mail();
-        let bytes = bytes + self.timing.weight();
+        let bytes = bytes + self.timing.weight() + self.deferred.as_ref().map_or(0, |it| it.bytes);
         // Small changes are not worth counting.
         bytes / 4096 * 4096
     }
@@ -361,6 +369,7 @@ impl Connection {
     pub(super) fn finish(&mut self, finished: Finished) {
         match finished {
             Finished::Reply(slot, reply) => {
+                let reply = self.resume(slot, reply);
                 let (weight, protocol) = (reply.heap_bytes(), self.client.protocol());
                 if let Some(slot) = self.slot(slot) {
                     // Another one than before where a `HELLO` had to wait for its password.
@@ -372,7 +381,7 @@ impl Connection {
             Finished::Run(chain, result, began) => self.take_run(chain, result, began),
             Finished::Room(chain, room) => {
                 if !self.runs.give_room(chain, room) {
-                    self.fail(chain, usize::MAX, Failure::Unavailable);
+                    self.refuse_unsent(chain);
                 }
             }
             Finished::Woken => {
@@ -451,6 +460,10 @@ impl Connection {
                 }
             }
         }
+        self.is_delivered = false;
+        if let Some(deferred) = &mut self.deferred {
+            deferred.buffered.get_or_insert(reader.waiting());
+        }
         self.reader = reader;
         any
     }
@@ -463,7 +476,8 @@ impl Connection {
     fn has_room(&self, waiting: usize) -> bool {
         let limits = &self.shared.limits;
         let exclusive = matches!(self.slots.back(), Some(Slot { state: SlotState::Exclusive, .. }));
-        !exclusive
+        // A sentinel's message may have taken a slot behind the exclusive command.
+        !(exclusive || self.exclusive.is_some() || self.is_listing())
             && self.runs.has_room()
             && self.backlog.is_none()
             && self.runs.len() < limits.operations
@@ -579,7 +593,14 @@ impl Connection {
             resolved.and_then(|()| (call.row.run)(&mut call))
         };
         let writes = call.command.flags.needs.has(Rights::WRITE);
+        self.is_delivered &= matches!(done, Ok(Action::AfterDelivery(_)));
         match done {
+            Ok(Action::AfterDelivery(change)) if self.is_delivered => {
+                let (Ok(reply) | Err(reply)) = change(&mut call);
+                self.push(reply);
+            }
+            Ok(Action::AfterDelivery(_)) if self.pipeline.sheds() => self.push(UNAVAILABLE),
+            Ok(Action::AfterDelivery(change)) => self.defer(words, change),
             Ok(Action::Reply(reply)) | Err(reply) => self.push(reply),
             Ok(Action::LastReply(reply)) => {
                 self.push(reply);

@@ -18,6 +18,8 @@ pub(super) struct Item {
     pub(super) reads: Option<Reads>,
     /// Whether it may change what clients see. A blocking pop does, though it begins as a read.
     pub(super) writes: bool,
+    /// Whether it waits for an element and takes it.
+    pub(super) is_blocking_pop: bool,
     /// How many bytes its keys are known to hold, if that is much.
     pub(super) stored: usize,
     pub(super) inner: Option<Box<Inner>>,
@@ -84,6 +86,7 @@ impl Item {
             bytes,
             reads,
             writes,
+            is_blocking_pop: false,
             stored: 0,
             inner: None,
             then: Then::Nothing,

@@ -4,19 +4,22 @@
 //! first takes what the node's sockets have ready. Only a few batches are under way at a time, and
 //! what arrives meanwhile forms the next one.
 //!
-//! A run that a reply leaves out was not executed, so it goes again in another batch, under a new
-//! identity: to the tail if the member that was asked found it dirty.
+//! [`resend`] decides which runs go into another batch. Persistent runs have batches of their own,
+//! so that all others keep their deadline.
 
 use super::door::Door;
 use crate::node::protocol::Traffic;
 use crate::resp::{Failure, Run};
 use chainring_model::chain::Reads;
+use chainring_model::front::resend::{self, Step};
+use chainring_model::front::rules::Rules;
 use chainring_model::kv::{Batch, Op, Outcome, Value};
+use futures_util::future::OptionFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 /// After how many bytes a batch takes no further run.
 const BATCH_BYTES: usize = 256 << 10;
@@ -26,13 +29,17 @@ const LARGE_RUN: usize = 64 << 10;
 
 /// For each queue: which replica may answer its runs, and how many batches it has under way at the
 /// most. Reads may wait for a tail that is down, and others must not wait for them.
-const QUEUES: [(Option<Reads>, usize); 5] = [
+const QUEUES: [(Option<Reads>, usize); 6] = [
     (None, 8),
     (None, 4), // large runs
+    (None, 8), // persistent runs
     (Some(Reads::Any), 64),
     (Some(Reads::Tail), 64),
     (Some(Reads::Eventual), 64),
 ];
+
+/// The index in [`QUEUES`] of the persistent runs.
+const PERSISTENT: usize = 2;
 
 /// How often small writes let the node read its sockets before they leave behind earlier ones. A
 /// batch costs the chain as much as ten writes in it.
@@ -53,10 +60,19 @@ pub(crate) async fn gather<P: Traffic>(door: Door<P>, mut runs: mpsc::UnboundedR
     let mut queues: [Queue; QUEUES.len()] = Default::default();
     let (mut in_flight, mut arrived) = (FuturesUnordered::new(), Vec::new());
     loop {
+        // The batches ahead of a persistent run may never end, so it needs a timer of its own.
+        let due = queues[PERSISTENT].runs.front().map(|(_, arrived)| *arrived + door.deadline());
         tokio::select! {
             biased;
             Some((number, batch, outcome)) = in_flight.next() => {
-                settle(&door, &mut queues, number, batch, &outcome);
+                let Queue { runs, in_flight }: &mut Queue = &mut queues[number];
+                *in_flight -= 1;
+                for run in settle(batch, &outcome, runs, door.deadline()).into_iter().rev() {
+                    queues[queue_of(&run.0)].runs.push_front(run);
+                }
+            }
+            Some(()) = OptionFuture::from(due.map(sleep_until)) => {
+                refuse_older(&mut queues[PERSISTENT].runs, door.deadline());
             }
             count = runs.recv_many(&mut arrived, usize::MAX) => if count == 0 { return },
         }
@@ -70,10 +86,15 @@ pub(crate) async fn gather<P: Traffic>(door: Door<P>, mut runs: mpsc::UnboundedR
             queues[queue_of(&run)].runs.push_back((run, now));
         }
         for (number, (queue, (reads, max))) in queues.iter_mut().zip(QUEUES).enumerate() {
+            if number == PERSISTENT && queue.in_flight < max {
+                // Pop nothing for a connection that has closed.
+                queue.runs.retain(|(run, _)| !run.reply_to.is_closed());
+            }
             while queue.in_flight < max && !queue.runs.is_empty() {
                 queue.in_flight += 1;
                 let (op, batch) = take_batch(&mut queue.runs);
-                let outcome = door.call("".into(), op, reads.unwrap_or_default());
+                let reads = reads.unwrap_or_default();
+                let outcome = door.invoke(Batch::chain_key(), op, reads, number == PERSISTENT);
                 in_flight.push(async move { (number, batch, outcome.await) });
             }
         }
@@ -81,6 +102,9 @@ pub(crate) async fn gather<P: Traffic>(door: Door<P>, mut runs: mpsc::UnboundedR
 }
 
 fn queue_of(run: &Run) -> usize {
+    if run.is_persistent {
+        return PERSISTENT;
+    }
     let first = QUEUES.iter().position(|(reads, _)| *reads == run.reads).unwrap_or(0);
     first + usize::from(run.reads.is_none() && run.bytes.len() > LARGE_RUN)
 }
@@ -108,44 +132,31 @@ pub(crate) fn take_batch(waiting: &mut Runs) -> (Op, Runs) {
     (Op::of_batch(batch), taken)
 }
 
-/// Fails the runs of a batch that has no replies. Also refuses the runs that have waited long for
-/// it, since they would add a deadline of their own.
-pub(crate) fn fail_batch(batch: Runs, outcome: &Outcome, waiting: &mut Runs, deadline: Duration) {
-    let failure =
-        if *outcome == Outcome::Unknown { Failure::Unknown } else { Failure::Unavailable };
-    batch.into_iter().for_each(|(run, _)| drop(run.reply_to.send(Err(failure))));
-    let late =
-        waiting.iter().take_while(|(_, arrived_at)| arrived_at.elapsed() > deadline / 8).count();
-    waiting.drain(..late).for_each(|(run, _)| drop(run.reply_to.send(Err(Failure::Unavailable))));
-}
-
-/// Tells the runs of a batch what has become of them, and queues those that go again.
-fn settle<P: Traffic>(
-    door: &Door<P>,
-    queues: &mut [Queue],
-    number: usize,
+/// Passes the outcome of a batch to its runs, and returns those that go again. After a failure it
+/// also refuses the runs that have waited long, since they would add a deadline of their own.
+pub(crate) fn settle(
     batch: Runs,
     outcome: &Outcome,
-) {
-    queues[number].in_flight -= 1;
-    let Some(replies) = outcome.replies() else {
-        return fail_batch(batch, outcome, &mut queues[number].runs, door.deadline());
-    };
-    let mut again = Vec::new();
-    for (place, (mut run, arrived_at)) in batch.into_iter().enumerate() {
-        let result = match replies.get(place) {
-            Some(Some(reply)) if !reply.is_empty() => Ok(reply.clone()),
-            Some(Some(_)) | None if place == 0 => Err(Failure::TooLarge),
-            _ if arrived_at.elapsed() > door.deadline() * 4 => Err(Failure::Unavailable),
-            reply => {
-                run.reads = if reply == Some(&None) { Some(Reads::Tail) } else { run.reads };
-                again.push((run, arrived_at));
-                continue;
-            }
-        };
-        drop(run.reply_to.send(result));
+    waiting: &mut Runs,
+    deadline: Duration,
+) -> Runs {
+    let mut again = Runs::new();
+    for (index, (run, arrived)) in batch.into_iter().enumerate() {
+        let is_overdue = || arrived.elapsed() > deadline * 4;
+        match resend::settle(outcome, index, is_overdue, Rules::default()) {
+            Step::Return(result) => drop(run.reply_to.send(result)), // the client may have gone
+            Step::Resend => again.push_back((run, arrived)),
+            Step::AskTail => again.push_back((Run { reads: Some(Reads::Tail), ..run }, arrived)),
+        }
     }
-    for (run, arrived_at) in again.into_iter().rev() {
-        queues[queue_of(&run)].runs.push_front((run, arrived_at));
+    if outcome.replies().is_none() {
+        refuse_older(waiting, deadline / 8);
     }
+    again
+}
+
+/// Refuses the first unsent runs, as far as they have waited for `age`.
+fn refuse_older(waiting: &mut Runs, age: Duration) {
+    let late = waiting.iter().take_while(|(_, arrived)| arrived.elapsed() >= age).count();
+    waiting.drain(..late).for_each(|(run, _)| drop(run.reply_to.send(Err(Failure::Unavailable))));
 }

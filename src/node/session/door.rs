@@ -30,8 +30,8 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
-/// How many operations of one node are under way at the most; more wait.
-const LANES: u32 = 1024;
+/// The number of ordinary lanes. A chain's gateway treats all higher lanes as persistent.
+pub(crate) const LANES: u32 = 1024;
 
 /// How long those that were asked for keys may take before others are.
 const SCAN_RETRY: Duration = Duration::from_millis(500);
@@ -84,15 +84,21 @@ struct Inner<P: Protocol> {
 }
 
 struct State<Page> {
-    /// The lanes, by number. A door makes lanes until it has [`LANES`].
-    lanes: Vec<Lane>,
-    /// Those with nothing under way.
-    free: Vec<u32>,
+    /// The ordinary lanes, and the persistent ones.
+    pools: [Pool; 2],
     questions: HashMap<u64, mpsc::Sender<(Id, Page)>>,
     /// The actors that have answered a question, since that was last looked at.
     heard: BTreeSet<Id>,
     /// Whether a write has succeeded since then.
     has_written: bool,
+}
+
+/// Lanes of one kind, created on demand.
+#[derive(Default)]
+struct Pool {
+    lanes: Vec<Lane>,
+    /// The indices of the lanes without an operation.
+    free: Vec<u32>,
 }
 
 #[derive(Default)]
@@ -140,8 +146,7 @@ impl<P: Traffic> Door<P> {
             committed: OnceLock::new(),
             tickets: AtomicU64::new(0),
             state: Mutex::new(State {
-                lanes: Vec::new(),
-                free: Vec::new(),
+                pools: Default::default(),
                 questions: HashMap::new(),
                 heard: BTreeSet::new(),
                 has_written: false,
@@ -212,7 +217,8 @@ impl<P: Traffic> Door<P> {
 
     fn returned(&self, id: OpId, outcome: Outcome) {
         let mut state = self.0.state();
-        let lane = state.lanes.get_mut(id.lane as usize).filter(|lane| lane.newest == id.seq);
+        let (pool, index) = (&mut state.pools[usize::from(id.lane >= LANES)], id.lane % LANES);
+        let lane = pool.lanes.get_mut(index as usize).filter(|lane| lane.newest == id.seq);
         // Of an earlier start of the gateway there is nothing: door and gateway start together.
         let Some(Operation { notify, is_write, share }) =
             lane.and_then(|lane| lane.operation.take())
@@ -220,7 +226,7 @@ impl<P: Traffic> Door<P> {
             return;
         };
         let is_late = matches!(outcome, Outcome::Unknown | Outcome::Refused(Refusal::Unavailable));
-        state.free.push(id.lane);
+        pool.free.push(index);
         state.has_written |= is_write && !is_late;
         drop(state);
         // Before those go on that wait for it.
@@ -236,8 +242,7 @@ impl<P: Traffic> Door<P> {
 
     /// How many operations are under way.
     pub fn under_way(&self) -> usize {
-        let state = self.0.state();
-        state.lanes.len() - state.free.len()
+        self.0.state().pools.iter().map(|pool| pool.lanes.len() - pool.free.len()).sum()
     }
 
     /// How many operations take turns at one key: of the hottest key.
@@ -251,7 +256,13 @@ impl<P: Traffic> Door<P> {
     }
 
     /// Carries out one operation: see [`Service::call`](crate::resp::Service::call).
-    pub async fn call(&self, key: Key, op: Op, reads: Reads) -> Outcome {
+    pub fn call(&self, key: Key, op: Op, reads: Reads) -> impl Future<Output = Outcome> {
+        self.invoke(key, op, reads, false)
+    }
+
+    /// Executes one operation. A persistent write to a chain has no deadline once it is sent, so
+    /// the caller must keep few of them in flight.
+    pub async fn invoke(&self, key: Key, op: Op, reads: Reads, is_persistent: bool) -> Outcome {
         // What waited in vain was not sent, so nothing has happened, nor will.
         const UNSENT: Outcome = Outcome::Refused(Refusal::Unavailable);
         let door = &self.0;
@@ -267,7 +278,8 @@ impl<P: Traffic> Door<P> {
         };
         let old = if is_write && P::MOVES_OLD_VALUE { door.sizes.of(&key) } else { 0 };
         let mut share = None;
-        if is_write && op.bytes() + old > LARGE {
+        // Writes with a deadline must not wait for the share of one without.
+        if is_write && !is_persistent && op.bytes() + old > LARGE {
             let entering = door.writes.enter(op.bytes() + old, Instant::now().into_std());
             // In a box, since every operation would be as large otherwise.
             let Some(entered) = Box::pin(entering).await else { return UNSENT };
@@ -285,7 +297,7 @@ impl<P: Traffic> Door<P> {
         // goes away: until then they are taken.
         lane.forget();
         let written = op.values()[0].map_or(0, |value| value.len());
-        let (id, replies) = door.begin(incarnation, is_write, share);
+        let (id, replies) = door.begin(incarnation, is_write, is_persistent, share);
         if !door.to_gateway.try_deliver(door.id, P::invoke(id, key.clone(), op, reads)) {
             // The gateway has not seen it.
             self.returned(id, UNSENT);
@@ -360,15 +372,18 @@ impl<P: Protocol> Inner<P> {
         &self,
         incarnation: u32,
         is_write: bool,
+        is_persistent: bool,
         share: Option<Box<Share>>,
     ) -> (OpId, oneshot::Receiver<Outcome>) {
         let (notify, replies) = oneshot::channel();
         let mut state = self.state();
-        let lane = state.free.pop().unwrap_or_else(|| {
-            state.lanes.push(Lane::default());
-            state.lanes.len() as u32 - 1 // at most `LANES`
+        let pool = &mut state.pools[usize::from(is_persistent)];
+        let index = pool.free.pop().unwrap_or_else(|| {
+            pool.lanes.push(Lane::default());
+            pool.lanes.len() as u32 - 1 // below `LANES`
         });
-        let Lane { newest, operation } = &mut state.lanes[lane as usize];
+        let lane = if is_persistent { LANES + index } else { index };
+        let Lane { newest, operation } = &mut pool.lanes[index as usize];
         *newest += 1;
         *operation = Some(Operation { notify, is_write, share });
         (OpId { gateway: self.gateway, incarnation, lane, seq: *newest }, replies)

@@ -2,17 +2,22 @@
 //!
 //! Messages come from the node's replica, in the order of the log. A connection that stays open
 //! gets each one once. Where that cannot be kept up, it is closed: when entries were skipped, when
-//! the replica's lease has lapsed, and when too much waits for it.
+//! the replica is no member, and when too much waits for it. [`Delivery`] decides the first two.
 
+use super::{Chains, encoded};
 use crate::resp::client::Client;
 use crate::resp::users::Rights;
 use crate::resp::wire::Protocol;
 use chainring_commands::glob::Pattern;
 use chainring_commands::{Message, MessageKind, Reply};
+use chainring_model::chain::Reads;
+use chainring_model::front::delivery::{Barrier, Delivery, Member};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use tokio::sync::Notify;
+use std::time::Duration;
+use tokio::sync::{Notify, oneshot};
+use tokio::time::timeout;
 
 /// How many bytes of messages may wait for one connection, as in Redis.
 const MAX_BYTES: usize = 32 << 20;
@@ -35,8 +40,9 @@ struct State {
     topics: [BTreeMap<Vec<u8>, Audience>; 3],
     /// By the number of their connection.
     mailboxes: BTreeMap<u64, Arc<Mailbox>>,
-    /// The index of the next entry, while there are mailboxes.
-    next: u64,
+    delivery: Delivery,
+    /// Dropped at the next commit or poll, which wakes the commands that wait at a barrier.
+    barriers: Vec<oneshot::Sender<()>>,
 }
 
 struct Audience {
@@ -57,26 +63,40 @@ pub(in crate::resp) struct Listener {
     mailbox: Arc<Mailbox>,
 }
 
+impl Chains {
+    /// Waits until every message that was acknowledged before the call is in the mailboxes.
+    /// Returns `false` if the deadline passes first, or the node's replica is no member.
+    pub(in crate::resp) async fn await_delivery(&self, deadline: Duration) -> bool {
+        let wait = async {
+            // After a pause of the process, the status shows a lapsed lease until the replica has
+            // run. Any read makes it run.
+            self.ask(0, Some(Reads::Any), &encoded(|run| run.literal(b"+OK\r\n"))).await.ok()?;
+            let (subscribers, mut barrier) = (&self.events().subscribers, Barrier::default());
+            while let Some(progress) = subscribers.wait_at(&mut barrier, self.node().member(0)?) {
+                let _ = progress.await; // ends when its sender is dropped
+            }
+            Some(())
+        };
+        timeout(deadline, wait).await == Ok(Some(()))
+    }
+}
+
 impl Subscribers {
-    /// A listener for a client, at a replica that has committed so far.
-    pub fn listen(&self, client: &Arc<Client>, committed: u64) -> Listener {
+    /// Creates the mailbox of a client.
+    pub fn listen(&self, client: &Arc<Client>) -> Listener {
         client.listens.store(true, Relaxed);
         let (client, mail) = (Arc::clone(client), Mutex::default());
         let mailbox = Arc::new(Mailbox { client, mail, has_mail: Notify::new() });
-        let mut state = lock(&self.0);
-        if state.mailboxes.is_empty() {
-            state.next = committed + 1;
-        }
-        state.mailboxes.insert(mailbox.client.number, Arc::clone(&mailbox));
+        lock(&self.0).mailboxes.insert(mailbox.client.number, Arc::clone(&mailbox));
         Listener { all: self.clone(), mailbox }
     }
 
     pub(super) fn deliver<'a>(&self, index: u64, messages: impl Iterator<Item = Message<'a>>) {
         let mut state = lock(&self.0);
-        if index > state.next {
+        if state.delivery.on_commit(index) {
             state.close_all();
         }
-        state.next = state.next.max(index + 1);
+        state.barriers.clear();
         for Message { kind, channel, payload } in messages {
             // Asked for each message: a subscriber can log in as another user.
             let may_get = |client: &Client| {
@@ -93,11 +113,22 @@ impl Subscribers {
         }
     }
 
-    pub(super) fn look(&self, follows: Option<u64>) {
+    pub(super) fn poll(&self, member: Option<Member>) {
         let mut state = lock(&self.0);
-        if follows.is_none_or(|committed| committed >= state.next) {
+        if state.delivery.on_poll(member) {
             state.close_all();
         }
+        state.barriers.clear();
+    }
+
+    /// Returns `None` if delivery has passed the barrier, or else a signal to ask again.
+    fn wait_at(&self, barrier: &mut Barrier, member: Member) -> Option<oneshot::Receiver<()>> {
+        let mut state = lock(&self.0);
+        (!state.delivery.has_passed(barrier, member)).then(|| {
+            let (sender, receiver) = oneshot::channel();
+            state.barriers.push(sender);
+            receiver
+        })
     }
 
     /// How many subscriptions a message to this channel would reach.

@@ -80,6 +80,7 @@ fn route(call: &mut Call<'_>) -> CommandResult {
     let keys = || keys().map(Key::from).collect();
     if spec.may_block() {
         item.then = Then::Block(spec, db, keys());
+        item.is_blocking_pop = item.writes && (spec.name() != "xreadgroup" || has_block(words));
     } else if kind.is_some_and(|kind| kind != Kind::Set) {
         item.then = Then::Split(spec, db, keys());
     } else if chains.events().waiters.blocked() > 0
@@ -89,6 +90,20 @@ fn route(call: &mut Call<'_>) -> CommandResult {
         item.then = Then::Feed(moves);
     }
     Ok(Action::Run(Item { stored, key, ..item }))
+}
+
+/// Returns whether an `XREADGROUP` has the option `BLOCK`.
+fn has_block(words: &[&[u8]]) -> bool {
+    let mut index = 1;
+    while let Some(option) = words.get(index) {
+        index += match &option.to_ascii_lowercase()[..] {
+            b"block" => return true,
+            b"streams" => break,
+            b"group" => 3,
+            _ => 1,
+        };
+    }
+    false
 }
 
 fn item(

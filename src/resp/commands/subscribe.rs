@@ -1,7 +1,8 @@
-//! `SUBSCRIBE` and its kin.
+//! `SUBSCRIBE` and the other commands that change subscriptions.
 //!
-//! Messages need a cluster of one chain, and a node that is a member with a lease. Elsewhere a
-//! subscription is refused, since its client would wait in vain.
+//! Messages need a cluster of one chain, and a node that is a member. Elsewhere a subscription is
+//! refused, since its client would wait in vain. A subscription starts or ends only after the
+//! messages that were acknowledged before the command are delivered.
 //!
 //! The channels on which a sentinel tells of failovers are accepted everywhere. Clients of
 //! sentinels subscribe to these, and some connect anew every few seconds if that fails. Only
@@ -28,12 +29,14 @@ pub(super) const SUBSCRIBE: Command = Command {
         once, in the order of the log.",
     differs: Some((
         "SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE",
-        "need a cluster of one chain, and the right to read; a node that loses its lease closes \
+        "need a cluster of one chain, and the right to read; a node that leaves the chain closes \
          its subscribers' connections; other commands remain allowed in RESP2; Sentinel event \
          channels are accepted everywhere, and only `+switch-master` has messages",
     )),
     arguments: &[CHANNEL.many()],
-    run: |call| subscribe(call, Topic::Channel),
+    run: |call| {
+        ordered(starts_messages(call, Topic::Channel), call, |it| subscribe(it, Topic::Channel))
+    },
     ..Command::NEW
 };
 
@@ -43,7 +46,9 @@ pub(super) const PSUBSCRIBE: Command = Command {
     summary: "Like SUBSCRIBE, for the channels that match patterns.",
     differs: None,
     arguments: &[PATTERN.many()],
-    run: |call| subscribe(call, Topic::Pattern),
+    run: |call| {
+        ordered(starts_messages(call, Topic::Pattern), call, |it| subscribe(it, Topic::Pattern))
+    },
     ..SUBSCRIBE
 };
 
@@ -53,7 +58,9 @@ pub(super) const SSUBSCRIBE: Command = Command {
     since: "7.0.0",
     summary: "Like SUBSCRIBE, for the messages of SPUBLISH.",
     differs: None,
-    run: |call| subscribe(call, Topic::Shard),
+    run: |call| {
+        ordered(starts_messages(call, Topic::Shard), call, |it| subscribe(it, Topic::Shard))
+    },
     ..SUBSCRIBE
 };
 
@@ -64,7 +71,7 @@ pub(super) const UNSUBSCRIBE: Command = Command {
     summary: "Unsubscribes from the given channels, or from all.",
     differs: None,
     arguments: &[CHANNEL.optional().many()],
-    run: |call| unsubscribe(call, Topic::Channel),
+    run: |call| ordered(stops_messages(call), call, |it| unsubscribe(it, Topic::Channel)),
     ..SUBSCRIBE
 };
 
@@ -72,7 +79,7 @@ pub(super) const PUNSUBSCRIBE: Command = Command {
     name: "PUNSUBSCRIBE",
     summary: "Unsubscribes from the given patterns, or from all.",
     arguments: &[PATTERN.optional().many()],
-    run: |call| unsubscribe(call, Topic::Pattern),
+    run: |call| ordered(stops_messages(call), call, |it| unsubscribe(it, Topic::Pattern)),
     ..UNSUBSCRIBE
 };
 
@@ -81,7 +88,7 @@ pub(super) const SUNSUBSCRIBE: Command = Command {
     keys: ALL_KEYS,
     since: "7.0.0",
     summary: "Unsubscribes from the given shard channels, or from all.",
-    run: |call| unsubscribe(call, Topic::Shard),
+    run: |call| ordered(stops_messages(call), call, |it| unsubscribe(it, Topic::Shard)),
     ..UNSUBSCRIBE
 };
 
@@ -100,9 +107,8 @@ const MAX_BYTES: usize = 16 << 20;
 /// How many patterns a connection may have. Each message is compared with each.
 const MAX_PATTERNS: usize = 1024;
 
-const NO_LEASE: Reply = Reply::error(
-    "TRYAGAIN this node gets no messages while it is no member of the chain with a lease; nothing \
-     was changed",
+const NO_MEMBER: Reply = Reply::error(
+    "TRYAGAIN this node gets no messages while it is no member of the chain; nothing was changed",
 );
 
 fn is_of_sentinels(name: &[u8], topic: Topic) -> bool {
@@ -117,7 +123,33 @@ fn is_of_sentinels(name: &[u8], topic: Topic) -> bool {
         }
 }
 
-fn subscribe(call: &mut Call<'_>, topic: Topic) -> CommandResult {
+/// Runs a change of subscriptions: after the delivery of acknowledged messages if it `waits`.
+fn ordered(
+    waits: bool,
+    call: &mut Call<'_>,
+    change: fn(&mut Call<'_>) -> Result<Reply, Reply>,
+) -> CommandResult {
+    if waits { Ok(Action::AfterDelivery(change)) } else { change(call).map(Action::Reply) }
+}
+
+/// Returns whether a command subscribes to messages from the log. Sentinel's clients must not wait
+/// for a chain that is failing over.
+fn starts_messages(call: &Call<'_>, topic: Topic) -> bool {
+    let chains = call.shared.chains.as_ref().filter(|chains| chains.node().count() == 1);
+    let Some(member) = chains.and_then(|chains| chains.node().member(0)) else { return false };
+    let is_event = |name: &&[u8]| {
+        (!member.has_lease || matches!(name, [b'+' | b'-', ..])) && is_of_sentinels(name, topic)
+    };
+    call.client.rights().has(Rights::READ)
+        && !(topic == Topic::Channel && call.words[1..].iter().all(is_event))
+}
+
+/// Returns whether a command may unsubscribe from messages from the log. `EXEC` cannot wait.
+fn stops_messages(call: &Call<'_>) -> bool {
+    call.settings.subscriptions.listener().is_some() && !call.settings.transaction.is_running
+}
+
+fn subscribe(call: &mut Call<'_>, topic: Topic) -> Result<Reply, Reply> {
     let (names, has) = (&call.words[1..], &call.settings.subscriptions);
     let patterns = if topic == Topic::Pattern { names } else { &[] };
     if has.bytes_with(names) > MAX_BYTES
@@ -140,9 +172,9 @@ fn subscribe(call: &mut Call<'_>, topic: Topic) -> CommandResult {
                 Reply::Error(text.into())
             });
         }
-        // A pattern may be meant for other channels, too, which a lease would bring.
+        // A pattern may be meant for other channels, too, which a member would get.
         let is_in_vain =
-            refusal == NO_LEASE && (topic == Topic::Pattern || has.listener().is_some());
+            refusal == NO_MEMBER && (topic == Topic::Pattern || has.listener().is_some());
         if is_in_vain || !names.iter().all(|name| is_of_sentinels(name, topic)) {
             return Err(refusal);
         }
@@ -152,7 +184,7 @@ fn subscribe(call: &mut Call<'_>, topic: Topic) -> CommandResult {
         call.settings.subscriptions.add(topic, name, patterns.next());
         confirmations.push(confirmation(call, topic, Reply::bulk(*name)));
     }
-    Ok(Action::Reply(Reply::Pushes(confirmations)))
+    Ok(Reply::Pushes(confirmations))
 }
 
 /// Makes sure that messages reach the connection.
@@ -163,16 +195,14 @@ fn listen(call: &mut Call<'_>) -> Result<(), Reply> {
         return Err(SEVERAL_CHAINS);
     }
     call.needs(Rights::READ)?;
-    let committed = chains.node().follows(0).ok_or(NO_LEASE)?;
+    chains.node().member(0).ok_or(NO_MEMBER)?;
     if call.settings.subscriptions.listener().is_none() {
-        call.settings
-            .subscriptions
-            .listen(chains.events().subscribers.listen(call.client, committed));
+        call.settings.subscriptions.listen(chains.events().subscribers.listen(call.client));
     }
     Ok(())
 }
 
-fn unsubscribe(call: &mut Call<'_>, topic: Topic) -> CommandResult {
+fn unsubscribe(call: &mut Call<'_>, topic: Topic) -> Result<Reply, Reply> {
     let mut names: Vec<_> = call.words[1..].iter().map(|name| name.to_vec()).collect();
     if names.is_empty() {
         names.extend(call.settings.subscriptions.names(topic).iter().cloned());
@@ -190,7 +220,7 @@ fn unsubscribe(call: &mut Call<'_>, topic: Topic) -> CommandResult {
     let listener = call.settings.subscriptions.listener().filter(|_| !is_step);
     let pushes = std::iter::from_fn(|| listener?.take()).chain(confirmations).collect();
     call.settings.subscriptions.stop_if_empty();
-    Ok(Action::Reply(Reply::Pushes(pushes)))
+    Ok(Reply::Pushes(pushes))
 }
 
 /// How many subscriptions the connection has. Shard channels are counted apart.

@@ -1,8 +1,7 @@
-//! Blocking commands: an ordinary command that is tried again.
+//! The timers and wake-ups of a blocking command, which its queue parks between tries.
 //!
-//! One try is under way at a time, and a timeout waits for it. Otherwise an element could be popped
-//! for a client that was already told "nothing". Each try begins as a read, so an idle worker
-//! causes no write. A try that fails ends the command.
+//! Each try begins as a read, so an idle worker causes no write. A try that fails has taken
+//! nothing, and ends the command. A pop in the log is awaited as long as its client is connected.
 //!
 //! If that read finds an element for which other clients of the node have waited longer, they get a
 //! try first. The first in line skips the read when a write wakes it.
@@ -12,9 +11,11 @@ use crate::resp::chains::{Moves, Purpose, Unblock, Waiter, encoded};
 use crate::resp::client::Client;
 use crate::resp::item::{Item, Then};
 use crate::resp::users::{Refusal, Rights};
-use chainring_commands::{Blocked, Reply, main_row};
+use chainring_commands::{Answer, Reply, main_row};
+use futures_util::future::BoxFuture;
 use std::time::Duration;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// How often a command is tried without a wake-up, where the node's replica would give one.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -39,18 +40,29 @@ pub(super) struct Blocking {
     outlasts_types: bool,
     /// When its time is up, if ever, and the reply then. Known from the first try on.
     end: Option<(Option<Instant>, Reply)>,
-    /// Whether no try is under way.
-    is_resting: bool,
+    /// Whether the client has closed its side of the connection.
+    has_ended: watch::Sender<bool>,
     /// How often it has let earlier waiters try since it has last found nothing.
     turns: u8,
 }
 
+impl Blocking {
+    /// Returns a future that ends one deadline after the client has closed its side. A client that
+    /// only stopped sending can still read a reply until then.
+    pub(super) fn abandoned(&self, deadline: Duration) -> BoxFuture<'static, ()> {
+        let mut has_ended = self.has_ended.subscribe();
+        Box::pin(async move {
+            let _ = has_ended.wait_for(|it| *it).await; // the sender outlives each try
+            sleep(deadline).await;
+        })
+    }
+}
+
 impl Connection {
-    /// A blocking command is among the waiters before its first try, so that it misses no write.
-    /// Returns whether others have waited longer for one of its keys.
-    pub(super) fn prepare_to_block(&mut self, item: &Item) -> bool {
+    /// Registers a blocking command as a waiter before its first try, so that it misses no write.
+    pub(super) fn prepare_to_block(&mut self, item: &Item) {
         let (Then::Block(spec, db, keys), Some(chains)) = (&item.then, &self.shared.chains) else {
-            return false;
+            return;
         };
         let is_move = matches!(spec.name(), "blmove" | "brpoplpush");
         let purpose = match spec.name() {
@@ -62,7 +74,6 @@ impl Connection {
         let mut rows: Vec<_> = keys.iter().map(|key| main_row(*db, key)).collect();
         let destination = rows.pop_if(|_| is_move);
         let waiter = chains.events().waiters.enter(self.client.number, rows, purpose, destination);
-        let is_behind = waiter.is_behind();
         self.blocking = Some(Blocking {
             waiter,
             chain: item.chain,
@@ -71,21 +82,9 @@ impl Connection {
                 && purpose != Purpose::ReadInGroup
                 && keys.iter().all(|key| *key == keys[0]),
             end: None,
-            is_resting: false,
+            has_ended: watch::Sender::new(self.ended),
             turns: 0,
         });
-        is_behind
-    }
-
-    /// The read of the blocking command has found something. Returns whether it lets earlier
-    /// waiters try first, and then reads again.
-    pub(super) fn lets_others_try(&mut self) -> bool {
-        let yields = |it: &&mut Blocking| it.turns < TURNS && it.waiter.is_behind();
-        let Some(blocking) = self.blocking.as_mut().filter(yields) else { return false };
-        blocking.turns += 1;
-        let turn = blocking.waiter.turn();
-        self.pause(None, INTERVAL, turn);
-        true
     }
 
     /// Holds the reply to a push back until blocked moves have taken the element to its
@@ -98,50 +97,46 @@ impl Connection {
         }));
     }
 
-    /// A try has found nothing.
-    pub(super) fn block(&mut self, chain: usize, blocked: &Blocked<'_>) {
-        let on_timeout = Reply::encoded(blocked.on_timeout);
-        let Some(blocking) = &mut self.blocking else { return self.answer(chain, on_timeout) };
-        let (now, timeout) = (Instant::now(), Duration::from_millis(blocked.timeout_ms));
-        blocking.end.get_or_insert((now.checked_add(timeout).filter(|end| *end > now), on_timeout));
-        let again = |words| encoded(|run| run.command(blocking.db, words, true, 0));
-        let again = blocked.words.as_ref().map(again);
-        self.rest(again);
-    }
-
-    /// Whether this reply from a chain is to a later try of the blocking command, and does not end
-    /// it. Then the command rests again.
-    pub(super) fn keeps_blocking(&mut self, chain: usize, reply: &[u8]) -> bool {
-        let waits = |it: &Blocking| it.chain == chain && it.end.is_some() && it.outlasts_types;
-        let keeps = self.blocking.as_ref().is_some_and(waits) && reply.starts_with(b"-WRONGTYPE");
-        if keeps {
-            self.rest(None);
-        }
-        keeps
-    }
-
-    /// The command waits for its next try, which has these bytes if they are others.
-    fn rest(&mut self, again: Option<Vec<u8>>) {
+    /// Returns whether the first command of a chain waits after this answer, and if so schedules
+    /// its wake-up.
+    pub(super) fn goes_on_waiting(&mut self, chain: usize, answer: &Answer<'_>) -> bool {
         let (Some(blocking), Some(chains)) = (&mut self.blocking, &self.shared.chains) else {
-            return;
+            return false;
         };
-        let is_told = chains.node().follows(blocking.chain).is_some();
+        if !self.runs.first(chain).is_some_and(|it| matches!(it.item.then, Then::Block(..))) {
+            return false;
+        }
+        let outlasts_types = blocking.outlasts_types && blocking.end.is_some();
+        match answer {
+            Answer::NeedsWrite if blocking.turns < TURNS && blocking.waiter.is_behind() => {
+                blocking.turns += 1;
+                let turn = blocking.waiter.turn();
+                self.wake_after(INTERVAL, turn);
+                return true;
+            }
+            Answer::Blocked(blocked) => {
+                let (now, timeout) = (Instant::now(), Duration::from_millis(blocked.timeout_ms));
+                let end = now.checked_add(timeout).filter(|end| *end > now);
+                blocking.end.get_or_insert_with(|| (end, Reply::encoded(blocked.on_timeout)));
+                if let Some(words) = &blocked.words {
+                    let bytes = encoded(|run| run.command(blocking.db, words, true, 0));
+                    self.runs.rewrite_first(chain, bytes);
+                }
+            }
+            Answer::Reply(reply) if outlasts_types && reply.starts_with(b"-WRONGTYPE") => {}
+            _ => return false,
+        }
         blocking.turns = 0;
+        let interval = if chains.node().follows(chain).is_some() { INTERVAL } else { POLL };
         let woken = blocking.waiter.rest();
-        self.pause(again, if is_told { INTERVAL } else { POLL }, woken);
+        self.wake_after(interval, woken);
+        true
     }
 
-    /// No try is made until `woken` ends, or the command's time is up, or `longest` has passed.
-    fn pause(
-        &mut self,
-        again: Option<Vec<u8>>,
-        longest: Duration,
-        woken: impl Future<Output = ()> + Send + 'static,
-    ) {
+    /// Schedules a wake-up for when `woken` ends, the command times out, or `longest` has passed.
+    fn wake_after(&mut self, longest: Duration, woken: impl Future<Output = ()> + Send + 'static) {
         let Some(blocking) = &mut self.blocking else { return };
         let (next, end) = (Instant::now() + longest, blocking.end.as_ref().and_then(|it| it.0));
-        blocking.is_resting = true;
-        self.runs.hold(blocking.chain, again);
         let woken = timeout_at(end.map_or(next, |end| end.min(next)), woken);
         self.running.push(Box::pin(async move {
             // Woken or not, it is time to look.
@@ -150,46 +145,48 @@ impl Connection {
         }));
     }
 
-    /// A command that rests is tried again, unless its time is up or it was unblocked.
+    /// Tries the parked command again, unless it has timed out or was unblocked.
     pub(super) fn wake(&mut self) {
-        let Some(blocking) = self.blocking.as_mut().filter(|it| it.is_resting) else { return };
-        blocking.is_resting = false;
-        self.runs.release(blocking.chain);
+        let Some(blocking) = &mut self.blocking else { return };
         if let Some(refusal) =
             self.runs.first(blocking.chain).and_then(|first| lost_right(&self.client, &first.item))
         {
-            return self.stop_blocking(self.shared.guard.refuse(refusal));
+            self.cancel_blocking(self.shared.guard.refuse(refusal));
+            return;
         }
         let unblocked = blocking.waiter.unblocked();
         let is_up = |end: Option<Instant>| end.is_some_and(|end| end <= Instant::now());
-        match (blocking.end.take_if(|(end, _)| unblocked.is_some() || is_up(*end)), unblocked) {
-            (Some(_), Some(Unblock::Error)) => self.stop_blocking(UNBLOCKED),
-            (Some((_, on_timeout)), _) => self.stop_blocking(on_timeout),
-            (None, _) if blocking.waiter.begin_try() => self.runs.skip_read(blocking.chain),
-            (None, _) => {}
-        }
+        let end = blocking.end.take_if(|(end, _)| unblocked.is_some() || is_up(*end));
+        let reply = match (end, unblocked) {
+            (Some(_), Some(Unblock::Error)) => UNBLOCKED,
+            (Some((_, on_timeout)), _) => on_timeout,
+            (None, _) => return self.runs.queues[blocking.chain].wake(blocking.waiter.begin_try()),
+        };
+        self.cancel_blocking(reply);
     }
 
-    /// Nothing is popped for a client that has gone, or whose node ends. Its connection is closed,
-    /// as Redis does.
+    /// Cancels the blocked command of a connection that is ending, so that it pops nothing. The
+    /// connection closes without a reply, as in Redis.
     pub(super) fn abandon_blocking(&mut self) {
-        let Some(Blocking { chain, is_resting: true, .. }) = self.blocking else { return };
-        if self.ended || self.closing {
-            let slot = self.runs.first(chain).map(|first| first.slot);
-            if let Some(slot) = slot.and_then(|slot| self.slot(slot)) {
-                slot.silent = true;
-            }
-            self.runs.release(chain);
-            self.stop_blocking(Reply::Nil);
+        let Some(blocking) = self.blocking.as_ref().filter(|_| self.ended || self.closing) else {
+            return;
+        };
+        let ended = self.ended;
+        blocking.has_ended.send_if_modified(|it| std::mem::replace(it, ended) != ended);
+        if let Some(slot) = self.cancel_blocking(Reply::Nil).and_then(|slot| self.slot(slot)) {
+            slot.silent = true;
             self.closing = true;
         }
     }
 
-    fn stop_blocking(&mut self, reply: Reply) {
-        if let Some(Blocking { waiter, chain, .. }) = self.blocking.take() {
-            waiter.give_up();
-            self.answer(chain, reply);
-        }
+    /// Ends the blocked command with `reply` and returns its slot, unless a try is in flight.
+    fn cancel_blocking(&mut self, reply: Reply) -> Option<u64> {
+        let command = self.runs.queues[self.blocking.as_ref()?.chain].cancel()?;
+        self.blocking.take()?.waiter.give_up();
+        self.runs.release_rooms();
+        let slot = command.slot;
+        self.answer(command, reply);
+        Some(slot)
     }
 }
 

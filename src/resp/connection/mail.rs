@@ -1,14 +1,74 @@
-//! Published messages, on their way from a connection's mailbox to its client.
+//! Passes published messages to the client, and orders changes of subscriptions with them.
 
 use super::{Connection, Finished, SlotState};
 use crate::resp::chains::Listener;
-use crate::resp::wire::Protocol;
+use crate::resp::command::{Call, Command};
+use crate::resp::item::UNAVAILABLE;
+use crate::resp::wire::{Protocol, Words};
 use chainring_commands::Reply;
 
+/// A change of subscriptions that waits until earlier messages are delivered.
+pub(super) struct Deferred {
+    words: Vec<Vec<u8>>,
+    change: fn(&mut Call<'_>) -> Result<Reply, Reply>,
+    /// The memory that `words` holds.
+    pub(super) bytes: usize,
+    /// The bytes of later commands that had arrived before the wait began.
+    pub(super) buffered: Option<usize>,
+}
+
 impl Connection {
-    /// Writes messages between two replies, up to so many bytes in `out`; whether there were any.
-    /// They pass neither the confirmation of a subscription, nor the reply to a command that was
-    /// under way when they came: it may have published them.
+    /// Makes a command wait for the connection's earlier commands, and then for the delivery of all
+    /// acknowledged messages. No later command is read meanwhile.
+    pub(super) fn defer(
+        &mut self,
+        words: &Words<'_>,
+        change: fn(&mut Call<'_>) -> Result<Reply, Reply>,
+    ) {
+        let bytes = words.iter().map(|word| size_of::<Vec<u8>>() + word.len()).sum();
+        let words = words.iter().map(|word| word.to_vec()).collect();
+        self.deferred = Some(Box::new(Deferred { words, change, bytes, buffered: None }));
+        self.queue(SlotState::Exclusive, false);
+        self.exclusive = Some(Box::new(|service, shared| {
+            Box::pin(async move {
+                match &shared.chains {
+                    Some(chains) if chains.await_delivery(service.deadline()).await => Reply::OK,
+                    _ => UNAVAILABLE,
+                }
+            })
+        }));
+    }
+
+    /// Runs the deferred command if `reply` ends its wait. Returns the reply for the slot.
+    pub(super) fn resume(&mut self, slot: u64, reply: Reply) -> Reply {
+        let is_its_slot = slot == self.first && self.is_listing();
+        let Some(deferred) = self.deferred.take_if(|_| is_its_slot) else { return reply };
+        if reply != Reply::OK {
+            self.shed();
+            self.leave_if_cut_off();
+            return reply;
+        }
+        self.is_delivered = !self.stalled && deferred.buffered == Some(self.reader.waiting());
+        let words: Vec<_> = deferred.words.iter().map(Vec::as_slice).collect();
+        let mut call = Call {
+            command: &Command::NEW,
+            row: &Command::NEW,
+            words: &words,
+            client: &self.client,
+            settings: &mut self.settings,
+            service: &self.service,
+            table: self.table,
+            shared: &self.shared,
+        };
+        // The user may have lost rights during the wait.
+        let (Ok(reply) | Err(reply)) = call.resolve().and_then(|()| (deferred.change)(&mut call));
+        self.slots[0].silent &= !matches!(reply, Reply::Pushes(_));
+        reply
+    }
+
+    /// Writes messages between two replies until `out` has `max` bytes, and returns whether it
+    /// wrote any. A message overtakes neither the confirmation of a subscription nor the reply to a
+    /// command that was in flight when it arrived, since that command may have published it.
     pub(super) fn emit_mail(&mut self, max: usize) -> bool {
         let Some(listener) = self.settings.subscriptions.listener() else { return false };
         if !std::mem::replace(&mut self.awaits_mail, true) {

@@ -1,26 +1,21 @@
-//! From commands to runs, and from answers to replies.
+//! Drives a connection's queues: sends their runs, and turns answers into replies.
 //!
-//! A connection has a queue of commands for each chain, and sends what is in it as one run. The
-//! next run waits for the answers. So the commands of a connection take effect in the order in
-//! which they were sent, across all keys of a chain. A run's answers may cover only its first
-//! commands: the others were not executed, and go again.
+//! [`Queue`] decides the order, the route and the retries. This module adds sizes and I/O.
 //!
-//! On a ring there is a queue for each key that has commands, so the order holds for each key. The
-//! number of that queue stands where the number of a chain does. The same goes for a user's own
-//! service, whose runs are single operations.
-//!
-//! Reads at the front of a queue go to a replica as a run of their own. From the first write on,
-//! everything goes through the log.
+//! There is a queue for each chain. On a ring, and for a program's own service, there is one for
+//! each key that has commands, and `chain` is the number of that queue.
 
 use super::{Connection, Finished, Permit, SlotState};
 use crate::resp::Share;
 use crate::resp::chains::{Failure, RunOptions, RunResult, Stamps};
-use crate::resp::item::{self, Item, TOO_LARGE, Then};
+use crate::resp::item::{self, Item, TOO_LARGE, Then, UNAVAILABLE};
 use crate::resp::split::{Kind, Split};
 use crate::resp::wire::Protocol;
 use chainring_commands::{Answer, Answers, Reply};
+use chainring_model::chain::Reads;
+use chainring_model::front::queue::{self, Command, Queue};
+use chainring_model::front::rules::Rules;
 use chainring_model::kv::Value;
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -37,8 +32,10 @@ const PART_BYTES: usize = 4 << 20;
 /// The commands of a connection that wait for their chains.
 #[derive(Default)]
 pub(super) struct Runs {
-    /// By chain.
-    queues: Vec<Queue>,
+    /// The queue of each chain.
+    pub(super) queues: Vec<Queue<Queued>>,
+    /// The memory reserved for the answers to the next run, for the queues that have any.
+    rooms: Vec<(usize, Share)>,
     /// How many commands are in all of them, and how many bytes.
     count: usize,
     pub(super) bytes: usize,
@@ -49,25 +46,24 @@ pub(super) struct Runs {
     stamps: Stamps,
 }
 
-#[derive(Default)]
-struct Queue {
-    commands: VecDeque<Queued>,
-    /// How many of the first ones are in a run, or wait to be tried again.
-    in_flight: usize,
-    /// Whether that run goes through the log.
-    is_logged: bool,
-    /// Room for the answers of the next run.
-    room: Option<Share>,
-}
-
 pub(super) struct Queued {
     pub(super) slot: u64,
     pub(super) item: Item,
     protocol: Protocol,
-    /// Whether a replica has said that its next try has to go through the log.
-    needs_write: bool,
-    /// Whether it is a pop behind other waiters, which must not follow a write through the log.
-    reads_first: bool,
+}
+
+impl Command for Queued {
+    fn reads(&self) -> Option<Reads> {
+        self.item.reads
+    }
+
+    fn writes(&self) -> bool {
+        self.item.writes
+    }
+
+    fn is_blocking_pop(&self) -> bool {
+        self.item.is_blocking_pop
+    }
 }
 
 impl Runs {
@@ -92,47 +88,38 @@ impl Runs {
     /// Removes the parts of the command in a slot that are not in flight. Returns their number.
     pub(super) fn drop_unsent(&mut self, slot: u64) -> usize {
         let mut dropped = Vec::new();
-        for Queue { commands, in_flight, room, .. } in &mut self.queues {
-            let start = commands.partition_point(|it| it.slot < slot).max(*in_flight);
-            let end = commands.partition_point(|it| it.slot <= slot).max(start);
-            dropped.extend(commands.drain(start..end));
-            room.take_if(|_| commands.is_empty());
+        for queue in &mut self.queues {
+            let start = queue.commands().partition_point(|it| it.slot < slot);
+            let end = queue.commands().partition_point(|it| it.slot <= slot);
+            dropped.extend(queue.withdraw(start..end));
         }
         dropped.iter().for_each(|queued| self.count_out(&queued.item));
+        self.release_rooms();
         dropped.len()
     }
 
     /// Returns the first command of a chain.
     pub(super) fn first(&self, chain: usize) -> Option<&Queued> {
-        self.queues[chain].commands.front()
+        self.queues[chain].commands().front()
     }
 
-    /// The first command of a chain is not to be sent until it is [released](Self::release).
-    pub(super) fn hold(&mut self, chain: usize, bytes: Option<Vec<u8>>) {
-        let queue = &mut self.queues[chain];
-        queue.in_flight = 1;
-        if let (Some(first), Some(bytes)) = (queue.commands.front_mut(), bytes) {
+    /// Replaces the encoded arguments of a chain's first command.
+    pub(super) fn rewrite_first(&mut self, chain: usize, bytes: Vec<u8>) {
+        if let Some(first) = self.queues[chain].first_mut() {
             self.bytes = self.bytes - first.item.bytes.len() + bytes.len();
             first.item.bytes = bytes;
         }
     }
 
-    pub(super) fn release(&mut self, chain: usize) {
-        self.queues[chain].in_flight = 0;
-    }
-
-    /// The next try of the first command of a chain goes through the log.
-    pub(super) fn skip_read(&mut self, chain: usize) {
-        if let Some(first) = self.queues[chain].commands.front_mut() {
-            first.needs_write = true;
-        }
-    }
-
-    /// The next run of a chain has waited for room for its answers. Whether it has got any.
+    /// Ends a run's wait for memory for its answers. Returns whether it got any.
     pub(super) fn give_room(&mut self, chain: usize, room: Option<Share>) -> bool {
-        let queue = &mut self.queues[chain];
-        (queue.in_flight, queue.room) = (0, room);
-        queue.room.is_some()
+        self.queues[chain].on_returned();
+        room.map(|room| self.rooms.push((chain, room))).is_some()
+    }
+
+    /// Frees the memory that is reserved for empty queues.
+    pub(super) fn release_rooms(&mut self) {
+        self.rooms.retain(|(chain, _)| !self.queues[*chain].commands().is_empty());
     }
 
     /// On a ring: the queue that has the commands of an item's key, or else a free one.
@@ -142,7 +129,7 @@ impl Runs {
         }
         let mut free = self.queues.len();
         for (number, queue) in self.queues.iter().enumerate() {
-            match queue.commands.front() {
+            match queue.commands().front() {
                 Some(first) if first.item.key == item.key => return number,
                 Some(_) => {}
                 None => free = free.min(number),
@@ -161,39 +148,30 @@ impl Runs {
         self.count -= 1;
         self.bytes -= item.memory();
         self.stored -= item.stored;
-    }
-
-    fn pop(&mut self, chain: usize) -> Option<Queued> {
-        let first = self.queues[chain].commands.pop_front()?;
-        self.count_out(&first.item);
-        self.is_held_up &= !first.item.holds_up();
-        Some(first)
+        self.is_held_up &= !item.holds_up();
     }
 }
 
-impl Queue {
-    /// How many of its first commands make the next run, and in which manner.
-    fn next_run(&self, before: u64) -> Option<(usize, RunOptions<'_>)> {
-        let first = self.commands.front().filter(|it| self.in_flight == 0 && it.slot < before)?;
-        let reads = first.item.reads.filter(|_| !first.needs_write);
-        let (mut user, mut bytes, mut count) = (None, 0, 0);
-        for Queued { slot, item, protocol, reads_first, .. } in &self.commands {
-            let its = item.inner.as_ref().and_then(|inner| inner.0.as_ref());
-            let fits = bytes + item.size() + item.stored <= RUN_BYTES
+/// Returns a queue's next run: commands before the slot `before` that can share a header.
+fn next_run(queue: &Queue<Queued>, before: u64) -> Option<(queue::Run, RunOptions<'_>)> {
+    let first = queue.commands().front().filter(|first| first.slot < before)?;
+    let (mut user, mut bytes) = (None, 0);
+    let run = queue.next_run(|next @ Queued { slot, item, protocol }| {
+        let its = item.inner.as_ref().and_then(|inner| inner.0.as_ref());
+        let fits = std::ptr::eq(next, first)
+            || bytes + item.size() + item.stored <= RUN_BYTES
                 && item.operation.is_none()
                 && *slot < before
                 && *protocol == first.protocol
-                && (if reads.is_none() { !reads_first } else { item.reads == reads })
                 && user.zip(its).is_none_or(|(user, its)| Arc::ptr_eq(user, its));
-            if count > 0 && !fits {
-                break;
-            }
-            (user, bytes, count) =
-                (user.or(its), bytes + item.bytes.len() + item.stored, count + 1);
+        if fits {
+            (user, bytes) = (user.or(its), bytes + item.bytes.len() + item.stored);
         }
-        let (resp3, user) = (first.protocol == Protocol::Resp3, user.map(|user| &**user));
-        Some((count, RunOptions { resp3, reads, key: first.item.key.as_ref(), user }))
-    }
+        fits
+    })?;
+    let queue::Run { reads, is_persistent, .. } = run;
+    let (resp3, user) = (first.protocol == Protocol::Resp3, user.map(|user| &**user));
+    Some((run, RunOptions { resp3, reads, is_persistent, key: first.item.key.as_ref(), user }))
 }
 
 impl Connection {
@@ -202,15 +180,14 @@ impl Connection {
         if self.shared.chains.is_none() {
             item.chain = self.runs.queue_of_key(&item);
         }
-        let reads_first = self.prepare_to_block(&item);
+        self.prepare_to_block(&item);
         let (runs, protocol) = (&mut self.runs, self.client.protocol());
         if runs.queues.len() <= item.chain {
-            runs.queues.resize_with(item.chain + 1, Queue::default);
+            runs.queues.resize_with(item.chain + 1, || Queue::new(Rules::default()));
         }
         runs.count_in(&item);
         runs.is_held_up = item.holds_up();
-        let commands = &mut runs.queues[item.chain].commands;
-        commands.push_back(Queued { slot, item, protocol, needs_write: false, reads_first });
+        runs.queues[item.chain].push(Queued { slot, item, protocol });
     }
 
     /// Sends a run to each chain that has none under way; whether there was any.
@@ -225,30 +202,30 @@ impl Connection {
         let mut any = false;
         // Each key of a ring has a run of its own, and any of them may bring a large value.
         let width = if self.shared.chains.is_none() { self.window.width() } else { usize::MAX };
-        let is_reading = |queue: &Queue| queue.in_flight > 0 && !queue.is_logged;
-        let mut reading = self.runs.queues.iter().filter(|queue| is_reading(queue)).count();
+        let mut reading = self.runs.queues.iter().filter(|queue| queue.is_reading()).count();
         for chain in 0..self.runs.queues.len() {
             if self.send_run(chain, before, reading < width) {
                 (any, reading) =
-                    (true, reading + usize::from(is_reading(&self.runs.queues[chain])));
+                    (true, reading + usize::from(self.runs.queues[chain].is_reading()));
             }
         }
         any
     }
 
     fn send_run(&mut self, chain: usize, before: u64, may_read: bool) -> bool {
-        let room = self.runs.queues[chain].room.take();
+        let room = self.runs.rooms.iter().position(|(of, _)| *of == chain);
+        let room = room.map(|index| self.runs.rooms.swap_remove(index).1);
         let queue = &self.runs.queues[chain];
         let may_leave =
             |options: &RunOptions| may_read || room.is_some() || options.reads.is_none();
-        let Some((count, options)) = queue.next_run(before).filter(|(_, it)| may_leave(it)) else {
+        let Some((run, options)) = next_run(queue, before).filter(|(_, it)| may_leave(it)) else {
             return false;
         };
         if self.pipeline.sheds() {
-            self.fail(chain, usize::MAX, Failure::Unavailable);
+            self.refuse_unsent(chain);
             return true;
         }
-        let items = queue.commands.range(..count).map(|queued| &queued.item);
+        let items = queue.commands().range(..run.count).map(|queued| &queued.item);
         let stored: usize = items.clone().map(|item| item.stored).sum();
         let expects = self.window.expects().max(Some(stored).filter(|stored| *stored > 0));
         let mut scripts: Vec<Value> = Vec::new();
@@ -270,12 +247,21 @@ impl Connection {
             let of = if self.shared.ring.is_some() { 0 } else { chain };
             let items = &mut items.map(|item| &item.bytes[..]);
             let result = chains.send(of, options, items, scripts, &mut self.runs.stamps);
+            let blocking = self.blocking.as_ref().filter(|_| run.is_persistent);
+            let abandoned = blocking.map(|blocking| blocking.abandoned(deadline));
             self.running.push_operation(Box::pin(async move {
-                let result = result.await;
+                let result = match abandoned {
+                    None => result.await,
+                    Some(abandoned) => tokio::select! {
+                        biased;
+                        result = result => result,
+                        () = abandoned => Err(Failure::Unknown),
+                    },
+                };
                 room.into_iter().for_each(|room| room.leave(result.is_ok(), deadline));
                 Finished::Run(chain, result, began)
             }));
-        } else if let Some(operation) = &queue.commands[0].item.operation {
+        } else if let Some(operation) = &queue.commands()[0].item.operation {
             let result = operation.start();
             self.running.push_operation(Box::pin(async move {
                 let result = result.await;
@@ -286,71 +272,71 @@ impl Connection {
                 }
             }));
         }
-        let queue = &mut self.runs.queues[chain];
-        (queue.in_flight, queue.is_logged) = (count, is_logged);
+        self.runs.queues[chain].on_sent(run);
         true
     }
 
-    /// Takes what has become of the run of a chain, which was sent then.
+    /// Handles the result of a chain's run, which was sent at `began`.
     pub(super) fn take_run(&mut self, chain: usize, result: RunResult, began: Instant) {
-        let count = std::mem::take(&mut self.runs.queues[chain].in_flight);
         let answers = match result {
             Ok(answers) => answers,
-            Err(Failure::TooLarge) => return self.fail(chain, 1, Failure::TooLarge),
-            Err(failure) => {
-                if !self.runs.queues[chain].is_logged && self.shared.chains.is_none() {
-                    self.window.note_failure();
-                }
-                self.fail(chain, count, failure);
-                if self.note_failure(began) {
-                    self.fail(chain, usize::MAX, Failure::Unavailable);
-                    self.leave_if_cut_off();
-                }
-                return;
-            }
+            Err(failure) => return self.fail_run(chain, failure, began),
         };
         self.pipeline.has_progressed = true;
-        for answer in Answers::new(&answers).take(count) {
-            let queue = &mut self.runs.queues[chain];
-            let Some(first) = queue.commands.front_mut() else { break };
-            let was_forced = std::mem::take(&mut first.needs_write);
-            match answer {
+        for answer in Answers::new(&answers).take(self.runs.queues[chain].on_returned()) {
+            // A command that goes on waiting counts as blocked, whatever the replica has found.
+            let kind = match &answer {
+                _ if self.goes_on_waiting(chain, &answer) => queue::Answer::Blocked,
+                Answer::Reply(_) | Answer::Watched(_) | Answer::Blocked(_) => queue::Answer::Reply,
+                Answer::NeedsWrite => queue::Answer::NeedsWrite,
+                _ => queue::Answer::TooLarge,
+            };
+            let Some(command) = self.runs.queues[chain].on_answer(kind) else { break };
+            let reply = match answer {
                 Answer::Reply(bytes) => {
                     self.window.note(bytes.len(), self.shared.limits.operations);
-                    if !self.keeps_blocking(chain, bytes) {
-                        self.answer(chain, item::reply(&answers, bytes));
-                    }
-                }
-                Answer::NeedsWrite => {
-                    if !(matches!(first.item.then, Then::Block(..)) && self.lets_others_try()) {
-                        self.runs.skip_read(chain);
-                    }
+                    item::reply(&answers, bytes)
                 }
                 Answer::Watched(versions) => {
-                    if let Then::Watch(db, keys) = &first.item.then {
+                    if let Then::Watch(db, keys) = &command.item.then {
                         self.settings.transaction.watch(*db, keys, versions);
                     }
-                    self.answer(chain, Reply::OK);
+                    Reply::OK
                 }
-                Answer::Blocked(blocked) => self.block(chain, &blocked),
-                // A read may return more than an entry holds: it is the first of the next run.
-                _ if queue.is_logged && first.item.reads.is_some() && !was_forced => {}
-                _ => self.split(chain),
-            }
+                Answer::Blocked(blocked) => Reply::encoded(blocked.on_timeout),
+                _ => return self.split(chain, command),
+            };
+            self.answer(command, reply);
         }
     }
 
-    /// Takes the reply to an operation, for which so many bytes were read.
-    pub(super) fn take_operation(&mut self, chain: usize, reply: Reply, fetched: usize) {
-        self.runs.release(chain);
-        self.pipeline.has_progressed = true;
-        self.window.note(fetched, self.shared.limits.operations);
-        self.answer(chain, reply);
+    fn fail_run(&mut self, chain: usize, failure: Failure, began: Instant) {
+        let is_late = failure != Failure::TooLarge;
+        if is_late && self.runs.queues[chain].is_reading() && self.shared.chains.is_none() {
+            self.window.note_failure();
+        }
+        for (command, failure) in self.runs.queues[chain].on_failure(failure) {
+            self.answer(command, item::failed(failure, true));
+        }
+        if is_late && self.note_failure(began) {
+            self.refuse_unsent(chain);
+            self.leave_if_cut_off();
+        }
     }
 
-    /// The first command of a chain has its reply.
-    pub(super) fn answer(&mut self, chain: usize, reply: Reply) {
-        let Some(Queued { slot, item, .. }) = self.runs.pop(chain) else { return };
+    /// Handles the reply to a single operation, which has read `fetched` bytes.
+    pub(super) fn take_operation(&mut self, chain: usize, reply: Reply, fetched: usize) {
+        self.pipeline.has_progressed = true;
+        self.window.note(fetched, self.shared.limits.operations);
+        self.runs.queues[chain].on_returned();
+        if let Some(command) = self.runs.queues[chain].on_answer(queue::Answer::Reply) {
+            self.answer(command, reply);
+        }
+    }
+
+    /// Gives its reply to a command that has left its queue.
+    pub(super) fn answer(&mut self, Queued { slot, item, .. }: Queued, reply: Reply) {
+        self.runs.count_out(&item);
         match (item.then, &reply) {
             (Then::Part(index), _) => {
                 let limit = self.shared.limits.reply_bytes;
@@ -373,37 +359,29 @@ impl Connection {
         }
     }
 
-    /// The first commands of a chain have failed.
-    pub(super) fn fail(&mut self, chain: usize, count: usize, failure: Failure) {
-        for _ in 0..count {
-            let Some(first) = self.runs.queues[chain].commands.front() else { break };
-            self.answer(chain, item::failed(failure, first.item.writes));
+    /// Refuses all commands for a chain that are not in flight.
+    pub(super) fn refuse_unsent(&mut self, chain: usize) {
+        let queue = &mut self.runs.queues[chain];
+        for command in queue.withdraw(0..queue.commands().len()) {
+            self.answer(command, UNAVAILABLE);
         }
     }
 
-    /// The first command of a chain is too large as a whole: it is split by keys, or refused.
-    fn split(&mut self, chain: usize) {
-        let Some(&Queued { slot, ref item, protocol, .. }) =
-            self.runs.queues[chain].commands.front()
-        else {
-            return;
-        };
+    /// Splits a command that is too large by its keys, or refuses it.
+    fn split(&mut self, chain: usize, command: Queued) {
+        let Queued { slot, ref item, protocol } = command;
         let split = if let Then::Split(spec, db, keys) = &item.then
             && let Some((chains, kind)) = self.shared.executor().zip(Kind::of(spec.name()))
         {
             let parts = keys.iter().map(|key| (key.clone(), None)).collect();
             Split::new(chains, kind, *db, item.reads.unwrap_or_default(), parts)
         } else {
-            return self.answer(chain, TOO_LARGE);
+            return self.answer(command, TOO_LARGE);
         };
-        self.runs.pop(chain);
-        // All parts take the command's place at once, since later commands are queued already.
-        let later = std::mem::take(&mut self.runs.queues[chain].commands);
-        for item in self.gather(slot, split) {
-            self.runs.count_in(&item);
-            let part = Queued { slot, item, protocol, needs_write: false, reads_first: false };
-            self.runs.queues[chain].commands.push_back(part);
-        }
-        self.runs.queues[chain].commands.extend(later);
+        self.runs.count_out(item);
+        // All parts are queued at once, since later commands are queued already.
+        let parts = self.gather(slot, split).inspect(|item| self.runs.count_in(item));
+        let parts = parts.map(|item| Queued { slot, item, protocol }).collect();
+        self.runs.queues[chain].push_parts(parts);
     }
 }

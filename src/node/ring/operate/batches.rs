@@ -6,10 +6,10 @@
 
 use super::pace::Pace;
 use crate::node::ring::RingProtocol;
-use crate::node::session::batches::{Runs, fail_batch, take_batch};
+use crate::node::session::batches::{Runs, settle, take_batch};
 use crate::node::session::door::Door;
 use crate::node::session::sizes::Sizes;
-use crate::resp::{Failure, LARGE, Run};
+use crate::resp::{LARGE, Run};
 use chainring_commands::register::Register;
 use chainring_commands::{Answer, Answers};
 use chainring_model::chain::Reads;
@@ -144,31 +144,16 @@ impl Queues<'_> {
         }
     }
 
-    /// Tells the runs of a batch what has become of them, and queues those that go again. In all
-    /// of these, the client may have gone.
+    /// Passes the outcome of a batch to its runs, and queues those that go again.
     fn settle(&mut self, key: &Key, batch: Runs, outcome: &Outcome) {
-        let (deadline, waiting) = (self.door.deadline(), self.waiting.get_mut(key));
-        let Some(waiting) = waiting else { return };
-        let Some(replies) = outcome.replies() else {
-            return fail_batch(batch, outcome, waiting, deadline);
-        };
-        let mut again = 0;
-        for (place, (run, arrived_at)) in batch.into_iter().enumerate() {
-            let result = match replies.get(place) {
-                Some(Some(reply)) if !reply.is_empty() => {
-                    note_size(self.sizes, key, &run, reply);
-                    Ok(reply.clone())
-                }
-                _ if place == 0 => Err(Failure::TooLarge),
-                _ if arrived_at.elapsed() > deadline * 4 => Err(Failure::Unavailable),
-                _ => {
-                    waiting.insert(again, (run, arrived_at));
-                    again += 1;
-                    continue;
-                }
-            };
-            drop(run.reply_to.send(result));
+        let Some(waiting) = self.waiting.get_mut(key) else { return };
+        for ((run, _), reply) in batch.iter().zip(outcome.replies().unwrap_or_default()) {
+            if let Some(reply) = reply.as_ref().filter(|reply| !reply.is_empty()) {
+                note_size(self.sizes, key, run, reply);
+            }
         }
+        let again = settle(batch, outcome, waiting, self.door.deadline());
+        again.into_iter().rev().for_each(|run| waiting.push_front(run));
     }
 }
 
