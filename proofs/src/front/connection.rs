@@ -1,0 +1,127 @@
+//! The models `connection-*`: what happens to a command between a node's socket and a batch.
+//!
+//! They run the state machines of [`chainring_model::front`] and the chain's gateway, as a node
+//! does. The chain behind them is reduced to what its own models show. They are plain stateright
+//! models and not systems of actors, so they are not in the catalogue.
+
+mod commands;
+mod messages;
+mod search;
+
+use crate::checker::run::{Options, Report, Search, breadth_first};
+use chainring_model::front::rules::{Rule, Rules};
+use commands::Kind::{Delete, DueGet, EventualGet, Get, HugeSet, LargeGet, Pop, Push, Set};
+use search::{Event, Searched};
+
+/// A named system.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct System {
+    /// The name for `chainring check`.
+    pub name: &'static str,
+    /// The system and its bounds, in words.
+    pub configuration: &'static str,
+    /// The commands of each client. The system without any is the one of subscribers.
+    clients: &'static [&'static [commands::Kind]],
+    /// The events that some run must reach.
+    reaches: &'static [Event],
+}
+
+/// A system without one rule, and the property that it violates.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Mutant {
+    /// The name for `chainring check --mutant`.
+    pub name: &'static str,
+    /// The system that catches it.
+    pub system: &'static System,
+    rule: Rule,
+    violation: Event,
+}
+
+/// All systems.
+pub const SYSTEMS: [&System; 4] = [&ORDER, &RESEND, &POP, &SUBSCRIBE];
+
+const ORDER: System = System {
+    name: "connection-order",
+    configuration: "1 client pipelines an eventual GET, a GET of an expired key, a DEL that is \
+        split in two, a GET too large for an entry, and a SET; 1 missed deadline",
+    clients: &[&[EventualGet, DueGet, Delete, LargeGet, Set]],
+    reaches: &[Event::AllExecuted, Event::Unknown],
+};
+
+const RESEND: System = System {
+    name: "connection-resend",
+    configuration: "2 clients share batches: GET and SET; GET, a SET that fits no entry, and \
+        SET; 1 missed deadline",
+    clients: &[&[Get, Set], &[Get, HugeSet, Set]],
+    reaches: &[Event::Resent, Event::Unknown],
+};
+
+const POP: System = System {
+    name: "connection-pop",
+    configuration: "2 clients: LPUSH and BRPOP; BRPOP. Each is woken once at most, and may time \
+        out; 1 missed deadline",
+    clients: &[&[Push, Pop], &[Pop]],
+    reaches: &[Event::LateJob, Event::TimedOut],
+};
+
+const SUBSCRIBE: System = System {
+    name: "connection-subscribe",
+    configuration: "1 client subscribes and unsubscribes at a member; 3 messages; any lapses of \
+        the lease; the member is removed and returns, any number of times",
+    clients: &[],
+    reaches: &[Event::Unsubscribed, Event::Closed],
+};
+
+/// One mutant for each rule.
+pub const MUTANTS: [Mutant; 16] = {
+    use {Event::*, Rule::*};
+    const fn of(name: &'static str, rule: Rule, system: &'static System, event: Event) -> Mutant {
+        Mutant { name, system, rule, violation: event }
+    }
+    [
+        of("a run does not wait for the last one", OneRunInFlight, &RESEND, ExecutedTwice),
+        of("a run mixes read policies", OnePolicy, &ORDER, WrongPolicy),
+        of("a retried read goes last", RetryStaysFirst, &ORDER, Overtaken),
+        of("the parts of a command go last", PartsStayFirst, &ORDER, Overtaken),
+        of("an unknown run is refused", UnknownReported, &RESEND, RefusedWrite),
+        of("a blocking pop has a deadline", PopPersists, &POP, JobLost),
+        of("a blocking pop follows a write", PopGoesAlone, &POP, JobLost),
+        of("a pop times out during a try", CancelWaits, &POP, JobLost),
+        of("an unknown run is resent", UnknownNotResent, &RESEND, ExecutedTwice),
+        of("an oversize run is resent", OversizeRefused, &RESEND, ResentInVain),
+        of("subscribers outlast a gap", GapCloses, &SUBSCRIBE, MessageMissed),
+        of("subscribers outlast a resync", SkipCloses, &SUBSCRIBE, MessageMissed),
+        of("subscribers outlast a removal", RemovalCloses, &SUBSCRIBE, MessageMissed),
+        of("a lapsed lease closes subscribers", LapseTolerated, &SUBSCRIBE, ClosedInVain),
+        of("a subscription changes at once", BarrierAwaitsLog, &SUBSCRIBE, OldMessage),
+        of("a subscription changes without a lease", BarrierNeedsLease, &SUBSCRIBE, MessageMissed),
+    ]
+};
+
+impl System {
+    /// Visits every state.
+    pub fn search(&self) -> Report {
+        self.search_with(Rules::default(), None)
+    }
+
+    fn search_with(&self, rules: Rules, until: Option<&'static str>) -> Report {
+        let options = Options { search: Search::Breadth, threads: 1, until, ..Options::default() };
+        let report = breadth_first(Searched::new(self.clients, self.reaches, rules), &options);
+        Report { name: self.name.into(), configuration: self.configuration.into(), ..report }
+    }
+}
+
+impl Mutant {
+    /// Returns the name of the property that it must violate.
+    pub fn property(&self) -> &'static str {
+        self.violation.property().name
+    }
+
+    /// Returns the steps of a shortest counterexample, or `None` if the mutant is not caught.
+    pub fn counterexample(&self) -> Option<Vec<String>> {
+        let report = self.system.search_with(Rules::without(self.rule), Some(self.property()));
+        Some(report.verdict(self.property())?.trace.clone()?.steps)
+    }
+}

@@ -1,0 +1,204 @@
+//! A subscriber at one member of a chain, in which each entry is a message.
+//!
+//! The chain is reduced to counters. It keeps two properties of the chain's models: a member has
+//! received every acknowledged entry, and no member is removed while it has a lease.
+
+use super::search::Event;
+use chainring_model::front::delivery::{Barrier, Delivery, Member};
+use chainring_model::front::rules::Rules;
+
+pub(super) const FORBIDDEN: &[Event] =
+    &[Event::MessageMissed, Event::OldMessage, Event::ClosedInVain];
+
+const ENTRIES: u64 = 3;
+
+#[derive(Clone, Debug, Hash, PartialEq)]
+pub(super) struct World {
+    /// The index of the last entry that the tail has acknowledged.
+    acknowledged: u64,
+    replica: Member,
+    view: View,
+    was_removed: bool,
+    /// The commit whose notice has not reached `delivery`, and whether a poll has seen it.
+    notice: Option<(u64, bool)>,
+    /// The commit index at the last poll.
+    polled: u64,
+    delivery: Delivery,
+    /// The client's waiting command: its barrier, and `acknowledged` when it was sent.
+    command: Option<(Barrier, u64)>,
+    subscription: Option<Subscription>,
+}
+
+#[derive(Clone, Copy, Debug, Hash, PartialEq)]
+enum View {
+    Member,
+    RemovedUnaware,
+    Removed,
+}
+
+#[derive(Clone, Copy, Debug, Hash, PartialEq)]
+struct Subscription {
+    /// The last entry that was acknowledged before `SUBSCRIBE` was sent.
+    before: u64,
+    /// The first entry that the client must get and has not.
+    next: u64,
+    has_messages: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Action {
+    Receive,
+    Drop,
+    Acknowledge,
+    Commit,
+    Notify,
+    Lapse,
+    Renew,
+    Remove,
+    Install,
+    Rejoin,
+    Poll,
+    Subscribe,
+    Unsubscribe,
+    TryBarrier,
+}
+
+impl Action {
+    pub(super) fn text(self) -> &'static str {
+        match self {
+            Action::Receive => "the replica receives a PUBLISH",
+            Action::Drop => "a new head drops the unacknowledged entries",
+            Action::Acknowledge => "the tail acknowledges a PUBLISH",
+            Action::Commit => "the replica commits an entry",
+            Action::Notify => "the node delivers that entry's message",
+            Action::Lapse => "the replica's lease lapses",
+            Action::Renew => "the replica gets a lease",
+            Action::Remove => "a new view removes the replica",
+            Action::Install => "the replica learns of its removal",
+            Action::Rejoin => "the replica copies the rows and rejoins",
+            Action::Poll => "the node polls its replica",
+            Action::Subscribe => "the client sends SUBSCRIBE",
+            Action::Unsubscribe => "the client sends UNSUBSCRIBE",
+            Action::TryBarrier => "the command is confirmed if its barrier has passed",
+        }
+    }
+}
+
+impl World {
+    pub(super) fn new(rules: Rules) -> Self {
+        World {
+            acknowledged: 0,
+            replica: Member { committed: 0, received: 0, has_lease: true },
+            view: View::Member,
+            was_removed: false,
+            notice: None,
+            polled: 0,
+            delivery: Delivery::new(rules),
+            command: None,
+            subscription: None,
+        }
+    }
+
+    pub(super) fn actions(&self) -> impl Iterator<Item = Action> {
+        let Member { committed, received, has_lease } = self.replica;
+        let (is_member, is_idle) = (self.view == View::Member, self.command.is_none());
+        let may_commit = self.view != View::Removed && self.notice.is_none();
+        [
+            (Action::Receive, is_member && received < ENTRIES),
+            (Action::Drop, received > self.acknowledged),
+            (Action::Acknowledge, self.acknowledged < if is_member { received } else { ENTRIES }),
+            (Action::Commit, may_commit && committed < received.min(self.acknowledged)),
+            (Action::Notify, self.notice.is_some()),
+            (Action::Lapse, has_lease),
+            (Action::Renew, is_member && !has_lease),
+            (Action::Remove, is_member && !has_lease),
+            (Action::Install, self.view == View::RemovedUnaware),
+            (Action::Rejoin, self.view == View::Removed),
+            (Action::Poll, !matches!(self.notice, Some((_, true)))),
+            (Action::Subscribe, is_idle && self.subscription.is_none()),
+            (Action::Unsubscribe, is_idle && self.subscription.is_some()),
+            (Action::TryBarrier, !is_idle),
+        ]
+        .into_iter()
+        .filter_map(|(action, is_enabled)| is_enabled.then_some(action))
+    }
+
+    pub(super) fn step(&mut self, action: Action) -> Vec<Event> {
+        let (replica, acknowledged, mut event) = (&mut self.replica, self.acknowledged, None);
+        match action {
+            Action::Receive => replica.received += 1,
+            Action::Drop => replica.received = acknowledged,
+            Action::Acknowledge => self.acknowledged += 1,
+            Action::Commit => {
+                replica.committed += 1;
+                self.notice = Some((replica.committed, false));
+            }
+            Action::Notify => event = self.notify(),
+            Action::Lapse | Action::Renew => replica.has_lease = action == Action::Renew,
+            Action::Remove => (self.view, self.was_removed) = (View::RemovedUnaware, true),
+            Action::Install => self.view = View::Removed,
+            Action::Rejoin => {
+                (replica.committed, replica.received) = (acknowledged, acknowledged);
+                self.view = View::Member;
+            }
+            Action::Poll => event = self.poll(),
+            Action::Subscribe | Action::Unsubscribe => {
+                self.command = Some((Barrier::default(), acknowledged));
+            }
+            Action::TryBarrier => event = self.try_barrier(),
+        }
+        Vec::from_iter(event)
+    }
+
+    fn member(&self) -> Option<Member> {
+        (self.view != View::Removed).then_some(self.replica)
+    }
+
+    fn notify(&mut self) -> Option<Event> {
+        let (index, _) = self.notice.take()?;
+        if self.delivery.on_commit(index) {
+            return self.close();
+        }
+        let subscription = self.subscription.as_mut()?;
+        if index > subscription.next {
+            return Some(Event::MessageMissed);
+        }
+        (subscription.next, subscription.has_messages) = (subscription.next.max(index + 1), true);
+        (index <= subscription.before).then_some(Event::OldMessage)
+    }
+
+    /// Polls the replica. A subscriber must not be left waiting for a message that cannot come.
+    fn poll(&mut self) -> Option<Event> {
+        self.notice = self.notice.map(|(index, _)| (index, true));
+        let polled = std::mem::replace(&mut self.polled, self.replica.committed);
+        if self.delivery.on_poll(self.member()) {
+            return self.close();
+        }
+        let due = if self.view == View::Removed { self.acknowledged } else { polled };
+        (self.subscription?.next <= due).then_some(Event::MessageMissed)
+    }
+
+    fn close(&mut self) -> Option<Event> {
+        self.subscription.take()?;
+        self.command = None;
+        Some(if self.was_removed { Event::Closed } else { Event::ClosedInVain })
+    }
+
+    /// Confirms the waiting command, lets it wait on, or refuses it outside the chain.
+    fn try_barrier(&mut self) -> Option<Event> {
+        let (mut barrier, before) = self.command.take()?;
+        if !self.delivery.has_passed(&mut barrier, self.member()?) {
+            self.command = Some((barrier, before));
+            return None;
+        }
+        match self.subscription.take() {
+            Some(ended) if ended.next <= before => Some(Event::MessageMissed),
+            Some(ended) => ended.has_messages.then_some(Event::Unsubscribed),
+            None => {
+                let next = self.acknowledged + 1;
+                self.subscription = Some(Subscription { before, next, has_messages: false });
+                None
+            }
+        }
+    }
+}
