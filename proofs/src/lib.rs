@@ -153,6 +153,8 @@ pub mod witness {
 
 /// Front doors, before a cluster that is a map.
 pub mod front {
+    #[doc(hidden)]
+    pub mod connection;
     pub mod invariants;
     pub mod liveness;
     pub mod models;

@@ -2,6 +2,7 @@
 
 mod bounds;
 mod certificate;
+mod connection;
 mod endings;
 mod from;
 mod lines;
@@ -38,6 +39,7 @@ pub struct CheckArgs {
     /// Models by name or by prefix: `chain` means all whose names begin with `chain-`, and
     /// `chain-reads*` all that begin with `chain-reads`. A model that is explored only in part
     /// needs its full name. `spec` or `spec-NAME` searches the specifications of `chainring prove`.
+    /// `connection` or `connection-NAME` searches a node's client connections.
     /// [default: all but those and the ones that --deep adds]
     models: Vec<String>,
     /// List the models with their recorded states and seconds, and stop. With --mutants, list the
@@ -106,6 +108,9 @@ enum Engine {
 
 /// Runs the models; success only if every one was explored whole and every property stands.
 pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
+    if connection::is_named(args) {
+        return connection::check(args);
+    }
     let mutant = args.mutant.as_deref().map(variant::mutant).transpose()?;
     let lacks = || args.mutant.as_deref().map(mechanism).transpose();
     if let Some(protocol) = args.walk.walk {
@@ -266,6 +271,7 @@ fn list(args: &CheckArgs, entries: &[Entry], record: impl Fn(&Entry) -> Option<R
     say!("`off` names the features of a node that a model of a chain or ring switches off.");
     say!("`deep` models run with --deep or by name. Models that run `in part` are too large to");
     say!("search fully, and nothing is claimed about them.");
+    say!("`check connection --list` and `check spec --list` print further models.");
 }
 
 /// A model that was checked.
