@@ -55,14 +55,14 @@ pub struct Queues<T>(BTreeMap<Key, VecDeque<T>>);
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Exchange(pub Op);
 
-/// How an exchange goes on.
+/// The next step of an exchange.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Next {
-    /// With this operation.
+    /// Send this operation.
     Ask(Op),
-    /// From the beginning, or not at all: another write came between, and nothing was changed.
+    /// Start again or give up: another write came between, and nothing was changed.
     Again,
-    /// It has ended, with this outcome.
+    /// The exchange has ended with this outcome.
     End(Outcome),
 }
 
@@ -73,7 +73,7 @@ impl<T> Default for Queues<T> {
 }
 
 impl<T> Queues<T> {
-    /// A command on a key comes. It is given back if it begins now; otherwise it waits.
+    /// Adds a command on a key. Returns it if it starts now, and queues it otherwise.
     pub fn enter(&mut self, key: Key, command: T, mechanisms: &impl Mechanisms) -> Option<T> {
         let in_turn = mechanisms.keeps(Mechanism::KeysInTurn);
         match self.0.get_mut(&key).filter(|_| in_turn) {
@@ -88,7 +88,7 @@ impl<T> Queues<T> {
         }
     }
 
-    /// A command on a key has ended. The next one is given back: it begins now.
+    /// Ends the running command on a key, and returns the next one to start.
     pub fn leave(&mut self, key: &Key) -> Option<T> {
         let next = self.0.get_mut(key).and_then(VecDeque::pop_front);
         if next.is_none() {
@@ -106,16 +106,16 @@ impl<T> Queues<T> {
 }
 
 impl Exchange {
-    /// Its first operation, and the first one of each further attempt.
+    /// The first operation of each attempt.
     pub const FIRST: Op = Op::Get;
 
-    /// What it means, as [`Op::apply`] says it of an operation: the key's next value, and the
-    /// outcome, which is that of a read just before.
+    /// Applies the exchange atomically, like [`Op::apply`]. Returns the key's next value, and the
+    /// outcome of a read just before.
     pub fn apply(&self, current: Option<&Value>) -> (Option<Value>, Outcome) {
         (self.0.apply(current).0, Op::Get.apply(current).1)
     }
 
-    /// What follows when its last operation has ended so.
+    /// Returns the next step after the operation `last` has ended with `outcome`.
     pub fn next(&self, last: &Op, outcome: Outcome, mechanisms: &impl Mechanisms) -> Next {
         match (last, outcome) {
             (Op::Get, found @ (Outcome::Value(_) | Outcome::Refused(Refusal::Absent))) => {
@@ -138,8 +138,8 @@ impl Exchange {
         }
     }
 
-    /// What follows when a read has found this. (There is no operation that deletes a given value
-    /// alone, so an update that deletes would only read.)
+    /// Returns the step after the read. No operation deletes only a given value, so an update that
+    /// deletes ends with its read.
     fn write(&self, found: Outcome) -> Next {
         let before = if let Outcome::Value(value) = &found { Some(value) } else { None };
         let (after, outcome) = self.0.apply(before);
@@ -152,7 +152,7 @@ impl Exchange {
     }
 }
 
-/// What the key held when this write of an exchange took effect, as a read tells it.
+/// Returns the value that an exchange's successful write replaced, as the outcome of a read.
 fn replaced(write: &Op) -> Outcome {
     let [_, expected] = write.values();
     expected.cloned().map_or(Outcome::Refused(Refusal::Absent), Outcome::Value)

@@ -9,63 +9,62 @@
 //!   has that name. So a late or duplicate call is refused by its name alone, and of several
 //!   answers the first one counts.
 //!
-//! The call itself is each protocol's own (`Invoke`), because a chain lets a client choose which
-//! replica may answer a read. What a gateway keeps of a lane is its own, too; the rules above are
-//! [`Sessions`].
+//! Each protocol has its own `Invoke`, because a chain lets a client choose which replica may
+//! answer a read. Each also has its own state for a lane. [`Sessions`] has the shared rules.
 
 use crate::kv::{OpId, Outcome};
 use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
 
-/// A gateway to its clients, when it has started: they begin, or give up what they had under way.
+/// Tells clients that their gateway has started. They give up any operations in flight.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Opened {
-    /// Which start it is; names every operation invoked from now on.
+    /// The gateway's start counter, which is part of each new operation's id.
     pub incarnation: u32,
 }
 
-/// A gateway to the client of an operation, when that has ended.
+/// Tells a client that its operation has ended.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Return {
-    /// Which one.
+    /// The operation's id.
     pub id: OpId,
-    /// How.
+    /// The operation's result.
     pub outcome: Outcome,
 }
 
-/// What a gateway keeps of its clients' sessions, and the rules that follow from it.
+/// A gateway's record of its lanes, and the checks of operation ids against it.
 pub trait Sessions {
-    /// Which start of the gateway this is.
+    /// Returns the gateway's start counter.
     fn incarnation(&self) -> u32;
 
-    /// The number of a lane's newest operation, and whether that is under way.
+    /// Returns the sequence number of a lane's newest operation, and whether it is in flight.
     fn newest(&self, lane: u32) -> Option<(u64, bool)>;
 
-    /// Whether a call is a new one, of this start, in a lane that is free.
+    /// Returns whether an operation is new, of this incarnation, and in a free lane.
     fn takes(&self, id: &OpId) -> bool {
         let is_free = |(seq, is_pending): (u64, bool)| !is_pending && seq < id.seq;
         id.incarnation == self.incarnation() && self.newest(id.lane).is_none_or(is_free)
     }
 
-    /// Whether an operation is of an earlier start, or its lane has come to it: its call can matter
-    /// no more.
+    /// Returns whether an `Invoke` is obsolete: its incarnation is over, or its lane has reached
+    /// its sequence number.
     fn has_come_to(&self, id: &OpId) -> bool {
         id.incarnation < self.incarnation()
             || self.newest(id.lane).is_some_and(|(seq, _)| seq >= id.seq)
     }
 
-    /// Whether an operation is its lane's newest, under way or not.
+    /// Returns whether an operation is its lane's newest, in flight or not.
     fn is_newest(&self, id: &OpId) -> bool {
         let newest = self.newest(id.lane).map(|(seq, _)| seq);
         id.incarnation == self.incarnation() && newest == Some(id.seq)
     }
 
-    /// Whether an operation is under way: an answer counts.
+    /// Returns whether an operation is in flight, so that a reply to it counts.
     fn is_pending(&self, id: &OpId) -> bool {
         id.incarnation == self.incarnation() && self.newest(id.lane) == Some((id.seq, true))
     }
 
-    /// The name of an operation of this start.
+    /// Returns the id of an operation of this incarnation.
     fn op_id(&self, gateway: Id, lane: u32, seq: u64) -> OpId {
         OpId { gateway, incarnation: self.incarnation(), lane, seq }
     }

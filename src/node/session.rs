@@ -1,8 +1,7 @@
-//! What an operation of a client passes on its way to a gateway, and back.
+//! The path of a client's operation to a gateway, and back.
 //!
-//! A node has a gateway for each chain, or one for the ring. Before each stands a `door`, which is
-//! its client; the chain of a key is what [`shard`](super::shard) says. For a chain, `batches`
-//! makes one operation of many commands.
+//! A node has a gateway for each chain, or one for the ring, and a `door` is the client of one.
+//! [`shard`](super::shard) maps keys to chains. `batches` makes one operation of many commands.
 
 pub(crate) mod batches;
 pub(crate) mod door;

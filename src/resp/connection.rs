@@ -55,34 +55,34 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::sync::OwnedSemaphorePermit;
 
-/// What a connection's futures end with.
+/// The result of one of a connection's futures.
 pub(super) enum Finished {
-    /// The operation at the front of this queue has its reply, and has read so many bytes.
+    /// A single operation has ended: its queue, its reply, and the bytes that it read.
     Operation(usize, Reply, usize),
-    /// A run to this chain has ended, which was sent then.
+    /// A run has ended: its chain, its result, and when it was sent.
     Run(usize, RunResult, Instant),
-    /// A run to this chain has room for its large answers, or the cluster has stalled.
+    /// A chain's next run has memory for large answers, or `None` if the cluster has stalled.
     Room(usize, Option<Share>),
-    /// A blocking command is to be looked at again.
+    /// The blocking command is due for another try, or for its timeout.
     Woken,
     /// A message has come for a subscriber.
     Mail,
     /// Nodes have gone or come back, which may switch the master of sentinels.
     Switched(Vec<Switch>, BTreeSet<u32>),
-    /// The whole reply of a command is there.
+    /// The reply for this slot is complete.
     Reply(u64, Reply),
-    /// A large reply has its turn to be gathered, or has waited too long for it.
+    /// The permit to gather a large reply, or `None` after a timeout.
     Permit(Option<OwnedSemaphorePermit>),
-    /// More of a long command may be read; that was asked for then.
+    /// Memory to read more of a long command, and when it was requested.
     Intake(Grant, Instant),
 }
 
-/// The place of a command's reply in the queue.
+/// A command's entry in the queue of replies.
 struct Slot {
     protocol: Protocol,
     /// Whether the client wants no reply.
     silent: bool,
-    /// Whether the command is a write that was let in.
+    /// Whether the command is a write that passed the checks of rights and arguments.
     writes: bool,
     /// The memory of a long command, until it is answered.
     grant: Option<Box<Grant>>,
@@ -90,24 +90,24 @@ struct Slot {
 }
 
 enum SlotState {
-    /// When the reply only waits for the replies before it.
+    /// The reply only waits for the replies before it.
     Ready(Reply),
-    /// When the beginning of a long reply is in `out`, and these elements are not.
+    /// The start of a long reply is in `out`, and these elements are not.
     Emitting(std::vec::IntoIter<Reply>),
-    /// When some of the command's keys are not answered for.
+    /// Some parts of a split command have no reply yet.
     Gathering(Box<Tally>),
-    /// When the command waits for its chain.
+    /// The command waits for its chain.
     Executing,
-    /// When the whole reply is made by one future.
+    /// One future makes the reply, after all earlier commands and before all later ones.
     Exclusive,
 }
 
 /// Whether a large reply may be gathered now.
 enum Permit {
     None,
-    /// By the command in this slot.
+    /// The command in this slot waits for the permit.
     Asked(u64),
-    /// For the command in this slot.
+    /// The permit is held until the reply in this slot is written.
     Held(u64, #[allow(dead_code, reason = "it is held, and never looked at")] OwnedSemaphorePermit),
 }
 
@@ -118,13 +118,13 @@ pub(super) struct Connection {
     table: &'static Table,
     client: Registration,
     settings: Settings,
-    /// When it began to do what can be done without waiting.
+    /// The start of the current call of `advance`.
     began: Instant,
-    /// What has arrived.
+    /// The input buffer and its parser.
     pub(super) reader: Reader,
-    /// What is to be sent.
+    /// The output buffer.
     pub(super) out: Vec<u8>,
-    /// What is being waited for.
+    /// The futures in progress.
     pub(super) running: Running,
     slots: VecDeque<Slot>,
     /// The number of the first slot.
@@ -136,9 +136,9 @@ pub(super) struct Connection {
     /// The messages that have come wait for the replies before this slot.
     mail_behind: Option<u64>,
     deferred: Option<Box<Deferred>>,
-    /// Whether the wait of the previous command also covers the next one, which had arrived by then.
+    /// Whether the next command had arrived before the last wait for delivery, and so needs none.
     is_delivered: bool,
-    /// Whether a future waits for nodes to go.
+    /// Whether a future watches for failed nodes, for `+switch-master`.
     awaits_switch: bool,
     backlog: Option<Backlog>,
     /// The slots of split commands whose unsent parts are to be dropped.
@@ -152,22 +152,22 @@ pub(super) struct Connection {
     held: usize,
     /// Whether the client has not taken any of its replies for a while.
     pub(super) stalled: bool,
-    /// Whether commands wait in the reader only because others are to have the thread.
+    /// Whether work is left because the connection has used up its time slice.
     pub(super) paused: bool,
-    /// A command that wants the connection for itself.
+    /// The work of a command that waits for all earlier replies.
     exclusive: Option<Exclusive>,
-    /// Whether there may be a command in the reader that was not looked at for want of room.
+    /// Whether parsing has stopped at a limit, so that the reader may hold further commands.
     full: bool,
     /// Whether no further command is carried out.
     pub(super) closing: bool,
-    /// Whether it closes because an operation has failed at a node that is cut off.
+    /// Whether the connection closes because a command failed while the node is cut off.
     pub(super) is_sent_away: bool,
-    /// Whether no further bytes come; whole commands that have come are still carried out.
+    /// Whether the client has closed its side. Complete commands in the reader still run.
     pub(super) ended: bool,
 }
 
 impl Connection {
-    /// A connection before the first byte.
+    /// Creates a connection that has received nothing.
     pub(super) fn new(
         service: Arc<dyn DynService>,
         shared: Arc<Shared>,
@@ -216,18 +216,18 @@ impl Connection {
         }
     }
 
-    /// The connection, as others see it.
+    /// Returns the connection's entry in the list of clients.
     pub(super) fn client(&self) -> Arc<Client> {
         Arc::clone(&self.client)
     }
 
-    /// What it shares with the other connections.
+    /// Returns the state that all connections share.
     pub(super) fn shared(&self) -> Arc<Shared> {
         Arc::clone(&self.shared)
     }
 
-    /// Does all that can be done without waiting, for a few milliseconds at the most since it
-    /// began: reads commands, starts operations, takes answers, writes replies to `out`.
+    /// Reads commands, sends runs, takes answers and writes replies to `out`, until it would have
+    /// to wait or one [`SLICE`] has passed since `began`.
     pub(super) fn advance(&mut self, began: Instant) {
         let end = began + SLICE;
         (self.began, self.paused) = (began, false);
@@ -271,21 +271,22 @@ impl Connection {
         self.reader.rest();
     }
 
-    /// The client has taken all of `out`.
+    /// Clears `out` after all of it was written to the socket.
     pub(super) fn sent(&mut self) {
         self.out.clear();
         self.out.shrink_to(4 << 10);
         self.client.set_buffer_sizes((self.reader.waiting(), self.reader.room()), 0, self.held);
     }
 
-    /// Whether there is nothing to do, nor to say, before more bytes come.
+    /// Returns whether the connection has no work and no output until more input arrives.
     pub(super) fn is_at_rest(&self) -> bool {
         let has_left = self.full || self.paused || !self.slots.is_empty() || !self.out.is_empty();
         let is_ending = self.closing || self.ended;
         !has_left && !is_ending && self.mail() == 0 && matches!(self.permit, Permit::None)
     }
 
-    /// Whether more bytes are of use now. Where the client does not read, it may be busy sending.
+    /// Returns whether to read from the socket. A client that takes no replies may be blocked in
+    /// sending, so its input is read ahead.
     pub(super) fn wants_input(&self) -> bool {
         let ahead = self.stalled
             && self.reader.waiting() < self.shared.limits.waiting_bytes
@@ -296,45 +297,44 @@ impl Connection {
         wants && !self.ended && !self.intake.is_waiting
     }
 
-    /// Whether everything that will ever be said is in `out`, once [`advance`](Self::advance) has
-    /// nothing to do.
+    /// Returns whether the last reply is in `out`. Call [`advance`](Self::advance) first.
     pub(super) fn is_finished(&self) -> bool {
         (self.closing || (self.ended && !self.full)) && self.slots.is_empty()
     }
 
-    /// Whether replies that are not taken hold up the commands behind them.
+    /// Returns whether unread replies hold up later commands.
     pub(super) fn is_held_up(&self) -> bool {
         self.full && !self.closing && !self.has_room_for_replies(self.reader.waiting())
     }
 
-    /// Whether the client is no user yet, and has to be one.
+    /// Returns whether the client has yet to log in.
     pub(super) fn needs_login(&self) -> bool {
         !self.client.rights().has(Rights::LOGIN)
     }
 
-    /// Whether a command has begun to come, and all before it is looked at.
+    /// Returns whether the connection waits for the rest of a partly received command.
     pub(super) fn is_unfinished(&self) -> bool {
         !self.full && self.wants_input() && self.reader.waiting() > 0
     }
 
-    /// Whether the client has sent as much as may wait, and takes no replies.
+    /// Returns whether the client has filled the input buffer, and takes no replies.
     pub(super) fn is_overrun(&self) -> bool {
         self.stalled
             && self.is_held_up()
             && self.reader.waiting() >= self.shared.limits.waiting_bytes
     }
 
-    /// Whether keys are being listed.
+    /// Returns whether the oldest command is an exclusive one, such as `KEYS`.
     pub(super) fn is_listing(&self) -> bool {
         matches!(self.slots.front(), Some(Slot { state: SlotState::Exclusive, .. }))
     }
 
-    /// Whether the last byte in `out` is the last one of a reply.
+    /// Returns whether `out` ends with a complete reply.
     pub(super) fn is_between_replies(&self) -> bool {
         !matches!(self.slots.front(), Some(Slot { state: SlotState::Emitting(_), .. }))
     }
 
-    /// About how many bytes the connection holds.
+    /// Estimates the connection's memory in bytes.
     pub(super) fn weight(&self) -> usize {
         let backlog = self.backlog.as_ref().map_or(0, |backlog| backlog.bytes);
         let bytes = self.reader.capacity() + self.out.capacity() + backlog + self.held;
@@ -344,35 +344,35 @@ impl Connection {
         bytes / 4096 * 4096
     }
 
-    /// Whether it keeps a turn for a large reply that is gathered.
+    /// Returns whether the connection holds the permit for a large reply that is already complete.
     pub(super) fn keeps_permit(&self) -> bool {
         matches!(self.permit, Permit::Held(..)) && !self.is_gathering(self.first)
     }
 
-    /// Lets others gather large replies: its own is gathered, and its client does not take it.
+    /// Releases the permit for a large reply, because the client does not read that reply.
     pub(super) fn release_permit(&mut self) {
         self.permit = Permit::None;
     }
 
-    /// Whether its client can do without a majority: it has asked for reads that may be stale.
+    /// Returns whether the client accepts stale reads, and so needs no majority.
     pub(super) fn stays_when_cut_off(&self) -> bool {
         self.settings.reads == Reads::Eventual
     }
 
-    /// Carries out no further command, and says why.
+    /// Stops executing commands, and queues `why` as the last reply.
     pub(super) fn close(&mut self, why: String) {
         self.push(Reply::Error(why.into()));
         self.closing = true;
     }
 
-    /// Takes one answer.
+    /// Handles the result of a future.
     pub(super) fn finish(&mut self, finished: Finished) {
         match finished {
             Finished::Reply(slot, reply) => {
                 let reply = self.resume(slot, reply);
                 let (weight, protocol) = (reply.heap_bytes(), self.client.protocol());
                 if let Some(slot) = self.slot(slot) {
-                    // Another one than before where a `HELLO` had to wait for its password.
+                    // A `HELLO` that waited for its password check may have changed the protocol.
                     slot.protocol = protocol;
                     slot.state = SlotState::Ready(reply);
                     self.held += weight;
@@ -398,7 +398,8 @@ impl Connection {
         }
     }
 
-    /// A command has missed its deadline. At a node that is cut off, the client is sent elsewhere.
+    /// Closes the connection after a missed deadline if the node is cut off, so that the client
+    /// tries another node.
     fn leave_if_cut_off(&mut self) {
         self.is_sent_away |= !self.stays_when_cut_off() && self.service.is_cut_off();
         self.closing |= self.is_sent_away;
@@ -421,7 +422,7 @@ impl Connection {
         true
     }
 
-    /// Reads commands while there is room; whether there was any.
+    /// Reads commands until a limit or the time `end`. Returns whether it made progress.
     fn read_commands(&mut self, end: Instant) -> bool {
         let mut any = self.admit();
         let mut read = 0_usize;
@@ -468,7 +469,7 @@ impl Connection {
         any
     }
 
-    /// What the next request may measure.
+    /// Returns the size limits for the next request.
     fn bounds(&self) -> Bounds {
         if self.needs_login() { Bounds::BEFORE_LOGIN } else { self.shared.limits.bounds() }
     }
@@ -489,9 +490,8 @@ impl Connection {
         self.held + self.out.len() < self.max_reply_bytes(waiting)
     }
 
-    /// How many bytes of replies may wait, where so many bytes of commands do. A client that does
-    /// not read is to be able to send, so that it can come to read: when it has sent much, its
-    /// commands are carried out up to a higher bound.
+    /// Returns the limit on buffered replies, given `waiting` bytes of input. The limit rises for a
+    /// client that has sent much and does not read, since it may read only after it has sent all.
     fn max_reply_bytes(&self, waiting: usize) -> usize {
         let limits = &self.shared.limits;
         let ahead = self.stalled && waiting > limits.waiting_bytes / 2;
@@ -504,7 +504,7 @@ impl Connection {
         }
     }
 
-    /// Writes what is ready at the front of the queue; whether anything was.
+    /// Writes the ready replies at the front of the queue to `out`. Returns whether there were any.
     fn emit(&mut self) -> bool {
         let mut any = false;
         let max = self.max_reply_bytes(self.reader.waiting());
@@ -623,7 +623,7 @@ impl Connection {
     }
 }
 
-/// How long a connection works before others have the thread.
+/// How long a connection works before it yields the thread.
 pub(super) const SLICE: Duration = Duration::from_millis(2);
 
 /// A list with more elements is written piece by piece.

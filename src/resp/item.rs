@@ -11,7 +11,7 @@ use std::sync::Arc;
 /// A command, or a transaction, encoded for a run.
 pub(super) struct Item {
     pub(super) chain: usize,
-    /// On a ring: its register, unless it has no keys.
+    /// On a ring, the key of the command's register, if it has one.
     pub(super) key: Option<Key>,
     pub(super) bytes: Vec<u8>,
     /// Which replica may answer it; `None` if it has to go through the log.
@@ -20,7 +20,7 @@ pub(super) struct Item {
     pub(super) writes: bool,
     /// Whether it waits for an element and takes it.
     pub(super) is_blocking_pop: bool,
-    /// How many bytes its keys are known to hold, if that is much.
+    /// The known size of the values that the command reads, if they are large.
     pub(super) stored: usize,
     pub(super) inner: Option<Box<Inner>>,
     pub(super) then: Then,
@@ -39,14 +39,14 @@ pub(super) trait Operation: Send {
 /// The user, where replicas check its rights, and the scripts that the item calls.
 type Inner = (Option<Arc<User>>, Vec<Value>);
 
-/// What the connection does beside passing the reply on.
+/// The connection's further work for a command, beside passing its reply on.
 pub(super) enum Then {
     Nothing,
-    /// If it is too large as a whole, it is split into one item for each key, in this database.
+    /// Split the command by these keys of this database, if it is too large as a whole.
     Split(&'static Spec, u8, Vec<Key>),
-    /// It is the part with this index of a command that was split.
+    /// Merge the reply as the part with this index of a split command.
     Part(usize),
-    /// It notes the versions of these keys of this database.
+    /// Record the versions of these watched keys of this database.
     Watch(u8, Vec<Key>),
     /// A transaction that is carried out leaves the connection in this database.
     Select(u8),
@@ -73,7 +73,7 @@ pub(super) const UNKNOWN: Reply = Reply::error(
 );
 
 impl Item {
-    /// The item that `write` adds to a run.
+    /// Creates an item from the bytes that `write` adds to a run.
     pub(super) fn new(
         chain: usize,
         reads: Option<Reads>,
@@ -94,12 +94,12 @@ impl Item {
         }
     }
 
-    /// Whether the commands behind it depend on its answer, and are not read before.
+    /// Returns whether later commands depend on the answer, and must not be read before it.
     pub(super) fn holds_up(&self) -> bool {
         matches!(self.then, Then::Watch(..) | Then::Select(_) | Then::Block(..))
     }
 
-    /// The scripts that travel with it.
+    /// Returns the scripts that are sent with the command.
     pub(super) fn scripts(&self) -> &[Value] {
         self.inner.as_ref().map_or(&[], |inner| &inner.1)
     }
@@ -117,14 +117,14 @@ impl Item {
         self.size() + keys
     }
 
-    /// How many bytes it adds to a batch.
+    /// Returns the bytes that the item adds to a batch.
     pub(super) fn size(&self) -> usize {
         let own = self.operation.as_ref().map_or(self.bytes.len(), |it| it.size());
         own + self.scripts().iter().map(|script| script.len()).sum::<usize>()
     }
 }
 
-/// The reply to a command whose run has failed.
+/// Returns the reply to a command whose run has failed.
 pub(super) fn failed(failure: Failure, writes: bool) -> Reply {
     match failure {
         Failure::Unknown if writes => UNKNOWN,
@@ -133,9 +133,9 @@ pub(super) fn failed(failure: Failure, writes: bool) -> Reply {
     }
 }
 
-/// The reply with these bytes, which are a part of `answers`.
+/// Makes a reply of `bytes`, which must be a slice of `answers`.
 pub(super) fn reply(answers: &Value, bytes: &[u8]) -> Reply {
-    // Some errors are looked at again: see `connection::pipeline`.
+    // Errors stay text, since `connection::pipeline` may rewrite them.
     if let Some(text) = bytes.strip_prefix(b"-").and_then(|line| str::from_utf8(line).ok()) {
         return Reply::Error(text.strip_suffix("\r\n").unwrap_or(text).to_string().into());
     }
@@ -144,7 +144,7 @@ pub(super) fn reply(answers: &Value, bytes: &[u8]) -> Reply {
     Reply::Encoded(answers.clone().into_shared(), start as u32..(start + bytes.len()) as u32)
 }
 
-/// The content of an integer, or of a bulk string that may stand alone in a list. All in RESP2.
+/// Returns the content of a RESP2 integer or bulk string, which may be an array's only element.
 pub(super) fn content(reply: &[u8]) -> Option<&[u8]> {
     let reply = reply.strip_prefix(b"*1\r\n").unwrap_or(reply).strip_suffix(b"\r\n")?;
     match reply.split_first()? {

@@ -1,4 +1,4 @@
-//! What must hold of front doors.
+//! The safety properties of the `front-*` models.
 //!
 //! | property | says |
 //! |---|---|
@@ -10,7 +10,7 @@ use super::world::{FrontModel, State, finished};
 use crate::claim::Claim;
 use stateright::Property;
 
-/// Every property of front doors.
+/// Returns the properties that all `front-*` models check.
 pub fn of_front_doors() -> Vec<Property<FrontModel>> {
     vec![
         Claim::Linearizable

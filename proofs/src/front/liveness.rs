@@ -1,4 +1,4 @@
-//! What ends at front doors, where the world is fair: see [`liveness`](crate::checker::liveness).
+//! Liveness of `SET … GET` as single operations: see [`liveness`](crate::checker::liveness).
 //!
 //! *Every operation ends*: it is open while a client waits for an answer. Other models show that a
 //! cluster answers, so here all that is said to it arrives, and so do its answers. An exchange that
@@ -15,7 +15,7 @@ use chainring_model::Without;
 use chainring_model::kv::Op;
 
 impl Setup {
-    /// The model in which it is asked whether all ends, and what is asked.
+    /// Returns the liveness model, with its fairness assumptions and properties.
     pub fn fair(&self, mechanisms: Without) -> (FrontModel, Fair<ProofActor, Seen>) {
         let model = self.model(mechanisms, Pruning::Senders);
         let fair =
@@ -24,11 +24,11 @@ impl Setup {
     }
 }
 
-/// The models in which it is asked whether all ends.
+/// Returns the liveness models of this family.
 pub fn models() -> Vec<Entry<Setup>> {
     let update = |value: &str| exchanges([Op::Put(value.into())]);
     let clients = vec![update("a"), update("b"), update("c")];
     let setup = Setup { clients, deadlines: false, room: None, reached: Vec::new() };
-    let about = "three clients send SET … GET, and the losers begin again";
+    let about = "SET … GET for a program's own service: three clients, and the losers retry";
     vec![Entry { steps: Steps::Fair, ..Entry::new("ends-front", about, setup) }]
 }

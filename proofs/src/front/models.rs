@@ -1,4 +1,4 @@
-//! The models of front doors, by name.
+//! The `front-*` models, of servers that send single operations. For nodes, see `connection`.
 
 use super::{Reached, Setup};
 use crate::checker::entry::Entry;
@@ -10,22 +10,22 @@ fn put(value: &str) -> Op {
     Op::Put(value.into())
 }
 
-/// Commands on one key.
+/// Pairs each command with `key`.
 fn on<C: Into<Command>>(key: &str, commands: impl IntoIterator<Item = C>) -> Vec<(Key, Command)> {
     commands.into_iter().map(|command| (key.into(), command.into())).collect()
 }
 
-/// Writes that tell what was there before.
+/// Makes a `SET … GET` on the key `x` of each update.
 pub(super) fn exchanges(updates: impl IntoIterator<Item = Op>) -> Vec<(Key, Command)> {
     on("x", updates.into_iter().map(Exchange).map(Command::Exchange))
 }
 
-/// Every model of front doors.
+/// Returns all `front-*` models.
 pub fn all() -> Vec<Entry<Setup>> {
     vec![
         Entry::new(
             "front-order",
-            "a client sends commands on two keys at once, beside another client",
+            "the library's `Queues`, which no node runs: two clients pipeline on two keys",
             Setup {
                 clients: vec![
                     [on("x", [put("a"), Op::Get]), on("y", [Op::Increment(1), Op::Get])].concat(),
@@ -38,7 +38,7 @@ pub fn all() -> Vec<Entry<Setup>> {
         ),
         Entry::new(
             "front-withdrawn",
-            "a read that waits for a write is withdrawn, and another write comes: it waits, too",
+            "the library's `Queues`, which no node runs: a read between two writes is withdrawn",
             Setup {
                 clients: vec![on("x", [put("a"), Op::Get, put("b")])],
                 deadlines: false,
@@ -48,7 +48,7 @@ pub fn all() -> Vec<Entry<Setup>> {
         ),
         Entry::new(
             "front-exchange",
-            "two clients that SET … GET and delete, and the outcome of any write may stay unknown",
+            "SET … GET for a program's own service: two clients, and any write may stay unknown",
             Setup {
                 clients: vec![
                     [exchanges([put("a")]), on("x", [Op::Delete])].concat(),

@@ -1,11 +1,11 @@
-//! What front doors must be able to reach, so that no property holds because nothing happened.
+//! The reachability properties of the `front-*` models, which keep them from passing vacuously.
 
 use super::world::{FrontModel, State, connections, finished};
 use chainring_model::front::Exchange;
 use chainring_model::kv::Outcome;
 use stateright::Property;
 
-/// Something that must be reachable, so that what is claimed is claimed of something.
+/// A situation that a model must reach.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Reached {
     /// Every command is answered.
@@ -19,7 +19,7 @@ pub enum Reached {
 }
 
 impl Reached {
-    /// What it is called, wherever it is named.
+    /// Returns the property's name.
     pub fn name(self) -> &'static str {
         match self {
             Reached::Answered => "every command is answered",
@@ -29,7 +29,7 @@ impl Reached {
         }
     }
 
-    /// This, as a property.
+    /// Returns the `sometimes` property for this situation.
     pub fn property(self) -> Property<FrontModel> {
         let holds: fn(&FrontModel, &State) -> bool = match self {
             Reached::Answered => |_, state| finished(state),

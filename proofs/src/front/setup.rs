@@ -1,4 +1,4 @@
-//! Front doors, as values: do commands keep their order, and is an exchange one operation?
+//! The configuration of a `front-*` model.
 
 use super::invariants::of_front_doors;
 use super::reached::Reached;
@@ -23,12 +23,12 @@ pub struct Setup {
     /// How many commands of a client are let in at a time, where that is bounded. Then a read that
     /// waits may be withdrawn at any moment, which makes room for another command.
     pub room: Option<usize>,
-    /// What must be reachable.
+    /// The situations that the model must reach.
     pub reached: Vec<Reached>,
 }
 
 impl Setup {
-    /// The model that checks this.
+    /// Builds the model of this system.
     pub fn model(&self, mechanisms: Without, pruning: Pruning) -> FrontModel {
         let (mut seen, mut actors) = (Seen::default(), vec![ProofActor::Cluster]);
         for commands in &self.clients {

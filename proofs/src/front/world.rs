@@ -1,10 +1,9 @@
-//! What properties of front doors look at: connections, and a cluster behind them.
+//! The actors of the `front-*` models: connections that send single operations, and a cluster.
 //!
 //! A connection has the commands of its client from the start, as if all had been sent at once.
-//! Which of them begins, and what an exchange asks next, is decided by the values that decide it in
-//! a node: [`Queues`] and [`Exchange`]. Where a node has no room for all of them, the others wait
-//! outside of the queues, and come in when one has ended or is withdrawn. (A node withdraws what
-//! has not begun of a command whose reply is known without it.)
+//! [`Queues`] decides which of them begins, and [`Exchange`] what a `SET … GET` sends next. Nodes
+//! use neither: `connection` has their models. If a connection has no room for all commands, the
+//! others wait outside the queues until one has ended or is withdrawn.
 //!
 //! The cluster is a map. It carries an operation out, once, at the instant at which it hears of it,
 //! and says how that ended. A client may be told earlier that the outcome is unknown. So the map
@@ -48,11 +47,11 @@ pub struct Connection {
     pub deadlines: bool,
     /// How many commands are let in at a time, where that is bounded.
     pub room: Option<usize>,
-    /// What of the protocol is there.
+    /// The mechanism that a mutant lacks, if any.
     pub mechanisms: Without,
 }
 
-/// What an actor believes.
+/// The state of an actor.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub enum ActorState {
     /// The cluster.
@@ -61,7 +60,7 @@ pub enum ActorState {
     Connection(ConnectionState),
 }
 
-/// What the cluster holds.
+/// The cluster's data.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct ClusterState {
     values: BTreeMap<Key, Value>,
@@ -69,56 +68,53 @@ pub struct ClusterState {
     done: BTreeSet<OpId>,
 }
 
-/// How far a connection is. Its commands go by their places among all that were sent.
+/// A connection's progress. A command is identified by its index in the pipeline.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct ConnectionState {
     queues: Queues<u32>,
     /// How many commands were let in.
     entered: u32,
-    /// The commands that have begun and not ended: of each, how many operations there were, and the
-    /// last one.
+    /// For each running command, the number of its operations so far, and the last one.
     pub running: BTreeMap<u32, (u64, Op)>,
-    /// What the client was answered, and of which key.
+    /// The key and the outcome of each answered command.
     pub answers: BTreeMap<u32, (Key, Outcome)>,
 }
 
-/// What actors say to each other. An operation is named after its connection; its lane is the place
-/// of its command.
+/// A message. An operation's id has its connection as gateway, and its command's index as lane.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Msg {
-    /// When a connection wants an operation to be carried out.
+    /// A connection's request to execute an operation.
     Ask {
-        /// Which one.
+        /// The operation's id.
         id: OpId,
-        /// Where.
+        /// The operation's key.
         key: Key,
-        /// What.
+        /// The operation.
         op: Op,
     },
-    /// When the cluster has done that.
+    /// The cluster's reply.
     Tell {
-        /// Which one.
+        /// The operation's id.
         id: OpId,
-        /// How it ended.
+        /// The operation's result.
         outcome: Outcome,
     },
 }
 
-/// The deadline of the write that a command waits for; of a read that has to wait, when it is
-/// withdrawn.
+/// The timer of a command: a write's deadline, or the moment when a queued read is withdrawn.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Deadline(u32);
 
-/// A model of front doors.
+/// A `front-*` model.
 pub type FrontModel = Checked<ProofActor, Seen>;
 
-/// A state of it.
+/// A state of a [`FrontModel`].
 pub type State = CheckedState<ProofActor, Seen>;
 
 type System = SystemOf<ProofActor, Seen>;
 
 impl ProofActor {
-    /// The last operation of a connection's command has ended.
+    /// Passes the outcome of a command's last operation to its connection.
     fn hear(
         &self,
         this: Id,
@@ -162,7 +158,7 @@ impl Connection {
         }
     }
 
-    /// A command that waits is withdrawn.
+    /// Withdraws a queued command.
     fn withdraw(
         &self,
         this: Id,
@@ -206,7 +202,7 @@ impl Connection {
         out.send(Id::from(0), Msg::Ask { id: OpId { seq, ..id_of(this, place) }, key, op });
     }
 
-    /// The last operation of a command has ended, or the time of one that waits.
+    /// Handles the outcome of a command's last operation, or the timer of a queued command.
     fn hear(
         &self,
         this: Id,
@@ -240,7 +236,7 @@ impl Connection {
 }
 
 impl ActorState {
-    /// Whether a message changes nothing, now and for ever.
+    /// Returns whether a message can never change this state again.
     fn is_past(&self, msg: &Msg) -> bool {
         match (self, msg) {
             (ActorState::Cluster(state), Msg::Ask { id, .. }) => state.done.contains(id),
@@ -349,15 +345,15 @@ impl Depict for ProofActor {
     }
 }
 
-/// What clients saw, and in which order their commands took effect.
+/// The clients' history, and the order in which their commands took effect.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Seen {
     /// The commands of which the cluster has not heard.
     called: BTreeMap<OpId, (Key, Command)>,
     keys: BTreeMap<Key, Linearizations>,
-    /// Of each connection and key, the last one of the commands that the cluster has heard of.
+    /// For each connection and key, the highest index of a command that the cluster has received.
     last: BTreeMap<(Id, Key), u32>,
-    /// Whether it has heard of a command after a later one.
+    /// Whether the cluster has received a command after a later one.
     pub is_overtaken: bool,
 }
 
@@ -368,26 +364,26 @@ impl Recorder<Msg> for Seen {
 }
 
 impl Seen {
-    /// A connection has sent these commands.
+    /// Records the commands that a connection has sent.
     pub(super) fn call(&mut self, connection: Id, commands: &[(Key, Command)]) {
         let commands = (0..).zip(commands);
         self.called.extend(commands.map(|(place, it)| (id_of(connection, place), it.clone())));
     }
 
-    /// Whether some order of the commands explains what every client saw.
+    /// Returns whether some order of the commands explains what every client saw.
     pub fn is_linearizable(&self) -> bool {
         self.keys.values().all(Linearizations::is_possible)
     }
 
-    /// A command begins, if it has not.
+    /// Records the start of a command, unless it has started.
     fn begin(&mut self, id: OpId) {
         if let Some((key, command)) = self.called.remove(&id) {
             self.keys.entry(key).or_default().invoke(id, command);
         }
     }
 
-    /// The cluster carries out an operation. If the client has its answer by then, that was that
-    /// the outcome is unknown: it may happen at any later time.
+    /// Records that the cluster executes an operation. A command that is already answered was
+    /// answered as unknown, and may take effect out of order.
     fn hear(&mut self, id: &OpId, key: &Key, is_answered: bool) {
         self.begin(OpId { seq: 0, ..*id });
         let last = self.last.entry((id.gateway, key.clone())).or_insert(id.lane);
@@ -395,7 +391,7 @@ impl Seen {
         *last = id.lane.max(*last);
     }
 
-    /// A client is answered.
+    /// Records a client's answer.
     fn end(&mut self, id: OpId, key: &Key, outcome: &Outcome) {
         self.begin(id);
         let possible = self.keys.entry(key.clone()).or_default();
@@ -407,12 +403,12 @@ impl Seen {
     }
 }
 
-/// How a command is called: as its operations are, which are counted from 1.
+/// Returns a command's id. Its operations have the same id, with `seq` from 1.
 fn id_of(connection: Id, place: u32) -> OpId {
     OpId { gateway: connection, incarnation: 1, lane: place, seq: 0 }
 }
 
-/// The connections.
+/// Returns the id and the state of each connection.
 pub fn connections(system: &System) -> impl Iterator<Item = (Id, &'static ConnectionState)> {
     let states = system.actor_states.iter().enumerate();
     states.filter_map(|(id, state)| match Interned::get(*state) {
@@ -421,12 +417,12 @@ pub fn connections(system: &System) -> impl Iterator<Item = (Id, &'static Connec
     })
 }
 
-/// Whether every client has all its answers.
+/// Returns whether every client has all its answers.
 pub fn finished(state: &State) -> bool {
     connections(&state.system).all(|(_, connection)| connection.running.is_empty())
 }
 
-/// What a client was answered in a step.
+/// Returns the answers that a client got in a step.
 fn new_answers<'a>(
     before: &'a ConnectionState,
     after: &'a ConnectionState,

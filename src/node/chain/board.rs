@@ -1,4 +1,4 @@
-//! What is seen of the actors of a chain.
+//! Observes a chain's actors, and keeps their status.
 
 mod expired;
 mod lookout;
@@ -24,74 +24,73 @@ use std::time::Duration;
 /// one coordinator sooner than by another.
 const LONG: Duration = Duration::from_secs(5);
 
-/// What is shown of an actor of a chain.
+/// The status of a chain's actor. A replica and a coordinator each fill their own fields.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Status {
-    /// Of a replica: everything up to here is applied.
+    /// The replica's commit index.
     pub committed: u64,
-    /// Of a replica: everything up to here is received.
+    /// The index of the last entry in the replica's log.
     pub received: u64,
-    /// Of a replica: how many keys it holds.
+    /// The number of keys that the replica holds.
     pub keys: u64,
-    /// Of a replica: how many keys have expired in its chain since its start.
+    /// The number of keys that have expired in the chain since the replica started.
     pub expired: u64,
-    /// Of a replica: from which index on it retains what it has committed.
+    /// The first index of the committed entries that the replica retains.
     pub retained: u64,
-    /// Of a replica: how many bytes that is.
+    /// The size of the retained log.
     pub retained_bytes: u64,
-    /// Of a replica: how often it went on where it was when it came back, since its start.
+    /// How often the replica has rejoined by catching up from its own log, since it started.
     pub went_on: u64,
-    /// Of a replica: how often it began anew when it came back, since its start.
+    /// How often the replica has rejoined by a full resync, since it started.
     pub began_anew: u64,
-    /// Of a replica: how many entries it had missed when it last went on where it was.
+    /// The number of entries that the replica lacked when it last caught up.
     pub missed: u64,
-    /// Of a replica: whether it may answer reads.
+    /// Whether the replica holds a read lease.
     pub lease: bool,
-    /// Of a replica: whether it was told to leave, and has no lease.
+    /// Whether the replica was told to leave, and has no lease.
     pub is_leaving: bool,
-    /// Of a replica: what it is doing while it is a learner.
+    /// The replica's phase as a learner.
     pub learning: Option<Learning>,
-    /// Of a replica: whether its rows differ from the others', and are not replaced yet.
+    /// Whether the replica's rows differ from the others', and are not replaced yet.
     pub is_resyncing: bool,
-    /// Of a replica: how often they were found to differ, since its start.
+    /// How often the replica's rows were found to differ, since it started.
     pub resyncs: u64,
-    /// Of a replica: whether its rows differ from another member's, and no resync follows.
+    /// Whether the replica's rows differ from another member's, and no resync follows.
     pub is_disputed: bool,
-    /// Of a replica: what other tasks wait for.
+    /// The handle through which other tasks wait for the replica.
     pub lookout: Arc<Lookout>,
-    /// Of a coordinator: the members that it has not heard from for too long.
+    /// The members that the coordinator has not heard from for too long.
     pub suspects: Vec<Id>,
-    /// Of a coordinator: the replicas that were left out, and that it does not hear since.
+    /// The removed replicas that the coordinator has not heard since their removal.
     pub unheard: Vec<Id>,
-    /// Of a coordinator: how many of its suspicions were false.
+    /// The number of the coordinator's false suspicions.
     pub wrong: u64,
-    /// Of a coordinator: how often it has doubled the silence after which it suspects.
+    /// How often the coordinator has doubled its timeout for suspicions.
     pub doubt: u32,
-    /// Of a coordinator: the replicas that have asked to join.
+    /// The replicas that have asked the coordinator to join.
     pub joining: Vec<Id>,
-    /// Of a coordinator: whether it takes part in a decision that has not been made.
+    /// Whether the coordinator takes part in an undecided round of consensus.
     pub deciding: bool,
 }
 
-/// What an observer of an actor remembers.
+/// An observer's state between the steps of its actor.
 #[derive(Debug, Default)]
 pub(crate) struct Notes {
-    /// Of a replica: what its status says about learning.
+    /// The replica's last reported phase as a learner.
     learning: Option<Learning>,
-    /// Of a replica that learns: up to which index it had everything when it went on where it was.
+    /// The commit index from which the learner resumed.
     from: Option<u64>,
-    /// Of a replica: its chain's count of expired keys.
+    /// The chain's count of expired keys, as last read.
     expired: expired::Count,
-    /// Of a coordinator: the members that it has heard.
+    /// The members that the coordinator has heard.
     hearing: Hearing,
-    /// Of a coordinator: the replicas that it hears, and that have to wait because another one does
-    /// not; and since when, as long as that is not logged.
+    /// The replicas that cannot rejoin because another coordinator does not hear them, each with
+    /// the start of its wait until that is logged.
     waiting: BTreeMap<Id, Option<Duration>>,
 }
 
 impl Notes {
-    /// A replica begins, goes on or ends something of that, and has committed so far: what an
-    /// operator wants to know of it is logged.
+    /// Records and logs a change of the replica's phase as a learner.
     fn learns(&mut self, learning: Option<Learning>, status: &mut Status, node: Option<u32>) {
         use Learning::{CatchingUp, Copying, Emptying, Resuming};
         let (before, committed) = (self.learning, status.committed);
@@ -135,8 +134,7 @@ impl Notes {
         }
     }
 
-    /// A coordinator does not hear these replicas, or passes over their reports because another one
-    /// does not: if that lasts, an operator has to know which one.
+    /// Warns of each replica that has long been kept out because some coordinator does not hear it.
     fn waits(
         &mut self,
         of: &ActorStatus<ChainProtocol>,
@@ -159,7 +157,7 @@ impl Notes {
 }
 
 impl Status {
-    /// The replica has diverged or not, and has all rows or not.
+    /// Tracks a resync, from when the replica diverges until it has all rows again.
     fn note_resync(&mut self, has_diverged: bool, is_whole: bool) {
         if has_diverged && !self.is_resyncing {
             self.resyncs += 1;
@@ -173,7 +171,7 @@ impl Status {
 }
 
 impl ActorStatus<ChainProtocol> {
-    /// Shows what the audit of a replica has found.
+    /// Records whether the audit has found a difference that no resync resolves.
     pub fn show_dispute(&self, is_disputed: bool) {
         self.update(|status| status.is_disputed = is_disputed);
     }
@@ -213,7 +211,7 @@ impl Observe for ChainProtocol {
                     status.received = replica.last();
                     status.keys = replica.keys;
                     status.lease = replica.lease.is_live();
-                    // A member in service is spared the look into its store.
+                    // `is_leaving` reads the store, which a member with a lease can skip.
                     status.is_leaving = !status.lease && replica.is_leaving();
                     status.retained = replica.retained;
                     status.retained_bytes = replica.held.bytes as u64;
@@ -254,8 +252,8 @@ impl Observe for ChainProtocol {
         }
     }
 
-    /// What is said for each operation changes no more than how far a log is received. The
-    /// [`Msg::Durable`] that follows tells that, too, and is one for many operations.
+    /// Skips the messages of single operations. They change only the end of the log, which the next
+    /// [`Msg::Durable`] also shows, once for many operations.
     fn tells(msg: &Msg) -> bool {
         !matches!(msg, Msg::Invoke(_) | Msg::Request(_) | Msg::Update(_) | Msg::Reply(_))
     }

@@ -21,14 +21,14 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
-/// After how many bytes a batch takes no further run.
+/// The size limit of a batch with several runs.
 const BATCH_BYTES: usize = 256 << 10;
 
-/// A run of more bytes is a large one. Small writes do not wait behind those.
+/// The size above which a run has a separate queue, so that small writes do not wait for it.
 const LARGE_RUN: usize = 64 << 10;
 
-/// For each queue: which replica may answer its runs, and how many batches it has under way at the
-/// most. Reads may wait for a tail that is down, and others must not wait for them.
+/// The read policy of each queue, and its limit on batches in flight. Reads may wait for a tail
+/// that is down, and other runs must not wait for them.
 const QUEUES: [(Option<Reads>, usize); 6] = [
     (None, 8),
     (None, 4), // large runs
@@ -41,8 +41,8 @@ const QUEUES: [(Option<Reads>, usize); 6] = [
 /// The index in [`QUEUES`] of the persistent runs.
 const PERSISTENT: usize = 2;
 
-/// How often small writes let the node read its sockets before they leave behind earlier ones. A
-/// batch costs the chain as much as ten writes in it.
+/// How often the task yields to gather more small writes while earlier ones are in flight. A batch
+/// costs the chain as much as ten writes in it.
 const YIELDS: usize = 2;
 
 /// Runs, each with the moment when it came.
@@ -55,7 +55,7 @@ struct Queue {
     in_flight: usize,
 }
 
-/// Takes runs until their senders are gone.
+/// Sends arriving runs in batches, until the channel closes.
 pub(crate) async fn gather<P: Traffic>(door: Door<P>, mut runs: mpsc::UnboundedReceiver<Run>) {
     let mut queues: [Queue; QUEUES.len()] = Default::default();
     let (mut in_flight, mut arrived) = (FuturesUnordered::new(), Vec::new());

@@ -1,10 +1,8 @@
-//! A door: turns what clients ask into operations of one gateway, which is one chain's, or the
-//! ring's.
+//! The node's client of one gateway, which is a chain's or the ring's.
 //!
-//! It is to the running gateway what a script is to the checked one, and keeps the same rules: it
-//! begins when the gateway says which start this is; a lane has one operation outstanding; a lane's
-//! numbers only grow. Door and gateway are one process and start together, so what was under way at
-//! a crash has lost its client too.
+//! A [`Door`] keeps the rules of the models' scripted clients: it waits for the gateway's
+//! incarnation, a lane has one operation in flight, and a lane's sequence numbers only grow. Door
+//! and gateway share a process, so a crash ends an operation together with its client.
 //!
 //! An operation may wait before it is sent: for its turn at a key, for a [`Window`] if it writes
 //! much, and for a lane. Its deadline does not run meanwhile. If one that it waits for misses its
@@ -33,32 +31,31 @@ use tokio::time::{Instant, timeout_at};
 /// The number of ordinary lanes. A chain's gateway treats all higher lanes as persistent.
 pub(crate) const LANES: u32 = 1024;
 
-/// How long those that were asked for keys may take before others are.
+/// How long a listing waits for an answer before it asks again.
 const SCAN_RETRY: Duration = Duration::from_millis(500);
 
-/// How many answers to one question wait at the most; more are lost.
+/// The limit on buffered answers to one listing. Further ones are dropped.
 const ANSWERS: usize = 64;
 
 /// Sends a message of the door to an actor, here or elsewhere; it may be lost.
 pub(crate) type Courier<Msg> = dyn Fn(Id, Id, Msg) + Send + Sync;
 
-/// Is told the index and the effects of each batch that the node's replica commits.
+/// A callback for the index and the effects of each batch that the node's replica commits.
 type Committed = dyn Fn(u64, &Effects) + Send + Sync;
 
-/// A question for keys, to the replica that can answer it, or to several.
+/// A request to list keys, which goes to one replica or to several.
 pub(crate) trait Enquiry<P: Protocol>: Send {
-    /// What it comes to.
+    /// The merged result.
     type Answer: Send;
 
-    /// Which actors to ask what at this moment. Called again when there was no answer for a while:
-    /// one may have died.
+    /// Returns the messages to send now. Called again after a timeout, since a replica may be down.
     fn ask(&mut self, ticket: u64) -> Vec<(Id, P::Msg)>;
 
-    /// Takes an answer; what it comes to, if that is enough.
+    /// Takes one replica's page. Returns the result once there are enough pages.
     fn take(&mut self, src: Id, page: P::Page) -> Option<Self::Answer>;
 }
 
-/// The client of one gateway. Clones are the same door.
+/// The client of one gateway. Clones share their state.
 pub(crate) struct Door<P: Protocol>(Arc<Inner<P>>);
 
 struct Inner<P: Protocol> {
@@ -72,13 +69,13 @@ struct Inner<P: Protocol> {
     /// Admits large writes. Large reads are admitted by the server, which holds their answers.
     writes: Arc<Window>,
     sizes: Arc<Sizes>,
-    /// How many operations have failed for want of an answer.
+    /// The number of operations that ended as unknown or unavailable.
     late: AtomicU64,
     turns: KeyLocks,
-    /// How many runs wait for the batches of one key: of the hottest key.
+    /// The length of the longest queue of runs for one key.
     hottest: AtomicUsize,
     committed: OnceLock<Box<Committed>>,
-    /// Grows at each question.
+    /// The id of the next listing.
     tickets: AtomicU64,
     state: Mutex<State<P::Page>>,
 }
@@ -87,9 +84,9 @@ struct State<Page> {
     /// The ordinary lanes, and the persistent ones.
     pools: [Pool; 2],
     questions: HashMap<u64, mpsc::Sender<(Id, Page)>>,
-    /// The actors that have answered a question, since that was last looked at.
+    /// The actors that have answered since the last `take_signs_of_life`.
     heard: BTreeSet<Id>,
-    /// Whether a write has succeeded since then.
+    /// Whether a write has succeeded since the last `take_signs_of_life`.
     has_written: bool,
 }
 
@@ -103,9 +100,9 @@ struct Pool {
 
 #[derive(Default)]
 struct Lane {
-    /// The number of its newest operation.
+    /// The sequence number of the lane's newest operation.
     newest: u64,
-    /// That operation, while it is under way.
+    /// The operation in flight.
     operation: Option<Operation>,
 }
 
@@ -122,7 +119,7 @@ impl<P: Protocol> Clone for Door<P> {
 }
 
 impl<P: Traffic> Door<P> {
-    /// The door `id` of the gateway behind this inbox, whose operations have this deadline.
+    /// Creates the client `id` of a gateway whose operations have this deadline.
     pub fn new(
         id: Id,
         (gateway, to_gateway): (Id, Inbox<P::Msg>),
@@ -164,12 +161,13 @@ impl<P: Traffic> Door<P> {
         (self.0.courier)(src, dst, msg);
     }
 
-    /// Has this called for each batch that the node's replica commits. The first call counts.
+    /// Sets the callback for each batch that the node's replica commits. Only the first call
+    /// counts.
     pub fn on_commit(&self, notify: impl Fn(u64, &Effects) + Send + Sync + 'static) {
         self.0.committed.get_or_init(|| Box::new(notify));
     }
 
-    /// Takes what is said to the door.
+    /// Handles a message from an actor.
     pub fn deliver(&self, src: Id, msg: P::Msg) {
         match P::heard(msg) {
             Some(Heard::Opened(incarnation)) => {
@@ -185,7 +183,7 @@ impl<P: Traffic> Door<P> {
                 let mut state = self.0.state();
                 state.heard.insert(src);
                 if let Some(notify) = state.questions.get(&ticket) {
-                    // The client may have gone, or have enough to read; then this is lost.
+                    // The page is dropped if its listing has ended or its buffer is full.
                     let _ = notify.try_send((src, page));
                 }
             }
@@ -193,13 +191,13 @@ impl<P: Traffic> Door<P> {
         }
     }
 
-    /// Which actors have answered a question since the last call, and whether a write succeeded.
+    /// Returns the actors that have answered since the last call, and whether a write succeeded.
     pub fn take_signs_of_life(&self) -> (BTreeSet<Id>, bool) {
         let mut state = self.0.state();
         (std::mem::take(&mut state.heard), std::mem::take(&mut state.has_written))
     }
 
-    /// How long an operation may take once it was sent.
+    /// Returns how long an operation may take once it was sent.
     pub fn deadline(&self) -> Duration {
         self.0.deadline
     }
@@ -219,7 +217,7 @@ impl<P: Traffic> Door<P> {
         let mut state = self.0.state();
         let (pool, index) = (&mut state.pools[usize::from(id.lane >= LANES)], id.lane % LANES);
         let lane = pool.lanes.get_mut(index as usize).filter(|lane| lane.newest == id.seq);
-        // Of an earlier start of the gateway there is nothing: door and gateway start together.
+        // The incarnation needs no check: door and gateway start together.
         let Some(Operation { notify, is_write, share }) =
             lane.and_then(|lane| lane.operation.take())
         else {
@@ -229,7 +227,7 @@ impl<P: Traffic> Door<P> {
         pool.free.push(index);
         state.has_written |= is_write && !is_late;
         drop(state);
-        // Before those go on that wait for it.
+        // Count the failure before waking the operations that wait for this one.
         if is_late {
             self.0.late.fetch_add(1, Ordering::Relaxed);
         }
@@ -240,17 +238,17 @@ impl<P: Traffic> Door<P> {
         let _ = notify.send(outcome); // as above
     }
 
-    /// How many operations are under way.
+    /// Counts the operations in flight.
     pub fn under_way(&self) -> usize {
         self.0.state().pools.iter().map(|pool| pool.lanes.len() - pool.free.len()).sum()
     }
 
-    /// How many operations take turns at one key: of the hottest key.
+    /// Returns the largest number of operations or runs that are queued for one key.
     pub fn hottest(&self) -> usize {
         self.0.turns.longest().max(self.0.hottest.load(Ordering::Relaxed))
     }
 
-    /// Says how many runs wait for the hottest key. Batches have taken turns before they come here.
+    /// Records the longest queue of runs for one key. Runs queue before they reach the door.
     pub fn note_hottest(&self, runs: usize) {
         self.0.hottest.store(runs, Ordering::Relaxed);
     }
@@ -263,7 +261,7 @@ impl<P: Traffic> Door<P> {
     /// Executes one operation. A persistent write to a chain has no deadline once it is sent, so
     /// the caller must keep few of them in flight.
     pub async fn invoke(&self, key: Key, op: Op, reads: Reads, is_persistent: bool) -> Outcome {
-        // What waited in vain was not sent, so nothing has happened, nor will.
+        // An operation that was never sent has no effect.
         const UNSENT: Outcome = Outcome::Refused(Refusal::Unavailable);
         let door = &self.0;
         let incarnation = self.opened().await;
@@ -281,7 +279,7 @@ impl<P: Traffic> Door<P> {
         // Writes with a deadline must not wait for the share of one without.
         if is_write && !is_persistent && op.bytes() + old > LARGE {
             let entering = door.writes.enter(op.bytes() + old, Instant::now().into_std());
-            // In a box, since every operation would be as large otherwise.
+            // Boxed, to keep the future of a small operation small.
             let Some(entered) = Box::pin(entering).await else { return UNSENT };
             share = Some(Box::new(entered));
         }
@@ -313,7 +311,7 @@ impl<P: Traffic> Door<P> {
         outcome
     }
 
-    /// Asks for keys, and after a while again. `None` if there is no answer in time.
+    /// Lists keys, with retries. Returns `None` if there is no result by the deadline.
     pub async fn enquire<E: Enquiry<P>>(&self, mut enquiry: E) -> Option<E::Answer> {
         let door = &self.0;
         let ticket = door.tickets.fetch_add(1, Ordering::Relaxed);
@@ -354,8 +352,8 @@ impl<P: Protocol> Inner<P> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for what other operations hold. `None` if that took a while, and an operation has
-    /// failed meanwhile: this one would add a deadline of its own to the time that it has waited.
+    /// Waits for a lock or a lane. Returns `None` if that took long and an operation failed
+    /// meanwhile, since the caller would add its own deadline to the time that it has waited.
     async fn wait<T>(&self, held: impl Future<Output = T>) -> Option<T> {
         let mut held = pin!(held);
         if let Some(free) = held.as_mut().now_or_never() {
@@ -367,7 +365,7 @@ impl<P: Protocol> Inner<P> {
         (!has_failed || since.elapsed() < self.deadline / 8).then_some(free)
     }
 
-    /// Names an operation in a free lane. The caller holds a permit of `lanes`, so there is one.
+    /// Assigns a free lane and an id to an operation. The caller holds a permit of `lanes`.
     fn begin(
         &self,
         incarnation: u32,

@@ -18,13 +18,13 @@ const MAX_KEYS: usize = 200_000;
 /// The sizes of large values, by the hashes of their keys.
 #[derive(Default)]
 pub(crate) struct Sizes {
-    /// Whether there are any. Without, no key is hashed and no lock taken.
+    /// Whether any size is recorded. If not, a lookup needs no hash and no lock.
     has_any: AtomicBool,
     sizes: Mutex<HashMap<u64, u32>>,
 }
 
 impl Sizes {
-    /// How many bytes a key holds, if that is known and much; else 0.
+    /// Returns the size of a key's value if it is known and large, or else 0.
     pub fn of(&self, key: &[u8]) -> usize {
         if !self.has_any.load(Ordering::Relaxed) {
             return 0;
@@ -32,7 +32,7 @@ impl Sizes {
         self.sizes().get(&xxh3_64(key)).map_or(0, |bytes| *bytes as usize)
     }
 
-    /// Notes that a key holds so many bytes.
+    /// Records the size of a key's value.
     pub fn note(&self, key: &Key, bytes: usize) {
         if bytes <= LARGE && !self.has_any.load(Ordering::Relaxed) {
             return;

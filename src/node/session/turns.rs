@@ -1,4 +1,4 @@
-//! Turns: which operation works on a key at this moment.
+//! Locks on keys, for the single operations of a ring.
 //!
 //! On a ring every write of a key is an attempt with a ballot of its own. Of two attempts at the
 //! same time one is refused, and begins again. Between gateways that cannot be avoided. Through one
@@ -15,7 +15,7 @@ use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
 #[derive(Default)]
 pub(super) struct KeyLocks(Mutex<HashMap<Key, Arc<RwLock<()>>>>);
 
-/// One's turn; it is the next one's when this goes.
+/// A held lock on a key, which is released when this is dropped.
 pub(super) struct KeyLock<'a> {
     locks: &'a KeyLocks,
     key: Key,
@@ -29,10 +29,10 @@ enum Guard {
 }
 
 impl KeyLocks {
-    /// Waits for one's turn: reads go together, a write goes alone.
+    /// Locks a key: shared for a read, and exclusive for a write.
     pub async fn wait(&self, key: Key, is_read: bool) -> KeyLock<'_> {
         let lock = Arc::clone(self.keys().entry(key.clone()).or_default());
-        // From here on, also if no operation waits any more, the key is forgotten when it is free.
+        // Created before the wait, so that a cancelled wait also removes the unused entry.
         let mut held = KeyLock { locks: self, key, guard: None };
         held.guard = Some(if is_read {
             Guard::Read(lock.read_owned().await)
@@ -42,7 +42,7 @@ impl KeyLocks {
         held
     }
 
-    /// How many operations work on one key, or wait for it: of the key that has most.
+    /// Returns the largest number of operations that hold or await one key's lock.
     pub fn longest(&self) -> usize {
         let operations = |lock: &Arc<RwLock<()>>| Arc::strong_count(lock) - 1; // one is the map's
         self.keys().values().map(operations).max().unwrap_or(0)

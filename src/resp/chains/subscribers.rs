@@ -22,7 +22,7 @@ use tokio::time::timeout;
 /// How many bytes of messages may wait for one connection, as in Redis.
 const MAX_BYTES: usize = 32 << 20;
 
-/// What a subscription is to.
+/// The kind of a subscription.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(in crate::resp) enum Topic {
     Channel,
@@ -30,15 +30,15 @@ pub(in crate::resp) enum Topic {
     Shard,
 }
 
-/// All subscribers of a node. Clones are the same.
+/// All subscribers of a node. Clones share their state.
 #[derive(Clone, Default)]
 pub(in crate::resp) struct Subscribers(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
-    /// For each [`Topic`], its audiences by name.
+    /// For each [`Topic`], the subscribers by channel or pattern.
     topics: [BTreeMap<Vec<u8>, Audience>; 3],
-    /// By the number of their connection.
+    /// All mailboxes, by the number of their connection.
     mailboxes: BTreeMap<u64, Arc<Mailbox>>,
     delivery: Delivery,
     /// Dropped at the next commit or poll, which wakes the commands that wait at a barrier.
@@ -98,7 +98,7 @@ impl Subscribers {
         }
         state.barriers.clear();
         for Message { kind, channel, payload } in messages {
-            // Asked for each message: a subscriber can log in as another user.
+            // Rights are checked for each message: a subscriber can log in as another user.
             let may_get = |client: &Client| {
                 client.rights().has(Rights::READ) && client.may_use_channel(channel, Some(payload))
             };
@@ -131,22 +131,22 @@ impl Subscribers {
         })
     }
 
-    /// How many subscriptions a message to this channel would reach.
+    /// Counts the subscriptions that a message to this channel would reach.
     pub fn receivers(&self, kind: MessageKind, channel: &[u8]) -> usize {
         lock(&self.0).audiences(kind, channel).map(|(_, audience)| audience.mailboxes.len()).sum()
     }
 
-    /// How many connections have subscribed to this name.
+    /// Counts the connections that have subscribed to this name.
     pub fn count(&self, topic: Topic, name: &[u8]) -> usize {
         lock(&self.0).topics[topic as usize].get(name).map_or(0, |it| it.mailboxes.len())
     }
 
-    /// The names that any connection has subscribed to.
+    /// Returns the channels or patterns that have a subscriber.
     pub fn names(&self, topic: Topic) -> Vec<Vec<u8>> {
         lock(&self.0).topics[topic as usize].keys().cloned().collect()
     }
 
-    /// How many connections listen, and to how many channels and patterns.
+    /// Returns the numbers of subscribers, channels and patterns.
     pub fn totals(&self) -> [usize; 3] {
         let state = lock(&self.0);
         let [channels, patterns, _] = &state.topics;
@@ -155,7 +155,7 @@ impl Subscribers {
 }
 
 impl State {
-    /// Who gets a message, each with the words that stand before the channel.
+    /// Returns each group of receivers of a message, with the words that precede the channel.
     fn audiences<'a>(
         &'a self,
         kind: MessageKind,
@@ -194,7 +194,7 @@ impl Mailbox {
 }
 
 impl Listener {
-    /// Subscribes. A pattern comes compiled.
+    /// Adds a subscription. For a pattern, `pattern` is its compiled form.
     pub fn add(&self, topic: Topic, name: &[u8], pattern: Option<Pattern>) {
         let mut state = lock(&self.all.0);
         let audience = state.topics[topic as usize].entry(name.to_vec());
@@ -202,7 +202,7 @@ impl Listener {
         audience.mailboxes.insert(self.mailbox.client.number, Arc::clone(&self.mailbox));
     }
 
-    /// Unsubscribes.
+    /// Removes a subscription.
     pub fn remove(&self, topic: Topic, name: &[u8]) {
         let audiences = &mut lock(&self.all.0).topics[topic as usize];
         let Some(audience) = audiences.get_mut(name) else { return };
@@ -212,7 +212,7 @@ impl Listener {
         }
     }
 
-    /// The oldest message that waits.
+    /// Takes the oldest message from the mailbox.
     pub fn take(&self) -> Option<Reply> {
         let (mail, bytes) = &mut *lock(&self.mailbox.mail);
         let message = mail.pop_front()?;
@@ -220,12 +220,12 @@ impl Listener {
         Some(message)
     }
 
-    /// How many bytes of messages wait.
+    /// Returns the bytes of messages in the mailbox.
     pub fn waiting(&self) -> usize {
         lock(&self.mailbox.mail).1
     }
 
-    /// Ends when a message has come, or this is dropped.
+    /// Waits until a message arrives, or the listener is dropped.
     pub fn mail(&self) -> impl Future<Output = ()> + use<> {
         let mailbox = Arc::clone(&self.mailbox);
         async move { mailbox.has_mail.notified().await }

@@ -15,7 +15,7 @@ use tokio::sync::{Notify, watch};
 /// For the main row of each key, its waiters in the order in which they came.
 type ByRow = HashMap<Vec<u8>, BTreeMap<u64, Arc<WaiterState>>>;
 
-/// All waiters of a node. Clones are the same.
+/// All waiters of a node. Clones share their state.
 #[derive(Clone, Default)]
 pub(in crate::resp) struct Waiters(Arc<Inner>);
 
@@ -29,16 +29,16 @@ struct Inner {
 /// How a blocking command uses the keys that it waits for.
 #[derive(Clone, Copy, Default, Eq, PartialEq)]
 pub(in crate::resp) enum Purpose {
-    /// It takes an element, which no other waiter gets.
+    /// Takes an element, which no other waiter gets.
     #[default]
     Pop,
-    /// It reads a stream. Every write wakes it, and others too.
+    /// Reads a stream. Every write wakes all such waiters.
     Read,
-    /// The same in a consumer group, so a delete of the key ends it.
+    /// Reads a stream in a consumer group, so a delete of the key ends the command.
     ReadInGroup,
 }
 
-/// What `CLIENT UNBLOCK` ends a command with.
+/// The reply with which `CLIENT UNBLOCK` ends a command.
 #[derive(Clone, Copy)]
 pub(in crate::resp) enum Unblock {
     Timeout,
@@ -50,7 +50,7 @@ struct WaiterState {
     /// The number of its client.
     client: u64,
     purpose: Purpose,
-    /// The row to which it moves the element, if it does.
+    /// For a blocking move, the main row of its destination.
     destination: Option<Vec<u8>>,
     woken: Notify,
     /// Whether its client has no try under way, and was not woken since its last one.
@@ -67,7 +67,7 @@ struct WaiterState {
 #[derive(Default)]
 struct Tries {
     begun: u64,
-    /// The last one that has found nothing.
+    /// The number of the last try that found nothing.
     failed: u64,
     has_left: bool,
 }
@@ -87,7 +87,7 @@ pub(in crate::resp) struct Moves(Vec<Arc<WaiterState>>);
 const MAX_MOVES: usize = 4;
 
 impl Moves {
-    /// Ends when they have passed an element on, as far as it goes.
+    /// Waits until the moves have passed an element on, or one of them has found nothing.
     pub async fn made(self) {
         for state in self.0 {
             if !state.leaves().await {
@@ -98,7 +98,7 @@ impl Moves {
 }
 
 impl WaiterState {
-    /// Asks its waiter for a new try, and says whether that leaves before such a try has failed.
+    /// Wakes the waiter. Returns `true` when it leaves, or `false` when a new try finds nothing.
     async fn leaves(&self) -> bool {
         let mut tries = self.tries.subscribe();
         let begun = tries.borrow().begun;
@@ -109,7 +109,7 @@ impl WaiterState {
 }
 
 impl Waiters {
-    /// A place for a client that is about to try for the first time.
+    /// Registers a client before its first try.
     pub fn enter(
         &self,
         client: u64,
@@ -127,7 +127,7 @@ impl Waiters {
         Waiter { all: self.clone(), ticket, rows, state }
     }
 
-    /// These main rows were written; for each, whether it is still there.
+    /// Wakes the waiters of written main rows. Each row comes with whether it still exists.
     pub(super) fn wake<'a>(&self, rows: impl Iterator<Item = (&'a [u8], bool)>) {
         let by_row = self.by_row();
         if by_row.is_empty() {
@@ -136,7 +136,7 @@ impl Waiters {
         for (row, is_there) in rows {
             let mut is_offered = is_there;
             for state in by_row.get(row).into_iter().flat_map(BTreeMap::values) {
-                // A try that is under way may have come too early.
+                // A try in flight may have read the row before this write.
                 if state.purpose != Purpose::Pop || is_there && !state.is_idle.load(Relaxed) {
                     state.woken.notify_one();
                 } else if std::mem::take(&mut is_offered) {
@@ -148,12 +148,12 @@ impl Waiters {
         }
     }
 
-    /// How many clients have found nothing, and wait.
+    /// Counts the clients that have found nothing, and wait.
     pub fn blocked(&self) -> usize {
         self.0.blocked.load(Relaxed)
     }
 
-    /// How many keys clients wait for, and for how many of them a delete would end a command.
+    /// Counts the keys that clients wait for, and those whose deletion would end a command.
     pub fn keys(&self) -> (usize, usize) {
         let by_row = self.by_row();
         let count = |test: fn(&WaiterState) -> bool| {
@@ -163,7 +163,7 @@ impl Waiters {
         (count(|_| true), count(|state| state.purpose == Purpose::ReadInGroup))
     }
 
-    /// Ends the command of a client, unless a try that is under way does. Says whether it waits.
+    /// Ends a client's blocked command, unless a try in flight does. Returns whether it had one.
     pub fn unblock(&self, client: u64, how: Unblock) -> bool {
         let by_row = self.by_row();
         let mut states = by_row.values().flat_map(BTreeMap::values);
@@ -174,7 +174,7 @@ impl Waiters {
         })
     }
 
-    /// The blocked moves that an element pushed to this row would pass through, if there are any.
+    /// Returns the blocked moves that an element pushed to this row would pass through.
     pub fn moves_from(&self, row: Vec<u8>) -> Option<Moves> {
         let (mut moves, mut row) = (Vec::new(), row);
         while moves.len() < MAX_MOVES
@@ -187,7 +187,7 @@ impl Waiters {
         (!moves.is_empty()).then_some(Moves(moves))
     }
 
-    /// The blocked pop that has waited longest for a row, among those before this ticket.
+    /// Returns the blocked pop that has waited longest for a row, among those before `ticket`.
     fn first_before(&self, row: &[u8], ticket: u64) -> Option<Arc<WaiterState>> {
         let by_row = self.by_row();
         let mut earlier = by_row.get(row)?.range(..ticket).map(|(_, state)| state);
@@ -203,7 +203,7 @@ impl Waiters {
 }
 
 impl Waiter {
-    /// Its try has found nothing. The future ends when another one is worthwhile.
+    /// Records that a try found nothing. The future ends when another try is worthwhile.
     pub fn rest(&self) -> impl Future<Output = ()> + use<> {
         if !self.state.is_blocked.swap(true, Relaxed) {
             self.all.0.blocked.fetch_add(1, Relaxed);
@@ -214,14 +214,14 @@ impl Waiter {
         async move { state.woken.notified().await }
     }
 
-    /// It tries again. Returns whether a write has left an element, and no other waiter is first.
+    /// Records a new try. Returns whether a write has left an element, and this waiter is first.
     pub fn begin_try(&self) -> bool {
         self.state.is_idle.store(false, Relaxed);
         self.state.tries.send_modify(|tries| tries.begun += 1);
         self.state.is_offered.swap(false, Relaxed) && !self.is_behind()
     }
 
-    /// Whether it pops, and another client has waited longer for one of its keys.
+    /// Returns whether this is a pop, and another client has waited longer for one of its keys.
     pub fn is_behind(&self) -> bool {
         self.state.purpose == Purpose::Pop
             && self.all.blocked() > 0
@@ -243,12 +243,12 @@ impl Waiter {
         }
     }
 
-    /// How `CLIENT UNBLOCK` has ended it, if that is so.
+    /// Returns the mode of the `CLIENT UNBLOCK` that named this waiter, if one did.
     pub fn unblocked(&self) -> Option<Unblock> {
         self.state.unblock.get().copied()
     }
 
-    /// It leaves without a try. If it was woken, the next waiter is.
+    /// Leaves without another try, and passes an unused wake-up to the next waiter.
     pub fn give_up(self) {
         let (all, was_woken) = (self.all.clone(), !self.state.is_idle.load(Relaxed));
         let rows = if was_woken { self.rows.clone() } else { Vec::new() };

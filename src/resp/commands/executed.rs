@@ -1,7 +1,7 @@
 //! The commands that a chain executes: those of [`chainring_commands`].
 //!
-//! Nothing here says what one means. A command is checked against the limits, and becomes an
-//! [`Item`] for the chain of its keys.
+//! This module checks a command against the limits, and makes an [`Item`] for the chain of its
+//! keys.
 
 use super::script;
 use crate::resp::chains::{Chains, OVER_MEMORY};
@@ -20,7 +20,7 @@ use chainring_model::kv::Key;
 /// `DEL` or `EXISTS` is one command. A larger one is split by keys, and is not atomic.
 const ATOMIC_BYTES: usize = 4 << 20;
 
-/// The same for its number of keys.
+/// The number of keys above which an `MSET`, `MGET`, `DEL` or `EXISTS` is split.
 const ATOMIC_KEYS: usize = 10_000;
 
 /// The reply to a command whose keys have to be in one chain.
@@ -28,7 +28,7 @@ pub(super) const CROSS_SLOT: Reply = Reply::error(
     "CROSSSLOT Keys in request don't hash to the same slot: they are in different chains",
 );
 
-/// The reply to what needs all keys, or all subscribers, in one chain.
+/// The reply to a command that needs all keys, or all subscribers, in one chain.
 pub(super) const SEVERAL_CHAINS: Reply =
     Reply::error("ERR this command needs a cluster of one chain, and this one has several");
 
@@ -146,7 +146,7 @@ pub(super) fn check_limits(call: &Call<'_>, chains: &Chains, spec: &Spec) -> Res
     Ok(())
 }
 
-/// The chain that has all of these keys; `None` if there are no keys.
+/// Returns the chain that has all of these keys, or `None` if there are no keys.
 pub(super) fn place<'a>(
     chains: &Chains,
     keys: impl Iterator<Item = &'a [u8]>,
@@ -159,7 +159,7 @@ pub(super) fn place<'a>(
     if places.all(|place| Some(place) == first) { Ok(first) } else { Err(CROSS_SLOT) }
 }
 
-/// What `PUBLISH` replies: how many subscriptions of this node it reaches.
+/// Returns the reply to `PUBLISH`: the number of this node's subscriptions that it reaches.
 pub(super) fn receivers(chains: &Chains, spec: &Spec, words: &[&[u8]]) -> u32 {
     let kind = match spec.name() {
         "publish" => MessageKind::Plain,

@@ -98,7 +98,7 @@ const PATTERN: Argument = Argument::new("pattern", Kind::Text);
 /// How many subscriptions to Sentinel's events a connection may have, and one command may name.
 const MAX_EVENTS: usize = 64;
 
-/// The longest channel or pattern of these.
+/// The length limit of a channel or pattern for Sentinel's events.
 const LONGEST_EVENT: usize = 64;
 
 /// How many bytes all subscriptions of a connection may take: about 100,000 channels.
@@ -215,7 +215,7 @@ fn unsubscribe(call: &mut Call<'_>, topic: Topic) -> Result<Reply, Reply> {
     if confirmations.is_empty() {
         confirmations.push(confirmation(call, topic, Reply::Nil));
     }
-    // What has come until now goes first, unless the confirmations are a part of `EXEC`'s reply.
+    // Waiting messages go first, unless the confirmations are a part of `EXEC`'s reply.
     let is_step = call.settings.transaction.is_running;
     let listener = call.settings.subscriptions.listener().filter(|_| !is_step);
     let pushes = std::iter::from_fn(|| listener?.take()).chain(confirmations).collect();
@@ -223,13 +223,13 @@ fn unsubscribe(call: &mut Call<'_>, topic: Topic) -> Result<Reply, Reply> {
     Ok(Reply::Pushes(pushes))
 }
 
-/// How many subscriptions the connection has. Shard channels are counted apart.
+/// Counts the connection's subscriptions. Shard channels are counted separately.
 fn count(call: &Call<'_>, topic: Topic) -> usize {
     let of = |topic| call.settings.subscriptions.names(topic).len();
     if topic == Topic::Shard { of(topic) } else { of(Topic::Channel) + of(Topic::Pattern) }
 }
 
-/// The command, the name, and how many subscriptions the connection has.
+/// Builds a confirmation: the command, the channel or pattern, and the number of subscriptions.
 fn confirmation(call: &Call<'_>, topic: Topic, name: Reply) -> Reply {
     let count = Reply::count(count(call, topic));
     Reply::Array(vec![Reply::text(call.command.full_name(None)), name, count])

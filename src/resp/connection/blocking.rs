@@ -17,14 +17,14 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-/// How often a command is tried without a wake-up, where the node's replica would give one.
+/// The interval between tries if the node's replica reports writes to the command's keys.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The same, where it would not: it is of another chain, or no member.
+/// The interval between tries if the node's replica is of another chain, or has no lease.
 const POLL: Duration = Duration::from_millis(100);
 
-/// How often in a row a command lets earlier waiters try. What it still finds then is not for them:
-/// it is in another of its keys, or of another type.
+/// How often in a row a command yields to earlier waiters. An element that is still there then is
+/// in a key that they do not wait for, or of another type.
 const TURNS: u8 = 3;
 
 const UNBLOCKED: Reply = Reply::error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
@@ -34,15 +34,15 @@ pub(super) struct Blocking {
     waiter: Waiter,
     chain: usize,
     db: u8,
-    /// Whether it goes on waiting when its key has become one of another type, as in Redis. A move
-    /// does not: the error may be about its destination. Nor does a command on several keys: each
-    /// try would fail at that key, and never see the others.
+    /// Whether the command keeps waiting when its key gets another type, as in Redis. A move does
+    /// not: the error may be about its destination. Nor does a command on several keys: each try
+    /// would fail at that key, and never see the others.
     outlasts_types: bool,
-    /// When its time is up, if ever, and the reply then. Known from the first try on.
+    /// The moment of the timeout, if any, and the reply for it. Set when a try first finds nothing.
     end: Option<(Option<Instant>, Reply)>,
     /// Whether the client has closed its side of the connection.
     has_ended: watch::Sender<bool>,
-    /// How often it has let earlier waiters try since it has last found nothing.
+    /// How often the command has yielded to earlier waiters since it last found nothing.
     turns: u8,
 }
 
@@ -139,7 +139,7 @@ impl Connection {
         let (next, end) = (Instant::now() + longest, blocking.end.as_ref().and_then(|it| it.0));
         let woken = timeout_at(end.map_or(next, |end| end.min(next)), woken);
         self.running.push(Box::pin(async move {
-            // Woken or not, it is time to look.
+            // A wake-up and a timeout are handled alike.
             let _ = woken.await;
             Finished::Woken
         }));

@@ -10,22 +10,22 @@ use crate::resp::budget::{BULK, Grant};
 use std::sync::Arc;
 use std::time::Instant;
 
-/// So much of a command is read without asking.
+/// The bytes of a command that are read without a grant of memory.
 const FREE: usize = 32 << 10;
 
-/// What a connection may read of the command that has begun to come.
+/// The memory granted for a partly received command.
 #[derive(Default)]
 pub(super) struct Intake {
-    /// How many bytes beyond [`FREE`].
+    /// The bytes that may be read beyond [`FREE`].
     allowed: usize,
-    /// What it holds for them, and since when it has been reading without asking.
+    /// The grant for those bytes, and when it last grew.
     grant: Option<(Grant, Instant)>,
-    /// Whether it waits for more.
+    /// Whether the connection waits for a larger grant.
     pub(super) is_waiting: bool,
 }
 
 impl Connection {
-    /// Asks for more if the command that has begun to come is longer than allowed.
+    /// Requests more memory if the partly received command is longer than allowed.
     pub(super) fn ask_for_intake(&mut self) {
         let lacking = self.reader.announced().saturating_sub(FREE + self.intake.allowed);
         if lacking == 0 || !self.is_unfinished() || self.needs_login() {
@@ -47,7 +47,7 @@ impl Connection {
         }));
     }
 
-    /// Takes what it has asked for at that moment.
+    /// Takes a grant that was requested at `asked`.
     pub(super) fn take_intake(&mut self, grant: Grant, asked: Instant) {
         (self.intake.grant, self.intake.is_waiting) = (Some((grant, Instant::now())), false);
         if self.shared.budget.has_stalled(asked) {
@@ -55,7 +55,7 @@ impl Connection {
         }
     }
 
-    /// The command is whole and was looked at: its grant goes with its slot.
+    /// Moves the grant of a completely read command to that command's slot.
     pub(super) fn pass_intake_on(&mut self) {
         if self.intake.allowed == 0 {
             return;
@@ -68,12 +68,12 @@ impl Connection {
         }
     }
 
-    /// Since when it has been reading on its last grant.
+    /// Returns when the current grant last grew.
     pub(in crate::resp) fn intake_since(&self) -> Option<Instant> {
         self.intake.grant.as_ref().map(|(_, since)| *since)
     }
 
-    /// Gives the grant back. What was allowed is still read, and counts as all memory does.
+    /// Releases the grant. The allowed bytes are still read, and count as ordinary memory.
     pub(in crate::resp) fn give_up_intake(&mut self) {
         self.intake.grant = None;
     }

@@ -101,7 +101,7 @@ impl Connection {
         self.out.len() > before
     }
 
-    /// How many bytes of messages wait.
+    /// Returns the bytes of messages in the connection's mailbox.
     pub(super) fn mail(&self) -> usize {
         self.settings.subscriptions.listener().map_or(0, Listener::waiting)
     }

@@ -1,4 +1,4 @@
-//! What a failure of one command means for the others that its client sent with it.
+//! The effect of one command's failure on the rest of its pipeline.
 //!
 //! **One deadline, not one each.** When an operation misses its deadline and nothing else of its
 //! connection has succeeded lately, the commands that have arrived behind it are *shed*: they are
@@ -17,19 +17,19 @@ use std::time::Instant;
 
 const TRY_AGAIN: &str = "TRYAGAIN ";
 
-/// What is known of the commands that a client has sent together.
+/// The state of the commands that a client has sent together.
 pub(super) struct Pipeline {
-    /// Whether one that has its reply may have changed something.
+    /// Whether an answered command of the pipeline may have changed data.
     pub(super) has_written: bool,
     /// Whether an operation has succeeded since `progress` was set.
     pub(super) has_progressed: bool,
     /// When an operation last succeeded, or none was under way.
     progress: Instant,
-    /// Until when commands are shed at the latest.
+    /// The latest end of the period in which commands are refused without being sent.
     sheds_until: Option<Instant>,
     /// Whether a reply waits until `unread` is known.
     is_in_doubt: bool,
-    /// Whether bytes wait in the socket, if that was looked at just now.
+    /// Whether the socket has unread bytes, if that was checked for this `advance`.
     unread: Option<bool>,
 }
 
@@ -45,31 +45,31 @@ impl Pipeline {
         }
     }
 
-    /// Whether operations are refused without being sent.
+    /// Returns whether commands are refused without being sent.
     pub(super) fn sheds(&self) -> bool {
         self.sheds_until.is_some_and(|until| !self.has_progressed && Instant::now() < until)
     }
 }
 
 impl Slot {
-    /// Whether its command has changed something, or still may.
+    /// Returns whether the slot's command has changed data, or still may.
     pub(super) fn may_have_written(&self) -> bool {
         self.writes && !matches!(&self.state, SlotState::Ready(reply) if invites_retry(reply))
     }
 }
 
-/// Whether a reply is `TRYAGAIN`.
+/// Returns whether a reply is `TRYAGAIN`.
 pub(super) fn invites_retry(reply: &Reply) -> bool {
     matches!(reply, Reply::Error(text) if text.starts_with(TRY_AGAIN))
 }
 
 impl Connection {
-    /// Whether it has to know if bytes wait in its socket.
+    /// Returns whether the connection needs to know if its socket has unread bytes.
     pub(in crate::resp) fn wants_peek(&self) -> bool {
         self.pipeline.is_in_doubt || self.pipeline.sheds_until.is_some()
     }
 
-    /// Says whether bytes wait in its socket, for the next [`advance`](Self::advance).
+    /// Records whether the socket has unread bytes, for the next [`advance`](Self::advance).
     pub(in crate::resp) fn peeked(&mut self, unread: bool) {
         self.pipeline.unread = Some(unread);
     }
@@ -93,8 +93,8 @@ impl Connection {
         }
     }
 
-    /// An operation that began then has failed. Whether it has waited for the cluster in vain; the
-    /// commands behind it are shed if all others did, too.
+    /// Records the failure of a run sent at `began`, and returns whether it timed out. If nothing
+    /// else has succeeded lately, the commands behind it are refused.
     pub(super) fn note_failure(&mut self, began: Instant) -> bool {
         let long = self.service.deadline() / 4;
         let is_overdue = began.elapsed() > long;
@@ -110,8 +110,8 @@ impl Connection {
         self.pipeline.sheds_until = Some(Instant::now() + self.service.deadline() / 2);
     }
 
-    /// The first reply is `TRYAGAIN`: gives it another code word if the pipeline must not be sent
-    /// again. Whether it can be written; otherwise more of the pipeline has to be read first.
+    /// Turns a leading `TRYAGAIN` into `UNKNOWN` if the pipeline must not be sent again. Returns
+    /// `false` if more of the pipeline has to be read to decide that.
     pub(super) fn judge_retry(&mut self) -> bool {
         let mut is_unsafe =
             self.pipeline.has_written || self.slots.iter().any(Slot::may_have_written);
@@ -123,7 +123,7 @@ impl Connection {
                     return false;
                 }
                 Some(true) if self.wants_input() => return false,
-                // What has not been looked at may be a write.
+                // Unparsed input may contain a write.
                 Some(unread) => is_unsafe = unread || self.reader.waiting() > 0,
             }
         }

@@ -1,4 +1,4 @@
-//! What a connection waits for: futures that each end with an answer, in any order.
+//! The futures of a connection, which end in any order.
 //!
 //! Most clients have one operation under way at a time. To poll that one again is less work than to
 //! keep account of which future has woken the connection, as is done where there are several.
@@ -15,13 +15,13 @@ type Awaited = Pin<Box<dyn Future<Output = Finished> + Send>>;
 /// The futures that a connection waits for.
 #[derive(Default)]
 pub(in crate::resp) struct Running {
-    /// An operation that began when there was nothing else.
+    /// An operation that started while no other future was running.
     lone: Option<Awaited>,
     others: FuturesUnordered<Awaited>,
 }
 
 impl Running {
-    /// Whether there are none.
+    /// Returns whether no future is running.
     pub fn is_empty(&self) -> bool {
         self.lone.is_none() && self.others.is_empty()
     }
@@ -35,8 +35,7 @@ impl Running {
         }
     }
 
-    /// Adds something else. It may be long work that now and then lets others have the thread, so
-    /// it is polled only when it has asked for that.
+    /// Adds a future that is polled only when it is woken, since it may be long work that yields.
     pub fn push(&mut self, other: Awaited) {
         self.others.push(other);
     }

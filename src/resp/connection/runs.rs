@@ -19,10 +19,10 @@ use chainring_model::kv::Value;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// After how many bytes of commands, or of values that they are known to read, a run takes no more.
+/// The size limit of a run: its commands, and the values that they are known to read.
 const RUN_BYTES: usize = 256 << 10;
 
-/// After how many bytes of commands in its queues a connection reads no further one.
+/// The bytes of queued commands at which a connection stops reading further ones.
 const QUEUED_BYTES: usize = 2 << 20;
 
 /// After how many bytes of commands and stored values the queues take no further part of a split
@@ -36,12 +36,12 @@ pub(super) struct Runs {
     pub(super) queues: Vec<Queue<Queued>>,
     /// The memory reserved for the answers to the next run, for the queues that have any.
     rooms: Vec<(usize, Share)>,
-    /// How many commands are in all of them, and how many bytes.
+    /// The number of commands in all queues; `bytes` is their memory.
     count: usize,
     pub(super) bytes: usize,
-    /// The sum of their [`Item::stored`].
+    /// The sum of [`Item::stored`] over all queued commands.
     stored: usize,
-    /// Whether the last one [holds up](Item::holds_up) those behind it.
+    /// Whether the newest command [holds up](Item::holds_up) later ones.
     is_held_up: bool,
     stamps: Stamps,
 }
@@ -75,12 +75,12 @@ impl Runs {
         self.count
     }
 
-    /// Whether another command may be read.
+    /// Returns whether another command may be read.
     pub(super) fn has_room(&self) -> bool {
         !self.is_held_up && self.bytes < QUEUED_BYTES
     }
 
-    /// Whether another part of a split command may be queued.
+    /// Returns whether another part of a split command may be queued.
     pub(super) fn has_room_for_part(&self, max_items: usize) -> bool {
         self.count < max_items && self.bytes + self.stored < PART_BYTES
     }
@@ -122,7 +122,7 @@ impl Runs {
         self.rooms.retain(|(chain, _)| !self.queues[*chain].commands().is_empty());
     }
 
-    /// On a ring: the queue that has the commands of an item's key, or else a free one.
+    /// Returns the queue that has the commands on an item's key, or else an empty one.
     fn queue_of_key(&mut self, item: &Item) -> usize {
         if self.is_empty() {
             self.queues.truncate(1);
@@ -190,13 +190,13 @@ impl Connection {
         runs.queues[item.chain].push(Queued { slot, item, protocol });
     }
 
-    /// Sends a run to each chain that has none under way; whether there was any.
+    /// Sends a run to each chain that has none in flight. Returns whether it sent any.
     pub(super) fn send_runs(&mut self) -> bool {
         if self.runs.is_empty() {
             return false;
         }
         let before = self.awaits_permit().unwrap_or(u64::MAX);
-        // The first command in line is sent in any case: replies that wait may wait for it.
+        // The oldest command is sent in any case, since the buffered replies may wait for it.
         let has_room = self.has_room_for_replies(self.reader.waiting());
         let before = if has_room { before } else { before.min(self.first + 1) };
         let mut any = false;

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 const CHANNEL: &str = "+switch-master";
 
-/// How often the node's view of the others is looked at.
+/// The interval at which the set of failed nodes is polled.
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// The address of the old master, and that of the new one.
@@ -33,7 +33,7 @@ impl Connection {
         }
     }
 
-    /// Tells the client, and goes on watching for as long as it has subscribed.
+    /// Queues a message for each switch, and keeps watching while the client is subscribed.
     pub(super) fn publish_switches(&mut self, switches: &[Switch], gone: BTreeSet<u32>) {
         let (headings, names) = (self.headings(), self.shared.memo.masters());
         self.awaits_switch = false;
@@ -78,7 +78,7 @@ impl Connection {
         }));
     }
 
-    /// For each subscription that covers the channel, the words of a message before the channel.
+    /// Returns the start of a message for each subscription that matches `+switch-master`.
     fn headings(&self) -> Vec<Vec<Reply>> {
         let names = |topic| self.settings.subscriptions.names(topic);
         let covers = |text: &&Vec<u8>| pattern(text).is_ok_and(|it| it.matches(CHANNEL.as_bytes()));

@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Instant, SystemTime};
 
-/// How the errors begin with which a command is refused before it runs.
+/// The prefixes of the errors that refuse a command before it runs.
 const REJECTIONS: [&str; 3] = ["ERR wrong number of arguments", "NOPERM ", "OOM "];
 
 /// How many bytes of buffer for words an idle connection keeps.
@@ -22,9 +22,9 @@ const IDLE_BYTES: usize = 4 << 10;
 /// The commands of a connection that have no reply yet.
 #[derive(Default)]
 pub(super) struct Timing {
-    /// In the order of their slots.
+    /// The commands, in the order of their slots.
     commands: VecDeque<Timed>,
-    /// Their words one after the other, from `start` on, in case they turn out to be slow.
+    /// The commands' packed arguments from `start` on, kept for the slow log.
     words: Vec<u8>,
     start: usize,
 }
@@ -33,7 +33,7 @@ struct Timed {
     slot: u64,
     id: CommandId,
     since: Instant,
-    /// How many bytes of `words` are its own.
+    /// The length of this command's arguments in `Timing::words`.
     bytes: u32,
     is_rejected: bool,
 }
@@ -54,14 +54,14 @@ impl Timing {
         self.commands.push_back(Timed { slot, id, since, bytes, is_rejected: false });
     }
 
-    /// A blocked command, which is the last one, has stopped waiting. The wait is no latency.
+    /// Restarts the clock of a blocked command, which is the last one. Its wait is no latency.
     pub(super) fn wake(&mut self) {
         if let Some(last) = self.commands.back_mut() {
             last.since = Instant::now();
         }
     }
 
-    /// The reply in this slot is an error.
+    /// Counts the error reply in a slot.
     #[cold]
     pub(super) fn fail(&mut self, slot: u64, error: &str, stats: &Stats) {
         stats.count_error(error);
@@ -74,7 +74,7 @@ impl Timing {
         }
     }
 
-    /// The replies in the slots before `end` have just been written.
+    /// Records the latencies of the slots before `end`, whose replies were just written.
     pub(super) fn finish(&mut self, end: u64, stats: &Stats, client: &Client) {
         if self.commands.front().is_none_or(|first| first.slot >= end) {
             return;
@@ -116,7 +116,7 @@ impl Timing {
         }
     }
 
-    /// About how many bytes it holds beyond those of an idle connection.
+    /// Estimates the memory held beyond that of an idle connection.
     pub(super) fn weight(&self) -> usize {
         self.words.capacity().saturating_sub(IDLE_BYTES)
     }

@@ -12,8 +12,8 @@ use chainring_model::store::Store;
 pub(super) struct Count(Option<(u64, u64)>);
 
 impl Count {
-    /// How many keys have expired since the last look. Nothing is counted while the replica does
-    /// not have all rows.
+    /// Returns how many keys have expired since the last call. Nothing is counted while the replica
+    /// lacks rows.
     pub(super) fn look(
         &mut self,
         replica: &ReplicaState<StoreOf<ChainProtocol>>,

@@ -1,5 +1,5 @@
-//! What the node's other tasks wait for from a chain's replica: a snapshot of its rows, and the
-//! moment when it stops because its disk went back.
+//! Lets a node's tasks wait for a snapshot of the replica's rows, or for the replica to stop
+//! because its disk was rolled back.
 
 use crate::node::chain::ChainProtocol;
 use crate::node::protocol::StoreOf;
@@ -12,7 +12,7 @@ use tokio::sync::{oneshot, watch};
 pub(crate) struct Snapshot {
     pub store: StoreOf<ChainProtocol>,
     pub committed: u64,
-    /// The last entry that it has received, and how many keys the committed ones leave.
+    /// The index of the last entry in the log.
     pub last: u64,
     pub keys: u64,
     pub view: View,
@@ -33,7 +33,7 @@ impl std::fmt::Debug for Snapshot {
 }
 
 impl Lookout {
-    /// The replica's rows after its next step; `None` if it is no member then, or has diverged.
+    /// Returns the replica's rows after its next step; `None` if it is no member, or has diverged.
     pub async fn snapshot(&self) -> Option<Box<Snapshot>> {
         let (sender, receiver) = oneshot::channel();
         self.wanted().retain(|other| !other.is_closed());
@@ -53,7 +53,7 @@ impl Lookout {
         }
     }
 
-    /// The replica has taken a step.
+    /// Answers the waiting requests for a snapshot, after a step of the replica.
     pub(super) fn look(&self, id: Id, replica: &ReplicaState<StoreOf<ChainProtocol>>) {
         let is_member = || replica.view.chain.contains(&id) && !replica.has_diverged();
         for wanted in self.wanted().drain(..).filter(|_| is_member()) {
@@ -64,7 +64,7 @@ impl Lookout {
         }
     }
 
-    /// The replica is stopped after a message of this actor. The first one has stopped it.
+    /// Records the sender of the message that stopped the replica. Only the first call counts.
     pub(super) fn stop(&self, src: Id) {
         self.stopped_by.send_modify(|member| _ = member.get_or_insert(src));
     }

@@ -38,7 +38,7 @@ fn look(spans: &mut Spans, step: &Step<'_, <ChainProtocol as Protocol>::Actor>) 
             }
             None => {}
         }
-        // A replica tells itself how far its own disk is.
+        // A replica learns of its own sync by a message to itself.
         if let Some((_, Msg::Durable(durable))) =
             heard.filter(|(src, msg)| is_synced(*src, step.id, msg))
         {
@@ -58,8 +58,8 @@ fn look(spans: &mut Spans, step: &Step<'_, <ChainProtocol as Protocol>::Actor>) 
     }
 }
 
-/// The name of a batch's first command. `None` for a read that the node makes for itself, as the
-/// head does several times a second to find expired keys.
+/// Returns the name of a batch's first command, or `None` for an internal read, such as the head's
+/// frequent search for expired keys.
 fn name(op: &Op) -> Option<String> {
     let run = op.batch().and_then(|batch| batch.runs.first());
     let commands = run.and_then(|run| chainring_commands::describe(run)).unwrap_or_default();

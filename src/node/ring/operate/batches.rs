@@ -29,7 +29,7 @@ const REST: Duration = Duration::from_micros(500);
 
 const SLOW: Duration = Duration::from_millis(2);
 
-/// The runs that wait, by the keys that are busy.
+/// The waiting runs of each busy key.
 struct Queues<'a> {
     door: &'a Door<RingProtocol>,
     sizes: &'a Sizes,
@@ -50,7 +50,7 @@ struct Ended {
     may_rest: bool,
 }
 
-/// Takes runs until their senders are gone.
+/// Sends arriving runs in batches, until the channel closes.
 pub(super) async fn gather(
     door: Door<RingProtocol>,
     sizes: Arc<Sizes>,
@@ -129,7 +129,7 @@ impl Queues<'_> {
         }
     }
 
-    /// A key has no batch under way any more. Without further runs it is free again.
+    /// Schedules a key's next batch after its last one, or forgets the key if no run waits.
     fn go_on(&mut self, key: Key) {
         let Entry::Occupied(busy) = self.waiting.entry(key) else { return };
         if let Some((_, longest)) = self.hottest.as_mut().filter(|(key, _)| key == busy.key()) {
