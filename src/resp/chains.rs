@@ -21,7 +21,7 @@ pub use chainring_model::front::resend::Failure;
 pub(super) use memory::{MemoryLimit, OVER_MEMORY};
 pub(super) use scripts::Scripts;
 pub(super) use stamps::Stamps;
-pub(super) use subscribers::{Listener, Topic};
+pub(super) use subscribers::{Listener, Start, Topic};
 pub(super) use waiters::{Moves, Purpose, Unblock, Waiter};
 
 use super::Registers;

@@ -8,7 +8,7 @@ mod table;
 
 pub(super) use table::Table;
 
-use super::chains::Chains;
+use super::chains::{Chains, Start};
 use super::client::Client;
 use super::item::Item;
 use super::service::DynService;
@@ -110,9 +110,13 @@ pub(super) enum Action {
     Run(Item),
     /// When everything before it is answered, this work begins, and what comes after waits for it.
     Exclusive(Exclusive),
-    /// This change of subscriptions runs once all acknowledged messages are delivered.
-    AfterDelivery(fn(&mut Call<'_>) -> Result<Reply, Reply>),
+    /// The connection orders this change of subscriptions with published messages.
+    AfterDelivery { change: Change, subscribes: bool },
 }
+
+/// Changes a connection's subscriptions, and returns the confirmations. New subscriptions get the
+/// messages after the given position, or else all from now on.
+pub(super) type Change = fn(&mut Call<'_>, Option<&Start>) -> Result<Reply, Reply>;
 
 /// Work on the whole cluster that ends with a reply. It is to let others have the thread every few
 /// milliseconds.

@@ -97,7 +97,7 @@ impl Subscriptions {
         self.listener = Some(listener);
     }
 
-    /// A connection without subscriptions is no subscriber: a lapsed lease does not close it.
+    /// A connection without subscriptions is no subscriber: a missed message does not close it.
     pub(super) fn stop_if_empty(&mut self) {
         self.listener.take_if(|_| self.bytes == 0);
     }
@@ -115,14 +115,11 @@ impl Subscriptions {
         self.bytes + names.iter().map(|name| name.as_ref().len() + OVERHEAD).sum::<usize>()
     }
 
-    pub(super) fn add(&mut self, topic: Topic, name: &[u8], pattern: Option<Pattern>) {
+    pub(super) fn add(&mut self, topic: Topic, name: &[u8]) {
         if self.names[topic as usize].insert(name.to_vec()) {
             self.bytes += name.len() + OVERHEAD;
             self.memory += memory(topic, name);
             self.has_new = true;
-        }
-        if let Some(listener) = &self.listener {
-            listener.add(topic, name, pattern);
         }
     }
 

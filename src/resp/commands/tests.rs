@@ -42,7 +42,7 @@ pub(super) fn reply_to(line: &str) -> String {
         Ok(Action::Reply(reply)) | Err(reply) => text(reply),
         Ok(Action::LastReply(reply)) => format!("{}, and closes", text(reply)),
         Ok(Action::Exclusive(_)) => "alone".to_string(),
-        Ok(Action::Split(_) | Action::Run(_) | Action::AfterDelivery(_)) => {
+        Ok(Action::Split(_) | Action::Run(_) | Action::AfterDelivery { .. }) => {
             panic!("{line} asks the cluster")
         }
     }
