@@ -34,7 +34,7 @@ use self::runs::Runs;
 use self::switch::Switch;
 use self::timing::Timing;
 use super::budget::{BULK, Grant, ReadWindow};
-use super::chains::RunResult;
+use super::chains::{Chains, RunResult, Start};
 use super::client::{Client, Registration};
 use super::command::{Action, Call, Command, Exclusive, NO_AUTH, Table};
 use super::item::UNAVAILABLE;
@@ -67,6 +67,8 @@ pub(super) enum Finished {
     Woken,
     /// A message has come for a subscriber.
     Mail,
+    /// The barrier of the oldest unconfirmed subscription has passed, or else a deadline has.
+    Barrier(bool),
     /// Nodes have gone or come back, which may switch the master of sentinels.
     Switched(Vec<Switch>, BTreeSet<u32>),
     /// The reply for this slot is complete.
@@ -135,6 +137,8 @@ pub(super) struct Connection {
     awaits_mail: bool,
     /// The messages that have come wait for the replies before this slot.
     mail_behind: Option<u64>,
+    /// The slots of the subscriptions that have started, and whose confirmations wait.
+    unconfirmed: VecDeque<(u64, Start)>,
     deferred: Option<Box<Deferred>>,
     /// Whether the next command had arrived before the last wait for delivery, and so needs none.
     is_delivered: bool,
@@ -195,6 +199,7 @@ impl Connection {
             blocking: None,
             awaits_mail: false,
             mail_behind: None,
+            unconfirmed: VecDeque::new(),
             deferred: None,
             is_delivered: false,
             awaits_switch: false,
@@ -389,6 +394,7 @@ impl Connection {
                 self.wake();
             }
             Finished::Mail => self.awaits_mail = false,
+            Finished::Barrier(has_passed) => self.confirm(has_passed),
             Finished::Switched(switches, gone) => self.publish_switches(&switches, gone),
             Finished::Permit(permit) => self.take_permit(permit),
             Finished::Intake(grant, asked) => self.take_intake(grant, asked),
@@ -508,7 +514,9 @@ impl Connection {
     fn emit(&mut self) -> bool {
         let mut any = false;
         let max = self.max_reply_bytes(self.reader.waiting());
+        let end = self.first_unconfirmed();
         while self.out.len() < max
+            && self.first < end
             && let Some(slot) = self.slots.front()
         {
             let is_retry = matches!(&slot.state, SlotState::Ready(reply) if invites_retry(reply));
@@ -593,14 +601,22 @@ impl Connection {
             resolved.and_then(|()| (call.row.run)(&mut call))
         };
         let writes = call.command.flags.needs.has(Rights::WRITE);
-        self.is_delivered &= matches!(done, Ok(Action::AfterDelivery(_)));
+        self.is_delivered &= matches!(done, Ok(Action::AfterDelivery { .. }));
         match done {
-            Ok(Action::AfterDelivery(change)) if self.is_delivered => {
-                let (Ok(reply) | Err(reply)) = change(&mut call);
-                self.push(reply);
+            Ok(Action::AfterDelivery { change, subscribes }) => {
+                let may_start = subscribes && !self.is_delivered && self.runs.is_empty();
+                let chains = self.shared.chains.as_ref().filter(|_| may_start);
+                let start = chains.and_then(Chains::start_subscription);
+                if self.is_delivered || start.is_some() {
+                    let (Ok(reply) | Err(reply)) = change(&mut call, start.as_ref());
+                    start.into_iter().for_each(|start| self.confirm_after(start));
+                    self.push(reply);
+                } else if self.pipeline.sheds() {
+                    self.push(UNAVAILABLE);
+                } else {
+                    self.defer(words, change);
+                }
             }
-            Ok(Action::AfterDelivery(_)) if self.pipeline.sheds() => self.push(UNAVAILABLE),
-            Ok(Action::AfterDelivery(change)) => self.defer(words, change),
             Ok(Action::Reply(reply)) | Err(reply) => self.push(reply),
             Ok(Action::LastReply(reply)) => {
                 self.push(reply);

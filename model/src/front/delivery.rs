@@ -7,6 +7,10 @@
 //! The tail acknowledges a `PUBLISH` before the other members learn of the commit. But a member
 //! with a lease has *received* every acknowledged entry. So `SUBSCRIBE` and `UNSUBSCRIBE` wait at a
 //! [`Barrier`] until the entries that the replica had received are delivered.
+//!
+//! Some libraries publish on another connection without waiting for the confirmation. So where it
+//! can, a subscription starts at once, for the entries after its barrier. Only its confirmation
+//! waits: a read that follows it must see the writes whose messages were left out.
 
 use super::rules::{Rule, Rules};
 
@@ -62,6 +66,18 @@ impl Delivery {
         !self.rules.keeps(Rule::LapseTolerated) && !member.has_lease
     }
 
+    /// Returns the barrier of a subscription that starts at once. There is none while a poll may
+    /// be about to close all subscribers.
+    pub fn start(&self, member: Member) -> Option<Barrier> {
+        let is_current = member.has_lease && member.committed <= self.delivered;
+        is_current.then_some(Barrier(Some(member.received)))
+    }
+
+    /// Returns whether a subscription that began at `start` gets the entry just committed.
+    pub fn reaches(&self, start: Barrier) -> bool {
+        start.0 < Some(self.delivered) || !self.rules.keeps(Rule::BarrierFilters)
+    }
+
     /// Returns whether every entry that was acknowledged before `barrier` was made is delivered.
     pub fn has_passed(&self, barrier: &mut Barrier, member: Member) -> bool {
         if member.has_lease || !self.rules.keeps(Rule::BarrierNeedsLease) {
@@ -97,6 +113,20 @@ mod tests {
         assert_eq!(closes, [false, true, false]);
         assert!(!delivery.on_commit(4) && delivery.on_poll(None));
         assert_eq!(delivery, Delivery::default());
+    }
+
+    #[test]
+    fn a_subscription_starts_after_the_log_of_a_current_replica() {
+        let mut delivery = Delivery::default();
+        delivery.on_commit(1);
+        let members =
+            [member(0, 3, true), member(1, 3, true), member(2, 3, true), member(1, 3, false)];
+        let start = Barrier(Some(3));
+        assert_eq!(members.map(|it| delivery.start(it)), [Some(start), Some(start), None, None]);
+        for index in 2..=4 {
+            delivery.on_commit(index);
+            assert_eq!(delivery.reaches(start), index == 4);
+        }
     }
 
     #[test]

@@ -36,6 +36,8 @@ pub enum Rule {
     BarrierAwaitsLog,
     /// The end of that log is read under a lease.
     BarrierNeedsLease,
+    /// A subscription that starts before its barrier has passed gets only later entries.
+    BarrierFilters,
 }
 
 /// The rules that are kept. The default keeps all.

@@ -75,7 +75,7 @@ const SUBSCRIBE: System = System {
 };
 
 /// One mutant for each rule.
-pub const MUTANTS: [Mutant; 16] = {
+pub const MUTANTS: [Mutant; 17] = {
     use {Event::*, Rule::*};
     const fn of(name: &'static str, rule: Rule, system: &'static System, event: Event) -> Mutant {
         Mutant { name, system, rule, violation: event }
@@ -96,6 +96,7 @@ pub const MUTANTS: [Mutant; 16] = {
         of("subscribers outlast a removal", RemovalCloses, &SUBSCRIBE, MessageMissed),
         of("a lapsed lease closes subscribers", LapseTolerated, &SUBSCRIBE, ClosedInVain),
         of("a subscription changes at once", BarrierAwaitsLog, &SUBSCRIBE, OldMessage),
+        of("a subscription gets older entries", BarrierFilters, &SUBSCRIBE, OldMessage),
         of("a subscription changes without a lease", BarrierNeedsLease, &SUBSCRIBE, MessageMissed),
     ]
 };

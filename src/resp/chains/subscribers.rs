@@ -47,8 +47,11 @@ struct State {
 
 struct Audience {
     pattern: Option<Pattern>,
-    mailboxes: BTreeMap<u64, Arc<Mailbox>>,
+    mailboxes: BTreeMap<u64, (Arc<Mailbox>, Option<Start>)>,
 }
+
+/// The position in the log after which the subscriptions of one command get messages.
+pub(in crate::resp) type Start = Arc<Mutex<Barrier>>;
 
 struct Mailbox {
     client: Arc<Client>,
@@ -71,13 +74,25 @@ impl Chains {
             // After a pause of the process, the status shows a lapsed lease until the replica has
             // run. Any read makes it run.
             self.ask(0, Some(Reads::Any), &encoded(|run| run.literal(b"+OK\r\n"))).await.ok()?;
-            let (subscribers, mut barrier) = (&self.events().subscribers, Barrier::default());
-            while let Some(progress) = subscribers.wait_at(&mut barrier, self.node().member(0)?) {
-                let _ = progress.await; // ends when its sender is dropped
-            }
-            Some(())
+            self.pass(&Mutex::default()).await
         };
         timeout(deadline, wait).await == Ok(Some(()))
+    }
+
+    /// Returns the position for subscriptions that start now, unless they have to wait.
+    pub(in crate::resp) fn start_subscription(&self) -> Option<Start> {
+        let member = self.node().member(0)?;
+        lock(&self.events().subscribers.0).delivery.start(member).map(|it| Arc::new(it.into()))
+    }
+
+    /// Waits until delivery has passed a barrier. Returns `None` if the replica is no member.
+    pub(in crate::resp) async fn pass(&self, barrier: &Mutex<Barrier>) -> Option<()> {
+        while let Some(progress) =
+            self.events().subscribers.wait_at(barrier, self.node().member(0)?)
+        {
+            let _ = progress.await; // ends when its sender is dropped
+        }
+        Some(())
     }
 }
 
@@ -107,8 +122,12 @@ impl Subscribers {
                 let mut mail = Vec::new();
                 Protocol::Resp2.encode(&Reply::bulks(words), &mut mail);
                 let mail = Reply::encoded(&mail);
-                let mailboxes = audience.mailboxes.values();
-                mailboxes.filter(|it| may_get(&it.client)).for_each(|it| it.put(&mail));
+                for (mailbox, start) in audience.mailboxes.values() {
+                    let reaches = |start: &Start| state.delivery.reaches(*lock(start));
+                    if start.as_ref().is_none_or(reaches) && may_get(&mailbox.client) {
+                        mailbox.put(&mail);
+                    }
+                }
             }
         }
     }
@@ -122,9 +141,10 @@ impl Subscribers {
     }
 
     /// Returns `None` if delivery has passed the barrier, or else a signal to ask again.
-    fn wait_at(&self, barrier: &mut Barrier, member: Member) -> Option<oneshot::Receiver<()>> {
+    fn wait_at(&self, barrier: &Mutex<Barrier>, member: Member) -> Option<oneshot::Receiver<()>> {
         let mut state = lock(&self.0);
-        (!state.delivery.has_passed(barrier, member)).then(|| {
+        let has_passed = state.delivery.has_passed(&mut lock(barrier), member);
+        (!has_passed).then(|| {
             let (sender, receiver) = oneshot::channel();
             state.barriers.push(sender);
             receiver
@@ -194,12 +214,13 @@ impl Mailbox {
 }
 
 impl Listener {
-    /// Adds a subscription. For a pattern, `pattern` is its compiled form.
-    pub fn add(&self, topic: Topic, name: &[u8], pattern: Option<Pattern>) {
+    /// Adds a subscription unless it exists. For a pattern, `pattern` is its compiled form.
+    pub fn add(&self, topic: Topic, name: &[u8], pattern: Option<Pattern>, start: Option<&Start>) {
         let mut state = lock(&self.all.0);
         let audience = state.topics[topic as usize].entry(name.to_vec());
         let audience = audience.or_insert(Audience { pattern, mailboxes: BTreeMap::new() });
-        audience.mailboxes.insert(self.mailbox.client.number, Arc::clone(&self.mailbox));
+        let entry = audience.mailboxes.entry(self.mailbox.client.number);
+        entry.or_insert_with(|| (Arc::clone(&self.mailbox), start.cloned()));
     }
 
     /// Removes a subscription.

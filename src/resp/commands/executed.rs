@@ -168,3 +168,14 @@ pub(super) fn receivers(chains: &Chains, spec: &Spec, words: &[&[u8]]) -> u32 {
     };
     u32::try_from(chains.events().subscribers.receivers(kind, words[1])).unwrap_or(u32::MAX)
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_name_is_not_taken_for_the_option_block() {
+        let blocks =
+            |line: &str| super::has_block(&Vec::from_iter(line.split(' ').map(str::as_bytes)));
+        assert!(blocks("XREADGROUP GROUP streams c COUNT 1 Block 0 STREAMS s >"));
+        assert!(!blocks("XREADGROUP GROUP block block STREAMS block >"));
+    }
+}

@@ -9,8 +9,10 @@
 //! `+switch-master` has messages, which the [connection](crate::resp::connection) makes by itself.
 
 use super::executed::SEVERAL_CHAINS;
-use crate::resp::chains::Topic;
-use crate::resp::command::{ALL_KEYS, Action, Call, Channels, Command, CommandResult, Flags};
+use crate::resp::chains::{Start, Topic};
+use crate::resp::command::{
+    ALL_KEYS, Action, Call, Change, Channels, Command, CommandResult, Flags,
+};
 use crate::resp::left_out;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
@@ -34,9 +36,7 @@ pub(super) const SUBSCRIBE: Command = Command {
          channels are accepted everywhere, and only `+switch-master` has messages",
     )),
     arguments: &[CHANNEL.many()],
-    run: |call| {
-        ordered(starts_messages(call, Topic::Channel), call, |it| subscribe(it, Topic::Channel))
-    },
+    run: |call| start(call, Topic::Channel, |call, from| subscribe(call, Topic::Channel, from)),
     ..Command::NEW
 };
 
@@ -46,9 +46,7 @@ pub(super) const PSUBSCRIBE: Command = Command {
     summary: "Like SUBSCRIBE, for the channels that match patterns.",
     differs: None,
     arguments: &[PATTERN.many()],
-    run: |call| {
-        ordered(starts_messages(call, Topic::Pattern), call, |it| subscribe(it, Topic::Pattern))
-    },
+    run: |call| start(call, Topic::Pattern, |call, from| subscribe(call, Topic::Pattern, from)),
     ..SUBSCRIBE
 };
 
@@ -58,9 +56,7 @@ pub(super) const SSUBSCRIBE: Command = Command {
     since: "7.0.0",
     summary: "Like SUBSCRIBE, for the messages of SPUBLISH.",
     differs: None,
-    run: |call| {
-        ordered(starts_messages(call, Topic::Shard), call, |it| subscribe(it, Topic::Shard))
-    },
+    run: |call| start(call, Topic::Shard, |call, from| subscribe(call, Topic::Shard, from)),
     ..SUBSCRIBE
 };
 
@@ -71,7 +67,7 @@ pub(super) const UNSUBSCRIBE: Command = Command {
     summary: "Unsubscribes from the given channels, or from all.",
     differs: None,
     arguments: &[CHANNEL.optional().many()],
-    run: |call| ordered(stops_messages(call), call, |it| unsubscribe(it, Topic::Channel)),
+    run: |call| stop(call, |call, _| unsubscribe(call, Topic::Channel)),
     ..SUBSCRIBE
 };
 
@@ -79,7 +75,7 @@ pub(super) const PUNSUBSCRIBE: Command = Command {
     name: "PUNSUBSCRIBE",
     summary: "Unsubscribes from the given patterns, or from all.",
     arguments: &[PATTERN.optional().many()],
-    run: |call| ordered(stops_messages(call), call, |it| unsubscribe(it, Topic::Pattern)),
+    run: |call| stop(call, |call, _| unsubscribe(call, Topic::Pattern)),
     ..UNSUBSCRIBE
 };
 
@@ -88,7 +84,7 @@ pub(super) const SUNSUBSCRIBE: Command = Command {
     keys: ALL_KEYS,
     since: "7.0.0",
     summary: "Unsubscribes from the given shard channels, or from all.",
-    run: |call| ordered(stops_messages(call), call, |it| unsubscribe(it, Topic::Shard)),
+    run: |call| stop(call, |call, _| unsubscribe(call, Topic::Shard)),
     ..UNSUBSCRIBE
 };
 
@@ -123,13 +119,20 @@ fn is_of_sentinels(name: &[u8], topic: Topic) -> bool {
         }
 }
 
-/// Runs a change of subscriptions: after the delivery of acknowledged messages if it `waits`.
-fn ordered(
-    waits: bool,
-    call: &mut Call<'_>,
-    change: fn(&mut Call<'_>) -> Result<Reply, Reply>,
-) -> CommandResult {
-    if waits { Ok(Action::AfterDelivery(change)) } else { change(call).map(Action::Reply) }
+/// Subscribes, in order with the messages from the log if it may get any.
+fn start(call: &mut Call<'_>, topic: Topic, change: Change) -> CommandResult {
+    if starts_messages(call, topic) {
+        return Ok(Action::AfterDelivery { change, subscribes: true });
+    }
+    change(call, None).map(Action::Reply)
+}
+
+/// Unsubscribes after the acknowledged messages are delivered, except in `EXEC`, which cannot wait.
+fn stop(call: &mut Call<'_>, change: Change) -> CommandResult {
+    if call.settings.subscriptions.listener().is_some() && !call.settings.transaction.is_running {
+        return Ok(Action::AfterDelivery { change, subscribes: false });
+    }
+    change(call, None).map(Action::Reply)
 }
 
 /// Returns whether a command subscribes to messages from the log. Sentinel's clients must not wait
@@ -144,12 +147,7 @@ fn starts_messages(call: &Call<'_>, topic: Topic) -> bool {
         && !(topic == Topic::Channel && call.words[1..].iter().all(is_event))
 }
 
-/// Returns whether a command may unsubscribe from messages from the log. `EXEC` cannot wait.
-fn stops_messages(call: &Call<'_>) -> bool {
-    call.settings.subscriptions.listener().is_some() && !call.settings.transaction.is_running
-}
-
-fn subscribe(call: &mut Call<'_>, topic: Topic) -> Result<Reply, Reply> {
+fn subscribe(call: &mut Call<'_>, topic: Topic, from: Option<&Start>) -> Result<Reply, Reply> {
     let (names, has) = (&call.words[1..], &call.settings.subscriptions);
     let patterns = if topic == Topic::Pattern { names } else { &[] };
     if has.bytes_with(names) > MAX_BYTES
@@ -181,7 +179,10 @@ fn subscribe(call: &mut Call<'_>, topic: Topic) -> Result<Reply, Reply> {
     }
     let (mut confirmations, mut patterns) = (Vec::new(), patterns.into_iter());
     for name in names {
-        call.settings.subscriptions.add(topic, name, patterns.next());
+        if let Some(listener) = call.settings.subscriptions.listener() {
+            listener.add(topic, name, patterns.next(), from);
+        }
+        call.settings.subscriptions.add(topic, name);
         confirmations.push(confirmation(call, topic, Reply::bulk(*name)));
     }
     Ok(Reply::Pushes(confirmations))

@@ -1,16 +1,17 @@
 //! Passes published messages to the client, and orders changes of subscriptions with them.
 
 use super::{Connection, Finished, SlotState};
-use crate::resp::chains::Listener;
-use crate::resp::command::{Call, Command};
+use crate::resp::chains::{Listener, Start};
+use crate::resp::command::{Call, Change, Command};
 use crate::resp::item::UNAVAILABLE;
 use crate::resp::wire::{Protocol, Words};
 use chainring_commands::Reply;
+use tokio::time::timeout;
 
 /// A change of subscriptions that waits until earlier messages are delivered.
 pub(super) struct Deferred {
     words: Vec<Vec<u8>>,
-    change: fn(&mut Call<'_>) -> Result<Reply, Reply>,
+    change: Change,
     /// The memory that `words` holds.
     pub(super) bytes: usize,
     /// The bytes of later commands that had arrived before the wait began.
@@ -18,13 +19,47 @@ pub(super) struct Deferred {
 }
 
 impl Connection {
+    /// Holds the next slot's confirmation back, and all later runs, until delivery passes `start`.
+    pub(super) fn confirm_after(&mut self, start: Start) {
+        self.unconfirmed.push_back((self.first + self.slots.len() as u64, start));
+        if self.unconfirmed.len() == 1 {
+            self.await_confirmation();
+        }
+    }
+
+    /// Releases the oldest confirmation, or waits on: its subscription stands, so it cannot be
+    /// refused any more.
+    pub(super) fn confirm(&mut self, has_passed: bool) {
+        if has_passed {
+            self.unconfirmed.pop_front();
+        } else if self.ended || self.closing {
+            return self.client.kill();
+        }
+        self.await_confirmation();
+    }
+
+    /// Returns the slot of the oldest confirmation that is held back, or else `u64::MAX`.
+    pub(super) fn first_unconfirmed(&self) -> u64 {
+        self.unconfirmed.front().map_or(u64::MAX, |(slot, _)| *slot)
+    }
+
+    fn await_confirmation(&mut self) {
+        let Some((_, start)) = self.unconfirmed.front().cloned() else { return };
+        let Some(chains) = self.shared.chains.clone() else { return };
+        let (client, deadline) = (self.client(), self.service.deadline());
+        self.running.push(Box::pin(async move {
+            let passed = timeout(deadline, chains.pass(&start)).await;
+            if passed == Ok(None) {
+                client.kill();
+                return std::future::pending().await;
+            }
+            Finished::Barrier(passed.is_ok())
+        }));
+    }
+
     /// Makes a command wait for the connection's earlier commands, and then for the delivery of all
     /// acknowledged messages. No later command is read meanwhile.
-    pub(super) fn defer(
-        &mut self,
-        words: &Words<'_>,
-        change: fn(&mut Call<'_>) -> Result<Reply, Reply>,
-    ) {
+    pub(super) fn defer(&mut self, words: &Words<'_>, change: Change) {
         let bytes = words.iter().map(|word| size_of::<Vec<u8>>() + word.len()).sum();
         let words = words.iter().map(|word| word.to_vec()).collect();
         self.deferred = Some(Box::new(Deferred { words, change, bytes, buffered: None }));
@@ -61,7 +96,8 @@ impl Connection {
             shared: &self.shared,
         };
         // The user may have lost rights during the wait.
-        let (Ok(reply) | Err(reply)) = call.resolve().and_then(|()| (deferred.change)(&mut call));
+        let (Ok(reply) | Err(reply)) =
+            call.resolve().and_then(|()| (deferred.change)(&mut call, None));
         self.slots[0].silent &= !matches!(reply, Reply::Pushes(_));
         reply
     }

@@ -195,7 +195,7 @@ impl Connection {
         if self.runs.is_empty() {
             return false;
         }
-        let before = self.awaits_permit().unwrap_or(u64::MAX);
+        let before = self.awaits_permit().unwrap_or(u64::MAX).min(self.first_unconfirmed());
         // The oldest command is sent in any case, since the buffered replies may wait for it.
         let has_room = self.has_room_for_replies(self.reader.waiting());
         let before = if has_room { before } else { before.min(self.first + 1) };

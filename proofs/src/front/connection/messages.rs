@@ -36,13 +36,15 @@ enum View {
     Removed,
 }
 
-#[derive(Clone, Copy, Debug, Hash, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, Hash, PartialEq)]
 struct Subscription {
     /// The last entry that was acknowledged before `SUBSCRIBE` was sent.
     before: u64,
     /// The first entry that the client must get and has not.
     next: u64,
     has_messages: bool,
+    start: Barrier,
+    is_confirmed: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -59,6 +61,8 @@ pub(super) enum Action {
     Rejoin,
     Poll,
     Subscribe,
+    Start,
+    Confirm,
     Unsubscribe,
     TryBarrier,
 }
@@ -77,7 +81,9 @@ impl Action {
             Action::Install => "the replica learns of its removal",
             Action::Rejoin => "the replica copies the rows and rejoins",
             Action::Poll => "the node polls its replica",
-            Action::Subscribe => "the client sends SUBSCRIBE",
+            Action::Subscribe => "the client sends SUBSCRIBE, which waits",
+            Action::Start => "the client sends SUBSCRIBE, which starts at once",
+            Action::Confirm => "the subscription is confirmed if its barrier has passed",
             Action::Unsubscribe => "the client sends UNSUBSCRIBE",
             Action::TryBarrier => "the command is confirmed if its barrier has passed",
         }
@@ -116,7 +122,9 @@ impl World {
             (Action::Rejoin, self.view == View::Removed),
             (Action::Poll, !matches!(self.notice, Some((_, true)))),
             (Action::Subscribe, is_idle && self.subscription.is_none()),
-            (Action::Unsubscribe, is_idle && self.subscription.is_some()),
+            (Action::Start, is_idle && self.subscription.is_none()),
+            (Action::Confirm, self.subscription.is_some_and(|it| !it.is_confirmed)),
+            (Action::Unsubscribe, is_idle && self.subscription.is_some_and(|it| it.is_confirmed)),
             (Action::TryBarrier, !is_idle),
         ]
         .into_iter()
@@ -145,6 +153,23 @@ impl World {
             Action::Subscribe | Action::Unsubscribe => {
                 self.command = Some((Barrier::default(), acknowledged));
             }
+            Action::Start => {
+                let (before, next) = (acknowledged, replica.received + 1);
+                let start = self.member().and_then(|member| self.delivery.start(member));
+                self.subscription = start.map(|start| Subscription {
+                    before,
+                    next,
+                    start,
+                    ..Subscription::default()
+                });
+            }
+            Action::Confirm => {
+                if let (Some(member), Some(it)) = (self.member(), &mut self.subscription)
+                    && self.delivery.has_passed(&mut it.start, member)
+                {
+                    (it.is_confirmed, it.next) = (true, it.next.min(acknowledged + 1));
+                }
+            }
             Action::TryBarrier => event = self.try_barrier(),
         }
         Vec::from_iter(event)
@@ -159,7 +184,8 @@ impl World {
         if self.delivery.on_commit(index) {
             return self.close();
         }
-        let subscription = self.subscription.as_mut()?;
+        let subscription =
+            self.subscription.as_mut().filter(|it| self.delivery.reaches(it.start))?;
         if index > subscription.next {
             return Some(Event::MessageMissed);
         }
@@ -196,7 +222,12 @@ impl World {
             Some(ended) => ended.has_messages.then_some(Event::Unsubscribed),
             None => {
                 let next = self.acknowledged + 1;
-                self.subscription = Some(Subscription { before, next, has_messages: false });
+                self.subscription = Some(Subscription {
+                    before,
+                    next,
+                    is_confirmed: true,
+                    ..Subscription::default()
+                });
                 None
             }
         }
