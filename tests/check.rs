@@ -77,3 +77,23 @@ fn the_list_says_what_a_model_switches_off() {
     let off = "[off: coordinators, deadlines, rejoin delay, purges, repairs, rewrites]";
     assert!(line("ring-rider ").ends_with(off), "{text}");
 }
+
+#[test]
+fn the_connection_models_hold_with_the_states_that_the_manual_has() {
+    let (text, page) = (said(&["check", "connection"], 0), include_str!("../docs/verification.md"));
+    assert!(text.contains("4 models hold"), "{text}");
+    for line in text.lines().filter(|line| line.starts_with("ok")) {
+        let words: Vec<_> = line.split_whitespace().collect();
+        assert!(page.contains(&format!("| `{}` | {} |", words[1], words[2])), "{line}");
+    }
+}
+
+#[test]
+fn each_mutant_of_a_connection_is_caught() {
+    assert_eq!(said(&["check", "connection", "--mutants"], 0).matches("caught by").count(), 17);
+    let text = said(&["check", "--mutant", "a blocking pop has a deadline"], 0);
+    assert!(text.contains("a popped job reaches its client") && text.contains("passes"), "{text}");
+    for wrong in [&["chain"][..], &["--liveness"], &["--mutant", "no lease wait"]] {
+        assert!(!run(&[&["check", "connection"], wrong].concat()).status.success(), "{wrong:?}");
+    }
+}

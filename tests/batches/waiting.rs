@@ -1,7 +1,7 @@
 //! Clients that wait: in blocking commands, and for messages.
 
 use super::client::Client;
-use crate::harness::{Cluster, Protocol, eventually};
+use crate::harness::{Cluster, PATIENT, Protocol, Setup, eventually};
 use rustix::process::Signal;
 
 /// Clients of a node that have begun to wait in this command, one after the other.
@@ -99,7 +99,6 @@ fn subscribers_are_counted_at_all_members() {
     eventually("the others are counted", || asker.ask("PUBSUB NUMSUB news") == "[news 1]");
 }
 
-/// On a ring, since a chain's node closes its subscribers if its lease lapses in a change of view.
 #[test]
 fn a_sentinel_announces_a_switch_from_a_node_that_is_gone() {
     let mut cluster = Cluster::of(Protocol::Ring, 3);
@@ -159,4 +158,100 @@ fn a_node_that_has_missed_messages_closes_its_subscribers() {
     publisher.is("PUBLISH news missed", "0");
     cluster.process(1).signal(Signal::CONT);
     assert_eq!(subscriber.next(), None);
+}
+
+#[test]
+fn a_subscription_has_exactly_the_messages_acknowledged_while_it_stood() {
+    let cluster = Cluster::start(3);
+    let (mut head, mut tail) = (Client::of(&cluster, 0), Client::of(&cluster, 2));
+    for (prefix, publish, heading) in
+        [("", "PUBLISH", "message"), ("p", "PUBLISH", "pmessage c"), ("s", "SPUBLISH", "smessage")]
+    {
+        for _ in 0..20 {
+            tail.is(&format!("{publish} c before"), "0");
+            head.is(&format!("{prefix}subscribe c"), &format!("[{prefix}subscribe c 1]"));
+            tail.is(&format!("{publish} c during"), "0");
+            head.is(&format!("{prefix}unsubscribe"), &format!("[{heading} c during]"));
+            head.hears(&format!("[{prefix}unsubscribe c 0]"));
+        }
+    }
+    head.send("PUBLISH c before; SUBSCRIBE b; SUBSCRIBE c; PUBLISH c during; UNSUBSCRIBE c; GET k");
+    for reply in ["0", "[subscribe b 1]", "[subscribe c 2]", "1", "[message c during]"] {
+        head.hears(reply);
+    }
+    head.hears("[unsubscribe c 1]");
+    head.hears("nil");
+}
+
+/// Starts a chain of two with a short deadline. The head has the only coordinator, and a pause
+/// changes no view.
+fn never_failing_over() -> Cluster {
+    fn set_timeouts(file: &std::path::Path) {
+        let timeouts = "min-copies = 2\n[timeouts]\nsuspect = 60000\ndeadline = 1000\n";
+        let text = std::fs::read_to_string(file).unwrap().replace(PATIENT, timeouts);
+        std::fs::write(file, text).unwrap();
+    }
+    let options = &["--nodes", "2", "--coordinators", "1"];
+    Cluster::set_up(Setup { options, before_start: Some(set_timeouts), ..Setup::default() })
+}
+
+#[test]
+fn a_lapsed_lease_closes_no_subscriber() {
+    let cluster = never_failing_over();
+    let [mut subscriber, mut other] = [1, 1].map(|node| Client::of(&cluster, node));
+    eventually("it has a lease", || subscriber.ask("SUBSCRIBE news") == "[subscribe news 1]");
+    cluster.process(0).signal(Signal::STOP);
+    eventually("the lease has lapsed", || other.ask("GET k").starts_with("-TRYAGAIN"));
+    other.is("SUBSCRIBE +sdown", "[subscribe +sdown 1]");
+    assert!(subscriber.ask("UNSUBSCRIBE").starts_with("-TRYAGAIN"), "it may have been removed");
+    cluster.process(0).signal(Signal::CONT);
+    eventually("the chain serves", || other.ask("PUBLISH news after") == "1");
+    subscriber.hears("[message news after]");
+}
+
+/// redis-py does not wait for a confirmation before the program goes on to publish.
+#[test]
+fn a_subscription_starts_before_it_is_confirmed() {
+    let cluster = never_failing_over();
+    let [mut subscriber, mut other] = [0, 0].map(|node| Client::of(&cluster, node));
+    eventually("the chain serves", || other.ask("SET k old") == "OK");
+    cluster.process(1).signal(Signal::STOP);
+    assert!(other.ask("SET k new; PUBLISH b before").starts_with("-UNKNOWN"));
+    eventually("both have started", || {
+        subscriber = Client::of(&cluster, 0);
+        let name = subscriber.ask("CLIENT ID");
+        subscriber.send(&format!("SUBSCRIBE b; SUBSCRIBE {name}; GET k"));
+        (0..50).any(|_| other.ask(&format!("PUBSUB CHANNELS {name}")) != "[]")
+    });
+    other.send("PUBLISH b after");
+    cluster.process(1).signal(Signal::CONT);
+    subscriber.hears("[subscribe b 1]");
+    assert!(subscriber.next().unwrap().ends_with(" 2]"));
+    let mut rest = [(); 2].map(|()| subscriber.next().unwrap());
+    rest.sort();
+    assert_eq!(rest, ["[message b after]", "new"]);
+}
+
+#[test]
+fn a_blocking_pop_learns_its_outcome_after_the_deadline() {
+    let cluster = never_failing_over();
+    let mut other = Client::of(&cluster, 0);
+    let fill = "DEL a b; RPUSH a 1 2; RPUSH b 1 2; ZADD z 1 x 2 y; ZCARD z";
+    eventually("the jobs are there", || !other.ask(fill).contains('-'));
+    eventually("they are clean", || other.info("committed") == other.info("received"));
+    cluster.process(1).signal(Signal::STOP);
+    let [mut list, mut set, gone] = ["BRPOP a 0", "BZPOPMIN z 0.01", "BLPOP b 0"].map(|pop| {
+        let (mut worker, logged) = (Client::of(&cluster, 0), other.info("received"));
+        worker.send(pop);
+        eventually("the pop is in the log", || other.info("received") > logged);
+        worker
+    });
+    drop(gone);
+    assert!(other.ask("SET k v").starts_with("-UNKNOWN"), "other writes keep their deadline");
+    eventually("the closed connection is freed", || other.info("connected_clients") == 3);
+    cluster.process(1).signal(Signal::CONT);
+    list.hears("[a 2]");
+    set.hears("[z x 1]");
+    // The job of a worker that disconnects during its pop is lost, without any error reply.
+    eventually("each pop ran once", || other.ask("LLEN a; ZCARD z; LLEN b") == "1; 1; 1");
 }
