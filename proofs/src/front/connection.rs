@@ -5,13 +5,15 @@
 //! models and not systems of actors, so they are not in the catalogue.
 
 mod commands;
+mod events;
 mod messages;
 mod search;
 
 use crate::checker::run::{Options, Report, Search, breadth_first};
 use chainring_model::front::rules::{Rule, Rules};
 use commands::Kind::{Delete, DueGet, EventualGet, Get, HugeSet, LargeGet, Pop, Push, Set};
-use search::{Event, Searched};
+use events::Event;
+use search::Searched;
 
 /// A named system.
 #[derive(Debug)]
@@ -117,7 +119,7 @@ impl System {
 impl Mutant {
     /// Returns the name of the property that it must violate.
     pub fn property(&self) -> &'static str {
-        self.violation.property().name
+        self.violation.property::<Searched>().name
     }
 
     /// Returns the steps of a shortest counterexample, or `None` if the mutant is not caught.

@@ -4,7 +4,7 @@
 //! any time after it was sent, and also after its deadline. An entry may be full after any command,
 //! and a member may find the first of several runs of reads dirty.
 
-use super::search::Event;
+use super::events::Event;
 use crate::chain::world::ProofStore;
 use chainring_model::Without;
 use chainring_model::chain::msg::{Invoke, Reply, Return};

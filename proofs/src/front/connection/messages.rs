@@ -3,7 +3,7 @@
 //! The chain is reduced to counters. It keeps two properties of the chain's models: a member has
 //! received every acknowledged entry, and no member is removed while it has a lease.
 
-use super::search::Event;
+use super::events::Event;
 use chainring_model::front::delivery::{Barrier, Delivery, Member};
 use chainring_model::front::rules::Rules;
 

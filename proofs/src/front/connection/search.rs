@@ -1,52 +1,9 @@
 //! Both kinds of system as one stateright model, so that the checker is compiled once.
 
+use super::events::Event;
 use super::{commands, messages};
 use chainring_model::front::rules::Rules;
 use stateright::{Model, Property};
-
-macro_rules! events {
-    (always: $($bad:ident $always:literal,)+ ; sometimes: $($good:ident $sometimes:literal,)+) => {
-        /// A result of one step that a property forbids or demands.
-        #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
-        pub(super) enum Event { $($bad,)+ $($good,)+ }
-
-        impl Event {
-            pub(super) fn property(self) -> Property<Searched> {
-                match self {
-                    $(Event::$bad => Property::always($always, |_, state: &State| {
-                        !state.events.contains(&Event::$bad)
-                    }),)+
-                    $(Event::$good => Property::sometimes($sometimes, |_, state: &State| {
-                        state.events.contains(&Event::$good)
-                    }),)+
-                }
-            }
-        }
-    };
-}
-
-events! {
-    always:
-    ExecutedTwice "at most once",
-    Overtaken "in the order sent",
-    RefusedWrite "refused is refused",
-    WrongReply "a reply is its command's",
-    WrongPolicy "a read keeps its policy",
-    JobLost "a popped job reaches its client",
-    ResentInVain "resending ends",
-    Stuck "no dead end",
-    MessageMissed "an open subscriber misses nothing",
-    OldMessage "no message from before SUBSCRIBE",
-    ClosedInVain "a member keeps its subscribers",;
-    sometimes:
-    AllExecuted "every command is executed",
-    Unknown "a write is answered UNKNOWN",
-    Resent "a run goes into another batch",
-    LateJob "a job arrives after the deadline",
-    TimedOut "a blocked pop times out",
-    Unsubscribed "a client gets messages and unsubscribes",
-    Closed "a subscriber is closed",
-}
 
 pub(super) struct Searched {
     setup: commands::Setup,
@@ -71,6 +28,12 @@ enum World {
 pub(super) enum Action {
     Commands(commands::Action),
     Messages(messages::Action),
+}
+
+impl AsRef<[Event]> for State {
+    fn as_ref(&self) -> &[Event] {
+        &self.events
+    }
 }
 
 impl Searched {

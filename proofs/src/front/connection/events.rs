@@ -1,0 +1,47 @@
+//! The properties, each as an event that must never or sometimes happen.
+
+use stateright::{Model, Property};
+
+macro_rules! events {
+    (always: $($bad:ident $always:literal,)+ ; sometimes: $($good:ident $sometimes:literal,)+) => {
+        /// A result of one step that a property forbids or demands.
+        #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+        pub(super) enum Event { $($bad,)+ $($good,)+ }
+
+        impl Event {
+            pub(super) fn property<M: Model<State: AsRef<[Event]>>>(self) -> Property<M> {
+                match self {
+                    $(Event::$bad => Property::always($always, |_, state: &M::State| {
+                        !state.as_ref().contains(&Event::$bad)
+                    }),)+
+                    $(Event::$good => Property::sometimes($sometimes, |_, state: &M::State| {
+                        state.as_ref().contains(&Event::$good)
+                    }),)+
+                }
+            }
+        }
+    };
+}
+
+events! {
+    always:
+    ExecutedTwice "at most once",
+    Overtaken "in the order sent",
+    RefusedWrite "refused is refused",
+    WrongReply "a reply is its command's",
+    WrongPolicy "a read keeps its policy",
+    JobLost "a popped job reaches its client",
+    ResentInVain "resending ends",
+    Stuck "no dead end",
+    MessageMissed "an open subscriber misses nothing",
+    OldMessage "no message from before SUBSCRIBE",
+    ClosedInVain "a member keeps its subscribers",;
+    sometimes:
+    AllExecuted "every command is executed",
+    Unknown "a write is answered UNKNOWN",
+    Resent "a run goes into another batch",
+    LateJob "a job arrives after the deadline",
+    TimedOut "a blocked pop times out",
+    Unsubscribed "a client gets messages and unsubscribes",
+    Closed "a subscriber is closed",
+}
