@@ -1,15 +1,21 @@
-//! What a front door decides, between the commands of a client and the operations of a gateway.
+//! The decisions between a client's socket and a gateway, as state machines without I/O.
 //!
-//! A client sends command after command, and many of them are carried out side by side. Two things
-//! are decided before a gateway hears of anything:
+//! A node runs these modules, and `chainring check connection` searches them:
 //!
-//! - **Which command may begin** ([`Queues`]). The commands of one connection on *one key* take
-//!   effect in the order in which they were sent: each begins when the one before it has ended. (A
-//!   write whose outcome is unknown has ended for its client, and may take effect later.) Commands
-//!   on different keys do not wait for each other.
-//! - **How an [`Exchange`] goes on**: `SET … GET`, which writes and tells what was there before. No
-//!   operation does both (it would have to be remembered with its answer, which may be a large
-//!   value), so an exchange is several.
+//! | module | decides |
+//! |---|---|
+//! | `queue` | the order of a connection's commands, their route, and the tries of a blocking pop |
+//! | `resend` | which commands go into another batch, under a new identity |
+//! | `delivery` | when subscribers are closed, and when a subscription may change |
+//!
+//! The items in this file are for servers that send single operations, which nodes do not.
+//! `chainring check front` searches them.
+//!
+//! - [`Queues`] starts the commands of a connection on one key in the order sent, each when the one
+//!   before it has ended. (A write with an unknown outcome has ended, and may take effect later.)
+//!   No server in this repository uses it.
+//! - [`Exchange`] is `SET … GET` for a program's own `Service`. No operation both writes and
+//!   returns the old value, which replicas would have to remember. So an exchange takes several.
 //!
 //! # Why an exchange is one operation
 //!
@@ -25,9 +31,15 @@
 //! given up, and has changed nothing. If the outcome of a write is *unknown*, the exchange ends,
 //! and its outcome is unknown, too. Another attempt could follow a write that did happen, write
 //! twice, and tell its own value as the one before.
-//!
-//! The front door of a node asks these values (`src/resp/`), and so do the connections in the
-//! models whose names begin with `front-`.
+
+#[doc(hidden)]
+pub mod delivery;
+#[doc(hidden)]
+pub mod queue;
+#[doc(hidden)]
+pub mod resend;
+#[doc(hidden)]
+pub mod rules;
 
 use crate::kv::{Key, Op, Outcome, Refusal, Value};
 use crate::mechanism::{Keeps, Mechanism, Mechanisms};
@@ -43,14 +55,14 @@ pub struct Queues<T>(BTreeMap<Key, VecDeque<T>>);
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Exchange(pub Op);
 
-/// How an exchange goes on.
+/// The next step of an exchange.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Next {
-    /// With this operation.
+    /// Send this operation.
     Ask(Op),
-    /// From the beginning, or not at all: another write came between, and nothing was changed.
+    /// Start again or give up: another write came between, and nothing was changed.
     Again,
-    /// It has ended, with this outcome.
+    /// The exchange has ended with this outcome.
     End(Outcome),
 }
 
@@ -61,7 +73,7 @@ impl<T> Default for Queues<T> {
 }
 
 impl<T> Queues<T> {
-    /// A command on a key comes. It is given back if it begins now; otherwise it waits.
+    /// Adds a command on a key. Returns it if it starts now, and queues it otherwise.
     pub fn enter(&mut self, key: Key, command: T, mechanisms: &impl Mechanisms) -> Option<T> {
         let in_turn = mechanisms.keeps(Mechanism::KeysInTurn);
         match self.0.get_mut(&key).filter(|_| in_turn) {
@@ -76,7 +88,7 @@ impl<T> Queues<T> {
         }
     }
 
-    /// A command on a key has ended. The next one is given back: it begins now.
+    /// Ends the running command on a key, and returns the next one to start.
     pub fn leave(&mut self, key: &Key) -> Option<T> {
         let next = self.0.get_mut(key).and_then(VecDeque::pop_front);
         if next.is_none() {
@@ -94,16 +106,16 @@ impl<T> Queues<T> {
 }
 
 impl Exchange {
-    /// Its first operation, and the first one of each further attempt.
+    /// The first operation of each attempt.
     pub const FIRST: Op = Op::Get;
 
-    /// What it means, as [`Op::apply`] says it of an operation: the key's next value, and the
-    /// outcome, which is that of a read just before.
+    /// Applies the exchange atomically, like [`Op::apply`]. Returns the key's next value, and the
+    /// outcome of a read just before.
     pub fn apply(&self, current: Option<&Value>) -> (Option<Value>, Outcome) {
         (self.0.apply(current).0, Op::Get.apply(current).1)
     }
 
-    /// What follows when its last operation has ended so.
+    /// Returns the next step after the operation `last` has ended with `outcome`.
     pub fn next(&self, last: &Op, outcome: Outcome, mechanisms: &impl Mechanisms) -> Next {
         match (last, outcome) {
             (Op::Get, found @ (Outcome::Value(_) | Outcome::Refused(Refusal::Absent))) => {
@@ -126,8 +138,8 @@ impl Exchange {
         }
     }
 
-    /// What follows when a read has found this. (There is no operation that deletes a given value
-    /// alone, so an update that deletes would only read.)
+    /// Returns the step after the read. No operation deletes only a given value, so an update that
+    /// deletes ends with its read.
     fn write(&self, found: Outcome) -> Next {
         let before = if let Outcome::Value(value) = &found { Some(value) } else { None };
         let (after, outcome) = self.0.apply(before);
@@ -140,7 +152,7 @@ impl Exchange {
     }
 }
 
-/// What the key held when this write of an exchange took effect, as a read tells it.
+/// Returns the value that an exchange's successful write replaced, as the outcome of a read.
 fn replaced(write: &Op) -> Outcome {
     let [_, expected] = write.values();
     expected.cloned().map_or(Outcome::Refused(Refusal::Absent), Outcome::Value)

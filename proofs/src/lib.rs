@@ -157,6 +157,8 @@ pub mod witness {
 
 /// Models of client connections in front of an abstract store.
 pub mod front {
+    #[doc(hidden)]
+    pub mod connection;
     pub mod invariants;
     pub mod liveness;
     pub mod models;

@@ -8,7 +8,7 @@ mod table;
 
 pub(super) use table::Table;
 
-use super::chains::Chains;
+use super::chains::{Chains, Start};
 use super::client::Client;
 use super::item::Item;
 use super::service::DynService;
@@ -112,7 +112,13 @@ pub(super) enum Action {
     Run(Item),
     /// This work starts once all earlier commands are answered, and later commands wait for it.
     Exclusive(Exclusive),
+    /// The connection orders this change of subscriptions with published messages.
+    AfterDelivery { change: Change, subscribes: bool },
 }
+
+/// Changes a connection's subscriptions, and returns the confirmations. New subscriptions get the
+/// messages after the given position, or else all from now on.
+pub(super) type Change = fn(&mut Call<'_>, Option<&Start>) -> Result<Reply, Reply>;
 
 /// Asynchronous work that has its connection to itself and produces a reply. It must yield the
 /// thread every few milliseconds.

@@ -2,22 +2,27 @@
 //!
 //! Messages come from the node's replica, in the order of the log. A connection that stays open
 //! gets each one once. Where that cannot be kept up, it is closed: when entries were skipped, when
-//! the replica's lease has lapsed, and when too much waits for it.
+//! the replica is no member, and when too much waits for it. [`Delivery`] decides the first two.
 
+use super::{Chains, encoded};
 use crate::resp::client::Client;
 use crate::resp::users::Rights;
 use crate::resp::wire::Protocol;
 use chainring_commands::glob::Pattern;
 use chainring_commands::{Message, MessageKind, Reply};
+use chainring_model::chain::Reads;
+use chainring_model::front::delivery::{Barrier, Delivery, Member};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use tokio::sync::Notify;
+use std::time::Duration;
+use tokio::sync::{Notify, oneshot};
+use tokio::time::timeout;
 
 /// How many bytes of messages may wait for one connection, as in Redis.
 const MAX_BYTES: usize = 32 << 20;
 
-/// What a subscription is to.
+/// The kind of a subscription.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(in crate::resp) enum Topic {
     Channel,
@@ -25,24 +30,28 @@ pub(in crate::resp) enum Topic {
     Shard,
 }
 
-/// All subscribers of a node. Clones are the same.
+/// All subscribers of a node. Clones share their state.
 #[derive(Clone, Default)]
 pub(in crate::resp) struct Subscribers(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
-    /// For each [`Topic`], its audiences by name.
+    /// For each [`Topic`], the subscribers by channel or pattern.
     topics: [BTreeMap<Vec<u8>, Audience>; 3],
-    /// By the number of their connection.
+    /// All mailboxes, by the number of their connection.
     mailboxes: BTreeMap<u64, Arc<Mailbox>>,
-    /// The index of the next entry, while there are mailboxes.
-    next: u64,
+    delivery: Delivery,
+    /// Dropped at the next commit or poll, which wakes the commands that wait at a barrier.
+    barriers: Vec<oneshot::Sender<()>>,
 }
 
 struct Audience {
     pattern: Option<Pattern>,
-    mailboxes: BTreeMap<u64, Arc<Mailbox>>,
+    mailboxes: BTreeMap<u64, (Arc<Mailbox>, Option<Start>)>,
 }
+
+/// The position in the log after which the subscriptions of one command get messages.
+pub(in crate::resp) type Start = Arc<Mutex<Barrier>>;
 
 struct Mailbox {
     client: Arc<Client>,
@@ -57,28 +66,54 @@ pub(in crate::resp) struct Listener {
     mailbox: Arc<Mailbox>,
 }
 
+impl Chains {
+    /// Waits until every message that was acknowledged before the call is in the mailboxes.
+    /// Returns `false` if the deadline passes first, or the node's replica is no member.
+    pub(in crate::resp) async fn await_delivery(&self, deadline: Duration) -> bool {
+        let wait = async {
+            // After a pause of the process, the status shows a lapsed lease until the replica has
+            // run. Any read makes it run.
+            self.ask(0, Some(Reads::Any), &encoded(|run| run.literal(b"+OK\r\n"))).await.ok()?;
+            self.pass(&Mutex::default()).await
+        };
+        timeout(deadline, wait).await == Ok(Some(()))
+    }
+
+    /// Returns the position for subscriptions that start now, unless they have to wait.
+    pub(in crate::resp) fn start_subscription(&self) -> Option<Start> {
+        let member = self.node().member(0)?;
+        lock(&self.events().subscribers.0).delivery.start(member).map(|it| Arc::new(it.into()))
+    }
+
+    /// Waits until delivery has passed a barrier. Returns `None` if the replica is no member.
+    pub(in crate::resp) async fn pass(&self, barrier: &Mutex<Barrier>) -> Option<()> {
+        while let Some(progress) =
+            self.events().subscribers.wait_at(barrier, self.node().member(0)?)
+        {
+            let _ = progress.await; // ends when its sender is dropped
+        }
+        Some(())
+    }
+}
+
 impl Subscribers {
-    /// A listener for a client, at a replica that has committed so far.
-    pub fn listen(&self, client: &Arc<Client>, committed: u64) -> Listener {
+    /// Creates the mailbox of a client.
+    pub fn listen(&self, client: &Arc<Client>) -> Listener {
         client.listens.store(true, Relaxed);
         let (client, mail) = (Arc::clone(client), Mutex::default());
         let mailbox = Arc::new(Mailbox { client, mail, has_mail: Notify::new() });
-        let mut state = lock(&self.0);
-        if state.mailboxes.is_empty() {
-            state.next = committed + 1;
-        }
-        state.mailboxes.insert(mailbox.client.number, Arc::clone(&mailbox));
+        lock(&self.0).mailboxes.insert(mailbox.client.number, Arc::clone(&mailbox));
         Listener { all: self.clone(), mailbox }
     }
 
     pub(super) fn deliver<'a>(&self, index: u64, messages: impl Iterator<Item = Message<'a>>) {
         let mut state = lock(&self.0);
-        if index > state.next {
+        if state.delivery.on_commit(index) {
             state.close_all();
         }
-        state.next = state.next.max(index + 1);
+        state.barriers.clear();
         for Message { kind, channel, payload } in messages {
-            // Asked for each message: a subscriber can log in as another user.
+            // Rights are checked for each message: a subscriber can log in as another user.
             let may_get = |client: &Client| {
                 client.rights().has(Rights::READ) && client.may_use_channel(channel, Some(payload))
             };
@@ -87,35 +122,51 @@ impl Subscribers {
                 let mut mail = Vec::new();
                 Protocol::Resp2.encode(&Reply::bulks(words), &mut mail);
                 let mail = Reply::encoded(&mail);
-                let mailboxes = audience.mailboxes.values();
-                mailboxes.filter(|it| may_get(&it.client)).for_each(|it| it.put(&mail));
+                for (mailbox, start) in audience.mailboxes.values() {
+                    let reaches = |start: &Start| state.delivery.reaches(*lock(start));
+                    if start.as_ref().is_none_or(reaches) && may_get(&mailbox.client) {
+                        mailbox.put(&mail);
+                    }
+                }
             }
         }
     }
 
-    pub(super) fn look(&self, follows: Option<u64>) {
+    pub(super) fn poll(&self, member: Option<Member>) {
         let mut state = lock(&self.0);
-        if follows.is_none_or(|committed| committed >= state.next) {
+        if state.delivery.on_poll(member) {
             state.close_all();
         }
+        state.barriers.clear();
     }
 
-    /// How many subscriptions a message to this channel would reach.
+    /// Returns `None` if delivery has passed the barrier, or else a signal to ask again.
+    fn wait_at(&self, barrier: &Mutex<Barrier>, member: Member) -> Option<oneshot::Receiver<()>> {
+        let mut state = lock(&self.0);
+        let has_passed = state.delivery.has_passed(&mut lock(barrier), member);
+        (!has_passed).then(|| {
+            let (sender, receiver) = oneshot::channel();
+            state.barriers.push(sender);
+            receiver
+        })
+    }
+
+    /// Counts the subscriptions that a message to this channel would reach.
     pub fn receivers(&self, kind: MessageKind, channel: &[u8]) -> usize {
         lock(&self.0).audiences(kind, channel).map(|(_, audience)| audience.mailboxes.len()).sum()
     }
 
-    /// How many connections have subscribed to this name.
+    /// Counts the connections that have subscribed to this name.
     pub fn count(&self, topic: Topic, name: &[u8]) -> usize {
         lock(&self.0).topics[topic as usize].get(name).map_or(0, |it| it.mailboxes.len())
     }
 
-    /// The names that any connection has subscribed to.
+    /// Returns the channels or patterns that have a subscriber.
     pub fn names(&self, topic: Topic) -> Vec<Vec<u8>> {
         lock(&self.0).topics[topic as usize].keys().cloned().collect()
     }
 
-    /// How many connections listen, and to how many channels and patterns.
+    /// Returns the numbers of subscribers, channels and patterns.
     pub fn totals(&self) -> [usize; 3] {
         let state = lock(&self.0);
         let [channels, patterns, _] = &state.topics;
@@ -124,7 +175,7 @@ impl Subscribers {
 }
 
 impl State {
-    /// Who gets a message, each with the words that stand before the channel.
+    /// Returns each group of receivers of a message, with the words that precede the channel.
     fn audiences<'a>(
         &'a self,
         kind: MessageKind,
@@ -163,15 +214,16 @@ impl Mailbox {
 }
 
 impl Listener {
-    /// Subscribes. A pattern comes compiled.
-    pub fn add(&self, topic: Topic, name: &[u8], pattern: Option<Pattern>) {
+    /// Adds a subscription unless it exists. For a pattern, `pattern` is its compiled form.
+    pub fn add(&self, topic: Topic, name: &[u8], pattern: Option<Pattern>, start: Option<&Start>) {
         let mut state = lock(&self.all.0);
         let audience = state.topics[topic as usize].entry(name.to_vec());
         let audience = audience.or_insert(Audience { pattern, mailboxes: BTreeMap::new() });
-        audience.mailboxes.insert(self.mailbox.client.number, Arc::clone(&self.mailbox));
+        let entry = audience.mailboxes.entry(self.mailbox.client.number);
+        entry.or_insert_with(|| (Arc::clone(&self.mailbox), start.cloned()));
     }
 
-    /// Unsubscribes.
+    /// Removes a subscription.
     pub fn remove(&self, topic: Topic, name: &[u8]) {
         let audiences = &mut lock(&self.all.0).topics[topic as usize];
         let Some(audience) = audiences.get_mut(name) else { return };
@@ -181,7 +233,7 @@ impl Listener {
         }
     }
 
-    /// The oldest message that waits.
+    /// Takes the oldest message from the mailbox.
     pub fn take(&self) -> Option<Reply> {
         let (mail, bytes) = &mut *lock(&self.mailbox.mail);
         let message = mail.pop_front()?;
@@ -189,12 +241,12 @@ impl Listener {
         Some(message)
     }
 
-    /// How many bytes of messages wait.
+    /// Returns the bytes of messages in the mailbox.
     pub fn waiting(&self) -> usize {
         lock(&self.mailbox.mail).1
     }
 
-    /// Ends when a message has come, or this is dropped.
+    /// Waits until a message arrives, or the listener is dropped.
     pub fn mail(&self) -> impl Future<Output = ()> + use<> {
         let mailbox = Arc::clone(&self.mailbox);
         async move { mailbox.has_mail.notified().await }

@@ -1,15 +1,18 @@
-//! `SUBSCRIBE` and its kin.
+//! `SUBSCRIBE` and the other commands that change subscriptions.
 //!
-//! Messages need a cluster of one chain, and a node that is a member with a lease. Elsewhere a
-//! subscription is refused, since its client would wait in vain.
+//! Messages need a cluster of one chain, and a node that is a member. Elsewhere a subscription is
+//! refused, since its client would wait in vain. A subscription starts or ends only after the
+//! messages that were acknowledged before the command are delivered.
 //!
 //! The channels on which a sentinel tells of failovers are accepted everywhere. Clients of
 //! sentinels subscribe to these, and some connect anew every few seconds if that fails. Only
 //! `+switch-master` has messages, which the [connection](crate::resp::connection) makes by itself.
 
 use super::executed::SEVERAL_CHAINS;
-use crate::resp::chains::Topic;
-use crate::resp::command::{ALL_KEYS, Action, Call, Channels, Command, CommandResult, Flags};
+use crate::resp::chains::{Start, Topic};
+use crate::resp::command::{
+    ALL_KEYS, Action, Call, Change, Channels, Command, CommandResult, Flags,
+};
 use crate::resp::left_out;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
@@ -28,12 +31,12 @@ pub(super) const SUBSCRIBE: Command = Command {
         once, in the order of the log.",
     differs: Some((
         "SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE",
-        "need a cluster of one chain, and the right to read; a node that loses its lease closes \
+        "need a cluster of one chain, and the right to read; a node that leaves the chain closes \
          its subscribers' connections; other commands remain allowed in RESP2; Sentinel event \
          channels are accepted everywhere, and only `+switch-master` has messages",
     )),
     arguments: &[CHANNEL.many()],
-    run: |call| subscribe(call, Topic::Channel),
+    run: |call| start(call, Topic::Channel, |call, from| subscribe(call, Topic::Channel, from)),
     ..Command::NEW
 };
 
@@ -43,7 +46,7 @@ pub(super) const PSUBSCRIBE: Command = Command {
     summary: "Like SUBSCRIBE, for the channels that match patterns.",
     differs: None,
     arguments: &[PATTERN.many()],
-    run: |call| subscribe(call, Topic::Pattern),
+    run: |call| start(call, Topic::Pattern, |call, from| subscribe(call, Topic::Pattern, from)),
     ..SUBSCRIBE
 };
 
@@ -53,7 +56,7 @@ pub(super) const SSUBSCRIBE: Command = Command {
     since: "7.0.0",
     summary: "Like SUBSCRIBE, for the messages of SPUBLISH.",
     differs: None,
-    run: |call| subscribe(call, Topic::Shard),
+    run: |call| start(call, Topic::Shard, |call, from| subscribe(call, Topic::Shard, from)),
     ..SUBSCRIBE
 };
 
@@ -64,7 +67,7 @@ pub(super) const UNSUBSCRIBE: Command = Command {
     summary: "Unsubscribes from the given channels, or from all.",
     differs: None,
     arguments: &[CHANNEL.optional().many()],
-    run: |call| unsubscribe(call, Topic::Channel),
+    run: |call| stop(call, |call, _| unsubscribe(call, Topic::Channel)),
     ..SUBSCRIBE
 };
 
@@ -72,7 +75,7 @@ pub(super) const PUNSUBSCRIBE: Command = Command {
     name: "PUNSUBSCRIBE",
     summary: "Unsubscribes from the given patterns, or from all.",
     arguments: &[PATTERN.optional().many()],
-    run: |call| unsubscribe(call, Topic::Pattern),
+    run: |call| stop(call, |call, _| unsubscribe(call, Topic::Pattern)),
     ..UNSUBSCRIBE
 };
 
@@ -81,7 +84,7 @@ pub(super) const SUNSUBSCRIBE: Command = Command {
     keys: ALL_KEYS,
     since: "7.0.0",
     summary: "Unsubscribes from the given shard channels, or from all.",
-    run: |call| unsubscribe(call, Topic::Shard),
+    run: |call| stop(call, |call, _| unsubscribe(call, Topic::Shard)),
     ..UNSUBSCRIBE
 };
 
@@ -91,7 +94,7 @@ const PATTERN: Argument = Argument::new("pattern", Kind::Text);
 /// How many subscriptions to Sentinel's events a connection may have, and one command may name.
 const MAX_EVENTS: usize = 64;
 
-/// The longest channel or pattern of these.
+/// The length limit of a channel or pattern for Sentinel's events.
 const LONGEST_EVENT: usize = 64;
 
 /// How many bytes all subscriptions of a connection may take: about 100,000 channels.
@@ -100,9 +103,8 @@ const MAX_BYTES: usize = 16 << 20;
 /// How many patterns a connection may have. Each message is compared with each.
 const MAX_PATTERNS: usize = 1024;
 
-const NO_LEASE: Reply = Reply::error(
-    "TRYAGAIN this node gets no messages while it is no member of the chain with a lease; nothing \
-     was changed",
+const NO_MEMBER: Reply = Reply::error(
+    "TRYAGAIN this node gets no messages while it is no member of the chain; nothing was changed",
 );
 
 fn is_of_sentinels(name: &[u8], topic: Topic) -> bool {
@@ -117,7 +119,35 @@ fn is_of_sentinels(name: &[u8], topic: Topic) -> bool {
         }
 }
 
-fn subscribe(call: &mut Call<'_>, topic: Topic) -> CommandResult {
+/// Subscribes, in order with the messages from the log if it may get any.
+fn start(call: &mut Call<'_>, topic: Topic, change: Change) -> CommandResult {
+    if starts_messages(call, topic) {
+        return Ok(Action::AfterDelivery { change, subscribes: true });
+    }
+    change(call, None).map(Action::Reply)
+}
+
+/// Unsubscribes after the acknowledged messages are delivered, except in `EXEC`, which cannot wait.
+fn stop(call: &mut Call<'_>, change: Change) -> CommandResult {
+    if call.settings.subscriptions.listener().is_some() && !call.settings.transaction.is_running {
+        return Ok(Action::AfterDelivery { change, subscribes: false });
+    }
+    change(call, None).map(Action::Reply)
+}
+
+/// Returns whether a command subscribes to messages from the log. Sentinel's clients must not wait
+/// for a chain that is failing over.
+fn starts_messages(call: &Call<'_>, topic: Topic) -> bool {
+    let chains = call.shared.chains.as_ref().filter(|chains| chains.node().count() == 1);
+    let Some(member) = chains.and_then(|chains| chains.node().member(0)) else { return false };
+    let is_event = |name: &&[u8]| {
+        (!member.has_lease || matches!(name, [b'+' | b'-', ..])) && is_of_sentinels(name, topic)
+    };
+    call.client.rights().has(Rights::READ)
+        && !(topic == Topic::Channel && call.words[1..].iter().all(is_event))
+}
+
+fn subscribe(call: &mut Call<'_>, topic: Topic, from: Option<&Start>) -> Result<Reply, Reply> {
     let (names, has) = (&call.words[1..], &call.settings.subscriptions);
     let patterns = if topic == Topic::Pattern { names } else { &[] };
     if has.bytes_with(names) > MAX_BYTES
@@ -140,19 +170,22 @@ fn subscribe(call: &mut Call<'_>, topic: Topic) -> CommandResult {
                 Reply::Error(text.into())
             });
         }
-        // A pattern may be meant for other channels, too, which a lease would bring.
+        // A pattern may be meant for other channels, too, which a member would get.
         let is_in_vain =
-            refusal == NO_LEASE && (topic == Topic::Pattern || has.listener().is_some());
+            refusal == NO_MEMBER && (topic == Topic::Pattern || has.listener().is_some());
         if is_in_vain || !names.iter().all(|name| is_of_sentinels(name, topic)) {
             return Err(refusal);
         }
     }
     let (mut confirmations, mut patterns) = (Vec::new(), patterns.into_iter());
     for name in names {
-        call.settings.subscriptions.add(topic, name, patterns.next());
+        if let Some(listener) = call.settings.subscriptions.listener() {
+            listener.add(topic, name, patterns.next(), from);
+        }
+        call.settings.subscriptions.add(topic, name);
         confirmations.push(confirmation(call, topic, Reply::bulk(*name)));
     }
-    Ok(Action::Reply(Reply::Pushes(confirmations)))
+    Ok(Reply::Pushes(confirmations))
 }
 
 /// Makes sure that messages reach the connection.
@@ -163,16 +196,14 @@ fn listen(call: &mut Call<'_>) -> Result<(), Reply> {
         return Err(SEVERAL_CHAINS);
     }
     call.needs(Rights::READ)?;
-    let committed = chains.node().follows(0).ok_or(NO_LEASE)?;
+    chains.node().member(0).ok_or(NO_MEMBER)?;
     if call.settings.subscriptions.listener().is_none() {
-        call.settings
-            .subscriptions
-            .listen(chains.events().subscribers.listen(call.client, committed));
+        call.settings.subscriptions.listen(chains.events().subscribers.listen(call.client));
     }
     Ok(())
 }
 
-fn unsubscribe(call: &mut Call<'_>, topic: Topic) -> CommandResult {
+fn unsubscribe(call: &mut Call<'_>, topic: Topic) -> Result<Reply, Reply> {
     let mut names: Vec<_> = call.words[1..].iter().map(|name| name.to_vec()).collect();
     if names.is_empty() {
         names.extend(call.settings.subscriptions.names(topic).iter().cloned());
@@ -185,21 +216,21 @@ fn unsubscribe(call: &mut Call<'_>, topic: Topic) -> CommandResult {
     if confirmations.is_empty() {
         confirmations.push(confirmation(call, topic, Reply::Nil));
     }
-    // What has come until now goes first, unless the confirmations are a part of `EXEC`'s reply.
+    // Waiting messages go first, unless the confirmations are a part of `EXEC`'s reply.
     let is_step = call.settings.transaction.is_running;
     let listener = call.settings.subscriptions.listener().filter(|_| !is_step);
     let pushes = std::iter::from_fn(|| listener?.take()).chain(confirmations).collect();
     call.settings.subscriptions.stop_if_empty();
-    Ok(Action::Reply(Reply::Pushes(pushes)))
+    Ok(Reply::Pushes(pushes))
 }
 
-/// How many subscriptions the connection has. Shard channels are counted apart.
+/// Counts the connection's subscriptions. Shard channels are counted separately.
 fn count(call: &Call<'_>, topic: Topic) -> usize {
     let of = |topic| call.settings.subscriptions.names(topic).len();
     if topic == Topic::Shard { of(topic) } else { of(Topic::Channel) + of(Topic::Pattern) }
 }
 
-/// The command, the name, and how many subscriptions the connection has.
+/// Builds a confirmation: the command, the channel or pattern, and the number of subscriptions.
 fn confirmation(call: &Call<'_>, topic: Topic, name: Reply) -> Reply {
     let count = Reply::count(count(call, topic));
     Reply::Array(vec![Reply::text(call.command.full_name(None)), name, count])

@@ -1,14 +1,110 @@
-//! Published messages, on their way from a connection's mailbox to its client.
+//! Passes published messages to the client, and orders changes of subscriptions with them.
 
 use super::{Connection, Finished, SlotState};
-use crate::resp::chains::Listener;
-use crate::resp::wire::Protocol;
+use crate::resp::chains::{Listener, Start};
+use crate::resp::command::{Call, Change, Command};
+use crate::resp::item::UNAVAILABLE;
+use crate::resp::wire::{Protocol, Words};
 use chainring_commands::Reply;
+use tokio::time::timeout;
+
+/// A change of subscriptions that waits until earlier messages are delivered.
+pub(super) struct Deferred {
+    words: Vec<Vec<u8>>,
+    change: Change,
+    /// The memory that `words` holds.
+    pub(super) bytes: usize,
+    /// The bytes of later commands that had arrived before the wait began.
+    pub(super) buffered: Option<usize>,
+}
 
 impl Connection {
-    /// Writes messages between two replies, up to so many bytes in `out`; whether there were any.
-    /// They pass neither the confirmation of a subscription, nor the reply to a command that was
-    /// under way when they came: it may have published them.
+    /// Holds the next slot's confirmation back, and all later runs, until delivery passes `start`.
+    pub(super) fn confirm_after(&mut self, start: Start) {
+        self.unconfirmed.push_back((self.first + self.slots.len() as u64, start));
+        if self.unconfirmed.len() == 1 {
+            self.await_confirmation();
+        }
+    }
+
+    /// Releases the oldest confirmation, or waits on: its subscription stands, so it cannot be
+    /// refused any more.
+    pub(super) fn confirm(&mut self, has_passed: bool) {
+        if has_passed {
+            self.unconfirmed.pop_front();
+        } else if self.ended || self.closing {
+            return self.client.kill();
+        }
+        self.await_confirmation();
+    }
+
+    /// Returns the slot of the oldest confirmation that is held back, or else `u64::MAX`.
+    pub(super) fn first_unconfirmed(&self) -> u64 {
+        self.unconfirmed.front().map_or(u64::MAX, |(slot, _)| *slot)
+    }
+
+    fn await_confirmation(&mut self) {
+        let Some((_, start)) = self.unconfirmed.front().cloned() else { return };
+        let Some(chains) = self.shared.chains.clone() else { return };
+        let (client, deadline) = (self.client(), self.service.deadline());
+        self.running.push(Box::pin(async move {
+            let passed = timeout(deadline, chains.pass(&start)).await;
+            if passed == Ok(None) {
+                client.kill();
+                return std::future::pending().await;
+            }
+            Finished::Barrier(passed.is_ok())
+        }));
+    }
+
+    /// Makes a command wait for the connection's earlier commands, and then for the delivery of all
+    /// acknowledged messages. No later command is read meanwhile.
+    pub(super) fn defer(&mut self, words: &Words<'_>, change: Change) {
+        let bytes = words.iter().map(|word| size_of::<Vec<u8>>() + word.len()).sum();
+        let words = words.iter().map(|word| word.to_vec()).collect();
+        self.deferred = Some(Box::new(Deferred { words, change, bytes, buffered: None }));
+        self.queue(SlotState::Exclusive, false);
+        self.exclusive = Some(Box::new(|service, shared| {
+            Box::pin(async move {
+                match &shared.chains {
+                    Some(chains) if chains.await_delivery(service.deadline()).await => Reply::OK,
+                    _ => UNAVAILABLE,
+                }
+            })
+        }));
+    }
+
+    /// Runs the deferred command if `reply` ends its wait. Returns the reply for the slot.
+    pub(super) fn resume(&mut self, slot: u64, reply: Reply) -> Reply {
+        let is_its_slot = slot == self.first && self.is_listing();
+        let Some(deferred) = self.deferred.take_if(|_| is_its_slot) else { return reply };
+        if reply != Reply::OK {
+            self.shed();
+            self.leave_if_cut_off();
+            return reply;
+        }
+        self.is_delivered = !self.stalled && deferred.buffered == Some(self.reader.waiting());
+        let words: Vec<_> = deferred.words.iter().map(Vec::as_slice).collect();
+        let mut call = Call {
+            command: &Command::NEW,
+            row: &Command::NEW,
+            words: &words,
+            client: &self.client,
+            settings: &mut self.settings,
+            service: &self.service,
+            table: self.table,
+            shared: &self.shared,
+        };
+        // The user may have lost rights during the wait.
+        let (Ok(reply) | Err(reply)) =
+            call.resolve().and_then(|()| (deferred.change)(&mut call, None));
+        self.slots[0].silent &= !matches!(reply, Reply::Pushes(_));
+        reply
+    }
+
+    /// Writes messages between two replies until `out` has `max` bytes, and returns whether it
+    /// wrote any. A message overtakes neither the confirmation of a subscription nor the reply to a
+    /// command that was in flight when it arrived, since that command may have published it.
     pub(super) fn emit_mail(&mut self, max: usize) -> bool {
         let Some(listener) = self.settings.subscriptions.listener() else { return false };
         if !std::mem::replace(&mut self.awaits_mail, true) {
@@ -41,7 +137,7 @@ impl Connection {
         self.out.len() > before
     }
 
-    /// How many bytes of messages wait.
+    /// Returns the bytes of messages in the connection's mailbox.
     pub(super) fn mail(&self) -> usize {
         self.settings.subscriptions.listener().map_or(0, Listener::waiting)
     }
