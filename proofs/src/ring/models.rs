@@ -23,36 +23,37 @@ fn swap(expected: &str, new: &str) -> Op {
 
 /// Every model of the ring. `chainring check --list` marks those that are explored only in part.
 pub fn all() -> Vec<Named> {
-    let families = [
-        reads(),
-        reads_deep(),
-        recent(),
-        riders(),
-        riders_faults(),
-        riders_beside(),
-        faults(),
-        faults_alone(),
-        purges(),
-        purges_early(),
-        purges_in_turn(),
-        copies_as_votes(),
-        repairs(),
-        repairs_beside(),
-        moves(),
-        moves_two(),
-        moves_late(),
-        moves_in_parts(),
-        moves_to_one(),
-        pairs(),
-        pairs_coordinated(),
-        pairs_told(),
-        coordinated(),
-        reforms(),
-        batches::models(),
-        disks::models(),
-        shipped::models(),
+    // Called through pointers: inlined into one function, these take long to optimize.
+    let families: &[fn() -> Vec<Named>] = &[
+        reads,
+        reads_deep,
+        recent,
+        riders,
+        riders_faults,
+        riders_beside,
+        faults,
+        faults_alone,
+        purges,
+        purges_early,
+        purges_in_turn,
+        copies_as_votes,
+        repairs,
+        repairs_beside,
+        moves,
+        moves_two,
+        moves_late,
+        moves_in_parts,
+        moves_to_one,
+        pairs,
+        pairs_coordinated,
+        pairs_told,
+        coordinated,
+        reforms,
+        batches::models,
+        disks::models,
+        shipped::models,
     ];
-    families.into_iter().flatten().collect()
+    families.iter().flat_map(|family| family()).collect()
 }
 
 fn entry(name: &'static str, about: &'static str, setup: Setup) -> Named {
