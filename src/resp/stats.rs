@@ -130,9 +130,11 @@ impl Stats {
     }
 
     /// Counts an error that a script has returned. The codes of an outage count as `OTHER`, so that
-    /// a script cannot raise the alert that rests on them.
+    /// a script cannot raise the alert that rests on them. The node's own error for a lack of time
+    /// keeps its code.
     pub(super) fn count_script_error(&self, text: &str) {
-        let is_outage = matches!(text.split(' ').next(), Some("TRYAGAIN" | "UNKNOWN"));
+        let is_outage = matches!(text.split(' ').next(), Some("TRYAGAIN" | "UNKNOWN"))
+            && text != chainring_commands::NO_TIME;
         self.count_error(if is_outage { OTHER } else { text });
     }
 

@@ -82,7 +82,7 @@ fn cat(call: &mut Call<'_>) -> CommandResult {
 }
 
 fn texts(of: Vec<String>) -> Reply {
-    Reply::Array(of.iter().map(|text| Reply::text(text)).collect())
+    Reply::Array(of.iter().map(Reply::text).collect())
 }
 
 #[cfg(test)]

@@ -35,7 +35,7 @@ use std::borrow::Cow;
 const MAX_HEAD_QUERIES: u32 = 2;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// Whether `min-copies` keeps every member in the chain.
+    /// Returns whether `min-copies` keeps every member in the chain, or did when this term began.
     fn has_none_to_spare(&self, state: &ReplicaState<S>) -> bool {
         // A final term has to be finished, even if the setting was lowered since it began.
         self.copies > 1 && state.view.chain.len() <= state.view.enough(self.copies)
