@@ -609,7 +609,9 @@ impl Connection {
                 let start = chains.and_then(Chains::start_subscription);
                 if self.is_delivered || start.is_some() {
                     let (Ok(reply) | Err(reply)) = change(&mut call, start.as_ref());
-                    start.into_iter().for_each(|start| self.confirm_after(start));
+                    if let (Some(start), Reply::Pushes(_)) = (start, &reply) {
+                        self.confirm_after(start);
+                    }
                     self.push(reply);
                 } else if self.pipeline.sheds() {
                     self.push(UNAVAILABLE);

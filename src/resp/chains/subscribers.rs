@@ -13,7 +13,7 @@ use chainring_commands::{Message, MessageKind, Reply};
 use chainring_model::chain::Reads;
 use chainring_model::front::delivery::{Barrier, Delivery, Member};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
@@ -64,6 +64,8 @@ struct Mailbox {
 pub(in crate::resp) struct Listener {
     all: Subscribers,
     mailbox: Arc<Mailbox>,
+    /// How many of the oldest messages were in the mailbox at the last [`Listener::mark`].
+    marked: AtomicUsize,
 }
 
 impl Chains {
@@ -103,7 +105,7 @@ impl Subscribers {
         let (client, mail) = (Arc::clone(client), Mutex::default());
         let mailbox = Arc::new(Mailbox { client, mail, has_mail: Notify::new() });
         lock(&self.0).mailboxes.insert(mailbox.client.number, Arc::clone(&mailbox));
-        Listener { all: self.clone(), mailbox }
+        Listener { all: self.clone(), mailbox, marked: AtomicUsize::new(0) }
     }
 
     pub(super) fn deliver<'a>(&self, index: u64, messages: impl Iterator<Item = Message<'a>>) {
@@ -238,7 +240,18 @@ impl Listener {
         let (mail, bytes) = &mut *lock(&self.mailbox.mail);
         let message = mail.pop_front()?;
         *bytes -= message.heap_bytes();
+        self.marked.store(self.marked.load(Relaxed).saturating_sub(1), Relaxed);
         Some(message)
+    }
+
+    /// Marks the messages that are in the mailbox now.
+    pub fn mark(&self) {
+        self.marked.store(lock(&self.mailbox.mail).0.len(), Relaxed);
+    }
+
+    /// Returns whether the oldest message is marked.
+    pub fn has_marked(&self) -> bool {
+        self.marked.load(Relaxed) > 0
     }
 
     /// Returns the bytes of messages in the mailbox.

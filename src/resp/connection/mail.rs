@@ -121,15 +121,21 @@ impl Connection {
             return false;
         }
         let before_blocked = self.slots.len().saturating_sub(self.blocking.is_some().into());
+        if self.mail_behind.is_none() {
+            listener.mark();
+        }
         if self.first < *self.mail_behind.get_or_insert(self.first + before_blocked as u64) {
             return false;
         }
         self.mail_behind = None;
-        if self.closing || self.slots.iter().any(|slot| comes_first(&slot.state)) {
+        // The marked messages are older than the subscriptions that are still unconfirmed.
+        let ahead = self.slots.iter().filter(|slot| comes_first(&slot.state)).count();
+        if self.closing || ahead > self.unconfirmed.len() {
             return false;
         }
         let before = self.out.len();
         while self.out.len() < max
+            && (ahead == 0 || listener.has_marked())
             && let Some(message) = listener.take()
         {
             message.encode_push(self.client.protocol() == Protocol::Resp3, &mut self.out);
