@@ -7,11 +7,11 @@
 //! give the connections threads of their own (`loops`).
 //!
 //! The actors are the values that the proofs check, over a [`Store`]; here the store is LMDB, the
-//! interpreter is the [driver](chainring_runtime::driver), and a gateway's client is a `Door`. A
-//! node has one replica, in one chain or in the ring; a gateway to each chain, so that it serves
-//! every key; and a coordinator of its replica's chain, which may be a standby. A node of a
-//! ring may also have a member, which takes part in detecting failures. This file puts the parts
-//! together. They are, lowest layer first:
+//! interpreter is the [driver](chainring_runtime::driver), and a gateway's client is a
+//! `GatewayClient`. A node has one replica, in one chain or in the ring; a gateway to each chain,
+//! so that it serves every key; and a coordinator of its replica's chain, which may be a standby. A
+//! node of a ring may also have a member, which takes part in detecting failures. This file puts
+//! the parts together. They are, lowest layer first:
 //!
 //! | module | job |
 //! |---|---|
@@ -60,9 +60,9 @@ mod turns;
 mod witness;
 
 use crate::config::{self, Cluster, KeysError, NodeConfig, Tuning};
-use crate::resp::{Chains, Server, Terms};
+use crate::resp::{Chains, Server, ServerOptions};
 use crate::status::me;
-use board::{ActorStatus, Board, Watches};
+use board::{ActorObservers, ActorStatus, StatusRegistry};
 use chain::ChainProtocol;
 use chainring_model::release::Release;
 #[cfg(feature = "mutants")]
@@ -75,19 +75,19 @@ use chainring_runtime::transport::{
     Endpoint, Key, Post, Transport, TransportConfig, TransportCounters, TransportError,
 };
 use futures_util::future::{BoxFuture, join};
-use http::hear_peers;
+use http::peer_listener;
 use level::Level;
 use loops::Loops;
 use members::Membership;
 use operate::{Access, AuditLink, Context, Operate, greeting, watch_contact, watch_disks};
-use operate::{Clocks, Stopping, hear_clocks, watch_clocks, watch_coordinators, watch_levels};
+use operate::{Clocks, Stopping, clock_listener, watch_clocks, watch_coordinators, watch_levels};
 #[cfg(feature = "mutants")]
 pub use protocol::lack;
 use protocol::{ActorConfig, Protocol, Role, actors_with};
 use ring::RingProtocol;
 use serde::Serialize;
-use service::Front;
-use session::door::{Courier, Door};
+use service::NodeService;
+use session::door::{GatewayClient, MessageSender};
 use shaper::{Heartbeats, NodeShaper};
 use stateright::actor::Id;
 use std::future::Future;
@@ -223,8 +223,8 @@ struct Running<P: Operate> {
     inboxes: Vec<(Id, Inbox<P::Msg>)>,
     context: Arc<Context<P>>,
     stopping: Stopping,
-    farewell: witness::Farewell,
-    server: Option<Server<Front<P>>>,
+    farewell: witness::ShutdownNotifier,
+    server: Option<Server<NodeService<P>>>,
     loops: Loops,
     /// Tasks beside the actors; they end with the node.
     beside: JoinSet<()>,
@@ -369,9 +369,9 @@ impl<P: Operate> Running<P> {
             Endpoint::bind(node.udp, transport_config(cluster, tuning, hash_tags, keys))?;
 
         let roster = Arc::clone(&members.roster);
-        let board = Board::of(&configs, &roster);
+        let board = StatusRegistry::of(&configs, &roster);
         let (time, is_traced) = (time::Time::new(), trace.is_some());
-        let watches = Watches::of(&board, is_traced);
+        let watches = ActorObservers::of(&board, is_traced);
         #[cfg(feature = "otlp")]
         let watches = board::spans::WithSpans::new(watches, tuning, cluster.cluster, node.id);
         let driver = driver::<P>(configs, Timed(disks, http.syncs()), watches, trace);
@@ -388,8 +388,9 @@ impl<P: Operate> Running<P> {
         let post: Arc<OnceLock<Mutex<Out<P::Msg>>>> = Arc::default();
         let doors = doors(node, &board, &inboxes, &courier(Arc::clone(&post)), deadline);
         let routes = routes(node, &inboxes, &doors);
-        let ((of_audit, heard), (of_clocks, clocks)) = (hear_audit(), hear_clocks());
-        let ((of_peers, peers), (of_stops, stopping)) = (hear_peers(), Stopping::hear(heartbeats));
+        let ((of_audit, heard), (of_clocks, clocks)) = (audit_listener(), clock_listener());
+        let ((of_peers, peers), (of_stops, stopping)) =
+            (peer_listener(), Stopping::listener(heartbeats));
         let topics =
             [(AUDIT, of_audit), (CLOCKS, of_clocks), (FIGURES, of_peers), (STOPPING, of_stops)];
         let routes = routes.beside(node.witness(), dispatch(topics, witness.listener()));
@@ -403,12 +404,12 @@ impl<P: Operate> Running<P> {
         let mut beside = members.run(&transport);
         admit(&members, || _ = receiver.turn()).await?;
         let witness = witness.start(transport_ref.post())?;
-        witness.judge(&mut receiver).await?;
+        witness.await_verdict(&mut receiver).await?;
         admit(&members, || ()).await?; // a peer that was silent may have removed this node
         let turns = driver.start(Router::new(routes, transport_ref.post()))?;
         let (mut actors, farewell) = (JoinSet::new(), witness.farewell());
         actors.spawn(time.scope(is_traced, async { Ok(turns::turn(turns, receiver).await?) }));
-        actors.spawn(async { Err(witness.attend().await) });
+        actors.spawn(async { Err(witness.run_background().await) });
         actors.spawn(until_removed(Arc::clone(&members)));
         let access = follow_files(options.follow, base, &members, &terms, &transport, &mut beside);
         let context = Arc::new(Context {
@@ -433,7 +434,7 @@ impl<P: Operate> Running<P> {
         actors.spawn(audit(Arc::clone(&context), &inboxes, heard));
         let (server, resp) = (None, node.resp);
         let loops = Loops::start(cluster.loops).map_err(NodeError::Loops)?;
-        let front = Front::of(Arc::clone(&context), chains);
+        let front = NodeService::of(Arc::clone(&context), chains);
         Running { actors, inboxes, context, stopping, farewell, server, loops, beside, resp, http }
             .open(front, terms, peers)
             .await
@@ -442,9 +443,9 @@ impl<P: Operate> Running<P> {
     /// Waits until the actors have started, and then listens for clients.
     async fn open(
         mut self,
-        front: Front<P>,
-        terms: Terms,
-        peers: http::Heard,
+        front: NodeService<P>,
+        terms: ServerOptions,
+        peers: http::PeerMessages,
     ) -> Result<Self, NodeError> {
         let context = &self.context;
         let opened = async {
@@ -494,10 +495,10 @@ impl<P: Operate> Running<P> {
             }
         }
         self.beside.abort_all();
-        self.farewell.tell_and_wait().await;
+        self.farewell.announce_and_wait().await;
         self.inboxes.iter().for_each(|(_, inbox)| inbox.stop());
         ended(&mut self.actors).await?;
-        self.farewell.tell().await;
+        self.farewell.announce().await;
         Ok(())
     }
 }
@@ -523,7 +524,7 @@ fn follow_files(
     file: Option<PathBuf>,
     base: &Path,
     members: &Arc<Membership>,
-    terms: &Terms,
+    terms: &ServerOptions,
     transport: &Arc<OnceLock<Transport>>,
     beside: &mut JoinSet<()>,
 ) -> Arc<Access> {
@@ -569,7 +570,7 @@ fn start_tasks<P: Operate>(
     is_led: bool,
 ) -> Option<Chains> {
     context.check_removals();
-    beside.spawn(links::tell(Arc::clone(context)));
+    beside.spawn(links::watch(Arc::clone(context)));
     beside.spawn(watch_disks(Arc::clone(context)));
     // A scheduler replays a model of single operations, so no batch or other task may interfere.
     let chains = if is_led { None } else { P::chains(context, beside) };
@@ -577,12 +578,12 @@ fn start_tasks<P: Operate>(
         beside.spawn(watch_contact(Arc::clone(context)));
         beside.spawn(watch_coordinators(Arc::clone(context)));
     }
-    beside.spawn(P::attend(Arc::clone(context)));
+    beside.spawn(P::run_background(Arc::clone(context)));
     chains
 }
 
 /// Queues the messages for the node's auditor.
-fn hear_audit() -> (topics::Listener, mpsc::Receiver<(Id, Vec<u8>)>) {
+fn audit_listener() -> (topics::Listener, mpsc::Receiver<(Id, Vec<u8>)>) {
     let (auditor, heard) = mpsc::channel(AUDIT_QUEUE);
     let listener = move |src, bytes: &[u8]| {
         if bytes.len() <= AUDIT_BYTES {
@@ -674,16 +675,22 @@ fn driver<P: Operate>(
 /// Creates the in-process client of each gateway.
 fn doors<P: Operate>(
     node: &NodeConfig,
-    board: &Board<P>,
+    board: &StatusRegistry<P>,
     inboxes: &[(Id, Inbox<P::Msg>)],
-    courier: &Arc<Courier<P::Msg>>,
+    courier: &Arc<MessageSender<P::Msg>>,
     deadline: Duration,
-) -> Vec<Door<P>> {
+) -> Vec<GatewayClient<P>> {
     let is_gateway = |status: &ActorStatus<P>| status.config.role == Role::Gateway;
     let gateways = board.actors().iter().zip(inboxes);
     let gateways = gateways.filter(|(status, _)| is_gateway(status)).map(|(_, inbox)| inbox);
     let door = |(id, gateway): (Id, &(Id, Inbox<P::Msg>))| {
-        Door::new(id, gateway.clone(), Arc::clone(courier), Arc::clone(board.sizes()), deadline)
+        GatewayClient::new(
+            id,
+            gateway.clone(),
+            Arc::clone(courier),
+            Arc::clone(board.sizes()),
+            deadline,
+        )
     };
     node.doors().zip(gateways).map(door).collect()
 }
@@ -692,14 +699,14 @@ fn doors<P: Operate>(
 fn routes<P: Operate>(
     node: &NodeConfig,
     inboxes: &[(Id, Inbox<P::Msg>)],
-    doors: &[Door<P>],
+    doors: &[GatewayClient<P>],
 ) -> Routes<P::Msg> {
     let mut routes = Routes::new();
     for (id, inbox) in inboxes {
         routes = routes.inbox(*id, inbox.clone());
     }
     for (id, door) in node.doors().zip(doors) {
-        let door: Door<P> = door.clone();
+        let door: GatewayClient<P> = door.clone();
         routes = routes.listener(id, move |src, _, msg| door.deliver(src, msg));
     }
     routes
@@ -710,7 +717,7 @@ type Out<Msg> = Router<Msg, Post<Msg>>;
 
 /// Returns the function through which gateways' clients send, once `out` is set. The lock is rarely
 /// taken, since operations go straight to the gateway.
-fn courier<Msg>(out: Arc<OnceLock<Mutex<Out<Msg>>>>) -> Arc<Courier<Msg>>
+fn courier<Msg>(out: Arc<OnceLock<Mutex<Out<Msg>>>>) -> Arc<MessageSender<Msg>>
 where
     Msg: Serialize + Send + 'static,
 {

@@ -95,7 +95,7 @@ mod wire;
 mod words;
 
 pub use chains::Chains;
-pub(crate) use chains::{Backend, Events, Frozen};
+pub(crate) use chains::{Backend, BackupSnapshot, Events};
 #[doc(hidden)]
 pub use chains::{Failure, Run};
 pub use guard::Authenticator;

@@ -11,7 +11,7 @@ mod views;
 
 pub(crate) use views::SeenView;
 
-use self::sizes::Survey;
+use self::sizes::SizeScanner;
 use self::views::Views;
 use crate::config::Cluster;
 use crate::node::protocol::{ActorConfig, Role, Trace, Traffic};
@@ -33,31 +33,36 @@ pub(crate) trait Observe: Traffic {
     type Status: Clone + Default + Send + 'static;
 
     /// The observer's private state between steps.
-    type Notes: Default + Send + 'static;
+    type ObserverState: Default + Send + 'static;
 
     /// The rules that turn steps into tracing spans.
     #[cfg(feature = "otlp")]
     const SPANS: spans::Rules<Self>;
 
     /// Formats a view for the log. `nodes` names the nodes of some actors.
-    fn words(view: &Self::View, nodes: &dyn Fn(&[Id]) -> String) -> String;
+    fn describe_view(view: &Self::View, nodes: &dyn Fn(&[Id]) -> String) -> String;
 
     /// Updates the actor's status after a step, and logs notable events.
-    fn look(actor: &ActorStatus<Self>, notes: &mut Self::Notes, step: &Step<'_, Self::Actor>);
+    fn observe(
+        actor: &ActorStatus<Self>,
+        notes: &mut Self::ObserverState,
+        step: &Step<'_, Self::Actor>,
+    );
 
     /// Returns whether the step that handles this message has to be observed.
-    fn tells(_msg: &Self::Msg) -> bool {
+    fn affects_status(_msg: &Self::Msg) -> bool {
         true
     }
 
-    /// Returns whether the observer is waiting for this message, although `tells` would skip it.
-    fn awaits(_notes: &Self::Notes, _msg: &Self::Msg) -> bool {
+    /// Returns whether the observer is waiting for this message, although `affects_status` would
+    /// skip it.
+    fn awaits(_notes: &Self::ObserverState, _msg: &Self::Msg) -> bool {
         false
     }
 }
 
 /// The status of each actor of a node, in the order of its actors.
-pub(crate) struct Board<P: Observe> {
+pub(crate) struct StatusRegistry<P: Observe> {
     actors: Vec<Arc<ActorStatus<P>>>,
     sizes: Arc<Sizes>,
     views: Arc<Views>,
@@ -76,7 +81,7 @@ pub(crate) struct ActorStatus<P: Observe> {
     views: Arc<Views>,
 }
 
-impl<P: Observe> Board<P> {
+impl<P: Observe> StatusRegistry<P> {
     /// A board with an empty status for each actor.
     pub fn of(actors: &[(ActorConfig, P::Actor)], roster: &Roster) -> Self {
         let (told, views) = (Arc::default(), Arc::default());
@@ -90,7 +95,7 @@ impl<P: Observe> Board<P> {
                 views: Arc::clone(&views),
             })
         };
-        Board { actors: actors.iter().map(actor).collect(), sizes: Arc::default(), views }
+        StatusRegistry { actors: actors.iter().map(actor).collect(), sizes: Arc::default(), views }
     }
 
     /// Which keys hold large values.
@@ -168,24 +173,27 @@ impl<P: Observe> ActorStatus<P> {
 }
 
 /// Looks at every step of a node's actors.
-pub(crate) struct Watches<P: Observe>(Vec<Watch<P>>, Survey<P>);
+pub(crate) struct ActorObservers<P: Observe>(Vec<Watch<P>>, SizeScanner<P>);
 
-impl<P: Observe> Watches<P> {
+impl<P: Observe> ActorObservers<P> {
     /// Creates an observer for each actor on a board, with a tracer if `traced`.
-    pub fn of(board: &Board<P>, traced: bool) -> Self {
+    pub fn of(board: &StatusRegistry<P>, traced: bool) -> Self {
         let watch = |actor| Watch::new(Arc::clone(actor), traced.then(Tracer::default));
-        Watches(board.actors().iter().map(watch).collect(), Survey::new(Arc::clone(&board.sizes)))
+        ActorObservers(
+            board.actors().iter().map(watch).collect(),
+            SizeScanner::new(Arc::clone(&board.sizes)),
+        )
     }
 }
 
-impl<P: Observe> Observer<P::Actor> for Watches<P> {
+impl<P: Observe> Observer<P::Actor> for ActorObservers<P> {
     fn wants(&self, msg: &P::Msg) -> bool {
         let looks = |watch: &Watch<P>| watch.tracer.is_some() || P::awaits(&watch.notes, msg);
-        P::tells(msg) || Survey::<P>::wants(msg) || self.0.iter().any(looks)
+        P::affects_status(msg) || SizeScanner::<P>::wants(msg) || self.0.iter().any(looks)
     }
 
     fn step(&mut self, step: Step<'_, P::Actor>, trace: &mut Vec<u8>) {
-        self.1.look(&step);
+        self.1.observe(&step);
         if let Some(watch) = self.0.iter_mut().find(|watch| watch.actor.config.id == step.id) {
             watch.step(step, trace);
         }
@@ -198,12 +206,12 @@ struct Watch<P: Observe> {
     tracer: Option<Tracer>,
     /// The epoch of the view on the board.
     epoch: Option<u64>,
-    notes: P::Notes,
+    notes: P::ObserverState,
 }
 
 impl<P: Observe> Watch<P> {
     fn new(actor: Arc<ActorStatus<P>>, tracer: Option<Tracer>) -> Self {
-        Watch { actor, tracer, epoch: None, notes: P::Notes::default() }
+        Watch { actor, tracer, epoch: None, notes: P::ObserverState::default() }
     }
 
     fn keep_view(&mut self, view: &P::View) {
@@ -214,7 +222,7 @@ impl<P: Observe> Watch<P> {
         self.epoch = Some(epoch);
         let before = self.actor.lock().replace(view.clone());
         let ActorConfig { role, chain, .. } = self.actor.config;
-        let words = || P::words(view, &|ids| self.actor.names(ids.iter().copied()));
+        let words = || P::describe_view(view, &|ids| self.actor.names(ids.iter().copied()));
         self.actor.views.note(chain, epoch, words);
         let Some(before) = before.filter(|_| role != Role::Gateway) else {
             return;
@@ -252,7 +260,7 @@ impl<P: Observe> Watch<P> {
         if let Some(view) = P::view(step.state) {
             self.keep_view(view);
         }
-        P::look(&self.actor, &mut self.notes, &step);
+        P::observe(&self.actor, &mut self.notes, &step);
         if let Some(tracer) = &mut self.tracer {
             tracer.step::<Trace<P>>(&step, trace);
         }

@@ -7,7 +7,7 @@ mod traffic;
 
 use crate::config::{Cluster, NodeConfig};
 use crate::node::protocol::followers;
-use crate::node::protocol::{ActorConfig, Heard, Protocol, Role, StoreOf};
+use crate::node::protocol::{ActorConfig, ClientEvent, Protocol, Role, StoreOf};
 use crate::node::protocol::{Has, has};
 use crate::node::session::door::LANES;
 use chainring_model::chain::encoding::Message;
@@ -32,7 +32,7 @@ pub(crate) struct ChainProtocol;
 impl Protocol for ChainProtocol {
     const NAME: &'static str = "chain";
     const LONGEST_KEY: usize = kv::MAX_KEY_BYTES;
-    const IN_TURN: bool = false;
+    const SERIALIZES_KEY_WRITES: bool = false;
 
     type Key = Key;
     type Row = Row;
@@ -170,12 +170,14 @@ impl Protocol for ChainProtocol {
         matches!(msg, Msg::Views(coordinator::Msg::Ask(_)))
     }
 
-    fn heard(msg: Msg) -> Option<Heard<Self::Page>> {
+    fn client_event(msg: Msg) -> Option<ClientEvent<Self::Page>> {
         Some(match msg {
-            Msg::Opened(Opened { incarnation }) => Heard::Opened(incarnation),
-            Msg::Return(Return { id, outcome }) => Heard::Returned(id, outcome),
+            Msg::Opened(Opened { incarnation }) => ClientEvent::Opened(incarnation),
+            Msg::Return(Return { id, outcome }) => ClientEvent::Returned(id, outcome),
             msg => match Message::decode(msg, Route::ToClient) {
-                Message::CommitNotice { index, entry, .. } => Heard::Committed(index, entry.op),
+                Message::CommitNotice { index, entry, .. } => {
+                    ClientEvent::Committed(index, entry.op)
+                }
                 _ => return None,
             },
         })

@@ -11,7 +11,7 @@ mod ready;
 mod server;
 mod source;
 
-pub(super) use peers::{Heard, hear_peers};
+pub(super) use peers::{PeerMessages, peer_listener};
 
 use super::NodeError;
 use super::operate::{Context, Operate};
@@ -80,7 +80,12 @@ impl Port {
 
     /// Connects the port to the started node. The node answers other nodes' requests for figures
     /// even if its own port is disabled.
-    pub fn attach<P: Operate>(&mut self, node: Arc<Context<P>>, server: Monitor, messages: Heard) {
+    pub fn attach<P: Operate>(
+        &mut self,
+        node: Arc<Context<P>>,
+        server: Monitor,
+        messages: PeerMessages,
+    ) {
         let source = Arc::new(Source::new(node, server, self.syncs()));
         let peers = Peers::new(Arc::clone(&source));
         let running = Arc::new(Running { source, peers, readiness: Readiness::default() });

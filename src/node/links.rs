@@ -9,12 +9,12 @@ use tokio::time::{MissedTickBehavior, interval};
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Checks the links periodically until the node stops.
-pub(super) async fn tell<P: Operate>(node: Arc<Context<P>>) {
+pub(super) async fn watch<P: Operate>(node: Arc<Context<P>>) {
     let mut ticks = interval(POLL_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut warnings = LinkWarnings::default();
     loop {
         ticks.tick().await;
-        warnings.look(&node);
+        warnings.check(&node);
     }
 }

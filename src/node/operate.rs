@@ -1,8 +1,8 @@
 //! Answers operators' commands, and queries about all keys.
 //!
 //! An operation on one key goes through a gateway, in the same way for every protocol. Other
-//! requests are answered from the status that actors publish in the [`Board`], or by asking the
-//! actors. Each protocol implements [`Operate`] for those.
+//! requests are answered from the status that actors publish in the [`StatusRegistry`], or by
+//! asking the actors. Each protocol implements [`Operate`] for those.
 
 mod access;
 mod clocks;
@@ -17,7 +17,7 @@ mod room;
 mod stopping;
 
 pub(crate) use access::{Access, Unapplied};
-pub(crate) use clocks::{Clocks, hear_clocks, watch_clocks};
+pub(crate) use clocks::{Clocks, clock_listener, watch_clocks};
 pub(crate) use contact::watch_contact;
 pub(crate) use context::{Context, yes_or_no};
 pub(crate) use coordinators::watch_coordinators;
@@ -28,7 +28,7 @@ pub(crate) use stopping::Stopping;
 
 use crate::node::board::Observe;
 use crate::node::shaper::Heartbeats;
-use crate::resp::{Chains, Lines, Order};
+use crate::resp::{Chains, Lines, MembershipRequest};
 use crate::status::NodeHealth;
 use chainring_model::roster::Replicated;
 use chainring_runtime::driver::Inbox;
@@ -63,7 +63,7 @@ pub(crate) trait Operate: Observe<View: Replicated> {
     ///
     /// # Errors
     /// When the request is refused, with the reason for the operator.
-    fn order(node: &Context<Self>, order: Order) -> Result<(), String>;
+    fn order(node: &Context<Self>, order: MembershipRequest) -> Result<(), String>;
 
     /// Returns the `INFO` fields about the actors.
     fn info(node: &Context<Self>) -> Lines;
@@ -93,5 +93,5 @@ pub(crate) trait Operate: Observe<View: Replicated> {
     }
 
     /// Runs the protocol's background work until the node stops.
-    fn attend(node: Arc<Context<Self>>) -> impl Future<Output = ()> + Send + 'static;
+    fn run_background(node: Arc<Context<Self>>) -> impl Future<Output = ()> + Send + 'static;
 }

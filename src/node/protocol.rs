@@ -45,7 +45,7 @@ pub(crate) trait Protocol: Sized + Send + Sync + 'static {
     const LONGEST_KEY: usize;
 
     /// Whether the writes of a key that come in through one gateway should go one after the other.
-    const IN_TURN: bool;
+    const SERIALIZES_KEY_WRITES: bool;
 
     /// The keys of its actors' stores.
     type Key: OrderedKey + Send + Sync + 'static;
@@ -111,11 +111,11 @@ pub(crate) trait Protocol: Sized + Send + Sync + 'static {
     fn asks_for_view(msg: &Self::Msg) -> bool;
 
     /// Decodes a message addressed to a gateway's client.
-    fn heard(msg: Self::Msg) -> Option<Heard<Self::Page>>;
+    fn client_event(msg: Self::Msg) -> Option<ClientEvent<Self::Page>>;
 }
 
 /// A message to a gateway's client, in a form common to both protocols.
-pub(crate) enum Heard<Page> {
+pub(crate) enum ClientEvent<Page> {
     /// The gateway has started, with this incarnation number.
     Opened(u32),
     /// An operation has finished.

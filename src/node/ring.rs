@@ -9,7 +9,7 @@ pub(crate) use machine::named;
 
 use crate::config::{Cluster, NodeConfig};
 use crate::node::protocol::followers;
-use crate::node::protocol::{ActorConfig, Heard, Protocol, Role, StoreOf};
+use crate::node::protocol::{ActorConfig, ClientEvent, Protocol, Role, StoreOf};
 use crate::node::protocol::{Has, has};
 use chainring_model::chain::Reads;
 use chainring_model::coordinator::{self, Coordinator};
@@ -33,7 +33,7 @@ pub(crate) struct RingProtocol;
 impl Protocol for RingProtocol {
     const NAME: &'static str = "ring";
     const LONGEST_KEY: usize = ring::MAX_KEY_BYTES;
-    const IN_TURN: bool = true;
+    const SERIALIZES_KEY_WRITES: bool = true;
 
     type Key = Key;
     type Row = Row;
@@ -170,12 +170,12 @@ impl Protocol for RingProtocol {
         matches!(msg, Msg::Views(coordinator::Msg::Ask(_)))
     }
 
-    fn heard(msg: Msg) -> Option<Heard<Page>> {
+    fn client_event(msg: Msg) -> Option<ClientEvent<Page>> {
         Some(match msg {
-            Msg::Opened(Opened { incarnation }) => Heard::Opened(incarnation),
-            Msg::Return(Return { id, outcome }) => Heard::Returned(id, outcome),
+            Msg::Opened(Opened { incarnation }) => ClientEvent::Opened(incarnation),
+            Msg::Return(Return { id, outcome }) => ClientEvent::Returned(id, outcome),
             Msg::Scanned(Scanned { epoch, ticket, rows, upto }) => {
-                Heard::Listed(ticket, Page { epoch, rows, upto })
+                ClientEvent::Listed(ticket, Page { epoch, rows, upto })
             }
             _ => return None,
         })

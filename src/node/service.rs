@@ -5,9 +5,10 @@
 
 use crate::address::Address;
 use crate::node::operate::{Context, Operate};
-use crate::node::session::door::Door;
+use crate::node::session::door::GatewayClient;
 use crate::resp::{
-    Chains, ClientAddresses, DEADLINE, Lines, Order, Position, ScanPage, Service, Stored,
+    Chains, ClientAddresses, DEADLINE, Lines, MembershipRequest, Position, ScanPage, Service,
+    Stored,
 };
 use chainring_model::chain::Reads;
 use chainring_model::coordinator::View as _;
@@ -17,21 +18,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The [`Service`] of a node. Clones share the node.
-pub(crate) struct Front<P: Operate>(Arc<Context<P>>, Option<Chains>);
+pub(crate) struct NodeService<P: Operate>(Arc<Context<P>>, Option<Chains>);
 
-impl<P: Operate> Clone for Front<P> {
+impl<P: Operate> Clone for NodeService<P> {
     fn clone(&self) -> Self {
-        Front(Arc::clone(&self.0), self.1.clone())
+        NodeService(Arc::clone(&self.0), self.1.clone())
     }
 }
 
-impl<P: Operate> Front<P> {
+impl<P: Operate> NodeService<P> {
     pub fn of(node: Arc<Context<P>>, chains: Option<Chains>) -> Self {
-        Front(node, chains)
+        NodeService(node, chains)
     }
 }
 
-impl<P: Operate> Service for Front<P> {
+impl<P: Operate> Service for NodeService<P> {
     const LONGEST_KEY: usize = P::LONGEST_KEY;
 
     async fn call(&self, key: Key, op: Op, reads: Reads) -> Outcome {
@@ -47,7 +48,7 @@ impl<P: Operate> Service for Front<P> {
     }
 
     fn deadline(&self) -> Duration {
-        self.0.doors.first().map_or(DEADLINE, Door::deadline)
+        self.0.doors.first().map_or(DEADLINE, GatewayClient::deadline)
     }
 
     fn size_hint(&self, key: &Key) -> usize {
@@ -119,7 +120,7 @@ impl<P: Operate> Service for Front<P> {
         Some(P::status(&self.0))
     }
 
-    fn order(&self, order: Order) -> Result<(), String> {
+    fn order(&self, order: MembershipRequest) -> Result<(), String> {
         P::order(&self.0, order)
     }
 

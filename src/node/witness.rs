@@ -8,7 +8,7 @@
 mod farewell;
 mod gate;
 
-pub(super) use farewell::Farewell;
+pub(super) use farewell::ShutdownNotifier;
 
 use self::farewell::Announced;
 use self::gate::PeerFilter;
@@ -219,16 +219,16 @@ impl Prepared {
 
 impl Running {
     /// Returns the handle that announces the final disk position at shutdown.
-    pub fn farewell(&self) -> Farewell {
+    pub fn farewell(&self) -> ShutdownNotifier {
         let (journal, announced) = (self.journal.clone(), self.announced.clone());
-        Farewell { witness: self.witness.inbox(), id: self.id, journal, announced }
+        ShutdownNotifier { witness: self.witness.inbox(), id: self.id, journal, announced }
     }
 
     /// Receives datagrams until the detector decides that the node may serve.
     ///
     /// # Errors
     /// When the disk was rolled back, or the detector has stopped.
-    pub async fn judge<M>(&self, receiver: &mut Receiver<M>) -> Result<(), NodeError>
+    pub async fn await_verdict<M>(&self, receiver: &mut Receiver<M>) -> Result<(), NodeError>
     where
         M: DeserializeOwned,
     {
@@ -248,7 +248,7 @@ impl Running {
     ///
     /// # Errors
     /// When another node reveals a rollback later, or the detector has stopped.
-    pub async fn attend(mut self) -> NodeError {
+    pub async fn run_background(mut self) -> NodeError {
         let began = Instant::now();
         let mut ticks = interval(FIRST_REPORT_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -16,7 +16,7 @@ mod subscribers;
 mod time_wait;
 mod waiters;
 
-pub(crate) use backup::Frozen;
+pub(crate) use backup::BackupSnapshot;
 pub(super) use backup::Pages;
 pub use chainring_model::front::resend::Failure;
 pub(super) use memory::{MemoryLimit, OVER_MEMORY};
@@ -86,7 +86,7 @@ pub(crate) trait Backend: Send + Sync {
 
     /// Snapshots the rows of the node's replica, with every write that has been acknowledged so
     /// far. `None` if it is no member with a lease. It waits for as long as entries do not commit.
-    fn freeze(&self) -> BoxFuture<'_, Option<Frozen>> {
+    fn freeze(&self) -> BoxFuture<'_, Option<BackupSnapshot>> {
         Box::pin(std::future::ready(None))
     }
 

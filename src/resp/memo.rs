@@ -17,7 +17,7 @@ const MAX_MASTERS: usize = 16;
 
 /// Cached figures and names for `INFO` and `SENTINEL`.
 #[derive(Debug)]
-pub(super) struct Memo {
+pub(super) struct InfoCache {
     /// The `run_id`, drawn at random when the server starts.
     run: String,
     pub(super) counted: watch::Sender<Option<Count>>,
@@ -47,11 +47,11 @@ struct Rate {
     a_second: u64,
 }
 
-impl Default for Memo {
+impl Default for InfoCache {
     fn default() -> Self {
         let random = RandomState::new();
         let run = (0..3).map(|n| format!("{:016x}", random.hash_one(n))).collect::<String>();
-        Memo {
+        InfoCache {
             run: run[..40].to_string(),
             databases: Mutex::default(),
             masters: Mutex::new(MASTERS.map(String::from).into()),
@@ -61,7 +61,7 @@ impl Default for Memo {
     }
 }
 
-impl Memo {
+impl InfoCache {
     /// Locks the cached fields of `# Keyspace`.
     pub(super) fn databases(&self) -> MutexGuard<'_, Lines> {
         // Poisoning is harmless, since the value is only replaced whole.
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn a_master_name_cannot_put_an_address_into_a_switch_message() {
-        let memo = Memo::default();
+        let memo = InfoCache::default();
         for name in ["mymaster a b host 1", "mymaster\u{2003}host", "shop"] {
             memo.note_master(name.to_string());
         }

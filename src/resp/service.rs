@@ -1,6 +1,6 @@
 //! The cluster as a command sees it.
 
-use super::{ClientAddresses, Lines, Order, Position, ScanPage, Service};
+use super::{ClientAddresses, Lines, MembershipRequest, Position, ScanPage, Service};
 use crate::address::Address;
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Op, Outcome};
@@ -23,7 +23,7 @@ pub(super) trait DynService: Send + Sync {
     fn gone(&self) -> BTreeSet<u32>;
     fn is_cut_off(&self) -> bool;
     fn status(&self) -> Option<String>;
-    fn order(&self, order: Order) -> Result<(), String>;
+    fn order(&self, order: MembershipRequest) -> Result<(), String>;
     fn change_coordinators(&self, epoch: u64, actors: &[u32]) -> Result<(), String>;
     fn impose_coordinators(&self, epoch: u64, actors: &[u32]) -> Result<(), String>;
 }
@@ -81,7 +81,7 @@ impl<S: Service> DynService for S {
         Service::status(self)
     }
 
-    fn order(&self, order: Order) -> Result<(), String> {
+    fn order(&self, order: MembershipRequest) -> Result<(), String> {
         Service::order(self, order)
     }
 

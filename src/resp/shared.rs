@@ -5,7 +5,7 @@ use super::chains::Chains;
 use super::client::Clients;
 use super::cursor::Cursors;
 use super::guard::Authenticator;
-use super::memo::Memo;
+use super::memo::InfoCache;
 use super::stats::Stats;
 use super::tls::Tls;
 use super::wire::Bounds;
@@ -101,7 +101,7 @@ pub(super) struct Shared {
     /// The clients that are connected.
     pub(super) clients: Arc<Clients>,
     /// Cached figures and names for `INFO` and `SENTINEL`.
-    pub(super) memo: Memo,
+    pub(super) memo: InfoCache,
     pub(super) stats: Stats,
     /// Whether the server has been told to shut down.
     pub(super) is_stopping: AtomicBool,
@@ -164,7 +164,7 @@ impl Shared {
             clients: Arc::clone(guard.clients()),
             guard,
             tls,
-            memo: Memo::default(),
+            memo: InfoCache::default(),
             stats: Stats::default(),
             is_stopping: AtomicBool::new(false),
             budget: Arc::new(Budget::new(limits.memory_bytes, limits.reply_bytes)),

@@ -11,16 +11,16 @@ use std::time::Duration;
 
 /// The message times and suspicions of the nodes that an actor monitors.
 #[derive(Debug, Default)]
-pub(crate) struct Hearing {
+pub(crate) struct SuspicionLog {
     /// When each node's last message arrived.
     last_message: BTreeMap<u32, Duration>,
     /// The nodes that are suspected, and since when.
     suspected: BTreeMap<u32, Duration>,
 }
 
-impl Hearing {
+impl SuspicionLog {
     /// Records a step after which the actor suspects `suspects`, and logs the changes.
-    pub fn look<'a, P: Observe>(
+    pub fn observe<'a, P: Observe>(
         &mut self,
         of: &ActorStatus<P>,
         step: &Step<'_, P::Actor>,
@@ -95,7 +95,7 @@ mod tests {
     #[test]
     fn silence_is_said_once_and_so_is_its_end() {
         let ms = Duration::from_millis;
-        let mut hearing = Hearing::default();
+        let mut hearing = SuspicionLog::default();
         hearing.last_message.insert(2, ms(1_000));
         assert_eq!(hearing.changes(ms(1_200), [].into()), []);
         let suspected = Change::Suspected { node: 2, silence: Some(ms(310)) };

@@ -18,16 +18,16 @@ const SLICE: Duration = Duration::from_millis(50);
 const ROWS: usize = 8;
 
 /// Finds large values in the replica's messages and store.
-pub(super) struct Survey<P: Traffic> {
+pub(super) struct SizeScanner<P: Traffic> {
     sizes: Arc<Sizes>,
     has_started: bool,
     /// The thread that scans a slice of the store. It returns its last key if rows remain.
     reading: Option<JoinHandle<Option<P::Key>>>,
 }
 
-impl<P: Traffic> Survey<P> {
+impl<P: Traffic> SizeScanner<P> {
     pub fn new(sizes: Arc<Sizes>) -> Self {
-        Survey { sizes, has_started: false, reading: None }
+        SizeScanner { sizes, has_started: false, reading: None }
     }
 
     /// Returns whether a message carries a large value.
@@ -38,7 +38,7 @@ impl<P: Traffic> Survey<P> {
     }
 
     /// Records the large values in a step's message, and continues the scan of the store.
-    pub fn look(&mut self, step: &Step<'_, P::Actor>) {
+    pub fn observe(&mut self, step: &Step<'_, P::Actor>) {
         let Some(store) = P::replica_store(step.state) else { return };
         if let Event::Deliver { msg, .. } = step.event {
             P::values(msg, |key, bytes| note(&self.sizes, key, bytes));
@@ -58,7 +58,7 @@ impl<P: Traffic> Survey<P> {
     }
 }
 
-impl<P: Traffic> Drop for Survey<P> {
+impl<P: Traffic> Drop for SizeScanner<P> {
     /// Joins the scanning thread, so that the store is closed once the node has stopped.
     fn drop(&mut self) {
         let _ = self.reading.take().map(JoinHandle::join);

@@ -6,7 +6,7 @@
 
 mod export;
 
-use super::{Observe, Watches};
+use super::{ActorObservers, Observe};
 use crate::config::Tuning;
 use chainring_model::kv::{OpId, Outcome, Refusal};
 use chainring_runtime::clock::{BootClock, Clock};
@@ -23,7 +23,7 @@ pub(crate) struct Rules<P: Observe> {
     /// The operation that a message is about, if a span may begin or end with it.
     pub operation: fn(&P::Msg) -> Option<OpId>,
     /// Begins and ends spans.
-    pub look: fn(&mut Spans, &Step<'_, P::Actor>),
+    pub observe: fn(&mut Spans, &Step<'_, P::Actor>),
 }
 
 /// A span that has begun.
@@ -50,13 +50,13 @@ pub(crate) struct Spans {
 
 /// An observer that also records spans, if tracing is configured.
 pub(crate) struct WithSpans<P: Observe> {
-    observer: Watches<P>,
+    observer: ActorObservers<P>,
     spans: Option<Spans>,
 }
 
 impl<P: Observe> WithSpans<P> {
     /// Adds the spans of a node, if its tuning names a collector.
-    pub fn new(observer: Watches<P>, tuning: &Tuning, cluster: u64, node: u32) -> Self {
+    pub fn new(observer: ActorObservers<P>, tuning: &Tuning, cluster: u64, node: u32) -> Self {
         let spans = tuning.otlp.as_ref().map(|otlp| {
             let (one_in, exporter) =
                 (otlp.one_in.get(), Exporter::start(otlp.clone(), cluster, node));
@@ -76,7 +76,7 @@ impl<P: Observe> Observer<P::Actor> for WithSpans<P> {
     fn step(&mut self, step: Step<'_, P::Actor>, trace: &mut Vec<u8>) {
         if let Some(spans) = &mut self.spans {
             spans.now = step.now;
-            (P::SPANS.look)(spans, &step);
+            (P::SPANS.observe)(spans, &step);
         }
         self.observer.step(step, trace);
     }
@@ -94,7 +94,7 @@ impl Spans {
     }
 
     /// Ends the root span when the gateway returns the operation's outcome.
-    pub fn give_back(&mut self, operation: OpId, outcome: &Outcome) {
+    pub fn end_root(&mut self, operation: OpId, outcome: &Outcome) {
         let is_its = |span: &Span| span.is_root && span.operation == operation;
         let Some(place) = self.open.iter().position(is_its) else { return };
         let error = match outcome {

@@ -7,14 +7,14 @@ mod spans;
 
 pub(crate) use lookout::Snapshot;
 
-use crate::node::board::hearing::Hearing;
+use crate::node::board::hearing::SuspicionLog;
 use crate::node::board::{ActorStatus, Observe};
 use crate::node::chain::ChainProtocol;
 use crate::node::protocol::{Protocol, Role};
 use crate::status::Learning;
 use chainring_model::chain::{ChainState, Msg, Place as Progress, Report, Transfer, View};
 use chainring_runtime::driver::{Event, Step};
-pub(super) use lookout::Lookout;
+pub(super) use lookout::ReplicaMonitor;
 use stateright::actor::Id;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -58,7 +58,7 @@ pub(crate) struct Status {
     /// Whether the replica's rows differ from another member's, and no resync follows.
     pub is_disputed: bool,
     /// The handle through which other tasks wait for the replica.
-    pub lookout: Arc<Lookout>,
+    pub lookout: Arc<ReplicaMonitor>,
     /// The members that the coordinator has not heard from for too long.
     pub suspects: Vec<Id>,
     /// The removed replicas that the coordinator has not heard since their removal.
@@ -75,7 +75,7 @@ pub(crate) struct Status {
 
 /// An observer's state between the steps of its actor.
 #[derive(Debug, Default)]
-pub(crate) struct Notes {
+pub(crate) struct ObserverState {
     /// The replica's last reported phase as a learner.
     learning: Option<Learning>,
     /// The commit index from which the learner resumed.
@@ -83,13 +83,13 @@ pub(crate) struct Notes {
     /// The chain's count of expired keys, as last read.
     expired: expired::Count,
     /// The members that the coordinator has heard.
-    hearing: Hearing,
+    hearing: SuspicionLog,
     /// The replicas that cannot rejoin because another coordinator does not hear them, each with
     /// the start of its wait until that is logged.
     waiting: BTreeMap<Id, Option<Duration>>,
 }
 
-impl Notes {
+impl ObserverState {
     /// Records and logs a change of the replica's phase as a learner.
     fn learns(&mut self, learning: Option<Learning>, status: &mut Status, node: Option<u32>) {
         use Learning::{CatchingUp, Copying, Emptying, Resuming};
@@ -179,12 +179,12 @@ impl ActorStatus<ChainProtocol> {
 
 impl Observe for ChainProtocol {
     type Status = Status;
-    type Notes = Notes;
+    type ObserverState = ObserverState;
 
     #[cfg(feature = "otlp")]
     const SPANS: crate::node::board::spans::Rules<Self> = spans::RULES;
 
-    fn words(view: &View, nodes: &dyn Fn(&[Id]) -> String) -> String {
+    fn describe_view(view: &View, nodes: &dyn Fn(&[Id]) -> String) -> String {
         let learner = view.learner().map(|learner| format!(", learner {}", nodes(&[learner])));
         let word = |copies| match view.is_begun_anew() {
             true => ", re-bootstrapped from older data by an operator".to_string(),
@@ -195,16 +195,16 @@ impl Observe for ChainProtocol {
         format!("members from head to tail: {members}{learner}{allowed}")
     }
 
-    fn look(
+    fn observe(
         actor: &ActorStatus<Self>,
-        notes: &mut Notes,
+        notes: &mut ObserverState,
         step: &Step<'_, <Self as Protocol>::Actor>,
     ) {
         match step.state {
             ChainState::Replica(replica) => {
                 let has_diverged = replica.has_diverged();
                 let learning = learning(replica.transfer.as_ref()).filter(|_| !has_diverged);
-                let expired = notes.expired.look(replica, learning.is_none() && !has_diverged);
+                let expired = notes.expired.observe(replica, learning.is_none() && !has_diverged);
                 actor.update(|status| {
                     status.expired += expired;
                     status.committed = replica.committed;
@@ -216,14 +216,14 @@ impl Observe for ChainProtocol {
                     status.retained = replica.retained;
                     status.retained_bytes = replica.held.bytes as u64;
                     status.note_resync(has_diverged, learning.is_none());
-                    status.lookout.look(step.id, replica);
+                    status.lookout.observe(step.id, replica);
                     if notes.learning != learning {
                         notes.learns(learning, status, actor.node_of(actor.config.id));
                     }
                 });
             }
             ChainState::Coordinator(coordinator) => {
-                notes.hearing.look(actor, step, &coordinator.suspects);
+                notes.hearing.observe(actor, step, &coordinator.suspects);
                 notes.waits(actor, step.now, &coordinator.unheard);
                 let unheard = coordinator.unheard.iter();
                 let unheard = unheard.filter(|(_, (by, _))| *by == actor.config.id);
@@ -254,7 +254,7 @@ impl Observe for ChainProtocol {
 
     /// Skips the messages of single operations. They change only the end of the log, which the next
     /// [`Msg::Durable`] also shows, once for many operations.
-    fn tells(msg: &Msg) -> bool {
+    fn affects_status(msg: &Msg) -> bool {
         !matches!(msg, Msg::Invoke(_) | Msg::Request(_) | Msg::Update(_) | Msg::Reply(_))
     }
 }

@@ -14,7 +14,7 @@ use crate::node::chain::ChainProtocol;
 use crate::node::operate::{AuditLink, Context, Operate};
 use crate::node::protocol::Role;
 use crate::node::shaper::Heartbeats;
-use crate::resp::{Chains, Lines, Order};
+use crate::resp::{Chains, Lines, MembershipRequest};
 use crate::status::NodeHealth;
 use chainring_model::chain::Msg;
 use stateright::actor::Id;
@@ -31,11 +31,11 @@ impl Operate for ChainProtocol {
         node.coordinator().into_iter().flat_map(|it| it.status().suspects).collect()
     }
 
-    fn order(node: &Context<Self>, order: Order) -> Result<(), String> {
+    fn order(node: &Context<Self>, order: MembershipRequest) -> Result<(), String> {
         match order {
-            Order::Belong(wanted) => leave::order(node, wanted),
-            Order::Reform(epoch, named) => reform::order(node, epoch, &named),
-            Order::BeginAnew(epoch) => reform::rebootstrap(node, epoch),
+            MembershipRequest::Belong(wanted) => leave::order(node, wanted),
+            MembershipRequest::Reform(epoch, named) => reform::order(node, epoch, &named),
+            MembershipRequest::BeginAnew(epoch) => reform::rebootstrap(node, epoch),
         }
     }
 
@@ -67,7 +67,7 @@ impl Operate for ChainProtocol {
         }
     }
 
-    async fn attend(node: Arc<Context<Self>>) {
+    async fn run_background(node: Arc<Context<Self>>) {
         warnings::run(&node).await;
     }
 }

@@ -57,7 +57,7 @@ const SHOWN: [&str; 22] = [
 ];
 
 /// The messages of other nodes, each with its sender.
-pub(in crate::node) struct Heard(mpsc::Receiver<(u32, Vec<u8>)>);
+pub(in crate::node) struct PeerMessages(mpsc::Receiver<(u32, Vec<u8>)>);
 
 /// Exchanges figures with the other nodes, and caches their answers.
 pub(super) struct Peers {
@@ -91,7 +91,7 @@ struct Totals {
 }
 
 /// Queues the questions and answers of other nodes.
-pub(in crate::node) fn hear_peers() -> (Listener, Heard) {
+pub(in crate::node) fn peer_listener() -> (Listener, PeerMessages) {
     let (queue, messages) = mpsc::channel(QUEUE);
     let listener = move |src, bytes: &[u8]| {
         if bytes.len() <= MESSAGE_BYTES
@@ -100,7 +100,7 @@ pub(in crate::node) fn hear_peers() -> (Listener, Heard) {
             _ = queue.try_send((NodeConfig::of_witness(src), message));
         }
     };
-    (Box::new(listener), Heard(messages))
+    (Box::new(listener), PeerMessages(messages))
 }
 
 impl Peers {
@@ -110,7 +110,7 @@ impl Peers {
     }
 
     /// Answers questions and keeps answers, until the node ends.
-    pub async fn run(&self, Heard(mut messages): Heard) {
+    pub async fn run(&self, PeerMessages(mut messages): PeerMessages) {
         while let Some((other, message)) = messages.recv().await {
             if message.is_empty() {
                 // A map of strings always has a JSON form.

@@ -77,7 +77,7 @@ impl Clocks {
 }
 
 /// Queues the messages for the timekeeper.
-pub(crate) fn hear_clocks() -> (Listener, Heard) {
+pub(crate) fn clock_listener() -> (Listener, Heard) {
     let (queue, heard) = mpsc::channel(QUEUE);
     let listener = move |src, bytes: &[u8]| {
         if let Ok(((CLOCKS, msg), _)) = codec::decode_message(bytes) {

@@ -83,7 +83,7 @@ impl Contact {
         self.answered.insert(node.node.id, self.round);
         let mut is_in_contact = false;
         for (number, door) in node.doors.iter().enumerate() {
-            let (heard, has_written) = door.take_signs_of_life();
+            let (heard, has_written) = door.take_contact();
             if has_written {
                 self.written = self.round;
             }

@@ -2,11 +2,11 @@
 
 use super::{Access, Clocks, Operate};
 use crate::config::{Cluster, NodeConfig};
-use crate::node::board::{ActorStatus, Board, Roster};
+use crate::node::board::{ActorStatus, Roster, StatusRegistry};
 use crate::node::level::Level;
 use crate::node::members::Membership;
 use crate::node::protocol::Role;
-use crate::node::session::door::Door;
+use crate::node::session::door::GatewayClient;
 use crate::resp::Lines;
 use crate::tell;
 use chainring_commands::Placement;
@@ -25,13 +25,13 @@ pub(crate) struct Context<P: Operate> {
     /// The directory of the node's stores.
     pub dir: PathBuf,
     /// The client of each chain's gateway, in the order of the chains.
-    pub doors: Vec<Door<P>>,
+    pub doors: Vec<GatewayClient<P>>,
     /// See [`Context::placement`].
     pub hash_tags: bool,
     pub roster: Roster,
     pub members: Arc<Membership>,
     pub level: Level,
-    pub board: Board<P>,
+    pub board: StatusRegistry<P>,
     pub transport: Arc<OnceLock<Transport>>,
     /// The node's users and TLS certificate.
     pub access: Arc<Access>,
@@ -51,7 +51,7 @@ impl<P: Operate> Context<P> {
     /// Returns the sections of `INFO`.
     pub fn sections(&self) -> Vec<(String, Lines)> {
         let line = |name: &str, value: String| (name.to_string(), value);
-        let under_way: usize = self.doors.iter().map(Door::under_way).sum();
+        let under_way: usize = self.doors.iter().map(GatewayClient::under_way).sum();
         let mut chainring = vec![
             line("protocol", P::NAME.to_string()),
             line("node", self.node.id.to_string()),

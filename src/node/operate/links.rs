@@ -181,7 +181,7 @@ pub(crate) struct LinkWarnings {
 impl LinkWarnings {
     /// Logs persistent link trouble, differing settings and members missing from the file, each
     /// once. A single dropped datagram is not logged.
-    pub fn look<P: Operate>(&mut self, node: &Context<P>) {
+    pub fn check<P: Operate>(&mut self, node: &Context<P>) {
         let troubles = node.transport.get().map(Transport::troubles).unwrap_or_default();
         for troubled in self.news(&troubles) {
             let link = node.link(troubled);

@@ -29,7 +29,7 @@ pub(crate) struct Stopping {
 
 impl Stopping {
     /// Creates a listener for other nodes' shutdown announcements, which have no payload.
-    pub fn hear(heartbeats: Heartbeats) -> (Listener, Self) {
+    pub fn listener(heartbeats: Heartbeats) -> (Listener, Self) {
         let (sender, peer_stopping_at) = watch::channel(None);
         let listener = move |_, _: &[u8]| _ = sender.send_replace(Some(Instant::now()));
         (Box::new(listener), Stopping { heartbeats, peer_stopping_at })

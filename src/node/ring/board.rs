@@ -10,7 +10,7 @@ mod tombstones;
 
 pub(crate) use repairs::Repairs;
 
-use crate::node::board::hearing::Hearing;
+use crate::node::board::hearing::SuspicionLog;
 use crate::node::board::{ActorStatus, Observe};
 use crate::node::protocol::Protocol;
 use crate::node::ring::RingProtocol;
@@ -54,10 +54,10 @@ pub(crate) struct Status {
 
 /// The observer's private state between an actor's steps.
 #[derive(Default)]
-pub(crate) struct Notes {
+pub(crate) struct ObserverState {
     /// Logs changes in the failure detector's suspicions.
-    hearing: Hearing,
-    operations: log::Notes,
+    hearing: SuspicionLog,
+    operations: log::ObserverState,
     round: repairs::Round,
     tombstones: tombstones::Count,
     /// A cached handle to the replica's [`Status::deadlines`].
@@ -66,7 +66,7 @@ pub(crate) struct Notes {
     vote_logged_in: Option<u64>,
 }
 
-impl Notes {
+impl ObserverState {
     /// Logs, once per epoch, that the coordinator votes to force-remove failed nodes.
     fn log_force_remove_vote(&mut self, step: &StepOf<'_>, view: &View, gone: &BTreeSet<Id>) {
         let epoch = view.epoch;
@@ -91,12 +91,12 @@ impl Notes {
 
 impl Observe for RingProtocol {
     type Status = Status;
-    type Notes = Notes;
+    type ObserverState = ObserverState;
 
     #[cfg(feature = "otlp")]
     const SPANS: crate::node::board::spans::Rules<Self> = spans::RULES;
 
-    fn words(view: &View, nodes: &dyn Fn(&[Id]) -> String) -> String {
+    fn describe_view(view: &View, nodes: &dyn Fn(&[Id]) -> String) -> String {
         let named = |ids: BTreeSet<Id>| nodes(&ids.into_iter().collect::<Vec<_>>());
         let (old, new) = (named(view.old.members()), named(view.new.members()));
         if view.is_stable() {
@@ -111,20 +111,20 @@ impl Observe for RingProtocol {
         format!("joint: from {old} to {new}{given_up}")
     }
 
-    fn look(actor: &ActorStatus<Self>, notes: &mut Notes, step: &StepOf<'_>) {
+    fn observe(actor: &ActorStatus<Self>, notes: &mut ObserverState, step: &StepOf<'_>) {
         match step.state {
             RingState::Node(node) => {
                 let deadlines = notes.deadlines.get_or_insert_with(|| actor.status().deadlines);
                 let msg =
                     if let Event::Deliver { msg, .. } = step.event { Some(msg) } else { None };
-                deadlines.look(step.id, &node.view, &node.store, msg);
+                deadlines.observe(step.id, &node.view, &node.store, msg);
                 // A node with coordinators has a timer twice a second.
                 let is_due = matches!(step.event, Event::Timeout { .. });
                 let tombstones = is_due.then(|| notes.tombstones.advance(&node.store)).flatten();
                 actor.update(|status| {
                     status.left = node.transfers.len() as u64;
                     status.tombstones = tombstones.unwrap_or(status.tombstones);
-                    notes.round.look(step, node, &mut status.repairs);
+                    notes.round.observe(step, node, &mut status.repairs);
                     for command in step.out {
                         if let Command::Send(_, msg) = command
                             && let Some(Message::Rewrite { key, .. }) =
@@ -156,7 +156,7 @@ impl Observe for RingProtocol {
             }
             RingState::Member(member) => {
                 let (alive, gone) = (member.alive().count(), member.gone());
-                notes.hearing.look(actor, step, &gone);
+                notes.hearing.observe(actor, step, &gone);
                 actor.update(|status| (status.alive, status.gone) = (alive, gone));
             }
             RingState::Oracle(_) | RingState::Script(_) | RingState::Stopped => {}
@@ -165,7 +165,7 @@ impl Observe for RingProtocol {
 
     /// Skips the messages of single operations, which change no status, unless they carry an expiry
     /// time or the operation log is on.
-    fn tells(msg: &Msg) -> bool {
+    fn affects_status(msg: &Msg) -> bool {
         match msg {
             Msg::Accept(_) if deadlines::brought(msg).next().is_some() => true,
             Msg::Read(_) | Msg::Prepare(_) | Msg::Accept(_) => log::is_on_for_nodes(),
@@ -175,7 +175,7 @@ impl Observe for RingProtocol {
     }
 
     /// Asks to see writes while the replica is behind, since one may bring a missing key.
-    fn awaits(notes: &Notes, msg: &Msg) -> bool {
+    fn awaits(notes: &ObserverState, msg: &Msg) -> bool {
         matches!(msg, Msg::Accept(_)) && notes.round.misses_keys()
     }
 }

@@ -11,7 +11,7 @@ use crate::node::board::ActorStatus;
 use crate::node::operate::{Context, Operate};
 use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
-use crate::resp::{Chains, Lines, Order};
+use crate::resp::{Chains, Lines, MembershipRequest};
 use crate::status::me;
 use chainring_model::coordinator;
 use chainring_model::ring::msg::Belong;
@@ -37,7 +37,7 @@ impl Operate for RingProtocol {
         (0..positions).filter_map(owner).collect()
     }
 
-    fn order(node: &Context<Self>, order: Order) -> Result<(), String> {
+    fn order(node: &Context<Self>, order: MembershipRequest) -> Result<(), String> {
         let door = node.doors.first().ok_or("the node has no gateway")?; // every node has one
         let view = node.gateway(0).and_then(ActorStatus::view);
         let view = view.ok_or("the node's gateway has not started")?;
@@ -45,7 +45,7 @@ impl Operate for RingProtocol {
             return Err("this ring has no coordinators, so its members are fixed".to_string());
         }
         let report = match order {
-            Order::BeginAnew(_) => {
+            MembershipRequest::BeginAnew(_) => {
                 return Err(format!(
                     "a ring cannot be re-bootstrapped; remove failed nodes with `{} force-remove \
                      --all`",
@@ -53,27 +53,27 @@ impl Operate for RingProtocol {
                 ));
             }
             // The request may be repeated for a node that is already leaving.
-            Order::Belong(false)
+            MembershipRequest::Belong(false)
                 if [&view.old, &view.new].iter().all(|ring| ring.has(node.node.replica()))
                     && !view.can_spare_one() =>
             {
                 return Err(cannot_spare(&view));
             }
-            Order::Belong(wanted) => {
+            MembershipRequest::Belong(wanted) => {
                 door.send(node.node.replica(), Msg::Belong(Belong { wanted }));
                 return Ok(());
             }
-            Order::Reform(epoch, _) if epoch != view.epoch => {
+            MembershipRequest::Reform(epoch, _) if epoch != view.epoch => {
                 return Err(format!(
                     "the ring is at epoch {}, not {epoch}: check its status again before you \
                      remove a node",
                     view.epoch
                 ));
             }
-            Order::Reform(epoch, named) if named.is_empty() => {
+            MembershipRequest::Reform(epoch, named) if named.is_empty() => {
                 Report::Reform { epoch, lost: view.old.members() }
             }
-            Order::Reform(epoch, named) => {
+            MembershipRequest::Reform(epoch, named) => {
                 let lost: BTreeSet<_> = named.iter().map(|id| Id::from(*id as usize)).collect();
                 if let Some(non_member) = lost.difference(&view.old.members()).next() {
                     return Err(format!("{non_member} is not the replica of a member of the ring"));
@@ -95,8 +95,8 @@ impl Operate for RingProtocol {
         status::status(node)
     }
 
-    async fn attend(node: Arc<Context<Self>>) {
-        rewrites::attend(node).await;
+    async fn run_background(node: Arc<Context<Self>>) {
+        rewrites::run_background(node).await;
     }
 }
 

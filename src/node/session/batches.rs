@@ -7,7 +7,7 @@
 //! [`resend`] decides which runs go into another batch. Persistent runs have batches of their own,
 //! so that all others keep their deadline.
 
-use super::door::Door;
+use super::door::GatewayClient;
 use crate::node::protocol::Traffic;
 use crate::resp::{Failure, Run};
 use chainring_model::chain::Reads;
@@ -56,7 +56,10 @@ struct Queue {
 }
 
 /// Sends arriving runs in batches, until the channel closes.
-pub(crate) async fn gather<P: Traffic>(door: Door<P>, mut runs: mpsc::UnboundedReceiver<Run>) {
+pub(crate) async fn gather<P: Traffic>(
+    door: GatewayClient<P>,
+    mut runs: mpsc::UnboundedReceiver<Run>,
+) {
     let mut queues: [Queue; QUEUES.len()] = Default::default();
     let (mut in_flight, mut arrived) = (FuturesUnordered::new(), Vec::new());
     loop {

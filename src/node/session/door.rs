@@ -1,6 +1,6 @@
 //! The node's client of one gateway, which is a chain's or the ring's.
 //!
-//! A [`Door`] keeps the rules of the models' scripted clients: it waits for the gateway's
+//! A [`GatewayClient`] keeps the rules of the models' scripted clients: it waits for the gateway's
 //! incarnation, a lane has one operation in flight, and a lane's sequence numbers only grow. Door
 //! and gateway share a process, so a crash ends an operation together with its client.
 //!
@@ -12,7 +12,7 @@
 
 use super::sizes::Sizes;
 use super::turns::KeyLocks;
-use crate::node::protocol::{Heard, Protocol, Traffic};
+use crate::node::protocol::{ClientEvent, Protocol, Traffic};
 use crate::resp::{LARGE, Share, Window};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Effects, Key, Op, OpId, Outcome, Refusal};
@@ -38,13 +38,13 @@ const SCAN_RETRY: Duration = Duration::from_millis(500);
 const ANSWERS: usize = 64;
 
 /// Sends a message of the door to an actor, here or elsewhere; it may be lost.
-pub(crate) type Courier<Msg> = dyn Fn(Id, Id, Msg) + Send + Sync;
+pub(crate) type MessageSender<Msg> = dyn Fn(Id, Id, Msg) + Send + Sync;
 
 /// A callback for the index and the effects of each batch that the node's replica commits.
 type Committed = dyn Fn(u64, &Effects) + Send + Sync;
 
 /// A request to list keys, which goes to one replica or to several.
-pub(crate) trait Enquiry<P: Protocol>: Send {
+pub(crate) trait ListQuery<P: Protocol>: Send {
     /// The merged result.
     type Answer: Send;
 
@@ -56,13 +56,13 @@ pub(crate) trait Enquiry<P: Protocol>: Send {
 }
 
 /// The client of one gateway. Clones share their state.
-pub(crate) struct Door<P: Protocol>(Arc<Inner<P>>);
+pub(crate) struct GatewayClient<P: Protocol>(Arc<Inner<P>>);
 
 struct Inner<P: Protocol> {
     id: Id,
     gateway: Id,
     to_gateway: Inbox<P::Msg>,
-    courier: Arc<Courier<P::Msg>>,
+    courier: Arc<MessageSender<P::Msg>>,
     incarnation: watch::Sender<Option<u32>>,
     lanes: Semaphore,
     deadline: Duration,
@@ -84,9 +84,9 @@ struct State<Page> {
     /// The ordinary lanes, and the persistent ones.
     pools: [Pool; 2],
     questions: HashMap<u64, mpsc::Sender<(Id, Page)>>,
-    /// The actors that have answered since the last `take_signs_of_life`.
+    /// The actors that have answered since the last `take_contact`.
     heard: BTreeSet<Id>,
-    /// Whether a write has succeeded since the last `take_signs_of_life`.
+    /// Whether a write has succeeded since the last `take_contact`.
     has_written: bool,
 }
 
@@ -112,22 +112,22 @@ struct Operation {
     share: Option<Box<Share>>,
 }
 
-impl<P: Protocol> Clone for Door<P> {
+impl<P: Protocol> Clone for GatewayClient<P> {
     fn clone(&self) -> Self {
-        Door(Arc::clone(&self.0))
+        GatewayClient(Arc::clone(&self.0))
     }
 }
 
-impl<P: Traffic> Door<P> {
+impl<P: Traffic> GatewayClient<P> {
     /// Creates the client `id` of a gateway whose operations have this deadline.
     pub fn new(
         id: Id,
         (gateway, to_gateway): (Id, Inbox<P::Msg>),
-        courier: Arc<Courier<P::Msg>>,
+        courier: Arc<MessageSender<P::Msg>>,
         sizes: Arc<Sizes>,
         deadline: Duration,
     ) -> Self {
-        Door(Arc::new(Inner {
+        GatewayClient(Arc::new(Inner {
             id,
             gateway,
             to_gateway,
@@ -169,17 +169,17 @@ impl<P: Traffic> Door<P> {
 
     /// Handles a message from an actor.
     pub fn deliver(&self, src: Id, msg: P::Msg) {
-        match P::heard(msg) {
-            Some(Heard::Opened(incarnation)) => {
+        match P::client_event(msg) {
+            Some(ClientEvent::Opened(incarnation)) => {
                 self.0.incarnation.send_replace(Some(incarnation));
             }
-            Some(Heard::Returned(id, outcome)) => self.returned(id, outcome),
-            Some(Heard::Committed(index, op)) => {
+            Some(ClientEvent::Returned(id, outcome)) => self.returned(id, outcome),
+            Some(ClientEvent::Committed(index, op)) => {
                 if let Some((notify, effects)) = self.0.committed.get().zip(op.effects()) {
                     notify(index, effects);
                 }
             }
-            Some(Heard::Listed(ticket, page)) => {
+            Some(ClientEvent::Listed(ticket, page)) => {
                 let mut state = self.0.state();
                 state.heard.insert(src);
                 if let Some(notify) = state.questions.get(&ticket) {
@@ -192,7 +192,7 @@ impl<P: Traffic> Door<P> {
     }
 
     /// Returns the actors that have answered since the last call, and whether a write succeeded.
-    pub fn take_signs_of_life(&self) -> (BTreeSet<Id>, bool) {
+    pub fn take_contact(&self) -> (BTreeSet<Id>, bool) {
         let mut state = self.0.state();
         (std::mem::take(&mut state.heard), std::mem::take(&mut state.has_written))
     }
@@ -266,7 +266,7 @@ impl<P: Traffic> Door<P> {
         let door = &self.0;
         let incarnation = self.opened().await;
         let is_write = !op.is_read();
-        let _turn = if P::IN_TURN && op.batch().is_none() {
+        let _turn = if P::SERIALIZES_KEY_WRITES && op.batch().is_none() {
             let Some(turn) = door.wait(door.turns.wait(key.clone(), !is_write)).await else {
                 return UNSENT;
             };
@@ -312,7 +312,7 @@ impl<P: Traffic> Door<P> {
     }
 
     /// Lists keys, with retries. Returns `None` if there is no result by the deadline.
-    pub async fn enquire<E: Enquiry<P>>(&self, mut enquiry: E) -> Option<E::Answer> {
+    pub async fn run_query<E: ListQuery<P>>(&self, mut enquiry: E) -> Option<E::Answer> {
         let door = &self.0;
         let ticket = door.tickets.fetch_add(1, Ordering::Relaxed);
         let (notify, mut replies) = mpsc::channel(ANSWERS);
@@ -403,13 +403,13 @@ mod tests {
     const SOON: Duration = Duration::from_millis(20);
 
     /// A door whose gateway never runs.
-    fn door() -> Door<ChainProtocol> {
+    fn door() -> GatewayClient<ChainProtocol> {
         let [gateway, id] = [0, 1].map(Id::from);
         let script = Script { gateway, reads: Reads::Any, lanes: Vec::new(), lists: None };
         let disk = MemoryDisk::<StoreOf<ChainProtocol>>::new();
         let driver = Driver::new(gateway, ChainNode::Script(script), disk);
         let courier = Arc::new(|_, _, _| ());
-        let door = Door::new(id, (gateway, driver.inbox()), courier, Arc::default(), SOON);
+        let door = GatewayClient::new(id, (gateway, driver.inbox()), courier, Arc::default(), SOON);
         door.deliver(gateway, Msg::Opened(Opened { incarnation: 1 }));
         door
     }

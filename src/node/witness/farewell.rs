@@ -27,21 +27,21 @@ pub(super) struct Announced {
 }
 
 /// A handle to the rollback detector, for use at shutdown.
-pub(in crate::node) struct Farewell {
+pub(in crate::node) struct ShutdownNotifier {
     pub(super) witness: Inbox<Msg>,
     pub(super) id: Id,
     pub(super) journal: Length,
     pub(super) announced: watch::Receiver<Announced>,
 }
 
-impl Farewell {
+impl ShutdownNotifier {
     /// Announces the disk position and waits for answers. The node must keep receiving meanwhile.
-    pub async fn tell_and_wait(&mut self) {
+    pub async fn announce_and_wait(&mut self) {
         tokio::join!(self.announce_until(|announced| announced.is_seen), sleep(MIN_WAIT));
     }
 
     /// Announces the final position after the actors have stopped, when no answer can be received.
-    pub async fn tell(&mut self) {
+    pub async fn announce(&mut self) {
         self.announce_until(|_| true).await;
         sleep(FLUSH_TIME).await;
     }

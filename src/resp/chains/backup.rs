@@ -29,7 +29,7 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 const NUDGE: Duration = Duration::from_millis(500);
 
 /// The committed rows of a replica as of one log index.
-pub(crate) struct Frozen {
+pub(crate) struct BackupSnapshot {
     /// The number of the replica's chain in the cluster file.
     pub chain: u32,
     pub index: u64,
@@ -82,7 +82,7 @@ impl Chains {
             () = self.nudge() => None,
             () = tokio::time::sleep(SNAPSHOT_TIMEOUT) => None,
         };
-        let Frozen { chain, index, rows, is_too_old } = frozen.ok_or(
+        let BackupSnapshot { chain, index, rows, is_too_old } = frozen.ok_or(
             "TRYAGAIN this node is no member of its chain with a lease, or has entries that do not \
              commit",
         )?;

@@ -106,7 +106,7 @@ impl Chains {
     }
 
     /// Answers the questions of other nodes, for as long as the node runs.
-    pub(crate) async fn tell_subscribers(self) {
+    pub(crate) async fn answer_census(self) {
         loop {
             self.events().census.has_questions.notified().await;
             let questions = {

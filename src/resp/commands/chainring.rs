@@ -1,7 +1,7 @@
 //! `CHAINRING`: a node's status and backups, and operators' requests to change the membership.
 
 use super::backup::BACKUP;
-use crate::resp::Order;
+use crate::resp::MembershipRequest;
 use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::words::{NO_NODE, NOT_AN_INTEGER};
@@ -43,7 +43,7 @@ const JOIN: Command = Command {
     arity: 2,
     flags: ADMIN,
     summary: "Brings this node back into its chain or the ring. It fetches the data that it lacks.",
-    run: |call| order(call, Order::Belong(true)),
+    run: |call| order(call, MembershipRequest::Belong(true)),
     ..ROW
 };
 
@@ -53,7 +53,7 @@ const LEAVE: Command = Command {
     flags: ADMIN,
     summary: "Removes this node from its chain or the ring. `chainring leave` also hands its role \
               as a coordinator on.",
-    run: |call| order(call, Order::Belong(false)),
+    run: |call| order(call, MembershipRequest::Belong(false)),
     ..ROW
 };
 
@@ -83,7 +83,7 @@ const REBOOTSTRAP: Command = Command {
               epoch was lost. Writes that only that member had are lost. `chainring force-remove \
               --from` does this with checks.",
     arguments: &[Argument::new("epoch", Kind::Integer)],
-    run: |call| order(call, Order::BeginAnew(epoch(call)?)),
+    run: |call| order(call, MembershipRequest::BeginAnew(epoch(call)?)),
     ..ROW
 };
 
@@ -120,7 +120,7 @@ fn status(call: &mut Call<'_>) -> CommandResult {
 }
 
 fn reform(call: &mut Call<'_>) -> CommandResult {
-    order(call, Order::Reform(epoch(call)?, actors(call)?))
+    order(call, MembershipRequest::Reform(epoch(call)?, actors(call)?))
 }
 
 /// Parses the actor ids that follow the epoch.
@@ -134,7 +134,7 @@ fn epoch(call: &Call<'_>) -> Result<u64, Reply> {
 }
 
 /// Submits an operator's request to the service.
-fn order(call: &Call<'_>, order: Order) -> CommandResult {
+fn order(call: &Call<'_>, order: MembershipRequest) -> CommandResult {
     done(call.service.order(order))
 }
 

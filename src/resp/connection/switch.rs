@@ -6,7 +6,7 @@
 
 use super::{Connection, Finished};
 use crate::address::Address;
-use crate::resp::Doors;
+use crate::resp::ClientAddresses;
 use crate::resp::chains::Topic;
 use crate::resp::words::pattern;
 use chainring_commands::Reply;
@@ -65,7 +65,7 @@ impl Connection {
                 tokio::time::sleep(INTERVAL).await;
                 gone = service.gone();
             }
-            let Doors { own, others } = service.doors();
+            let ClientAddresses { own, others } = service.doors();
             let own = service.announced(None).or(own.map(Address::from));
             let own = own.filter(Address::is_specified).unwrap_or_else(|| local.into());
             let is_well = 2 * gone.len() <= others.len() && !service.is_cut_off();

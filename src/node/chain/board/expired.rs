@@ -14,7 +14,7 @@ pub(super) struct Count(Option<(u64, u64)>);
 impl Count {
     /// Returns how many keys have expired since the last call. Nothing is counted while the replica
     /// lacks rows.
-    pub(super) fn look(
+    pub(super) fn observe(
         &mut self,
         replica: &ReplicaState<StoreOf<ChainProtocol>>,
         is_whole: bool,

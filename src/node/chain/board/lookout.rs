@@ -20,7 +20,7 @@ pub(crate) struct Snapshot {
 
 /// Shared by the observer of a replica and the tasks that wait for it.
 #[derive(Debug, Default)]
-pub(crate) struct Lookout {
+pub(crate) struct ReplicaMonitor {
     wanted: Mutex<Vec<oneshot::Sender<Box<Snapshot>>>>,
     /// The member whose message has stopped the replica.
     stopped_by: watch::Sender<Option<Id>>,
@@ -32,7 +32,7 @@ impl std::fmt::Debug for Snapshot {
     }
 }
 
-impl Lookout {
+impl ReplicaMonitor {
     /// Returns the replica's rows after its next step; `None` if it is no member, or has diverged.
     pub async fn snapshot(&self) -> Option<Box<Snapshot>> {
         let (sender, receiver) = oneshot::channel();
@@ -54,7 +54,7 @@ impl Lookout {
     }
 
     /// Answers the waiting requests for a snapshot, after a step of the replica.
-    pub(super) fn look(&self, id: Id, replica: &ReplicaState<StoreOf<ChainProtocol>>) {
+    pub(super) fn observe(&self, id: Id, replica: &ReplicaState<StoreOf<ChainProtocol>>) {
         let is_member = || replica.view.chain.contains(&id) && !replica.has_diverged();
         for wanted in self.wanted().drain(..).filter(|_| is_member()) {
             let (store, view) = (replica.store.clone(), replica.view.clone());

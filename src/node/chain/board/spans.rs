@@ -10,7 +10,7 @@ use chainring_model::kv::{Op, OpId};
 use chainring_runtime::driver::{Event, Step};
 use stateright::actor::Command;
 
-pub(super) const RULES: Rules<ChainProtocol> = Rules { operation, look };
+pub(super) const RULES: Rules<ChainProtocol> = Rules { operation, observe };
 
 fn operation(msg: &Msg) -> Option<OpId> {
     match msg {
@@ -22,7 +22,7 @@ fn operation(msg: &Msg) -> Option<OpId> {
     }
 }
 
-fn look(spans: &mut Spans, step: &Step<'_, <ChainProtocol as Protocol>::Actor>) {
+fn observe(spans: &mut Spans, step: &Step<'_, <ChainProtocol as Protocol>::Actor>) {
     let heard = if let Event::Deliver { src, msg } = step.event { Some((*src, msg)) } else { None };
     let sampled = heard.and_then(|(_, msg)| Some((operation(msg)?, msg)));
     let sampled = sampled.filter(|(id, _)| spans.samples(*id));
@@ -53,7 +53,7 @@ fn look(spans: &mut Spans, step: &Step<'_, <ChainProtocol as Protocol>::Actor>) 
     }
     for command in step.out {
         if let Command::Send(_, Msg::Return(returned)) = command {
-            spans.give_back(returned.id, &returned.outcome);
+            spans.end_root(returned.id, &returned.outcome);
         }
     }
 }

@@ -4,7 +4,7 @@ use crate::node::chain::ChainProtocol;
 use crate::node::operate::Context;
 use crate::node::protocol::Role;
 use crate::node::session::batches::gather;
-use crate::resp::{Backend, Chains, Events, Frozen};
+use crate::resp::{Backend, BackupSnapshot, Chains, Events};
 use crate::status::nearly_full;
 use chainring_commands::Placement;
 use chainring_model::front::delivery::Member;
@@ -56,7 +56,7 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
     });
     let chains = Chains::new(node.clone(), queues, Arc::clone(&events));
     tasks.spawn(sweep(node.clone(), chains.clone(), was_large));
-    tasks.spawn(chains.clone().tell_subscribers());
+    tasks.spawn(chains.clone().answer_census());
     tasks.spawn(async move {
         let mut look = interval(POLL_INTERVAL);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -139,13 +139,18 @@ impl Backend for Node {
         self.context.board.with_role(Role::Replica).map(|replica| replica.status().expired).sum()
     }
 
-    fn freeze(&self) -> BoxFuture<'_, Option<Frozen>> {
+    fn freeze(&self) -> BoxFuture<'_, Option<BackupSnapshot>> {
         Box::pin(async {
             let lookout = self.context.board.with_role(Role::Replica).next()?.status().lookout;
             let rows = super::frozen::take(&lookout, || self.follows(self.own()).is_some()).await?;
             let store = rows.store.clone();
             let is_too_old = Box::new(move || store.is_too_old());
-            Some(Frozen { chain: self.context.node.chain, index: rows.committed, rows, is_too_old })
+            Some(BackupSnapshot {
+                chain: self.context.node.chain,
+                index: rows.committed,
+                rows,
+                is_too_old,
+            })
         })
     }
 }

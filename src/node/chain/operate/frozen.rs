@@ -1,6 +1,6 @@
 //! A snapshot of a replica for a backup.
 
-use crate::node::chain::board::{Lookout, Snapshot};
+use crate::node::chain::board::{ReplicaMonitor, Snapshot};
 use chainring_commands::{Bytes, Order, Row, Rows, Table};
 use chainring_model::chain::{self, Key};
 use chainring_model::store::Store;
@@ -9,7 +9,10 @@ use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
 /// Takes a snapshot that covers every write acknowledged before this call. A member with a lease
 /// has received all of these, but may not know yet that they are committed.
-pub(super) async fn take(lookout: &Lookout, has_lease: impl Fn() -> bool) -> Option<Box<Snapshot>> {
+pub(super) async fn take(
+    lookout: &ReplicaMonitor,
+    has_lease: impl Fn() -> bool,
+) -> Option<Box<Snapshot>> {
     let mut snapshot = lookout.snapshot().await.filter(|_| has_lease())?;
     let received = snapshot.last;
     while snapshot.committed < received.min(snapshot.last) {

@@ -79,7 +79,7 @@ impl Deadlines {
 
     /// Notes the deadlines in the message that replica `id` has handled, and answers a pending
     /// search.
-    pub(super) fn look(
+    pub(super) fn observe(
         &self,
         id: Id,
         view: &View,
@@ -184,7 +184,7 @@ mod tests {
         let due = |store: &MapStore<_, _>, now| {
             let mut count = 0;
             while let Some(mut told) = deadlines.ask(now) {
-                deadlines.look(id, &view, store, None);
+                deadlines.observe(id, &view, store, None);
                 count += told.try_recv().expect("the step answers").0.len();
             }
             count
@@ -195,7 +195,7 @@ mod tests {
         let (accepted, content) = (Default::default(), content(Some(20)));
         let rows = vec![Copied { key: "new".into(), accepted, voted: true, content }];
         let copies = Msg::Copies(Copies { epoch: 1, rows, rest: Vec::new(), then: None });
-        deadlines.look(id, &view, &store, Some(&copies));
+        deadlines.observe(id, &view, &store, Some(&copies));
         assert_eq!(due(&store, 21), 1);
         assert_eq!(due(&store, 100 + GRACE), 2001, "what is still there is found again");
     }

@@ -25,14 +25,14 @@ const MAX_BALLOTS: usize = 8192;
 
 /// Details of operations in flight, kept until their outcome is logged.
 #[derive(Default)]
-pub(crate) struct Notes {
+pub(crate) struct ObserverState {
     /// The sequence number, key and operation in each of the gateway's request slots.
     invoked: HashMap<u32, (u64, Key, Op)>,
     /// Whether the key existed when the replica promised each ballot.
     existed: HashMap<Ballot, bool>,
 }
 
-impl Notes {
+impl ObserverState {
     /// Logs the operations that a gateway returns in this step.
     pub(super) fn gateway(&mut self, step: &StepOf<'_>) {
         if !is_on() {

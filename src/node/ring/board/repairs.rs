@@ -46,7 +46,7 @@ pub(super) struct Round {
 
 impl Round {
     /// Updates the round and the published results from a replica's step.
-    pub(super) fn look(
+    pub(super) fn observe(
         &mut self,
         step: &StepOf<'_>,
         node: &NodeState<StoreOf<RingProtocol>>,

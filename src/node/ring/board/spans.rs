@@ -10,7 +10,7 @@ use chainring_model::ring::Msg;
 use chainring_runtime::driver::Event;
 use stateright::actor::Command;
 
-pub(super) const RULES: Rules<RingProtocol> = Rules { operation, look };
+pub(super) const RULES: Rules<RingProtocol> = Rules { operation, observe };
 
 fn operation(msg: &Msg) -> Option<OpId> {
     match msg {
@@ -25,7 +25,7 @@ fn operation(msg: &Msg) -> Option<OpId> {
     }
 }
 
-fn look(spans: &mut Spans, step: &StepOf<'_>) {
+fn observe(spans: &mut Spans, step: &StepOf<'_>) {
     if let Event::Deliver { msg, .. } = step.event
         && let Some(id) = operation(msg).filter(|id| spans.samples(*id))
     {
@@ -39,7 +39,7 @@ fn look(spans: &mut Spans, step: &StepOf<'_>) {
     }
     for command in step.out {
         if let Command::Send(_, Msg::Return(returned)) = command {
-            spans.give_back(returned.id, &returned.outcome);
+            spans.end_root(returned.id, &returned.outcome);
         }
     }
 }

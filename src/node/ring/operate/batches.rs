@@ -7,7 +7,7 @@
 use super::pace::Pace;
 use crate::node::ring::RingProtocol;
 use crate::node::session::batches::{Runs, settle, take_batch};
-use crate::node::session::door::Door;
+use crate::node::session::door::GatewayClient;
 use crate::node::session::sizes::Sizes;
 use crate::node::time::with_clock;
 use crate::resp::{LARGE, Run};
@@ -32,7 +32,7 @@ const SLOW: Duration = Duration::from_millis(2);
 
 /// The waiting runs of each busy key.
 struct Queues<'a> {
-    door: &'a Door<RingProtocol>,
+    door: &'a GatewayClient<RingProtocol>,
     sizes: &'a Sizes,
     waiting: HashMap<Key, Runs>,
     /// The keys whose next batch is to leave: those that begin with a write, and with a read.
@@ -53,7 +53,7 @@ struct Ended {
 
 /// Sends arriving runs in batches, until the channel closes.
 pub(super) async fn gather(
-    door: Door<RingProtocol>,
+    door: GatewayClient<RingProtocol>,
     sizes: Arc<Sizes>,
     mut runs: mpsc::UnboundedReceiver<Run>,
 ) {

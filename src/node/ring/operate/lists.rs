@@ -10,7 +10,7 @@ use crate::node::board::ActorStatus;
 use crate::node::operate::Context;
 use crate::node::protocol::has;
 use crate::node::ring::RingProtocol;
-use crate::node::session::door::Enquiry;
+use crate::node::session::door::ListQuery;
 use crate::resp::{Position, Stored};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Op, Outcome, Refusal};
@@ -41,7 +41,7 @@ pub(super) async fn stored(
     let after = from.after.map(|key| (position(&key), key));
     let limit = limit.clamp(1, PAGE);
     let merge = Merge { gateway, after, limit, view: None, answers: BTreeMap::new() };
-    let ((found, end), deadlines) = door.enquire(merge).await?;
+    let ((found, end), deadlines) = door.run_query(merge).await?;
     // Read each disputed key to learn whether it exists. One failed read fails the page.
     let resolve = async |(key, is_agreed): (Key, bool)| {
         if is_agreed {
@@ -71,7 +71,7 @@ struct Merge<'a> {
     answers: BTreeMap<Id, Page>,
 }
 
-impl Enquiry<RingProtocol> for Merge<'_> {
+impl ListQuery<RingProtocol> for Merge<'_> {
     /// The merged keys, and the earliest expiry time reported for each.
     type Answer = (Found, HashMap<Key, i64>);
 

@@ -6,7 +6,7 @@
 use crate::node::operate::Context;
 use crate::node::protocol::Role;
 use crate::node::ring::{RingProtocol, named};
-use crate::node::session::door::Door;
+use crate::node::session::door::GatewayClient;
 use chainring_commands::{Header, RunWriter};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Batch, Key, Op, Outcome, Refusal, Value};
@@ -22,7 +22,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 const CONCURRENCY: usize = 32;
 
 /// Rewrites the keys that the replica requests, until the node stops.
-pub(super) async fn attend(node: Arc<Context<RingProtocol>>) {
+pub(super) async fn run_background(node: Arc<Context<RingProtocol>>) {
     let replica = node.board.with_role(Role::Replica).next();
     let (Some(replica), Some(door)) = (replica, node.doors.first()) else { return };
     loop {
@@ -33,7 +33,7 @@ pub(super) async fn attend(node: Arc<Context<RingProtocol>>) {
 }
 
 /// Swaps a key's value for itself. That changes no value, whatever was written since the read.
-async fn rewrite(door: &Door<RingProtocol>, key: Key) {
+async fn rewrite(door: &GatewayClient<RingProtocol>, key: Key) {
     let value = match door.call(key.clone(), Op::Get, Reads::Any).await {
         Outcome::Value(value) => value,
         Outcome::Refused(Refusal::Absent) => Value::from(""),

@@ -6,7 +6,7 @@ use crate::node::operate::yes_or_no;
 use crate::node::protocol::{ActorConfig, Role};
 use crate::node::ring::RingProtocol;
 use crate::node::ring::board::Repairs;
-use crate::node::session::door::Door;
+use crate::node::session::door::GatewayClient;
 use crate::resp::Lines;
 use crate::status::{
     RingCoordinatorStatus, RingCopiesStatus, RingGatewayStatus, RingLostStatus, RingNodeStatus,
@@ -78,8 +78,8 @@ pub(super) fn status(node: &Context<RingProtocol>) -> String {
     });
     let gateway = node.board.with_role(Role::Gateway).next().and_then(|actor| {
         let epoch = view(actor)?.epoch;
-        let under_way = node.doors.iter().map(Door::under_way).sum();
-        let hottest = node.doors.iter().map(Door::hottest).max().unwrap_or(0);
+        let under_way = node.doors.iter().map(GatewayClient::under_way).sum();
+        let hottest = node.doors.iter().map(GatewayClient::hottest).max().unwrap_or(0);
         Some(RingGatewayStatus { actor: number(actor.config.id), epoch, under_way, hottest })
     });
     let coordinator = node.coordinator().and_then(|actor| {
