@@ -76,24 +76,7 @@ impl Display for Setup {
             f.write_str(", one-round writes")?;
         }
         write!(f, ", duplicating network{}", if self.lossy { " with loss" } else { "" })?;
-        if self.crashes > 0 {
-            let who = match self.mortal {
-                CrashTargets::All => "any actor",
-                CrashTargets::Nodes => "a node",
-                CrashTargets::Gateways => "a gateway",
-                CrashTargets::Whole => "a whole node",
-            };
-            let (crashes, s) = (self.crashes, if self.crashes == 1 { "" } else { "es" });
-            match self.is_unbounded() {
-                true => write!(f, ", any number of crashes of {who}")?,
-                false => write!(f, ", {crashes} crash{s} of {who} with recovery")?,
-            }
-            if self.decoded().all_disks_slow {
-                f.write_str(", slow disks everywhere")?;
-            } else if self.syncs {
-                f.write_str(", slow disks")?;
-            }
-        }
+        self.fmt_crashes(f)?;
         if self.sweeps {
             f.write_str(", tombstones swept at any moment")?;
         }
@@ -113,6 +96,28 @@ impl Display for Setup {
 }
 
 impl Setup {
+    fn fmt_crashes(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        if self.crashes > 0 {
+            let who = match self.mortal {
+                CrashTargets::All => "any actor",
+                CrashTargets::Nodes => "a node",
+                CrashTargets::Gateways => "a gateway",
+                CrashTargets::Whole => "a whole node",
+            };
+            let (crashes, s) = (self.crashes, if self.crashes == 1 { "" } else { "es" });
+            match self.is_unbounded() {
+                true => write!(f, ", any number of crashes of {who}")?,
+                false => write!(f, ", {crashes} crash{s} of {who} with recovery")?,
+            }
+            if self.decoded().all_disks_slow {
+                f.write_str(", slow disks everywhere")?;
+            } else if self.syncs {
+                f.write_str(", slow disks")?;
+            }
+        }
+        Ok(())
+    }
+
     /// Describes the nodes' initial registers.
     fn fmt_planted(&self, f: &mut Formatter<'_>) -> fmt::Result {
         for (node, InitialRegister { n, value, voted, promised, how, .. }) in &self.planted {
