@@ -9,6 +9,7 @@ use chainring_runtime::store::FORMAT;
 use chainring_runtime::transport::WIRE_VERSION;
 use redis::Value;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -16,7 +17,7 @@ use std::process::Command;
 /// Keys with their values; `None` for a key that was deleted.
 type Content = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
-fn archive(protocol: Protocol, format: u32) -> PathBuf {
+fn archive(protocol: Protocol, format: impl Display) -> PathBuf {
     let name = format!("tests/upgrade/{}-{format}.tar.xz", protocol.name());
     Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
 }
@@ -29,7 +30,7 @@ fn unpack(archive: &Path, dir: &Path) {
 
 /// Puts a released cluster in the place of the new one that has this cluster file. Only the
 /// addresses of the new one stay, since they are free.
-fn replace(file: &Path, protocol: Protocol, format: u32) {
+fn replace(file: &Path, protocol: Protocol, format: impl Display) {
     let dir = file.parent().expect("a directory");
     let is_address = |line: &str| line.starts_with("udp = ") || line.starts_with("resp = ");
     let new = fs::read_to_string(file).unwrap();
@@ -187,6 +188,18 @@ fn a_chain_of_format_5_opens_whole() {
 #[test]
 fn a_ring_of_format_5_opens_whole() {
     let cluster = opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, 5));
+    assert!(read_types(&cluster, 1, cluster.dir.path()) > 8);
+}
+
+#[test]
+fn a_chain_with_stored_times_opens_whole() {
+    let cluster = opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, "5-level-2"));
+    assert!(read_types(&cluster, 1, cluster.dir.path()) > 15);
+}
+
+#[test]
+fn a_ring_with_stored_times_opens_whole() {
+    let cluster = opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, "5-level-2"));
     assert!(read_types(&cluster, 1, cluster.dir.path()) > 8);
 }
 

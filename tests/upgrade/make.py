@@ -1,11 +1,13 @@
 """Makes the archives that tests/upgrade.rs opens: clusters that a release left when it was killed.
 
-    python3 tests/upgrade/make.py PROGRAM FORMAT
+    python3 tests/upgrade/make.py PROGRAM FORMAT [LEVEL]
 
 PROGRAM is the `chainring` of that release, and FORMAT is its store format. The archives here were
 written by commits cd87285 (format 1), ea617ef (2), 8f49a4a (3), 8c1894e with the export of all
 types (4), and version 0.1.4 (5). Never make one again with a later program: add archives for a new
 format instead. Needs redis-py, GNU tar and xz.
+
+LEVEL is a feature level that adds rows to the format. Version 0.1.9 wrote level 2 of format 5.
 
 An archive is the directory of `chainring cluster`, and `keys.json`. That file maps each key to the
 values that it may have (null: absent): two where a write was in flight at the kill, else one. Its
@@ -187,6 +189,10 @@ class Cluster:
             process.wait()
 
 
+def has_level(file: Path, level: int) -> bool:
+    return file.exists() and int(file.read_text()) == level
+
+
 def write_typed(cluster: Cluster, typed: list[tuple[str, str | None]]) -> None:
     """Writes the keys of these commands, and `reads.json`."""
     connection = redis.Connection(host="127.0.0.1", port=cluster.ports[0], protocol=2)
@@ -197,9 +203,12 @@ def write_typed(cluster: Cluster, typed: list[tuple[str, str | None]]) -> None:
     cluster.file.with_name("reads.json").write_text(json.dumps(reads, indent=0))
 
 
-def write(cluster: Cluster, typed: list[tuple[str, str | None]]) -> Expected:
+def write(cluster: Cluster, typed: list[tuple[str, str | None]], level: int | None) -> Expected:
     """Loads the cluster, kills and restarts one node meanwhile, and kills all nodes at the end."""
     cluster.start(1, 2, 3)
+    if level is not None:
+        files = [cluster.file.with_name(f"node-{node}") / "level" for node in cluster.nodes]
+        until("the level is in use", lambda: all(has_level(file, level) for file in files))
     client = connect(cluster.ports[0])
     for key, value in settled().items():
         client.set(key, value)
@@ -235,14 +244,15 @@ def write(cluster: Cluster, typed: list[tuple[str, str | None]]) -> Expected:
     return expected
 
 
-def make(program: str, protocol: str, number: int) -> None:
-    archive = Path(__file__).resolve().with_name(f"{protocol}-{number}.tar.xz")
+def make(program: str, protocol: str, number: int, level: int | None) -> None:
+    suffix = "" if level is None else f"-level-{level}"
+    archive = Path(__file__).resolve().with_name(f"{protocol}-{number}{suffix}.tar.xz")
     with tempfile.TemporaryDirectory() as name:
         directory = Path(name)
         cluster = Cluster(program, protocol, directory)
         try:
             since, typed = (4, TYPED) if protocol == "chain" else (5, STRINGS)
-            expected = write(cluster, typed if number >= since else [])
+            expected = write(cluster, typed if number >= since else [], level)
         finally:
             cluster.kill(*cluster.nodes)
         keys = {
@@ -261,11 +271,11 @@ def make(program: str, protocol: str, number: int) -> None:
 
 
 def main() -> None:
-    if len(sys.argv) != 3:
+    if len(sys.argv) not in (3, 4):
         sys.exit(__doc__)
-    program, number = sys.argv[1:]
+    program, number, *level = sys.argv[1:]
     for protocol in ("chain", "ring"):
-        make(program, protocol, int(number))
+        make(program, protocol, int(number), int(level[0]) if level else None)
 
 
 if __name__ == "__main__":
