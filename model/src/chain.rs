@@ -2,27 +2,28 @@
 //!
 //! van Renesse & Schneider, "Chain Replication for Supporting High Throughput and Availability"
 //! (OSDI '04), with reads of clean keys at every replica as in Terrace & Freedman, "Object Storage
-//! on CRAQ" (USENIX ATC '09). Replicas stand in a line. Updates enter at the *head*, each replica
-//! passes them to its *successor*, and an update is *committed* when every replica has it. The
-//! *tail* is the first to know that. It replies, and acknowledgements travel back up.
+//! on CRAQ" (USENIX ATC '09). The replicas form a linear chain. Updates enter at the *head*, each
+//! replica passes them to its *successor*, and an update is *committed* when every replica has it.
+//! The *tail* is the first to know that. It replies to the client's gateway, and acknowledgements
+//! travel back to the head.
 //!
-//! In the paper a failed replica never returns, so it has an update as soon as it has received it.
-//! Here replicas restart with their disks, so an update counts only once it is synced. A write
-//! should not wait for one disk after the other. So updates are forwarded before they are synced,
-//! and confirmations of the syncs follow them.
+//! In the paper a failed replica never returns, so an update counts as stored as soon as it is
+//! received. Here replicas restart with their disks, so an update counts only once it is synced. A
+//! write should not wait for the disks to sync sequentially. So updates are forwarded before they
+//! are synced, and confirmations of the syncs follow them.
 //!
 //! # Batches
 //!
-//! A node sends the commands that its clients have waiting as one [`Batch`](crate::kv::Batch). The
-//! head executes a *write batch* once, and logs its [`Effects`](crate::kv::Effects) as one entry.
-//! The other replicas only apply them. Any member answers a *read batch* from its committed rows,
-//! unless an uncommitted entry writes what it has read: then the tail does. An operation on one key
-//! takes the same path, but nodes send none.
+//! A node sends its clients' pending commands as one [`Batch`](crate::kv::Batch). The head executes
+//! a *write batch* once, and logs its [`Effects`](crate::kv::Effects) as one entry. The other
+//! replicas only apply them. Any member answers a *read batch* from its committed rows, unless an
+//! uncommitted entry writes a row that the batch reads; in that case the tail answers. Single-key
+//! operations take the same path, but nodes send only batches.
 //!
 //! # Messages
 //!
-//! Handlers, pictures and schedules use the names below. Each links to the variant of [`Msg`] that
-//! carries it; `chain/encoding.rs` translates.
+//! Handlers, diagrams and scripted model runs use the message names below. Each links to the
+//! variant of [`Msg`] that carries it; `chain/encoding.rs` translates between the two.
 //!
 //! | message | from → to | purpose | source |
 //! |---|---|---|---|
@@ -49,20 +50,21 @@
 //! | [`Views`](Msg::Views) | replica, gateway ↔ coordinator | views, heartbeats, leases and reports: see [`coordinator`] | OSDI '04 §3.1 |
 //!
 //! Messages may be lost, duplicated and reordered. Only a replica's messages to itself are
-//! reliable, until it crashes. `Update` and `Durable` carry the head's [`Term`], `Missing`, `Ack`
-//! and `CommitQuery` the epoch of their sender's view, and a replica accepts them only in that same
-//! epoch. The messages between a learner and its tail carry the epoch that named the learner.
-//! Requests, replies and listings carry none: a replica answers by the view that it has.
+//! reliable, until it crashes. `Update` and `Durable` carry the head's [`Term`], while `Missing`,
+//! `Ack` and `CommitQuery` carry the epoch of their sender's view. A replica accepts these messages
+//! only in that same epoch. The messages between a learner and its tail carry the epoch that named
+//! the learner. Requests, replies and key scans carry no epoch: a replica answers according to its
+//! current view.
 //!
 //! # One write
 //!
-//! 1. A client invokes it; the gateway names it with an [`OpId`], and sends a `WriteBatch` to the
-//!    head.
+//! 1. A client invokes the write; the gateway identifies it by an [`OpId`], and sends a
+//!    `WriteBatch` to the head.
 //! 2. The head executes it, appends the effects to its log, sends an `Update` to its successor,
 //!    *and then* waits for its disk (`Synced`).
 //! 3. Each replica does the same, at the same index, until the tail has it. All disks sync in
 //!    parallel.
-//! 4. When the head's disk has the entry, it says so to its successor (`Durable`). Each replica
+//! 4. When the head's disk has the entry, the head notifies its successor (`Durable`). Each replica
 //!    passes that on when its own disk has the entry, too.
 //! 5. Once the tail knows that all disks have the entry, including its own, the entry is committed.
 //!    The tail applies it, sends the `Reply` to the gateway and an `Ack` to its predecessor.
@@ -106,5 +108,5 @@ pub use timeouts::{Timeouts, Timer};
 pub use view::{Report, View};
 pub use window::Window;
 
-// Names of earlier releases.
+// Aliases for the names used by earlier releases.
 pub use self::{Cursor as Place, RetainedLog as Held};

@@ -3,9 +3,10 @@
 //!
 //! A *view* says which actors serve in an *epoch*, and in which role. Coordinators decide one view
 //! per epoch, each by one instance of Paxos (Lamport, "Paxos Made Simple", 2001), whose acceptors
-//! are the coordinators that the view before it names. They also hear the members' heartbeats, and
-//! so suspect those that fall silent; and they grant *leases*, the right to answer reads. They know
-//! no protocol: the [`View`] trait says which views may follow, and which to propose.
+//! are the coordinators of the previous view. They also receive the members' heartbeats, and so
+//! suspect those that fall silent; and they grant *leases*, the right to answer reads. They are
+//! independent of the replication protocol: the [`View`] trait says which views may follow, and
+//! which to propose.
 //!
 //! | message | from → to | purpose |
 //! |---|---|---|
@@ -21,54 +22,55 @@
 //! - **Acceptors work on one epoch**, the one after the newest view that they know to be decided. A
 //!   `Prepare` for epoch e+1 carries the decided view e: an acceptor that did not know it installs
 //!   it, and only then drops its promise and vote of epoch e. An acceptor that knows e+1 to be
-//!   decided answers with that view, and never promises. So a proposer that slept through an epoch
-//!   learns it, and cannot decide it a second time with acceptors that have dropped their votes.
+//!   decided answers with that view, and never promises. So a proposer that missed an epoch learns
+//!   its view, and cannot decide it a second time with acceptors that have dropped their votes.
 //! - **Ballots are never reused.** A proposer is an acceptor too. It promises its own ballot,
-//!   durably, before it asks any other, and a ballot is above all that it has promised: so a
-//!   restart cannot propose two views with one ballot, and needs no counter of its own.
-//! - **Refusals are silent.** A proposer that gets nowhere begins a higher ballot after a random
-//!   wait, and each attempt of one is seen by the others, so ballots converge. No message of the
-//!   protocol is sent again: a new ballot does what sending again would.
+//!   durably, before it asks any other acceptor, and each new ballot is above all ballots that it
+//!   has promised: so a restart cannot propose two views with one ballot, and needs no counter of
+//!   its own.
+//! - **Refusals are silent.** A proposer that makes no progress begins a higher ballot after a
+//!   random wait, and the other proposers see each attempt, so ballots converge. No message of the
+//!   protocol is retransmitted: a new ballot serves as the retry.
 //! - **An undecided vote is finished.** An acceptor that has voted and hears of no decision for a
-//!   while proposes the epoch itself: the proposer may have died between the votes and the
+//!   while starts a ballot itself: the proposer may have died between the votes and the
 //!   announcement.
 //! - **A lost announcement repairs itself**: heartbeats carry the member's epoch, and a coordinator
-//!   answers an older one with the view. An actor that sends no heartbeats asks.
+//!   answers an outdated epoch with its view. An actor that sends no heartbeats polls for views.
 //!
 //! # Leases
 //!
-//! A lease lets a member answer reads without asking another actor, because no view leaves it out
-//! while the lease lives. (Gray & Cheriton, "Leases", SOSP '89.) The member sends a numbered
+//! A lease lets a member answer reads without asking another actor, because no view removes it
+//! while the lease is valid. (Gray & Cheriton, "Leases", SOSP '89.) The member sends a numbered
 //! heartbeat; a coordinator that knows the member to be in the newest view answers with a grant of
-//! the same number; grants of a majority for *one* heartbeat are a lease, which the member counts
-//! from when it *sent* that heartbeat, and which is over well before any granter's own timer for
+//! the same number; grants of a majority for *one* heartbeat are a lease, which the member times
+//! from when it *sent* that heartbeat, and which expires well before any granter's own timer for
 //! the same grant ends.
 //!
-//! The wait is tied to the vote:
+//! Voting on a member's removal is tied to the expiry of its grants:
 //!
 //! - an acceptor refuses to vote for a view that leaves a member out while a grant of its own to
 //!   that member may be live;
-//! - once it has voted for such a view, it grants the member nothing: its vote is durable, and so
-//!   is that;
+//! - once it has voted for such a view, it grants the member nothing: the vote is durable, so this
+//!   holds across restarts;
 //! - once it is asked to vote for such a view, it grants the member nothing either. Otherwise a
 //!   live member's grants would never end, while others may have voted already, so that no other
-//!   view can be decided. This serves only progress, so it is not saved, and ends when no proposer
-//!   asks again. It applies to *each* proposed view: if only the newest counted, no grant would end
-//!   while two proposers each remove a member that the other still hears;
+//!   view can be decided. This is needed only for liveness, so it is not saved, and ends when no
+//!   proposer asks again. It applies to *each* proposed view: if only the newest counted, no grant
+//!   would end while two proposers each remove a member that the other still hears;
 //! - a coordinator that starts assumes that it granted every member a lease at that moment;
-//! - a coordinator that is behind grants nothing to a member that knows a newer view. On its way
-//!   there it may install a view without that member, and forgets the grant then.
+//! - a coordinator that is behind grants nothing to a member that knows a newer view. While
+//!   catching up it may install a view without that member, and would then forget the grant.
 //!
-//! So of the majority that granted and the majority that voted, one is in both, and its grant had
-//! run out when it voted: *if a member holds a lease, then it is in every view from the one that it
-//! has installed to the newest decided one*. That sentence is all that reads need. It speaks of no
-//! particular epoch, so a lease outlives the installation of a view, and reads do not pause when
-//! another member is removed. For that, grants are remembered across epochs, and each answers only
-//! its own heartbeat: a member's heartbeat numbers are unique within a start, and `boot` counts its
-//! starts durably.
+//! The majority that granted a lease and the majority that voted for a removal share a coordinator,
+//! whose grant had expired when it voted: *if a member holds a lease, then it is in every view from
+//! the one that it has installed to the newest decided one*. That invariant is all that reads need.
+//! It mentions no particular epoch, so a lease outlives the installation of a view, and reads do
+//! not pause when another member is removed. For that, grants are remembered across epochs, and
+//! each answers only its own heartbeat: a member's heartbeat numbers are unique between restarts,
+//! and `boot` counts its starts durably.
 //!
-//! The assumption about clocks is the only one, and it is about *rates*: the member's timer, set
-//! first and for less, ends before the granter's, set later and for longer.
+//! The only timing assumption is bounded clock *drift*: the member's timer, which starts earlier
+//! and is shorter, expires before the granting coordinator's timer.
 //!
 //! # Copies
 //!
@@ -80,34 +82,35 @@
 //! lease unsafe.
 //!
 //! A vote cannot be withdrawn within its epoch, and a proposer that finds it has to propose it
-//! again. So a coordinator whose `min-copies` is below the [usual one](Coordinator::usual) could
-//! block all view changes, by voting for a view that the others refuse. For such a view, and for a
-//! re-bootstrap, a proposer therefore votes *last*, when only its own vote is missing from a
-//! majority. A misconfigured coordinator then proposes in vain, and blocks no other. (Two such
-//! coordinators of five can still block views while two of the other three are down, since one of
-//! them has to vote first. That is safe, and ends when one returns. Nodes report differences
-//! between their cluster files.)
+//! again. So a coordinator whose `min-copies` is below the [value assumed for the
+//! others](Coordinator::usual) could block all view changes, by voting for a view that the others
+//! refuse. For such a view, and for a re-bootstrap, a proposer therefore votes *last*, when only
+//! its own vote is missing from a majority. A misconfigured coordinator then fails to get its
+//! proposal decided, but blocks no other proposer. (Two such coordinators of five can still block
+//! views while two of the other three are down, since one of them has to vote first. That is safe,
+//! and ends when one returns. Nodes report differences between their cluster files.)
 //!
 //! # Suspicion
 //!
-//! A false suspicion costs no safety. It costs a copy, until a new one is made. So views should
-//! change for members that are dead, not for slow ones (after Dadgar, Phillips & Currey,
-//! "Lifeguard", 2018):
+//! A false suspicion is safe, but leaves the chain one replica short until a new copy is made. So
+//! views should change for members that are dead, not for slow ones (after Dadgar, Phillips &
+//! Currey, "Lifeguard", 2018):
 //!
 //! - **A false suspicion doubles the timeout**, up to [eight times](Timeouts::doublings) its
 //!   length. A suspicion was false if the member is heard again *without having restarted*. The
 //!   timeout shrinks again, step by step, while heartbeats arrive in time.
-//! - **Where most members are suspected at once**, a coordinator waits as long again before it
-//!   proposes: probably it was late itself. A process that was paused finds all its timers due
-//!   before it reads a message. A member that it hears then is no suspect any more.
+//! - **When most members are suspected at once**, a coordinator waits for another suspicion timeout
+//!   before it proposes: probably it was stalled itself. A process that was paused finds all its
+//!   timers expired before it reads a message. A member whose heartbeat arrives during that wait is
+//!   no longer suspected.
 //!
 //! # Rejoining
 //!
-//! One coordinator is enough to have a member left out: the others end their grants when a proposer
-//! insists. So where a link between two nodes stays cut, one of the two is left out. The other
-//! coordinators hear it, and would let it in again, to be left out again, without end. Therefore a
-//! member that was left out stays out until *every live coordinator* hears it. So the members hear
-//! each other, and clients are served at each of them.
+//! A single coordinator can get a member removed, because the others stop granting it leases when a
+//! proposer keeps asking. So if the link between two nodes stays down, one of the two is removed.
+//! The other coordinators still hear from it, so it would be readmitted and removed again
+//! endlessly. Therefore a removed member stays out until *every live coordinator* hears from it. As
+//! a result all members can reach each other, and each of them can serve clients.
 //!
 //! - **A removed member is *missed*** until it sends a report. A coordinator that gets none within
 //!   the suspicion timeout tells the others [repeatedly](Msg::Unheard). Each notice counts once,
@@ -117,22 +120,22 @@
 //!   out for about a second at most, and for less once the member on its own node is suspected.
 //! - **Only one of the two nodes is removed.** The coordinator on the removed node does not hear
 //!   the other node's member either. But a third coordinator relays that node's notices, which
-//!   shows that it lives, and ends the suspicion. If both were removed anyway, the one with the
-//!   lower id rejoins, and the other waits.
+//!   shows that the node is alive, and ends the suspicion. If both were removed anyway, the one
+//!   with the lower id rejoins, and the other waits.
 //! - **A needed member does not wait.** A coordinator that hears fewer members than `min-copies`
 //!   sends no notices.
 //!
-//! These rules affect only proposals, never votes: a vote that others refuse to join could not be
-//! withdrawn (see *Copies*).
+//! These rules affect only proposals, never votes: a vote for a view that the others refuse could
+//! not be withdrawn (see *Copies*).
 //!
 //! # Giving up
 //!
-//! If an operator has configured it, the coordinators give nodes up after a while: those that are
-//! gone, and without which parts of the data have no majority. That loses what only these nodes
-//! had. A coordinator that hears no other one would take all others to be gone. So each tells the
-//! others which nodes it would give up, and takes that back when it sees all data served again. It
-//! counts when a majority of the coordinators say so. A coordinator that is not configured so says
-//! nothing, which counts as a no.
+//! If so configured, the coordinators force-remove (*give up*) failed nodes after a delay, when
+//! some data has no majority without them. Data that only those nodes had is lost. An isolated
+//! coordinator would consider all other nodes failed. So each coordinator tells the others which
+//! nodes it would remove, and withdraws that consent when all data is available again. The removal
+//! needs the consent of a majority of the coordinators. A coordinator without this setting never
+//! consents.
 //!
 //! # Changing the coordinators
 //!
@@ -140,10 +143,11 @@
 //! else (Lamport, "Paxos Made Simple", section 3, with α = 1). On an operator's
 //! [request](View::request), [reconfigurable](Coordinator::reconfigurable) coordinators decide a
 //! view that adds, removes or replaces one of them, and changes nothing else. A coordinator that
-//! its newest view does not name is a *standby*: it follows views, tells them to those that ask,
-//! and proposes nothing. One that lost its disk must not come back under the same `Id`.
+//! its newest view does not name is a *standby*: it follows views, answers queries for them, and
+//! proposes nothing. A coordinator that lost its disk must not come back under the same `Id`.
 //!
-//! A majority of the old set need not meet one of the new set, so leases need more rules:
+//! A majority of the old coordinators need not intersect a majority of the new ones, so leases need
+//! more rules:
 //!
 //! - a coordinator that has voted for a change grants nothing until the epoch is decided;
 //! - a coordinator grants nothing for a heartbeat of an older epoch than its own;
@@ -152,8 +156,9 @@
 //! - a coordinator that installs such a view, or skips an epoch, assumes that it granted every
 //!   member a lease at that moment.
 //!
-//! By the first three, every lease of the old set counts from before the change was decided. By the
-//! last, the new set waits for those leases before it leaves a member out. Reads go on meanwhile.
+//! The first three rules ensure that every lease from the old coordinators began before the change
+//! was decided. The last rule makes the new coordinators wait for those leases to expire before
+//! they remove a member. Reads continue meanwhile.
 
 mod backoff;
 mod bounds;
@@ -185,7 +190,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
 
-// Names of earlier releases.
+// An alias for the name used by earlier releases.
 pub use self::SuspicionBackoff as Doubt;
 
 /// The configuration of a coordinator actor. Its state is a [`CoordinatorState`].
@@ -224,29 +229,30 @@ pub struct CoordinatorState<V, R, S> {
     pub suspects: BTreeSet<Id>,
     /// Each sender's newest report that is still relevant to the next view.
     pub reports: BTreeMap<Id, R>,
-    /// For each learner that was dropped: the number of consecutive failures, and the number of its
-    /// reports that are still to be ignored.
+    /// The rejoin backoff of each dropped learner: its number of consecutive failed attempts, and
+    /// the number of its join requests that are still to be ignored.
     pub failed: BTreeMap<Id, (u32, u32)>,
-    /// For each removed member that is still silent: the coordinator that does not hear it, and the
-    /// number of its reports ignored since that one's last notice. Empty if [`Timeouts::pause`] is
-    /// 0.
+    /// For each removed member that some coordinator cannot hear from: that coordinator, and the
+    /// number of the member's join requests ignored since the coordinator's last `Unheard` notice.
+    /// Empty if [`Timeouts::pause`] is zero.
     pub unheard: BTreeMap<Id, (Id, u32)>,
     /// The newest [`Unheard`](Msg::Unheard) notice of each coordinator, including this one, to
     /// recognize duplicates. It is not saved, because a restarted coordinator sends notices only
     /// from a later epoch on.
     pub said: BTreeMap<Id, msg::Unheard>,
-    /// The `boot` and the number of each member's newest heartbeat.
+    /// The boot counter and the sequence number of each member's newest heartbeat.
     pub heard: BTreeMap<Id, (u32, u64)>,
     /// The members that were granted a lease, or are assumed to have been. The value is true until
     /// the timer of the newest grant has fired.
     pub leases: BTreeMap<Id, bool>,
-    /// Proposed views whose vote waits for grants to expire, kept until no proposer asks any more.
-    /// A member that one of them removes gets no new grants. Otherwise a live member's grants would
-    /// never end, while others' votes may already rule out every other view.
+    /// Proposed views that this coordinator cannot vote for until its lease grants expire. They are
+    /// kept while proposers keep retrying. A member that any of these views removes gets no new
+    /// grants. Otherwise a live member's grants would never expire, while other coordinators' votes
+    /// may already rule out every other view.
     pub withheld: BTreeSet<V>,
     /// The backoff that lengthens the suspicion timeout after false suspicions.
     pub doubt: SuspicionBackoff,
-    /// Whether some keys are reported to have no majority. Always false unless
+    /// Whether some keys are reported to lack a majority of live replicas. Always false unless
     /// [`Timeouts::give_up`] is set.
     pub unserved: bool,
 }
@@ -291,7 +297,8 @@ impl<V: View, S: Store<Key, Row<V>>> Coordinator<V, S> {
 }
 
 impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
-    /// Creates a coordinator with the given mechanisms, of which a mutant lacks one.
+    /// Creates a coordinator with the given protocol mechanisms enabled. A mutant disables one of
+    /// them.
     pub fn with(followers: Vec<Id>, timeouts: Timeouts, mechanisms: M) -> Self {
         Coordinator {
             followers,
@@ -313,15 +320,16 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self
     }
 
-    /// Sets the `min-copies` that other coordinators are assumed to have. A proposer votes last for
-    /// a view that leaves fewer members, since the others may refuse it.
+    /// Sets the `min-copies` that other coordinators are assumed to have. If a view leaves fewer
+    /// members than this, its proposer waits for the others' votes before casting its own, since
+    /// they may refuse the view.
     pub fn usual(mut self, copies: usize) -> Self {
         self.usual = copies;
         self
     }
 
-    /// Names the replica on the same node. Others take this coordinator's notices as a sign that
-    /// the replica is alive.
+    /// Sets the replica that runs on the same node. Other coordinators take this coordinator's
+    /// `Unheard` notices as a sign that the replica is alive.
     pub fn beside(mut self, replica: Id) -> Self {
         self.beside = Some(replica);
         self
@@ -332,8 +340,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self.copies
     }
 
-    /// Resumes from the store. A coordinator without one refuses to run: it would have forgotten
-    /// votes.
+    /// Recovers the coordinator's state from its store. Returns `None` without a store, because a
+    /// coordinator that may have forgotten its votes must not run.
     pub fn start(&self, id: Id, storage: Option<S>, out: &mut Out<Self>) -> Option<StateOf<V, S>> {
         let store = storage?;
         let Some(Row::Decided(decided)) = store.get(&Key::Decided) else {
@@ -421,7 +429,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
             Timer::Suspect(member) => {
                 let state = state.to_mut();
                 state.suspects.insert(*member);
-                // The coordinator on the suspect's node is probably down too, so drop its notices.
+                // The coordinator on the suspect's node is probably down too, so its `Unheard`
+                // notices should no longer block rejoins.
                 let beside = |by: Id| state.said.get(&by).and_then(|notice| notice.beside);
                 state.unheard.retain(|_, (by, _)| beside(*by) != Some(*member));
                 if self.desired_view(state).is_some() {
@@ -446,7 +455,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
                 } else if state.proposal.is_some() || !state.withheld.is_empty() {
                     let state = state.to_mut();
                     state.proposal = None;
-                    state.withheld.clear(); // no proposer has asked again
+                    state.withheld.clear(); // no proposer has retried, so resume lease grants
                 }
             }
         }

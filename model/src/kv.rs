@@ -11,7 +11,8 @@
 //! local (Herlihy & Wing, "Linearizability: A Correctness Condition for Concurrent Objects", TOPLAS
 //! 1990, section 3.2), so histories of operations are checked key by key.
 //!
-//! Both kinds travel as an [`Op`]: see [`Op::of_batch`] and [`Op::batch`].
+//! Both batches and single-key operations are sent as an [`Op`]: see [`Op::of_batch`] and
+//! [`Op::batch`].
 
 mod annotated;
 mod batch;
@@ -28,10 +29,10 @@ use std::hash::{Hash, Hasher};
 use std::ops::Deref;
 use std::sync::Arc;
 
-/// The longest key, in bytes. LMDB's limit is 511 bytes, one of which names the table.
+/// Maximum key length, in bytes. LMDB's limit is 511 bytes, one of which names the table.
 pub const MAX_KEY_BYTES: usize = 510;
 
-/// The longest value, in bytes: 1 MiB.
+/// Maximum value length, in bytes: 1 MiB.
 pub const MAX_VALUE_BYTES: usize = 1 << 20;
 
 /// A key: up to [`MAX_KEY_BYTES`] bytes, ordered as bytes within its [`Table`].
@@ -47,9 +48,9 @@ pub struct Key {
 pub enum Table {
     /// Clients' keys, each with its value.
     Plain,
-    /// A machine's rows that each stand for one client's key.
+    /// State-machine rows that each represent one client-visible key.
     Keys,
-    /// A machine's other rows, which are not counted as keys.
+    /// The state machine's auxiliary rows, which are not counted as client keys.
     Parts,
 }
 
@@ -70,15 +71,15 @@ struct Bytes(Arc<[u8]>);
 /// One operation on one key, or an encoded [batch](Op::of_batch).
 #[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Op {
-    /// Reads the value; refused as [`Refusal::Absent`] where there is none.
+    /// Reads the value; refused as [`Refusal::Absent`] if the key does not exist.
     Get,
-    /// Writes the value, whether or not the key is there.
+    /// Writes the value, whether or not the key exists.
     Put(Value),
     /// Writes the value only if the key is absent.
     Create(Value),
     /// Writes the value only if the key is present.
     Update(Value),
-    /// Removes the key; refused as [`Refusal::Absent`] where there is none.
+    /// Removes the key; refused as [`Refusal::Absent`] if the key does not exist.
     Delete,
     /// Writes `new` only if the key's value is `expected`.
     CompareAndSwap {
@@ -94,7 +95,7 @@ pub enum Op {
 /// The result of an operation, as its client sees it.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Outcome {
-    /// A [`Op::Get`] found this value.
+    /// An [`Op::Get`] found this value.
     Value(Value),
     /// The write happened.
     Done,
@@ -102,25 +103,25 @@ pub enum Outcome {
     Number(i64),
     /// The operation changed nothing, and never will.
     Refused(Refusal),
-    /// The deadline passed, or a ring's register remembers too little to tell. The operation may
-    /// have happened, may happen later, or never.
+    /// The deadline passed, or a ring's register no longer has enough history to determine the
+    /// outcome. The operation may have happened, may happen later, or may never happen.
     Unknown,
 }
 
 /// Why an operation was refused.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Refusal {
-    /// The key is not there.
+    /// The key does not exist.
     Absent,
-    /// The key is there already.
+    /// The key already exists.
     Exists,
-    /// The key holds another value than the expected one.
+    /// The key's value differs from the expected value.
     Mismatch,
     /// The value is not a decimal integer of 64 bits.
     NotANumber,
     /// The sum does not fit into 64 bits.
     Overflow,
-    /// The key is longer than [`MAX_KEY_BYTES`] or the value than [`MAX_VALUE_BYTES`].
+    /// The key is longer than [`MAX_KEY_BYTES`] or the value is longer than [`MAX_VALUE_BYTES`].
     TooLarge,
     /// The operation timed out, and certainly had no effect: it is a read, or a write that was
     /// never sent to a chain or proposed on a ring.
@@ -129,17 +130,17 @@ pub enum Refusal {
 
 /// The identity of an operation, the same in every retry of it.
 ///
-/// Invariant: a lane has at most one operation outstanding, and within an incarnation its `seq`
-/// only grows (gaps are allowed).
+/// Invariant: a request slot (`lane`) has at most one operation outstanding, and within an
+/// incarnation its `seq` only grows (gaps are allowed).
 #[derive(Clone, Copy, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct OpId {
-    /// The gateway that the operation came in through, where its reply goes.
+    /// The gateway that submitted the operation and receives its reply.
     pub gateway: Id,
-    /// Number of the gateway's start, which it counts durably.
+    /// The gateway's durable boot counter at the time of the invocation.
     pub incarnation: u32,
     /// The gateway's request slot that holds the operation.
     pub lane: u32,
-    /// The operation's number in its lane.
+    /// The operation's sequence number within its request slot.
     pub seq: u64,
 }
 
@@ -173,7 +174,7 @@ impl Op {
         }
     }
 
-    /// Tells whether the operation changes nothing, whatever the key holds.
+    /// Returns whether the operation changes nothing, whatever the key holds.
     pub fn is_read(&self) -> bool {
         match self {
             Op::Get => true,
@@ -201,7 +202,8 @@ impl Op {
         self.payload().map_or_else(plain, Payload::bytes)
     }
 
-    /// Checks that this is a plain operation on a plain key, and within the size limits.
+    /// Checks that this is a single-key operation on a key of `Table::Plain`, within the size
+    /// limits.
     ///
     /// # Errors
     /// [`Refusal::TooLarge`].
@@ -237,7 +239,7 @@ impl Key {
         self.table == Table::Plain
     }
 
-    /// Tells whether this key's row counts towards the number of client keys.
+    /// Returns whether this key's row counts towards the number of client keys.
     pub(crate) fn is_counted(&self) -> bool {
         self.table != Table::Parts
     }
@@ -320,7 +322,8 @@ impl Deref for Value {
     }
 }
 
-// Traces hold hashes of states, so plain keys and values hash as their bytes alone.
+// Recorded traces contain state hashes, which must stay stable. So plain keys and values hash only
+// their bytes.
 impl Hash for Key {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.bytes.hash(hasher);

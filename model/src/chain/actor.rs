@@ -1,4 +1,5 @@
-//! The actors of a chain as one type, for interpreters that run many actors of one type.
+//! An enum over all actors of a chain, because the model checker and the runtime need a single
+//! actor type.
 
 use super::bounds::is_believable;
 use super::encoding::{self, Message};
@@ -25,7 +26,7 @@ pub enum ChainActor<S, M = Intact> {
     Gateway(Gateway<S, M>),
     /// One of the actors that decide views.
     Coordinator(Coordinator<View, Nested<S>, M>),
-    /// A client of a gateway, in models.
+    /// A scripted client of a gateway, used in models.
     Script(Script),
 }
 
@@ -61,7 +62,7 @@ impl<S> ChainState<S> {
     }
 }
 
-/// Tells whether a message may be sent before its sender's saves are synced.
+/// Returns whether a message may be sent before its sender's pending writes are synced to disk.
 ///
 /// - An `Update` may carry an unsynced entry, because the receiver can replace that entry later.
 /// - An `Ack` or a `Reply` concerns committed entries, and a `Durable` synced ones. No crash loses
@@ -76,8 +77,8 @@ pub fn leaves_at_once(src: Id, dst: Id, msg: &Msg) -> bool {
         | Msg::Scanned(_)
         | Msg::ScanFor(_) => true,
         Msg::Durable(_) => !encoding::is_synced(src, dst, msg),
-        // A gateway's own requests wait, because its incarnation has to be durable before it is
-        // used.
+        // A request sent by the gateway itself waits for the disk sync, because the gateway's
+        // incarnation number must be durable before it is used.
         Msg::Request(Request { id, .. }) | Msg::Reply(Reply { id, .. }) => src != id.gateway,
         Msg::Opened(_)
         | Msg::Invoke(_)
@@ -94,9 +95,9 @@ pub fn leaves_at_once(src: Id, dst: Id, msg: &Msg) -> bool {
     }
 }
 
-/// Tells whether the step that handles a message is a [barrier](crate::release). Two messages cause
-/// one: a new view, which may change the head or the tail, and the `Caught` at which a tail hands
-/// over to its learner.
+/// Returns whether handling this message is a [barrier](crate::release): the resulting state must
+/// be synced before any further message is sent. This applies to a new view, which may change the
+/// head or the tail, and to the `Caught` that makes a tail hand over to its learner.
 pub fn is_barrier(msg: &Msg) -> bool {
     matches!(msg, Msg::Views(coordinator::Msg::Install(_)) | Msg::Caught(Caught { done: true, .. }))
 }
@@ -135,7 +136,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Release for ChainActor<S, M> {
 }
 
 impl<S, M: Mechanisms> Keeps<Mechanism> for ChainActor<S, M> {
-    /// Delegates to the replica, the only actor whose release rules have mutants.
+    /// Returns whether a protocol mechanism is enabled. Asks only the replica, because no other
+    /// actor has mutants that change which messages wait for a disk sync.
     fn keeps(&self, mechanism: Mechanism) -> bool {
         !matches!(self, ChainActor::Replica(replica) if !replica.keeps(mechanism))
     }
@@ -278,7 +280,8 @@ mod tests {
         assert_eq!(leave([(1, ack(1)), (1, durable(1))]), 2);
     }
 
-    /// A view that no coordinator sent, or that has no member, changes nothing.
+    /// A replica or a non-reconfigurable coordinator ignores a view that no coordinator sent. A
+    /// gateway ignores a view without members.
     #[test]
     fn views_from_unknown_senders_or_without_members_are_ignored() {
         let (replica, gateway, coordinator) = (Id::from(0), Id::from(1), Id::from(9));
@@ -335,7 +338,8 @@ mod tests {
         );
     }
 
-    /// Otherwise the disks of a chain would sync one after the other.
+    /// If replication messages waited for the sender's disk, the chain's disks would sync
+    /// sequentially.
     #[test]
     fn replication_messages_wait_for_no_sync() {
         let actor: Tested = ChainActor::Replica(Replica::new(Timeouts::default()));

@@ -1,19 +1,20 @@
 //! Finds a member whose rows differ from those of the other members.
 //!
-//! No run of the protocol leads there (the property *agreement*), but a fault of memory, of a disk
-//! or of the program can. So each member has an *auditor* beside it, which works in rounds:
+//! The protocol itself never lets members diverge (the property *agreement*), but a memory fault, a
+//! disk fault or a bug can. So each member's node runs an *auditor*, which works in rounds:
 //!
 //! 1. The node takes the next range of its keys, as of one commit index, and spreads the rows over
 //!    a few buckets. It gives its auditor a digest of each bucket ([`Msg::Round`]), and asks the
 //!    other members for theirs.
-//! 2. They [answer](Msg::Answer) for the same commit index. A member that is further on leaves out
-//!    the buckets that later entries have touched.
-//! 3. If a majority of the members agrees on another digest of some bucket, this member is
+//! 2. They [answer](Msg::Answer) for the same commit index. A member that has committed further
+//!    omits the buckets that later entries have touched.
+//! 3. If a majority of the members agrees on a different digest for some bucket, this member is
 //!    [outvoted](Finding::Outvoted), and is told to [`resync`].
 //! 4. If digests differ and none has a majority, as with two members, no member can tell which is
 //!    right. That is [disputed](Finding::Disputed), and reported to the operator.
 //!
-//! An auditor judges its own member only, and saves nothing: a restart finds the same again.
+//! An auditor checks only its own member, and persists nothing: after a restart it detects the same
+//! divergence again.
 
 use super::encoding::Message;
 use serde::{Deserialize, Serialize};
@@ -21,8 +22,9 @@ use stateright::actor::{Actor, Id, Out};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// Returns the message that tells a member that it was outvoted in `epoch`. Send it under the
-/// member's own id. The member stops serving, leaves the chain, and rejoins with a full copy.
+/// Returns the message that tells a member that its data differed from the majority's in `epoch`.
+/// Send it with the member's own id as the sender. The member then stops serving, leaves the chain,
+/// and rejoins with a full copy.
 pub fn resync(epoch: u64) -> super::Msg {
     Message::DataDiverged { epoch }.encode()
 }
@@ -53,14 +55,14 @@ pub enum Msg {
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 #[non_exhaustive]
 pub enum Finding {
-    /// No bucket could be judged yet.
+    /// No bucket has enough answers for a verdict yet.
     #[default]
     Open,
-    /// A majority has this member's digest of each bucket that could be judged.
+    /// A majority agrees with this member's digest for every bucket that has a verdict.
     Agreed,
     /// All members have answered for some bucket, and no digest has a majority.
     Disputed,
-    /// A majority has another digest of some bucket.
+    /// For some bucket, a majority agrees on a digest that differs from this member's.
     Outvoted,
 }
 
@@ -94,7 +96,8 @@ impl AuditorState {
     }
 }
 
-/// The auditor of a member. Its state is an [`AuditorState`].
+/// The actor that compares a member's data digests with those of the other members. Its state is an
+/// [`AuditorState`].
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct Auditor;

@@ -12,7 +12,7 @@ use crate::kv::{self, Op, Refusal};
 /// Exclusive limit for received log indexes, so that adding to them cannot overflow.
 const BEYOND: u64 = u64::MAX / 2;
 
-/// Tells whether a message is well formed, so that a correct actor could have sent it.
+/// Returns whether a message is well formed, so that a correct actor could have sent it.
 pub(super) fn is_believable(msg: &Msg) -> bool {
     match msg {
         Msg::Request(Request { key, op, .. }) => check_request(key, op).is_ok(),
@@ -48,7 +48,7 @@ pub(super) fn is_believable(msg: &Msg) -> bool {
     }
 }
 
-/// Refuses an operation or a batch that is beyond the limits.
+/// Returns an error if an operation or a batch exceeds the size limits.
 pub(super) fn check_request(key: &kv::Key, op: &Op) -> Result<(), Refusal> {
     match op.batch() {
         Some(batch) if *key == kv::Key::from("") && batch.fits() => Ok(()),
@@ -60,7 +60,8 @@ fn fits(key: &kv::Key) -> bool {
     kv::is_storable(key, None)
 }
 
-/// Tells whether a state transfer may carry this key: a lane, or a data key of a valid size.
+/// Returns whether a state transfer may carry this key: a key of the deduplication table (`Lane`),
+/// or a data or tombstone key of a valid size.
 fn is_transferable(key: &Key) -> bool {
     match key {
         Key::Lane(..) => true,
@@ -75,8 +76,8 @@ fn is_transferable(key: &Key) -> bool {
     }
 }
 
-/// Tells whether a page is well formed: lane and data rows that follow `after` in ascending order,
-/// and at least one unless it is the last page.
+/// Returns whether a state-transfer page is well formed. It may hold only deduplication and data
+/// rows, in ascending order after the key `after`. Only the last page may be empty.
 fn is_part(Rows { after, rows, last, committed, .. }: &Rows) -> bool {
     let keys = || after.iter().chain(rows.iter().map(|(key, _)| key));
     keys().all(|key| is_transferable(key) && !matches!(key, Key::Tombstone(_)))
@@ -85,7 +86,7 @@ fn is_part(Rows { after, rows, last, committed, .. }: &Rows) -> bool {
         && *committed < BEYOND
 }
 
-/// Tells whether a row may appear in `Changes`: a written row, a log row, or the tail's commit
+/// Returns whether a row may appear in `Changes`: a written row, a log row, or the tail's commit
 /// index.
 fn is_change((key, row): &(Key, Row)) -> bool {
     match (key, row) {

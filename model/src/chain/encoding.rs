@@ -1,4 +1,5 @@
-//! Translates between a chain's released enums and what their values mean.
+//! Translates between a chain's wire and storage enums, which are frozen for compatibility, and
+//! internal enums that have one variant per meaning.
 //!
 //! [`Msg`], [`Report`], [`Key`] and [`Row`] fix the bytes on the wire and on disk. Several of their
 //! variants have more than one meaning, and only this module tells those apart. Handlers match on
@@ -18,25 +19,30 @@ use stateright::actor::Id;
 use std::collections::BTreeSet;
 use std::fmt::{self, Debug, Formatter};
 
-/// The transfer state of a member whose data differs. No view names a learner in epoch 0.
+/// The sentinel transfer state of a member whose data has diverged from the other members'. It
+/// cannot collide with a real transfer, because none begins in epoch 0.
 pub const DIVERGED: Transfer = Transfer::Learning { since: 0, place: Cursor::After(None) };
 
 /// [`View::allowed`] of a chain that an operator has re-bootstrapped from older data.
 pub const REBOOTSTRAPPED: Option<u32> = Some(0);
 
-/// [`Term::boot`] of the final term of an epoch, in which the log is frozen.
+/// The sentinel [`Term::boot`] of an epoch's final term, which a tail enters to freeze its log
+/// while the head is down.
 const FINAL_BOOT: u32 = u32::MAX;
 
-/// The epoch of the `Silent` report that tells a replica to leave.
+/// The sentinel epoch that turns a `Silent` report into a request that a replica leave its chain.
 const LEAVE_EPOCH: u64 = u64::MAX;
 
-/// The key that marks a replica as leaving. Only a coordinator's store has a vote there.
+/// The store key that marks a replica as leaving its chain. It reuses the coordinator's vote key,
+/// which is otherwise unused in a replica's store.
 const LEAVING: Key = Key::Views(coordinator::Key::Vote);
 
-/// The key of [`consistent_at`]. No entry has the index 0.
+/// The store key of the index that [`consistent_at`] returns. It is free because log indexes start
+/// at 1.
 const CONSISTENT_AT: Key = Key::Log(0);
 
-/// The meaning of a [`Msg`]. A variant without a comment is the `Msg` of the same name.
+/// A decoded [`Msg`], with one variant per meaning. An undocumented variant corresponds to the
+/// `Msg` variant of the same name.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Message {
     /// A batch of commands that change nothing.
@@ -64,7 +70,8 @@ pub enum Message {
         index: u64,
         entry: Entry,
     },
-    /// A replica that is in doubt, or probes for a rollback, asks what the receiver has committed.
+    /// A request for the receiver's commit index. The sender is unsure which of its log entries are
+    /// committed, or is checking whether its own disk was rolled back.
     CommitQuery {
         epoch: u64,
     },
@@ -85,11 +92,11 @@ pub enum Message {
     },
     Install(Install<View>),
     Lease(Lease),
-    /// The replica is to be in its chain.
+    /// An operator tells the replica to join its chain, or to stay in it.
     Join,
-    /// The replica is to leave its chain.
+    /// An operator tells the replica to leave its chain.
     Leave,
-    /// The chain is to start again from this replica's data.
+    /// An operator asks to re-bootstrap the chain from this replica's data.
     Rebootstrap {
         epoch: u64,
     },
@@ -99,7 +106,7 @@ pub enum Message {
     Other(Msg),
 }
 
-/// Returns the route of a message to a replica that has installed `view`.
+/// Classifies a message by its receiver: the sender itself, the head of `view`, or another replica.
 #[inline]
 pub fn route(src: Id, dst: Id, view: &View) -> Route {
     if src == dst {
@@ -111,14 +118,14 @@ pub fn route(src: Id, dst: Id, view: &View) -> Route {
     }
 }
 
-/// Tells whether a message is [`Message::Synced`], without taking it apart.
+/// Returns whether a message is [`Message::Synced`], without decoding it.
 #[inline]
 pub fn is_synced(src: Id, dst: Id, msg: &Msg) -> bool {
     src == dst && matches!(msg, Msg::Durable(_))
 }
 
 impl Message {
-    /// Returns what `msg` means on this route.
+    /// Decodes `msg`, whose meaning may depend on its sender and receiver (`route`).
     #[inline]
     pub fn decode(msg: Msg, route: Route) -> Self {
         match msg {
@@ -163,7 +170,8 @@ impl Message {
         }
     }
 
-    /// Returns the `Msg` to send. It has this meaning only on the route that the variant describes.
+    /// Encodes this message for the wire. It decodes to the same variant only if it travels between
+    /// the sender and receiver that the variant documents.
     #[inline]
     pub fn encode(self) -> Msg {
         let report = |report| Msg::Views(coordinator::Msg::Report(report));
@@ -197,7 +205,8 @@ impl Message {
     }
 }
 
-/// The meaning of a [`Report`]. A variant without a comment is the `Report` of the same name.
+/// A decoded [`Report`], with one variant per meaning. An undocumented variant corresponds to the
+/// `Report` variant of the same name.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Reported<'a> {
     Join,
@@ -209,17 +218,17 @@ pub(super) enum Reported<'a> {
     Silent {
         epoch: u64,
     },
-    /// These members are to be removed, even if fewer than `min-copies` remain.
+    /// A request to remove the `lost` members, even if fewer than `min-copies` remain.
     ForceRemove {
         epoch: u64,
         lost: &'a BTreeSet<Id>,
     },
-    /// The view after `epoch` is to have these coordinators.
+    /// A request that the view after `epoch` have these coordinators.
     ChangeCoordinators {
         epoch: u64,
         coordinators: &'a BTreeSet<Id>,
     },
-    /// The chain is to start again from the sender's data.
+    /// A request to re-bootstrap the chain from the sender's data.
     Rebootstrap {
         epoch: u64,
     },
@@ -241,18 +250,18 @@ impl<'a> Reported<'a> {
     }
 }
 
-/// Encodes [`Reported::ChangeCoordinators`], unless the epoch is beyond that of any view.
+/// Encodes [`Reported::ChangeCoordinators`]. Returns `None` if `epoch` is too large to encode.
 pub(super) fn change_coordinators(epoch: u64, coordinators: BTreeSet<Id>) -> Option<Report> {
     Some(Report::Reform { epoch: epoch.checked_add(CHANGE_COORDINATORS)?, lost: coordinators })
 }
 
-/// The meaning of one row in [`Changes`].
+/// A decoded row of a [`Changes`] message.
 pub(super) enum Change {
-    /// The tail's retained log row at an index.
+    /// A committed log entry that the tail has retained, with its index.
     Retained(u64, Row),
     /// The learner's rows are consistent once it has committed this index.
     ConsistentAt(u64),
-    /// A row that the entry has written or deleted.
+    /// A row that a committed log entry has written or deleted.
     Written(Key, Row),
 }
 
@@ -284,12 +293,13 @@ pub(super) fn set_consistent_at(store: &mut impl Store<Key, Row>, index: u64) {
     store.put(CONSISTENT_AT, Row::Committed { index, keys: 0 });
 }
 
-/// Tells whether an operator has told the replica with this store to leave its chain.
+/// Returns whether an operator has told the replica with this store to leave its chain.
 pub(super) fn is_leaving(store: &impl Store<Key, Row>) -> bool {
     store.get(&LEAVING).is_some()
 }
 
-/// Records the boot in which the replica was told to leave, or with `None` that it stays.
+/// Marks the replica as leaving its chain by storing its current boot number. `None` clears the
+/// mark.
 pub(super) fn set_leaving(store: &mut impl Store<Key, Row>, boot: Option<u32>) {
     match boot {
         Some(boot) => store.put(LEAVING, Row::Incarnation(boot)),

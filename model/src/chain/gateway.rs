@@ -1,18 +1,18 @@
 //! The gateway, which sends clients' requests to the chain so that each takes effect at most once.
 //!
-//! Replicated stores go wrong where clients retry, so the client's side is a checked actor too.
-//! Each operation has an id that all its retries share. The gateway sends it to the replica that
-//! its view names, retries until a reply comes, and follows redirects. At the deadline it reports a
-//! read as *unavailable*, and a write as *unknown*.
+//! Client retries are a common source of bugs in replicated stores, so the client side is a
+//! model-checked actor too. Each operation has an id that all its retries share. The gateway sends
+//! it to the replica that its view names, retries until a reply arrives, and follows redirects. At
+//! the deadline it reports a read as *unavailable*, and a write as *unknown*.
 //!
 //! - **Lanes.** A lane is a request slot that holds one operation at a time. So replicas need to
-//!   remember only one outcome per lane, and their table is bounded.
-//! - **Incarnations.** A gateway counts its starts, durably, before it sends anything. So an
-//!   operation of an earlier start, whose outcome is unknown to its client, is never mistaken for a
-//!   new one.
+//!   remember only one outcome per lane, and their deduplication table is bounded.
+//! - **Incarnations.** A gateway durably increments its boot counter (its incarnation) before it
+//!   sends anything. So an operation of an earlier incarnation, whose outcome is unknown to its
+//!   client, is never mistaken for a new one.
 //! - **Views.** A gateway saves and follows the newest view that it receives, from coordinators, in
-//!   a redirect, or by polling. It resends operations in flight by the new view, with the same ids.
-//!   So an operation whose head or tail has died still completes, exactly once.
+//!   a redirect, or by polling. It resends operations in flight according to the new view, with the
+//!   same ids. So an operation whose head or tail has died still completes, exactly once.
 //! - **Copies.** While its view has fewer members than `min-copies`, a gateway holds writes back,
 //!   because the head would not accept them. A write that is still unsent at its deadline has not
 //!   happened, and is reported as *unavailable*.
@@ -56,7 +56,7 @@ pub struct GatewayState<S> {
     /// Durable state: the incarnation and the view. Invariant: equal to what was last saved, after
     /// every handler.
     pub store: S,
-    /// Number of this start of the gateway. Invariant: greater than at any earlier start.
+    /// The gateway's boot counter. Invariant: increases with every restart.
     pub incarnation: u32,
     /// The newest known view. Mirrors [`Key::View`], unless it is the configured first view.
     /// Invariant: its epoch never decreases.
@@ -68,20 +68,21 @@ pub struct GatewayState<S> {
 /// An operation in flight, with its key and its read policy.
 pub type Pending = (kv::Key, Op, Reads);
 
-/// One lane of a gateway, which holds one operation at a time.
+/// A gateway's request slot (a *lane*), which holds one operation at a time.
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub struct RequestSlot {
-    /// Sequence number of the lane's newest operation. Invariant: only grows.
+    /// Sequence number of the slot's newest operation. Invariant: only grows.
     pub seq: u64,
     /// The newest operation, while it is in flight.
     pub pending: Option<Pending>,
-    /// Whether that operation was ever sent to a replica. If not, it cannot have taken effect.
+    /// Whether the slot's newest operation was ever sent to a replica. If not, it cannot have taken
+    /// effect.
     pub sent: bool,
 }
 
 impl<S: Store<Key, Row>> Gateway<S> {
-    /// Creates a gateway for one client (a node's session, or a script). It begins with `view`, and
-    /// reads from the `nearest` replica, or else from the tail.
+    /// Creates a gateway for one client (a node's session, or a model's scripted client). It begins
+    /// with `view`, and reads from the `nearest` replica, or else from the tail.
     pub fn new(client: Id, nearest: Option<Id>, view: View, timeouts: Timeouts) -> Self {
         Self::with(client, nearest, view, timeouts, Intact)
     }
@@ -93,7 +94,7 @@ impl<S: Store<Key, Row>> Gateway<S> {
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
-    /// Creates a gateway with the given mechanisms, of which a mutant lacks one.
+    /// Creates a gateway with the given protocol mechanisms enabled. A mutant disables one of them.
     pub fn with(
         client: Id,
         nearest: Option<Id>,
@@ -105,8 +106,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         Gateway { client, nearest, view, timeouts, copies: 1, persistent_from, mechanisms, store }
     }
 
-    /// Makes the lanes from `lane` on persistent: a write that was sent is retried past its
-    /// deadline until a replica answers, so its outcome is never unknown.
+    /// Makes the request slots numbered `lane` and above retry indefinitely: once sent, a write is
+    /// retried past its deadline until a replica answers, so its outcome is never unknown.
     #[doc(hidden)]
     pub fn persistent_from(mut self, lane: u32) -> Self {
         self.persistent_from = Some(lane);
@@ -287,7 +288,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// Asks all coordinators for a newer view, since the one that should announce it may be down.
+    /// Asks all coordinators for a newer view, since the coordinator that should announce it may be
+    /// down.
     fn on_follow(&self, state: &GatewayState<S>, out: &mut Out<ChainActor<S, M>>) {
         if !self.keeps(Mechanism::GatewaysFollow) {
             return;
@@ -298,7 +300,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         out.set_timer(Timer::Follow, self.timeouts.follow.clone());
     }
 
-    /// Resends an unanswered operation. A read now goes to the tail, which also answers dirty keys.
+    /// Resends an unanswered operation. A read now goes to the tail, which can answer even for keys
+    /// with uncommitted writes.
     fn on_retry(
         &self,
         id: Id,
@@ -349,7 +352,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         self.end(state.to_mut(), op_id, outcome, out);
     }
 
-    /// Frees an operation's lane, and returns its outcome to the client.
+    /// Frees an operation's request slot, and returns its outcome to the client.
     fn end(
         &self,
         state: &mut GatewayState<S>,
@@ -418,7 +421,7 @@ mod tests {
 
     const CLIENT: usize = 5;
 
-    /// Returns a gateway near replica 1, of a chain that keeps two copies.
+    /// Returns a gateway whose nearest replica is replica 1, with `min-copies` set to 2.
     fn configured(view: View) -> ChainActor<Ours> {
         let gateway = Gateway::new(CLIENT.into(), Some(Id::from(1)), view, Timeouts::default());
         ChainActor::Gateway(gateway.copies(2))

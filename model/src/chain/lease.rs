@@ -1,22 +1,22 @@
 //! A replica's side of its lease: the right to answer reads without asking another actor.
 //!
-//! See [`coordinator`](crate::coordinator), section "Leases". A lease is counted from when the
-//! heartbeat that asked for it was *sent*: its timer is set then, not when the grants arrive. So
-//! each heartbeat has a timer of its own, as long as it may become the lease, and grants may take
-//! longer than the time between two heartbeats.
+//! See [`coordinator`](crate::coordinator), section "Leases". A lease is timed from when the
+//! heartbeat that asked for it was *sent*: its timer is set then, not when the grants arrive. Every
+//! heartbeat that may still win a lease has its own timer, so grants may take longer to arrive than
+//! the heartbeat interval.
 
 use stateright::actor::Id;
 use std::collections::BTreeSet;
 
-/// Number of lease timers, and so of heartbeats that can count at once. It exceeds the number that
-/// are sent during one lease.
+/// Number of lease timers, and so the maximum number of heartbeats tracked at once. It exceeds the
+/// number of heartbeats sent during one lease period.
 const SLOTS: u8 = 8;
 
 /// A replica's lease, and the heartbeats that may renew it. Only `boot` survives a crash.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Lease {
-    /// Number of this start of the replica. Invariant: greater than at any earlier start, so grants
-    /// for an earlier start do not count.
+    /// The replica's boot counter. Invariant: increases with every restart, so that grants from
+    /// before a restart are ignored.
     pub boot: u32,
     /// Number of the newest heartbeat. Invariant: grows with each heartbeat.
     pub n: u64,
@@ -32,14 +32,14 @@ pub struct Lease {
 pub struct Heartbeat {
     /// Sequence number of the heartbeat.
     pub n: u64,
-    /// Number of the `Lapse` timer that was set when the heartbeat was sent.
+    /// Index of the lease-expiry timer (`Timer::Lapse`) that was set when the heartbeat was sent.
     pub slot: u8,
     /// The coordinators that have granted a lease for this heartbeat.
     pub grants: BTreeSet<Id>,
 }
 
 impl Lease {
-    /// Tells whether the replica holds a lease, and so may answer reads.
+    /// Returns whether the replica holds a lease, and so may answer reads.
     pub fn is_live(&self) -> bool {
         self.held.is_some()
     }
@@ -49,14 +49,14 @@ impl Lease {
         self.held.iter().chain(&self.asked)
     }
 
-    /// Allocates the next heartbeat number, without waiting for grants.
+    /// Allocates the next heartbeat number, without tracking lease grants for that heartbeat.
     pub(super) fn number(&mut self) -> u64 {
         self.n += 1;
         self.n
     }
 
-    /// Registers a heartbeat that may become the lease, and returns its number and timer slot. If
-    /// all slots are taken, it replaces the oldest waiting heartbeat.
+    /// Registers a heartbeat that requests a lease, and returns its number and timer slot. If all
+    /// slots are taken, it replaces the oldest waiting heartbeat.
     pub(super) fn ask(&mut self, has_own_timers: bool) -> (u64, u8) {
         let n = self.number();
         if !has_own_timers {
@@ -69,13 +69,14 @@ impl Lease {
         (n, slot)
     }
 
-    /// Tells whether heartbeat `n` still waits for a grant from `src`.
+    /// Returns whether heartbeat `n` still waits for a grant from `src`.
     pub(super) fn awaits(&self, src: Id, n: u64) -> bool {
         self.asked.iter().any(|asked| asked.n == n && !asked.grants.contains(&src))
     }
 
-    /// Counts an [awaited](Self::awaits) grant. With a majority the heartbeat becomes the lease.
-    /// Returns the timer slots of the older heartbeats that this supersedes.
+    /// Records an [awaited](Self::awaits) grant for heartbeat `n`. Once a majority has granted it,
+    /// the replica holds a lease. Returns the timer slots of the older heartbeats that the new
+    /// lease supersedes.
     pub(super) fn count(&mut self, src: Id, n: u64, majority: usize) -> Vec<u8> {
         let Some(place) = self.asked.iter().position(|asked| asked.n == n) else {
             return Vec::new();

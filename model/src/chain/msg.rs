@@ -27,13 +27,13 @@ pub struct Entry {
 pub enum Reads {
     /// The tail: strong reads, as in chain replication (OSDI '04).
     Tail,
-    /// Any member, for a clean key; the tail, for a dirty one: apportioned reads, as in CRAQ (ATC
-    /// '09). As strong as the tail's.
+    /// Any member, unless the key has an uncommitted write (is dirty); then the tail answers. These
+    /// are CRAQ's apportioned reads (ATC '09), which are as consistent as reads at the tail.
     #[default]
     Any,
-    /// Any member, from what it has committed, whether it has a lease or not, clean or dirty. **Not
-    /// linearizable**: a read may miss updates that are acknowledged, and one read may see less
-    /// than the one before it. (ATC '09, section 2.4, "eventual consistency".)
+    /// Any member answers from its committed data, even without a lease or for a dirty key. **Not
+    /// linearizable**: a read may miss acknowledged updates, and may return older data than an
+    /// earlier read. (ATC '09, section 2.4, "eventual consistency".)
     Eventual,
 }
 
@@ -41,7 +41,7 @@ pub enum Reads {
 /// the further meanings of some variants.
 #[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Msg {
-    /// A gateway has started. Its client gives up any operations that were in flight.
+    /// A gateway has started. Its client abandons any operations that were in flight.
     Opened(Opened),
     /// A client submits an operation to its gateway.
     Invoke(Invoke),
@@ -81,14 +81,15 @@ pub enum Msg {
     Resumed(Resumed),
     /// A replica tells itself, and then its successor, how far the log is synced.
     Durable(Durable),
-    /// A replica asks how far the log is committed.
+    /// A replica asks the head, or another member, for its commit index.
     Unsure(Unsure),
 }
 
 /// A client's request to its gateway, which answers with a [`Return`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Invoke {
-    /// The operation's id, which the client forms from the gateway's incarnation and a free lane.
+    /// The operation's id, which the client forms from the gateway's incarnation and a free request
+    /// slot.
     pub id: OpId,
     /// The operation's key; empty for a batch.
     pub key: kv::Key,
@@ -130,8 +131,8 @@ pub struct Redirect {
 }
 
 /// A log entry for the successor. A replica sends it before syncing it, and again until it is
-/// acknowledged. It also notifies the replica's [listener](super::Replica::telling) of a committed
-/// batch.
+/// acknowledged. The same message also notifies the replica's [listener](super::Replica::telling)
+/// of a committed batch.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Update {
     /// The head's term.
@@ -153,8 +154,9 @@ pub struct Durable {
     pub index: u64,
 }
 
-/// A question for the head's commit index and term, which an [`Ack`] and a [`Durable`] answer. A
-/// replica asks while its log has undecided entries from before its restart or its view.
+/// A query for the head's commit index and term, answered with an [`Ack`] and a [`Durable`]. A
+/// replica sends it while it does not know whether the entries that it logged before its last
+/// restart or view change are committed.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Unsure {
     /// The sender's epoch.
@@ -162,7 +164,7 @@ pub struct Unsure {
 }
 
 /// A request to the predecessor to resend entries. It is sent when an update arrives out of order,
-/// and again for the dropped updates when the gap is filled.
+/// and again once the gap is filled, to request the out-of-order updates that were dropped.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Missing {
     /// The sender's epoch.
@@ -184,9 +186,9 @@ pub struct Ack {
 /// A client's request to any replica for a page of keys. The answer is a [`Scanned`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Scan {
-    /// Chosen by the client, to tell answers apart.
+    /// A request id that the client chooses, to match answers to requests.
     pub ticket: u64,
-    /// The page starts after this key, or with `None` at the first key.
+    /// The page starts after this key, or at the first key if `None`.
     pub after: Option<kv::Key>,
     /// Maximum number of keys in the page.
     pub limit: u32,
@@ -195,7 +197,7 @@ pub struct Scan {
 /// The answer to a [`Scan`]: the keys of one range, as they were at one moment after the request.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Scanned {
-    /// The ticket of the `Scan`.
+    /// The request id, copied from the `Scan`.
     pub ticket: u64,
     /// The keys in ascending order; empty if none are left.
     pub keys: Vec<kv::Key>,
@@ -207,9 +209,9 @@ pub struct Scanned {
 /// A learner's request for the next page of the tail's rows. The answer is [`Rows`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Fetch {
-    /// The epoch that named the learner, which identifies the transfer.
+    /// The epoch in which the state transfer began, which identifies the transfer.
     pub since: u64,
-    /// The page starts after this key, or with `None` at the first row.
+    /// The page starts after this key, or at the first row if `None`.
     pub after: Option<Key>,
 }
 
@@ -220,7 +222,7 @@ pub struct Rows {
     pub since: u64,
     /// The key before this page, copied from the `Fetch`.
     pub after: Option<Key>,
-    /// Lane and data rows in ascending order of keys, without gaps.
+    /// Consecutive rows of the deduplication table and of the data, in ascending key order.
     pub rows: Vec<(Key, Row)>,
     /// Whether this is the last page.
     pub last: bool,
@@ -231,7 +233,7 @@ pub struct Rows {
 /// A learner's progress report. The tail answers with [`Changes`] while the learner is behind.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Caught {
-    /// The epoch that named the learner, which identifies the transfer.
+    /// The epoch in which the state transfer began, which identifies the transfer.
     pub since: u64,
     /// The learner has the effects of every entry up to this index.
     pub upto: u64,
@@ -242,15 +244,15 @@ pub struct Caught {
 /// The rows written by entries that the tail has committed and its learner lacks.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Changes {
-    /// The epoch that named the learner, which identifies the transfer.
+    /// The epoch in which the state transfer began, which identifies the transfer.
     pub since: u64,
     /// Index of the first entry in `changes`; the others are consecutive.
     pub from: u64,
     /// For each entry, the *current* contents of the rows that it wrote. Operations are never sent,
-    /// because the learner may still lack the row that one applies to. A tail that retains its log
-    /// for returning members adds the entry's log row. For a batch, rows that a later entry has
-    /// overwritten are left out, so that a change is no larger than its entry. A [`Row::Committed`]
-    /// then gives the index by which the learner will have those rows.
+    /// because the learner may still lack the row that an operation applies to. A tail that retains
+    /// its log for returning members adds the entry's log row. For a batch, rows that a later entry
+    /// has overwritten are left out, so that a change is no larger than its entry. A
+    /// [`Row::Committed`] then gives the index by which the learner will have those rows.
     pub changes: Vec<Vec<(Key, Row)>>,
 }
 
@@ -259,9 +261,9 @@ pub struct Changes {
 pub struct ScanFor {
     /// The client that the tail answers.
     pub client: Id,
-    /// The ticket of the `Scan`.
+    /// The request id, copied from the `Scan`.
     pub ticket: u64,
-    /// The page starts after this key, or with `None` at the first key.
+    /// The page starts after this key, or at the first key if `None`.
     pub after: Option<kv::Key>,
     /// Maximum number of keys in the page.
     pub limit: u32,
@@ -271,11 +273,12 @@ pub struct ScanFor {
 /// member or had finished a copy. The tail answers with [`Resumed`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Resume {
-    /// The epoch that named the learner, which identifies the transfer.
+    /// The epoch in which the state transfer began, which identifies the transfer.
     pub since: u64,
     /// The learner has the effects of every entry up to this index.
     pub upto: u64,
-    /// Id of the operation at `upto`. If the tail has another one there, their histories differ.
+    /// Id of the operation at `upto`. If the tail has a different operation at that index, their
+    /// histories differ.
     pub last: OpId,
 }
 
@@ -284,7 +287,8 @@ pub struct Resume {
 pub struct Resumed {
     /// The transfer's epoch, copied from the `Resume`.
     pub since: u64,
-    /// Whether the tail retains all that the learner has missed. If not, a full copy follows.
+    /// Whether the tail retains all log entries that the learner has missed. If not, a full copy
+    /// follows.
     pub goes_on: bool,
 }
 

@@ -18,7 +18,8 @@ use crate::session::Sessions;
 use crate::store::Store;
 use stateright::actor::Id;
 
-/// In a mutant that lacks one of these, an old message of a state transfer can matter again.
+/// The mechanisms that make old state-transfer messages harmless. If a mutant disables any of them,
+/// such messages must not be pruned.
 const TRANSFERS: [Mechanism; 8] = [
     Mechanism::RowsOfThisSince,
     Mechanism::CaughtOfThisSince,
@@ -58,8 +59,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Prune for ChainActor<S, M> {
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// Tells whether a message can never affect this replica. This relies on epochs, the commit
-    /// index and each lane's sequence number only growing.
+    /// Returns whether a message can never affect this replica. This assumes that the epoch, the
+    /// commit index and each request slot's sequence number never decrease.
     fn is_obsolete(&self, id: Id, state: &ReplicaState<S>, src: Id, msg: &Msg) -> bool {
         match msg {
             Msg::Request(Request { id: op_id, op, .. }) => {
@@ -91,7 +92,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Judges the messages that have to be decoded first. They are cheap to copy.
+    /// Returns whether a message with several possible meanings is obsolete. Decoding it needs a
+    /// clone, which is cheap for these messages.
     fn decoded_is_obsolete(&self, id: Id, state: &ReplicaState<S>, src: Id, msg: &Msg) -> bool {
         let adds_nothing = |term: Term, index: u64, known: u64| {
             self.is_past_term(state, &term) && self.keeps(Mechanism::DurableOfTerm)
@@ -99,7 +101,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         };
         match Message::decode(msg.clone(), encoding::route(src, id, &state.view)) {
             Message::Synced { term, index } => adds_nothing(term, index, state.progress.synced),
-            // A crash forgets what the predecessor has claimed, but not what is committed.
+            // Compare with the commit index, because the sync progress that the predecessor has
+            // reported is lost in a crash.
             Message::Durable(Durable { term, index }) => adds_nothing(term, index, state.committed),
             Message::Committed { term, .. } => {
                 term.epoch < state.view.epoch && self.keeps(Mechanism::EpochCheck)
@@ -117,13 +120,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Tells whether a later epoch or term has superseded `term`.
+    /// Returns whether a later epoch or term has superseded `term`.
     fn is_past_term(&self, state: &ReplicaState<S>, term: &Term) -> bool {
         term.epoch < state.view.epoch && self.keeps(Mechanism::EpochCheck)
             || term.epoch == state.view.epoch && self.is_over(state, term)
     }
 
-    /// Tells whether a coordinator's message can never affect this replica.
+    /// Returns whether a coordinator's message can never affect this replica.
     fn view_is_obsolete(
         &self,
         state: &ReplicaState<S>,
@@ -142,7 +145,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Tells whether a message of a state transfer is obsolete. An ended transfer never resumes,
+    /// Returns whether a message of a state transfer is obsolete. An ended transfer never resumes,
     /// and cursors and indexes only advance.
     fn transfer_is_obsolete(&self, id: Id, state: &ReplicaState<S>, msg: &Msg) -> bool {
         if !TRANSFERS.iter().all(|mechanism| self.keeps(*mechanism)) {
@@ -158,7 +161,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let learns = state.learns(id);
         match msg {
             Msg::Fetch(Fetch { since, .. }) => {
-                // If tails report silent learners, even a late `Fetch` resets their timer.
+                // If the tail monitors its learner, even a late `Fetch` has an effect: it resets
+                // the tail's silence timer.
                 is_past(*since)
                     || is_transfer_source(*since)
                         && state.has_handed_over(id)
@@ -203,7 +207,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
-    /// Tells whether a message can never affect this gateway. Sequence numbers only grow, and a
+    /// Returns whether a message can never affect this gateway. Sequence numbers only grow, and a
     /// restart ends all earlier operations.
     fn is_obsolete(&self, state: &GatewayState<S>, msg: &Msg) -> bool {
         if !self.keeps(Mechanism::IncarnationGrows) {
@@ -228,7 +232,7 @@ impl Script {
             Msg::Return(Return { id, .. }) => !self.is_waiting_for(state, id),
             Msg::Scanned(Scanned { ticket, .. }) => self.awaits(state, *ticket).is_none(),
             Msg::Opened(Opened { incarnation }) => *incarnation <= state.incarnation,
-            // Not for scripts.
+            // Not addressed to scripted clients.
             _ => false,
         }
     }

@@ -4,38 +4,41 @@
 //! passes them on to its successor in the order of its log, the tail commits, and acknowledgements
 //! travel back. Reads of *clean* keys are answered by every replica (Terrace & Freedman, ATC '09):
 //! a key is clean when no entry above `committed` touches it. A committed update has passed every
-//! replica, so at each it is either applied already, or still in the window, and then the key is
-//! dirty and the read goes to the tail. A dirty key is never answered locally.
+//! replica, so each replica has either applied it or still holds it as uncommitted. In the second
+//! case the key is dirty and the read goes to the tail. A dirty key is never answered locally.
 //!
-//! Six decisions to know before reading on:
+//! The main design decisions:
 //!
 //! - **Entries apply when they commit, never before.** An entry is an operation, or the effects of
 //!   a batch. A replica's data is the outcome of a prefix of one history, so no replica ever rolls
 //!   data back, and an outcome is the same everywhere.
 //! - **Exactly once.** An operation's id is `(gateway, incarnation, lane, seq)`. The head admits it
-//!   only if its `(incarnation, seq)` exceeds the newest of its lane in both the log and the
-//!   operation table. A committed duplicate gets its recorded outcome. A logged one will get its
-//!   reply later, and any other is stale. (Lanes are compared separately and never forgotten. So an
-//!   operation of an older incarnation may still be admitted once, in a lane that the newer one has
-//!   not used. Its client was told that the outcome is unknown.)
-//! - **Updates travel ahead of the disks.** An entry is passed on before the disk has it, and is
-//!   committed when the disks of all members have it. So a write waits for one sync, the slowest,
-//!   and not for the syncs of all replicas one after the other.
+//!   only if its `(incarnation, seq)` exceeds that of the newest operation of its lane (the
+//!   gateway's request slot), in both the log and the deduplication table. A committed duplicate
+//!   gets its recorded outcome. A logged one will get its reply later, and any other is stale.
+//!   (Lanes are compared separately and never forgotten. So an operation of an older incarnation
+//!   may still be admitted once, in a lane that the newer one has not used. Its client was told
+//!   that the outcome is unknown.)
+//! - **Updates are forwarded before they are synced.** An entry is passed on before the disk has
+//!   it, and is committed when the disks of all members have it. So a write waits for one sync, the
+//!   slowest, and not for the syncs of all replicas one after the other.
 //! - **Links lose, duplicate and reorder.** An update is accepted only at the next index. A replica
-//!   asks once for a gap when it appears, and once for the dropped updates when the gap is filled.
-//!   It acknowledges a duplicate with its *own* `committed`. While the successor is silent, a timer
-//!   resends the window at growing intervals. So any message may be lost.
+//!   asks its predecessor once for the missing entries when a gap appears, and once for the dropped
+//!   updates when the gap is filled. It acknowledges a duplicate with its *own* `committed`. While
+//!   the successor is silent, a timer resends the window at growing intervals. So any message may
+//!   be lost.
 //! - **The window is bounded.** The *window* is the uncommitted part of the log. A head whose
-//!   window is full logs no more writes. So a tail that is away for a day fills no disk.
+//!   window is full logs no more writes. So a tail that is down for a day cannot cause a disk to
+//!   fill up.
 //! - **Writes need enough copies.** A head logs nothing while its chain has fewer members than
 //!   [`min-copies`](Replica::copies), so each acknowledged write is on that many disks.
 //!   (Coordinators decide such a view only if the chain began with fewer members, or an operator
 //!   has allowed fewer.)
 //!
-//! Some guards are *defensive*: no property needs them among honest actors. They ask whether an
-//! `Update` is from the predecessor, a `Missing` from the successor, a `Durable` or a `CommitQuery`
-//! from a replica of the view, and `Rows` and `Changes` from the tail. They keep a node with a
-//! wrong cluster file from changing a replica.
+//! Some guards are *defensive*: no property needs them if all actors are configured correctly. They
+//! check whether an `Update` is from the predecessor, a `Missing` from the successor, a `Durable`
+//! or a `CommitQuery` from a replica of the view, and `Rows` and `Changes` from the tail. They keep
+//! a node with a wrong cluster file from changing a replica.
 //!
 //! The other handlers are in `replica/`. `updates` logs, forwards and commits entries, `reads`
 //! chooses the replica that answers a read, and `views` installs views. `batches` runs a
@@ -43,7 +46,8 @@
 //! of a state transfer, and `outage` extends it to a chain with a member down. `leave` takes a
 //! member out. `rollback` and `resync` deal with a rolled-back disk and with diverged data, and
 //! `rescue` reads the last surviving replica. `compat` has the requests that nodes no longer send.
-//! `mutants` has the wrong code of mutants: skip calls into it as you read.
+//! `mutants` has the deliberate bugs that the model checker must catch: skip calls into it as you
+//! read.
 //!
 //! A replica's *successor* is the next member of the chain. A tail that has handed over to a
 //! learner has the learner as its successor, and is the learner's *predecessor*. The replica
@@ -86,25 +90,27 @@ use std::ops::Bound;
 /// Maximum number of entries in one resend, so that a long window does not flood the link.
 const RESEND_ENTRIES: usize = 256;
 
-/// A resend stops after the entry that takes it past this many bytes of keys and values.
+/// Soft limit on the bytes of keys and values in one resend. The last entry may exceed it.
 const RESEND_BYTES: usize = 256 << 10;
 
-/// Number of retained log rows that each commit deletes while the retained log is over its limit.
+/// Maximum number of old log entries that each commit deletes while the retained log exceeds its
+/// size limit.
 const TRIM_ROWS: usize = 2;
 
-/// A retained entry keeps its values up to this size in bytes, which saves rewriting its row.
+/// A committed entry whose values total at most this many bytes is retained in the log unchanged. A
+/// larger entry is rewritten without its values.
 const KEPT_BYTES: usize = 256;
 
 /// Approximate size of a stored row in bytes, without its key.
 const ROW_BYTES: usize = 64;
 
-/// Number of segments in which the size of a full retained log is tracked.
+/// Number of segments into which a full retained log is divided for size accounting.
 const SEGMENTS: usize = 256;
 
 /// Maximum number of rows that a tail sends, or a learner deletes, in one step.
 const PART_ROWS: usize = 4096;
 
-/// A page of rows ends with the row that takes it past this many bytes.
+/// Soft limit on the bytes in one state-transfer page. The last row may exceed it.
 const PART_BYTES: usize = 256 << 10;
 
 /// Default limit on the number of uncommitted entries in a log.
@@ -144,7 +150,8 @@ pub struct ReplicaState<S> {
     pub committed: u64,
     /// Number of client keys. Mirrors [`Key::Committed`].
     pub keys: u64,
-    /// Mirrors the log above `committed`. Invariants: no gaps; contains what the successor lacks.
+    /// In-memory copy of the log entries above `committed`. Invariants: it has no gaps, and
+    /// contains every entry that the successor lacks.
     pub window: Window,
     /// Lowest index of the *retained* log, or `committed + 1` if that is empty. Committed entries
     /// are retained for the learner and for returning members, and are deleted gradually.
@@ -152,14 +159,16 @@ pub struct ReplicaState<S> {
     pub retained: u64,
     /// Size of the retained log.
     pub held: RetainedLog,
-    /// This replica's part in a state transfer, if any. Mirrors [`Key::Transfer`].
+    /// This replica's role in a state transfer, if any. Mirrors [`Key::Transfer`].
     pub transfer: Option<Transfer>,
     /// How far the log matches the head's in the current term, and how far it is synced.
     pub progress: Progress,
-    /// The last log index at the time of the start or the view change. Clients may have been told
-    /// that entries up to it are committed. There is no doubt left once `committed` reaches it.
+    /// The last log index at the most recent restart or view change. Entries up to this index may
+    /// have been acknowledged to clients without this replica's knowledge, so the replica is *in
+    /// doubt* until `committed` reaches it.
     pub doubt: u64,
-    /// Highest index received out of order since the gap was reported, or 0.
+    /// Highest log index received out of order since this replica reported a gap to its
+    /// predecessor, or 0 if there is no gap.
     pub early: u64,
     /// Number of consecutive resends without progress, up to [`Timeouts::resend_doublings`].
     pub resent: u32,
@@ -188,19 +197,20 @@ pub fn retained_bytes(key: &kv::Key) -> usize {
     ROW_BYTES + key.len()
 }
 
-/// Returns the retained size of an entry with these keys. One without keys still takes a row.
+/// Returns the bytes that a log entry with these keys counts towards `retain-bytes`. An entry
+/// without keys still counts as one row.
 fn weight<'a>(keys: impl Iterator<Item = &'a kv::Key>) -> usize {
     keys.map(retained_bytes).sum::<usize>().max(ROW_BYTES)
 }
 
-/// A replica's part in the state transfer that extends its chain.
+/// A replica's role in the state transfer that extends its chain.
 #[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Transfer {
     /// The tail has handed over to its learner, and commits only what the learner acknowledges.
     HandedOver,
     /// The replica is a learner, which copies the tail's data.
     Learning {
-        /// The epoch that named the learner, which identifies the transfer.
+        /// The epoch in which the state transfer began, which identifies the transfer.
         since: u64,
         /// Progress of the copy.
         place: Cursor,
@@ -215,7 +225,7 @@ pub(super) enum Admission {
     Logged,
     /// The write was committed with this outcome.
     Committed(Outcome),
-    /// The lane has a newer operation, so no client waits for this one.
+    /// The gateway's request slot already has a newer operation, so no client waits for this write.
     Stale,
 }
 
@@ -240,7 +250,7 @@ impl<S> Replica<S, Without> {
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// Creates a replica with the given mechanisms, of which a mutant lacks one.
+    /// Creates a replica with the given protocol mechanisms enabled. A mutant disables one of them.
     pub fn with(timeouts: Timeouts, mechanisms: M) -> Self {
         Replica {
             timeouts,
@@ -259,13 +269,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     /// Limits the number of uncommitted entries. Give all replicas of a chain the same limit:
-    /// updates that do not fit into a smaller window have to be resent.
+    /// updates that do not fit at a replica with a lower limit have to be resent.
     pub fn window(mut self, entries: usize) -> Self {
         self.window_entries = entries;
         self
     }
 
-    /// Sets the number of rows that a state transfer sends or deletes in one step.
+    /// Sets the maximum number of rows that a state transfer sends or deletes in one step.
     pub fn parts(mut self, rows: usize) -> Self {
         self.part_rows = rows;
         self
@@ -299,22 +309,22 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         self
     }
 
-    /// Sets the machine that executes batches. A replica without one ignores batches.
+    /// Sets the state machine that executes batches. A replica without one ignores batches.
     pub fn executing(mut self, machine: &'static dyn Machine) -> Self {
         self.machine = Some(machine);
         self
     }
 
     /// Makes the replica send each committed batch to an actor of its own process, as an
-    /// [`Update`](Msg::Update). That is how a node learns of [messages](kv::Effects::messages) and
-    /// changed keys.
+    /// [`Update`](Msg::Update). That is how a node learns of published
+    /// [messages](kv::Effects::messages) and changed keys.
     pub fn telling(mut self, listener: Id) -> Self {
         self.listener = Some(listener);
         self
     }
 
-    /// Resumes from the store. A replica without one refuses to run: it cannot tell a new disk from
-    /// a lost one, and answering from a lost one would be answering "absent".
+    /// Recovers the replica's state from its store. Without a store the replica refuses to run: it
+    /// cannot tell a new disk from a wiped one, and would wrongly report lost keys as absent.
     pub(super) fn on_start(
         &self,
         id: Id,
@@ -404,7 +414,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             Message::Ack(ack) => self.on_ack(id, state, src, ack, out),
             Message::Missing(missing) => self.on_missing(id, state, src, missing, out),
             Message::CommitQuery { epoch } => self.on_commit_query(id, state, src, epoch, out),
-            // `detects_rollback` has found nothing missing.
+            // This message only serves rollback detection, which `detects_rollback` has already
+            // done.
             Message::Committed { .. } => {}
             Message::Fetch(fetch) => self.on_fetch(id, state, src, fetch, out),
             Message::Rows(rows) => self.on_rows(id, state, src, rows, out),
@@ -542,7 +553,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         outcome
     }
 
-    /// Tells whether this is a tail that has a learner.
+    /// Returns whether this is a tail that has a learner.
     fn has_learner(&self, id: Id, state: &ReplicaState<S>) -> bool {
         state.view.tail() == Some(id) && state.view.learner.is_some()
     }
@@ -562,13 +573,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             && self.keeps(Mechanism::WindowBound)
     }
 
-    /// Returns the key of an operation's lane in the operation table.
+    /// Returns the deduplication table's key for the request slot that an operation uses.
     fn lane(&self, id: &OpId) -> Key {
         let apart = self.keeps(Mechanism::LanesApart);
         Key::Lane(id.gateway, if apart { id.lane } else { 0 })
     }
 
-    /// Checks an operation against the log and the operation table for duplicates.
+    /// Checks an operation against the log and the deduplication table for duplicates.
     pub(super) fn admission(&self, state: &ReplicaState<S>, id: &OpId) -> Admission {
         if !self.keeps(Mechanism::Deduplication) {
             return Admission::Fresh;
@@ -603,7 +614,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 }
 
 impl RetainedLog {
-    /// Counts a retained entry of size `bytes`. `max` is the limit for the whole retained log.
+    /// Adds an entry's `bytes` to the size of the retained log. `max` is the limit for the whole
+    /// retained log.
     fn add(&mut self, index: u64, bytes: usize, max: usize) {
         self.bytes += bytes;
         match self.segments.back_mut() {
@@ -619,7 +631,8 @@ impl RetainedLog {
         }
     }
 
-    /// Subtracts the segments that end at or before `upto`.
+    /// Drops the log segments that end at or before index `upto`, and subtracts their sizes from
+    /// the total.
     fn remove(&mut self, upto: u64) {
         while let Some((last, bytes)) = self.segments.front().copied()
             && last <= upto
@@ -629,7 +642,7 @@ impl RetainedLog {
         }
     }
 
-    /// Tells whether all entries in `from..=upto` are retained, where `upto` is the commit index.
+    /// Returns whether all entries in `from..=upto` are retained, where `upto` is the commit index.
     fn has(&self, from: u64, upto: u64) -> bool {
         let is_last = self.segments.back().is_some_and(|(last, _)| *last == upto);
         from >= self.whole && is_last || from > upto
@@ -637,7 +650,7 @@ impl RetainedLog {
 }
 
 impl<S: Store<Key, Row>> ReplicaState<S> {
-    /// Tells whether the data is the result of a prefix of the log, and not a partial copy.
+    /// Returns whether the data is the result of a prefix of the log, and not a partial copy.
     pub fn is_whole(&self) -> bool {
         match &self.transfer {
             None | Some(Transfer::HandedOver) => true,
@@ -665,8 +678,8 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         }
     }
 
-    /// Rebuilds the retained log and the window from the store. Skips a learner that was deleting
-    /// its old data, since its log is partly gone.
+    /// Rebuilds the retained log and the uncommitted entries from the store. Does nothing for a
+    /// learner that was deleting its old data, since its log is partly gone.
     fn recover_log(&mut self, max: usize, resumes_learning: bool) {
         if matches!(self.transfer, Some(Transfer::Learning { place: Cursor::Emptying, .. })) {
             return;
@@ -690,7 +703,7 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         if learns && !resumes_learning {
             return;
         }
-        let last = Key::Log(u64::MAX); // a window is bounded
+        let last = Key::Log(u64::MAX); // the uncommitted log is bounded
         for row in self.store.scan(Bound::Excluded(&own), Bound::Included(&last), usize::MAX) {
             if let (Key::Log(index), Row::Entry(entry)) = row {
                 self.window.push(index, entry);
@@ -698,8 +711,8 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         }
     }
 
-    /// Applies an entry to the data, and records its outcome at `lane` in the operation table. The
-    /// caller advances `committed`.
+    /// Applies an entry to the data, and records its outcome in the deduplication table, under the
+    /// key `lane`. The caller advances `committed`.
     fn apply(&mut self, index: u64, entry: &Entry, lane: Key) -> Outcome {
         let outcome = match entry.op.effects() {
             Some(effects) => self.apply_effects(index, effects),
@@ -728,7 +741,8 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         self.has_committed(index);
     }
 
-    /// Sets the commit index, and ends the doubt about the entries up to it.
+    /// Sets the commit index. Clears `doubt` once all entries of unknown commit status are
+    /// committed.
     pub(super) fn has_committed(&mut self, index: u64) {
         self.committed = index;
         self.progress.commit(index);

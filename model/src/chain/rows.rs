@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 /// A key in a chain actor's store. Each variant is one table.
 ///
-/// Keys sort in the order of the variants, except that the data and tombstones of a machine's
-/// [tables](kv::Table) come last.
+/// Keys sort in the order of the variants, except that the data and tombstones of the state
+/// machine's [tables](kv::Table) come last.
 #[derive(Clone, Eq, Hash, PartialEq, Serialize, Deserialize)]
 #[serde(from = "WireKey", into = "WireKey")]
 pub enum Key {
@@ -21,19 +21,19 @@ pub enum Key {
     View,
     /// The commit index; holds a [`Row::Committed`].
     Committed,
-    /// The number of starts of the gateway or replica; holds a [`Row::Incarnation`].
+    /// The boot counter of the gateway or replica; holds a [`Row::Incarnation`].
     Started,
-    /// The last applied operation of a gateway's lane; holds a [`Row::Lane`].
+    /// The deduplication record of one request slot of a gateway; holds a [`Row::Lane`].
     Lane(Id, u32),
     /// The log entry at an index, counted from 1; holds a [`Row::Entry`]. A committed entry may be
     /// *retained* for a learner or a returning member, and then keeps only its keys if its values
     /// are long.
     Log(u64),
-    /// A client's key, or a row of a machine; holds a [`Row::Data`].
+    /// A client's key, or an internal key of the state machine; holds a [`Row::Data`].
     Data(kv::Key),
     /// A key of a coordinator's store; holds a [`Row::Views`].
     Views(coordinator::Key),
-    /// This replica's part in a state transfer; holds a [`Row::Transfer`].
+    /// This replica's role in a state transfer; holds a [`Row::Transfer`].
     Transfer,
     /// A client's key that was deleted before a learner's copy reached it; holds a
     /// [`Row::Tombstone`].
@@ -72,13 +72,14 @@ pub enum Row {
         /// Number of client keys.
         keys: u64,
     },
-    /// The number of starts, at [`Key::Started`].
+    /// The actor's boot counter, stored at [`Key::Started`].
     Incarnation(u32),
-    /// A lane's last applied operation, at [`Key::Lane`].
+    /// The last applied operation of a gateway's request slot, stored at [`Key::Lane`] to
+    /// deduplicate retries.
     Lane {
         /// The gateway's incarnation in which the operation was invoked.
         incarnation: u32,
-        /// The operation's sequence number in its lane.
+        /// The operation's sequence number in its request slot.
         seq: u64,
         /// The operation's outcome, with which a retry is answered.
         outcome: Outcome,
@@ -103,12 +104,12 @@ pub enum Row {
     },
     /// A committed operation that is retained without its values, at [`Key::Log`].
     Touched {
-        /// The operation's id, which names the lane row that it wrote.
+        /// The operation's id, which identifies the deduplication row that it wrote.
         id: OpId,
         /// The client key that the operation worked on.
         key: kv::Key,
     },
-    /// The newest entered term, at [`Key::Term`].
+    /// The newest term that the replica has entered, stored at [`Key::Term`].
     Term(Term),
 }
 
@@ -143,8 +144,8 @@ impl Row {
 }
 
 impl Key {
-    /// Returns the half-open key range of each table that a learner copies: the operation table,
-    /// plain keys, and the rows of a machine.
+    /// Returns the half-open key range of each table that a learner copies: the deduplication
+    /// table, plain keys, and the state machine's rows.
     pub(super) fn copied() -> [(Key, Key); 3] {
         let machine = || kv::Key::of(Table::Keys, Arc::default());
         [

@@ -8,19 +8,19 @@ use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 
-/// A client that runs a list of operations in each of several lanes of one gateway, one at a time
-/// per lane. It never crashes. When its gateway restarts, it abandons the operations in flight and
-/// continues with the next ones.
+/// A client that runs a list of operations in each of several request slots (lanes) of one gateway,
+/// one at a time per lane. It never crashes. When its gateway restarts, it abandons the operations
+/// in flight and continues with the next ones.
 #[derive(Clone, Debug)]
 pub struct Script {
     /// The gateway that this client uses.
     pub gateway: Id,
-    /// The read policy of its reads.
+    /// The policy for which replica may answer this client's reads.
     pub reads: Reads,
-    /// The operations of each lane, in order.
+    /// For each request slot of the gateway, the operations to run in order.
     pub lanes: Vec<Vec<(kv::Key, Op)>>,
-    /// If set, each read becomes a listing of keys, with these replicas to ask and this page limit.
-    /// The first answer counts.
+    /// If set, each read is replaced by a key scan. Holds the replicas to send the scan to, and the
+    /// maximum page size. The client uses the first answer.
     pub lists: Option<(Vec<Id>, u32)>,
 }
 
@@ -29,11 +29,11 @@ pub struct Script {
 pub struct ScriptState {
     /// The gateway's newest known incarnation. Gateways of a model begin with 1.
     pub incarnation: u32,
-    /// The progress of each lane.
+    /// The client's progress in each request slot.
     pub lanes: Vec<ScriptLane>,
 }
 
-/// The progress of one lane of a scripted client.
+/// A scripted client's progress through the operations of one request slot.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct ScriptLane {
     /// Number of operations invoked so far.
@@ -82,7 +82,7 @@ impl Script {
                     }
                 }
             }
-            // Late, or not for scripts.
+            // Stale, or not addressed to scripted clients.
             Msg::Opened(_)
             | Msg::Invoke(_)
             | Msg::Return(_)
@@ -107,7 +107,7 @@ impl Script {
         }
     }
 
-    /// Tells whether all operations have been invoked and have ended.
+    /// Returns whether all operations have been invoked and have ended.
     pub fn is_finished(&self, state: &ScriptState) -> bool {
         let mut lanes = self.lanes.iter().zip(&state.lanes);
         lanes.all(|(ops, lane)| !lane.waiting && lane.invoked == ops.len())
@@ -119,7 +119,7 @@ impl Script {
             && lane.is_some_and(|lane| lane.waiting && lane.seq == id.seq)
     }
 
-    /// Returns the lane that waits for an answer to this ticket.
+    /// Returns the request slot that is waiting for the answer to the scan with id `ticket`.
     pub(super) fn awaits(&self, state: &ScriptState, ticket: u64) -> Option<usize> {
         let number = (ticket >> 32) as usize;
         let lane = state.lanes.get(number)?;
@@ -128,7 +128,7 @@ impl Script {
         (is_listing && lane.waiting && ticket == Self::ticket(number, lane)).then_some(number)
     }
 
-    /// Returns the scan ticket for a lane's last operation.
+    /// Returns the request id for a scan that is the latest operation of request slot `number`.
     fn ticket(number: usize, lane: &ScriptLane) -> u64 {
         (number as u64) << 32 | lane.invoked as u64
     }
@@ -140,7 +140,7 @@ impl Script {
         out: &mut Out<ChainActor<S, M>>,
     ) {
         let incarnation = state.incarnation;
-        let lane = &mut state.lanes[number]; // the state has an item for each lane of the script
+        let lane = &mut state.lanes[number]; // `state.lanes` is as long as `self.lanes`
         let next = self.lanes[number].get(lane.invoked).cloned();
         lane.waiting = next.is_some();
         if let Some((key, op)) = next {
@@ -166,7 +166,8 @@ mod tests {
     use crate::kv::Outcome;
     use crate::tests::Solo;
 
-    /// A script of one lane that deletes a key and then reads, by a listing at replica 0 or not.
+    /// Starts a client that deletes a key and then reads it. If `lists` is set, the read is a key
+    /// scan at replica 0.
     fn started(lists: bool) -> Tested {
         let lanes = vec![vec![("x".into(), Op::Delete), ("x".into(), Op::Get)]];
         let lists = lists.then(|| (vec![Id::from(0)], 8));

@@ -2,18 +2,18 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The period in which one start of one head orders the log. It begins when the head starts or
-/// installs a view, and ends with its crash or the next view.
+/// The period in which one incarnation of one head orders the log. It begins when the head starts
+/// or installs a view, and ends with its crash or the next view.
 ///
 /// A head passes updates on before its disk has them. So after a restart it may have forgotten an
 /// entry that others have, and pass on another one at the same index: the term tells the two apart.
-/// Terms are ordered by epoch and start. Heads begin them durably, so a later term is always
-/// greater.
+/// Terms are ordered by epoch and boot number. A head syncs both before it begins a term, so a
+/// later term is always greater.
 #[derive(Clone, Copy, Default, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Term {
     /// Epoch of the head's view.
     pub epoch: u64,
-    /// Number of the head's start.
+    /// The head's boot counter, which increases with every restart.
     pub boot: u32,
     /// The head's last log index when the term began. Older terms' entries beyond it were never
     /// committed, or the head would have them.

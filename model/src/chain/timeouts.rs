@@ -8,11 +8,13 @@ use std::time::Duration;
 /// The timers of a chain's actors.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Timer {
-    /// Fires when the successor has acknowledged nothing for a while, to resend the window.
+    /// Fires when the successor has acknowledged nothing for a while, to resend the uncommitted
+    /// entries.
     Resend,
     /// Fires when a replica's next heartbeat is due.
     Heartbeat,
-    /// Fires when the heartbeat in this slot expires, and with it any lease that it has won.
+    /// Fires one lease period after a heartbeat was sent, and expires any lease granted for it. The
+    /// number identifies the heartbeat's timer slot.
     Lapse(u8),
     /// Fires when a tail has received nothing from its learner for too long.
     Silence,
@@ -22,9 +24,10 @@ pub enum Timer {
     Follow,
     /// A coordinator's timer.
     Views(coordinator::Timer),
-    /// Fires when this lane's operation has had no reply for a while, to resend it.
+    /// Fires when the operation in this request slot has had no reply for a while, to resend it.
     Retry(u32),
-    /// Fires when this lane's operation times out, to end it as unavailable or unknown.
+    /// Fires when the operation in this request slot times out, to end it as unavailable or
+    /// unknown.
     Deadline(u32),
 }
 

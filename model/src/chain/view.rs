@@ -1,4 +1,4 @@
-//! The members of the chain, and which view may follow.
+//! A chain's membership view, and the rules for choosing the next view.
 
 use super::encoding::{self, REBOOTSTRAPPED, Reported};
 use crate::coordinator;
@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The members of the chain, in order, during one epoch.
 ///
 /// Invariants: `chain` is not empty and names no member twice; the learner is not in it; there is
-/// one view an epoch.
+/// one view per epoch.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 #[serde(from = "WireView", into = "WireView")]
 pub struct View {
-    /// The number of this view; grows with each.
+    /// The view's sequence number, which increases with each view change.
     pub epoch: u64,
     /// The members from head to tail.
     pub chain: Vec<Id>,
@@ -28,7 +28,8 @@ pub struct View {
     pub allowed: Option<u32>,
 }
 
-/// The encoding of a view. Without `allowed` it has the bytes of releases that lack that field.
+/// The serialized form of a view. If `allowed` is `None`, the bytes match those of earlier
+/// releases, which lack that field.
 #[derive(Serialize, Deserialize)]
 struct WireView {
     epoch: u64,
@@ -73,29 +74,30 @@ impl From<WireView> for View {
 /// A report to the coordinators, which may lead to a new view.
 #[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Report {
-    /// When a replica that is not in the view wants to be.
+    /// A replica outside the view asks to join the chain.
     Join,
-    /// When the tail's learner has everything.
+    /// The tail reports that its learner has caught up, and can be appended to the chain.
     Ready {
         /// The epoch in which the state transfer began.
         since: u64,
     },
-    /// A member has long heard nothing from its successor or learner, or a learner from its tail.
-    /// The coordinators may still hear that replica.
+    /// A member reports that its successor or learner is unresponsive, or a learner reports the
+    /// same of its tail. The coordinators may still be receiving that replica's heartbeats.
     Silent {
         /// The member's epoch.
         epoch: u64,
     },
-    /// When an operator says that some members will never come back, so that fewer copies suffice.
-    /// It also carries a [request](coordinator::View::request) for other coordinators.
+    /// An operator force-removes permanently lost members, even if fewer than `min-copies` remain.
+    /// This variant also encodes a [request](coordinator::View::request) to change the
+    /// coordinators.
     Reform {
         /// The epoch that the operator saw.
         epoch: u64,
-        /// The members that are given up.
+        /// The members to force-remove.
         lost: BTreeSet<Id>,
     },
-    /// When an operator says that the only member is lost with its disk, so that the chain begins
-    /// anew from the older data of the replica that reports this.
+    /// An operator declares the only member and its disk lost, and asks to re-bootstrap the chain
+    /// from the older data of the replica that sends this report.
     BeginAnew {
         /// The epoch that the operator saw.
         epoch: u64,
@@ -103,7 +105,7 @@ pub enum Report {
 }
 
 impl View {
-    /// A view without a learner and without coordinators.
+    /// Creates a view without a learner and without coordinators.
     pub fn new(epoch: u64, chain: Vec<Id>) -> Self {
         View { epoch, chain, learner: None, coordinators: Vec::new(), allowed: None }
     }
@@ -114,29 +116,29 @@ impl View {
         self
     }
 
-    /// The member that updates enter at.
+    /// Returns the first member, at which updates enter the chain.
     pub fn head(&self) -> Option<Id> {
         self.chain.first().copied()
     }
 
-    /// The last member.
+    /// Returns the last member.
     pub fn tail(&self) -> Option<Id> {
         self.chain.last().copied()
     }
 
-    /// The member after `id`.
+    /// Returns the member after `id`.
     pub fn successor(&self, id: Id) -> Option<Id> {
         let index = self.chain.iter().position(|member| *member == id)?;
         self.chain.get(index + 1).copied()
     }
 
-    /// The member before `id`.
+    /// Returns the member before `id`.
     pub fn predecessor(&self, id: Id) -> Option<Id> {
         let index = self.chain.iter().position(|member| *member == id)?;
         self.chain.get(index.checked_sub(1)?).copied()
     }
 
-    /// The learner's id.
+    /// Returns the learner's id.
     pub fn learner(&self) -> Option<Id> {
         self.learner.map(|(learner, _)| learner)
     }
@@ -188,7 +190,8 @@ impl View {
         self.chain.len() >= self.enough(copies)
     }
 
-    /// Returns the next view, with the learner as its tail. `allowed` grows with the chain.
+    /// Returns the next view, with the learner as its tail. Any cap on `min-copies` (`allowed`)
+    /// grows with the chain.
     fn appended(&self, learner: Id) -> View {
         let mut next = View { epoch: self.epoch + 1, learner: None, ..self.clone() };
         next.chain.push(learner);
@@ -196,7 +199,8 @@ impl View {
         next
     }
 
-    /// Returns the next view with the tail in front, so that its predecessor feeds the learner.
+    /// Returns the next view with the tail moved to the head position, so that its predecessor
+    /// becomes the tail and transfers state to the learner.
     fn rotated(&self, learner: Id) -> View {
         let epoch = self.epoch + 1;
         let mut next = View { epoch, learner: Some((learner, epoch)), ..self.clone() };
@@ -216,8 +220,8 @@ impl View {
         next
     }
 
-    /// Returns the view for an operator's forced removal, which caps `min-copies` at the remaining
-    /// members.
+    /// Returns the view for an operator's forced removal, which caps `min-copies` at the number of
+    /// remaining members.
     fn force_removed(&self, copies: usize, reports: &BTreeMap<Id, Report>) -> Option<View> {
         let lost = reports.values().find_map(|report| match Reported::decode(report) {
             Reported::ForceRemove { lost, .. } => Some(lost),
@@ -235,7 +239,8 @@ impl View {
     }
 
     /// Chooses the failed replicas to remove while keeping `copies` members. Those closest to the
-    /// tail go first, so that a working member becomes the tail and can feed a learner.
+    /// tail are removed first, so that a working member becomes the tail and can transfer state to
+    /// a learner.
     fn leaving(&self, copies: usize, stays: impl Fn(&Id) -> bool) -> BTreeSet<Id> {
         let max = self.chain.len().saturating_sub(self.enough(copies).max(1));
         let gone = self.chain.iter().rev().filter(|id| !stays(id)).take(max);
@@ -243,9 +248,9 @@ impl View {
         gone.copied().chain(learner).collect()
     }
 
-    /// The silent member: the successor of the complaining member that is closest to the tail. (A
-    /// member hears a successor that is only waiting for its own successor, so it does not complain
-    /// of it.)
+    /// Returns the replica to blame for `Silent` reports: the successor of the reporting member
+    /// that is closest to the tail. (A replica that is merely waiting for its own successor still
+    /// responds, so it is not reported.)
     fn silent(&self, reports: &BTreeMap<Id, Report>) -> Option<Id> {
         let complains = |id: &&Id| {
             matches!(reports.get(id).map(Reported::decode), Some(Reported::Silent { .. }))
@@ -297,9 +302,9 @@ impl coordinator::View for View {
         &self.chain
     }
 
-    /// Permits removing some members, with or without a change of learner; appending the learner;
-    /// moving the tail to the front; or a re-bootstrap. Only the proposer checks that the learner
-    /// was ready, or that an operator asked.
+    /// Returns whether `next` is a valid change: removing some members, with or without a change of
+    /// learner; appending the learner; moving the tail to the front; or a re-bootstrap. Only the
+    /// proposer checks that the learner was ready, or that an operator requested the change.
     fn permits(&self, next: &View) -> bool {
         let mut old = self.chain.iter();
         let in_order = next.chain.iter().all(|member| old.any(|other| other == member));
@@ -323,9 +328,9 @@ impl coordinator::View for View {
         self.next_keeping(1, suspects, reports)
     }
 
-    /// Chooses the next view. A ready learner goes first, since it may be the last copy; then an
-    /// operator's request; then the removal of suspected and silent members, as far as `copies`
-    /// allows; then a new learner, or another tail for a learner whose tail is down.
+    /// Chooses the next view. In order of priority: append a ready learner, since it may hold the
+    /// last copy; carry out an operator's request; remove suspected and silent members, as far as
+    /// `copies` allows; admit a new learner, or replace a learner's failed tail.
     fn next_keeping(
         &self,
         copies: usize,
@@ -355,7 +360,8 @@ impl coordinator::View for View {
             return Some(next);
         }
         if let Some(learner) = self.learner() {
-            // A suspicion alone may be of a cut link, and would restart the transfer for ever.
+            // Require the learner's report too. This coordinator may suspect the tail only because
+            // of a broken link, and would then restart the transfer endlessly.
             let report = reports.get(&learner).map(Reported::decode);
             let is_missed = matches!(report, Some(Reported::Silent { .. }));
             let is_down = self.tail().is_some_and(|tail| suspects.contains(&tail));
@@ -414,8 +420,8 @@ pub(super) mod tests {
         view.decided_by(vec![Id::from(COORDINATOR)])
     }
 
-    /// The only member must be suspected, and the source must be neither that member nor its
-    /// learner.
+    /// A re-bootstrap requires that the only member is suspected, and that the replica providing
+    /// the data is neither that member nor its learner.
     #[test]
     fn a_chain_begins_anew_by_an_operators_word() {
         let ids = |ids: &[usize]| ids.iter().copied().map(Id::from).collect::<BTreeSet<_>>();
@@ -458,7 +464,7 @@ pub(super) mod tests {
             (view(6, &[0, 2], None), true),
             (view(6, &[0, 1], Some((3, 6))), true),
             (view(6, &[0, 1, 2], Some((4, 6))), true),
-            (view(6, &[0, 1], Some((3, 4))), false), // another tail knows nothing of it
+            (view(6, &[0, 1], Some((3, 4))), false), // a new tail must restart the transfer
             (view(6, &[0, 1, 3], None), false),      // two changes at once
             (view(6, &[1, 0, 2], None), false),
             (view(6, &[2, 0, 1], Some((3, 6))), true),
@@ -511,8 +517,8 @@ pub(super) mod tests {
         }
     }
 
-    /// Two copies are kept, whichever members are suspected: those closest to the tail go first,
-    /// and a member that stays for want of others keeps no learner from joining.
+    /// The chain keeps two members, whichever are suspected. Suspects closest to the tail are
+    /// removed first, and a suspect that has to stay does not prevent a learner from joining.
     #[test]
     fn copies_are_kept() {
         let ids = |ids: &[usize]| ids.iter().copied().map(Id::from).collect::<BTreeSet<_>>();
@@ -547,7 +553,8 @@ pub(super) mod tests {
         assert!(two.has_copies(2) && !two.has_copies(3));
     }
 
-    /// After a forced removal, the remaining members suffice until the chain has grown.
+    /// After a forced removal, the remaining members may accept writes despite `min-copies`, until
+    /// the chain has grown.
     #[test]
     fn an_operator_allows_fewer_copies() {
         let lost = |lost: &[usize]| Report::Reform {

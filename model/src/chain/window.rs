@@ -9,17 +9,17 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::ops::RangeBounds;
 
-/// The log entries above `committed`, with lookups by key and by lane. This is an in-memory copy of
-/// that part of the store's log.
+/// The log entries above `committed`, with lookups by key and by request slot. This is an in-memory
+/// copy of that part of the store's log.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Window {
     /// The entries with their indexes, ascending. A key is *dirty* if one of them may write it.
     entries: VecDeque<(u64, Entry)>,
-    /// The short hash ([`mark`]) of each entry's key, in the same order. A read scans all of them,
-    /// which is quick, and spares writes the upkeep of a map. Batches need no hash: their writes
-    /// are sorted, and a window has few of them.
+    /// The short hash ([`mark`]) of each entry's key, in the same order. Reads search these hashes
+    /// linearly, which is fast and saves writes from maintaining a map. Batches need no hash: their
+    /// writes are sorted, and a window has few batches.
     marks: VecDeque<u32>,
-    /// The newest entry of each lane of each gateway, and its index.
+    /// The operation id and log index of the newest entry for each gateway and request slot.
     lanes: BTreeMap<(Id, u32), (OpId, u64)>,
     /// Total size of the entries' keys and values.
     bytes: usize,
@@ -56,7 +56,8 @@ impl Window {
         Some((index, entry))
     }
 
-    /// Returns the position of a log index in `entries`, or as `Err` where it would be inserted.
+    /// Returns the position of a log index in `entries`, or `Err` with the insertion point if it is
+    /// absent.
     fn place(&self, index: u64) -> Result<usize, usize> {
         if self.last() < Some(index) {
             return Err(self.len()); // the usual case: a new entry
@@ -71,8 +72,8 @@ impl Window {
         }
         let (Ok(first) | Err(first)) = self.place(index);
         let cut = self.entries.split_off(first);
-        // Rebuild the window to find each lane's newest entry. Truncation is rare, and the window
-        // is bounded.
+        // Rebuild the window to find each request slot's newest entry. Truncation is rare, and the
+        // window is bounded.
         for (index, entry) in std::mem::take(self).entries {
             self.push(index, entry);
         }
@@ -100,7 +101,7 @@ impl Window {
         self.entries.back().map(|(index, _)| *index)
     }
 
-    /// Tells whether the window has no entries.
+    /// Returns whether the window has no entries.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
@@ -120,7 +121,7 @@ impl Window {
         self.entries.iter().filter_map(|(index, entry)| Some((*index, entry.op.effects()?)))
     }
 
-    /// Tells whether an uncommitted entry may write the key.
+    /// Returns whether an uncommitted entry may write the key.
     pub fn is_dirty(&self, key: &Key) -> bool {
         let mut own = None;
         self.marks.iter().zip(&self.entries).any(|(it, (_, entry))| match entry.op.effects() {
@@ -129,18 +130,18 @@ impl Window {
         })
     }
 
-    /// Tells whether an uncommitted entry from this gateway may write the key.
+    /// Returns whether an uncommitted entry from this gateway may write the key.
     pub(super) fn is_written_by(&self, gateway: Id, key: &Key) -> bool {
         let mut own = self.entries.iter().filter(|(_, entry)| entry.id.gateway == gateway);
         own.any(|(_, entry)| entry.keys().any(|touched| touched == key))
     }
 
-    /// Tells whether an uncommitted entry may write a key in `(after, upto]`. `None` is no bound.
+    /// Returns whether an uncommitted entry may write a key in `(after, upto]`. `None` is no bound.
     pub fn is_dirty_within(&self, after: Option<&Key>, upto: Option<&Key>) -> bool {
         self.is_dirty_between(after.map_or(Unbounded, Excluded), upto.map_or(Unbounded, Included))
     }
 
-    /// Tells whether an uncommitted entry may write a key between two bounds.
+    /// Returns whether an uncommitted entry may write a key between two bounds.
     pub(super) fn is_dirty_between(&self, from: Bound<&Key>, to: Bound<&Key>) -> bool {
         self.entries.iter().any(|(_, entry)| match entry.op.effects() {
             Some(effects) => !effects.within(from, to).is_empty(),
@@ -148,7 +149,7 @@ impl Window {
         })
     }
 
-    /// Returns the newest uncommitted operation in the lane of `id`.
+    /// Returns the newest uncommitted operation that uses the same request slot as `id`.
     pub(super) fn newest(&self, id: &OpId) -> Option<OpId> {
         self.lanes.get(&(id.gateway, id.lane)).map(|(newest, _)| *newest)
     }
@@ -213,7 +214,7 @@ mod tests {
         assert!(window.is_dirty(&one[..].into()) && !window.is_dirty(&other[..].into()));
     }
 
-    /// Only a mutant replaces an entry in this way.
+    /// Only a mutant overwrites an entry without truncating the window first.
     #[test]
     fn an_entry_that_takes_the_place_of_another_makes_its_own_key_dirty() {
         let mut window = Window::default();

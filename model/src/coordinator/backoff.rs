@@ -1,8 +1,8 @@
 //! The backoff between a coordinator's ballots.
 //!
-//! A ballot takes two round trips and four syncs. Where that is longer than the wait, every ballot
-//! would be cut short by the next, and no view would ever be decided. So the wait grows with the
-//! round, which begins again in each epoch.
+//! A ballot takes two round trips and four disk syncs. If that exceeded the retry timeout, every
+//! ballot would be preempted by the next, and no view would ever be decided. So the timeout grows
+//! with the round number, which restarts in each epoch.
 
 use super::Timeouts;
 use std::ops::Range;
@@ -11,22 +11,22 @@ use std::time::Duration;
 /// Number of rounds before the backoff begins. Some rounds normally pass while a lease expires.
 const PROMPT_ROUNDS: u32 = 8;
 
-/// Number of further rounds per doubling of the wait.
+/// Number of ballot rounds between doublings of the retry timeout.
 const ROUNDS_A_DOUBLING: u32 = 4;
 
-/// Maximum number of doublings of the wait.
+/// Maximum number of times that the ballot retry timeout doubles.
 const DOUBLINGS: u32 = 4;
 
 impl Timeouts {
-    /// Returns the [`drive`](Self::drive) timeout for a ballot of this round. Only the end of the
-    /// range grows, which also moves rival proposers apart.
+    /// Returns the retry timeout ([`drive`](Self::drive)) for a ballot of this round. Only the
+    /// upper bound of the range grows, which also spreads out competing proposers.
     pub(super) fn drive_in(&self, round: u32) -> Range<Duration> {
         let doublings = round.saturating_sub(PROMPT_ROUNDS).div_ceil(ROUNDS_A_DOUBLING);
         self.drive.start..self.drive.end * (1 << doublings.min(DOUBLINGS))
     }
 
-    /// Returns how long to withhold grants for a proposed view: enough for a grant to expire, and
-    /// for its voters to propose it again.
+    /// Returns how long to withhold lease grants from the members that a proposed view removes:
+    /// long enough for a grant to expire, and for the view to be proposed again.
     pub(super) fn withholding(&self, round: u32) -> Range<Duration> {
         let again = self.drive_in(round).end;
         let after = self.grant + again;

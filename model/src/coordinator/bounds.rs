@@ -4,8 +4,8 @@ use super::{Msg, MsgOf, View};
 use crate::coordinator::msg::{Accept, Install, Prepare, Promise};
 use stateright::actor::Id;
 
-/// Tells whether to accept a message. Consensus messages must come from a coordinator, and their
-/// epochs must be too small to overflow.
+/// Returns whether to accept a message. Consensus messages must come from a coordinator, and their
+/// epochs must be small enough not to overflow.
 pub(super) fn is_believable<V: View>(decided: &V, src: Id, msg: &MsgOf<V>) -> bool {
     let is_one_of_them = || decided.coordinators().contains(&src);
     let is_epoch = |view: &V| view.epoch() < u64::MAX / 2;

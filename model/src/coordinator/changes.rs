@@ -13,14 +13,14 @@ pub const RECOVERY_GAP: u64 = 1000;
 
 /// Returns the view that an operator imposes when a majority of the coordinators is gone for good:
 /// the same members with these coordinators. No consensus decides it. It is safe only if `newest`
-/// is the newest view that was decided, and if the lost coordinators stay off.
+/// is the newest view that was decided, and if the lost coordinators never restart.
 pub fn recovered<V: View>(newest: &V, coordinators: &BTreeSet<Id>) -> Option<V> {
     coordinators.first()?;
     newest.with_coordinators(newest.epoch() + RECOVERY_GAP, coordinators.iter().copied().collect())
 }
 
-/// Returns the next view with the `wanted` coordinators. Gives `None` unless `view` is settled and
-/// exactly one coordinator is added, removed or replaced.
+/// Returns the next view with the `wanted` coordinators. Returns `None` unless `view` allows a
+/// change now (`is_settled`) and exactly one coordinator is added, removed or replaced.
 pub fn changed<V: View>(view: &V, wanted: &BTreeSet<Id>) -> Option<V> {
     let old = view.coordinators();
     let (kept, removed): (Vec<Id>, Vec<Id>) = old.iter().partition(|id| wanted.contains(id));
@@ -45,13 +45,13 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self
     }
 
-    /// Tells whether the newest view omits this coordinator, which then only follows views.
+    /// Returns whether the newest view omits this coordinator, which then only follows views.
     pub(super) fn is_standby(&self, id: Id, state: &StateOf<V, S>) -> bool {
         !state.decided.coordinators().contains(&id) && self.keeps(Rule::StandbyAbstains)
     }
 
-    /// Tells whether a message carries a decided view. All coordinators that the receiver knows may
-    /// have been replaced since, so the sender need not be one of them.
+    /// Returns whether a message carries a decided view. All coordinators that the receiver knows
+    /// may have been replaced since, so the sender need not be one of them.
     pub(super) fn carries_decided_view(&self, src: Id, msg: &MsgOf<V>) -> bool {
         let view = match msg {
             Msg::Install(Install { view }) => Some(view),
@@ -63,7 +63,7 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self.is_reconfigurable && view.is_some_and(|view| view.epoch() < u64::MAX / 2)
     }
 
-    /// Tells whether a report is relevant to the view after `view`. A request for other
+    /// Returns whether a report is relevant to the view after `view`. A request to change the
     /// coordinators is kept until its epoch has passed.
     pub(super) fn heeds(&self, view: &V, src: Id, report: &V::Report) -> bool {
         match V::requested(report) {
@@ -84,13 +84,13 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         })
     }
 
-    /// Tells whether `next` may follow `view`, as a change of either members or coordinators.
+    /// Returns whether `next` may follow `view`, as a change of either members or coordinators.
     pub(super) fn permits(&self, view: &V, next: &V) -> bool {
         let is_change = || changed(view, &next.coordinators().iter().copied().collect());
         view.permits(next) || self.is_reconfigurable && is_change().as_ref() == Some(next)
     }
 
-    /// Tells whether a grant for a heartbeat of `epoch` could count towards a majority of an
+    /// Returns whether a grant for a heartbeat of `epoch` could count towards a majority of an
     /// outdated set of coordinators.
     pub(super) fn may_be_replaced(&self, state: &StateOf<V, S>, epoch: u64) -> bool {
         let is_older = epoch < state.decided.epoch() && self.keeps(Rule::GrantsInEpoch);
@@ -100,8 +100,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self.is_reconfigurable && (is_older || has_voted)
     }
 
-    /// Assumes that all members hold fresh leases, if other coordinators may have granted some
-    /// before `view`.
+    /// Assumes, when installing `view`, that all members hold fresh leases, if a different set of
+    /// coordinators may have granted leases in an earlier epoch.
     pub(super) fn inherit(&self, id: Id, state: &mut StateOf<V, S>, view: &V, out: &mut Out<Self>) {
         if !self.is_reconfigurable {
             return;
@@ -115,7 +115,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
                 out.set_timer(Timer::Expire(*member), self.grant());
             }
         }
-        // A standby has had no heartbeats, so its suspicion timers start now.
+        // This coordinator was not in the previous view and has received no heartbeats, so its
+        // suspicion timers start now.
         if self.is_standby(id, state) {
             state.suspects.clear();
             for member in view.watched() {

@@ -97,7 +97,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self.note_promise(id, state.to_mut(), src, accepted, out);
     }
 
-    /// Votes for a view (phase 2), but not while a grant to a member that it removes may be live.
+    /// Votes for a view (phase 2), but not while a member that the view removes may still hold a
+    /// lease grant from this coordinator.
     pub(super) fn on_accept(
         &self,
         state: &mut Cow<'_, StateOf<V, S>>,
@@ -162,8 +163,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self.note_vote(id, state.to_mut(), src, out);
     }
 
-    /// Begins a ballot if the view should change. While another is in progress, sets a timer
-    /// instead.
+    /// Begins a ballot if the view should change. While another ballot is in progress, sets a retry
+    /// timer instead.
     pub(super) fn propose(&self, id: Id, state: &mut StateOf<V, S>, out: &mut Out<Self>) {
         if self.desired_view(state).is_none() || self.is_standby(id, state) {
             return;
@@ -175,7 +176,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
     }
 
-    /// Begins a ballot above all that this coordinator has promised, and promises it itself.
+    /// Begins a ballot higher than any that this coordinator has promised, and records its own
+    /// promise for it.
     pub(super) fn begin_ballot(&self, id: Id, state: &mut StateOf<V, S>, out: &mut Out<Self>) {
         let round = state.promised.map_or(0, |promised| promised.round);
         let Some(round) = round.checked_add(1) else { return }; // no ballot is used twice
@@ -193,8 +195,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self.note_promise(id, state, id, accepted, out);
     }
 
-    /// Records a promise. With a majority, proposes the view of their newest vote, which may
-    /// already be decided, or else this coordinator's own choice.
+    /// Records a promise. With a majority, proposes the view of the highest-ballot vote among the
+    /// promises, which may already be decided, or else this coordinator's own choice.
     fn note_promise(
         &self,
         id: Id,
@@ -230,8 +232,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self.vote_for_own(id, state, out);
     }
 
-    /// Casts the proposer's own vote, under the same conditions as any other. It is retried
-    /// whenever a grant expires.
+    /// Casts the proposer's own vote, under the same conditions as any acceptor's vote. It is
+    /// retried whenever a lease grant expires.
     pub(super) fn vote_for_own(&self, id: Id, state: &mut StateOf<V, S>, out: &mut Out<Self>) {
         let Some(Proposal { ballot, view: Some(view), votes, .. }) = &state.proposal else {
             return;

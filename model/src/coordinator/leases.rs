@@ -70,14 +70,15 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
 }
 
 impl<V: View, S: Store<Key, Row<V>>> StateOf<V, S> {
-    /// Tells whether this coordinator's grants to all members that `view` removes have expired.
+    /// Returns whether this coordinator's grants to all members that `view` removes have expired.
     pub(super) fn may_leave_out(&self, view: &V) -> bool {
         let mut left_out = self.decided.leased().iter().filter(|id| !view.leased().contains(id));
         left_out.all(|member| self.leases.get(member) != Some(&true))
     }
 
-    /// Tells whether a view that this coordinator has voted for, or was asked to vote for, removes
-    /// the member. Only a mutant passes `false`, which ignores the vote.
+    /// Returns whether a view that this coordinator has voted for, or was asked to vote for,
+    /// removes the member. `has_voted_alone` is `false` only in a mutant, which then disregards the
+    /// vote already cast.
     pub(super) fn is_against(&self, member: Id, has_voted_alone: bool) -> bool {
         let without = |view: &V| !view.leased().contains(&member);
         self.withheld.iter().any(without)
@@ -113,7 +114,8 @@ mod tests {
         assert!(known(&this).accepted.is_some());
     }
 
-    /// No timer would end that grant, so the member could never be left out again.
+    /// Removal cancels the grant's expiry timer. If the grant were kept, it would never expire, and
+    /// the member could not be removed again after rejoining.
     #[test]
     fn a_grant_is_forgotten_when_its_member_is_left_out() {
         let mut this = coordinator(0, &ALL);

@@ -5,10 +5,10 @@ use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
 use std::fmt::{self, Debug, Formatter};
 
-/// The number of an attempt to decide an epoch.
+/// A Paxos ballot number, which identifies one attempt to decide an epoch's view.
 #[derive(Clone, Copy, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Ballot {
-    /// Grows with every attempt.
+    /// The round number, which increases with every attempt to decide the epoch's view.
     pub round: u32,
     /// The proposer, which makes the ballots of one round distinct.
     pub proposer: Id,
@@ -19,7 +19,7 @@ pub struct Ballot {
 pub enum Msg<V, R> {
     /// A member shows that it is alive, and asks for a lease.
     Heartbeat(Heartbeat),
-    /// A coordinator grants its part of a lease.
+    /// A coordinator grants a lease request. A lease needs grants from a majority.
     Lease(Lease),
     /// An actor asks whether there is a newer view.
     Ask(Ask),
@@ -43,9 +43,9 @@ pub enum Msg<V, R> {
 /// [`heartbeat`](super::Timeouts::heartbeat) interval.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Heartbeat {
-    /// Number of the member's current start.
+    /// The member's boot counter, which increases with every restart.
     pub boot: u32,
-    /// Sequence number of the heartbeat within that start.
+    /// Sequence number of the heartbeat since the member's last restart.
     pub n: u64,
     /// The epoch that the member has installed.
     pub epoch: u64,
@@ -55,7 +55,7 @@ pub struct Heartbeat {
 /// from the sending of the heartbeat.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Lease {
-    /// The member's start number, copied from the heartbeat.
+    /// The member's boot counter, copied from the heartbeat.
     pub boot: u32,
     /// Sequence number of the granted heartbeat.
     pub n: u64,
@@ -115,13 +115,14 @@ pub struct Accepted {
     pub ballot: Ballot,
 }
 
-/// A coordinator's repeated notice that it does not hear a removed member, and so would remove it
-/// again. A coordinator that does hear the member relays the notice once.
+/// A coordinator's periodic notice that it receives nothing from a removed member, and so would
+/// remove the member again if it rejoined. A coordinator that does hear from the member relays the
+/// notice once.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Unheard {
     /// The removed member.
     pub member: Id,
-    /// The coordinator that does not hear the member.
+    /// The coordinator that receives nothing from the member.
     pub by: Id,
     /// The replica on the same node as `by`, if there is one.
     pub beside: Option<Id>,

@@ -1,5 +1,5 @@
-//! The wrong code that [mutants](crate::mechanism) of a coordinator run.
-//! The intact protocol runs none of it.
+//! Deliberate bugs for [mutants](crate::mechanism) of a coordinator. The correct protocol runs none
+//! of this code.
 
 use super::msg::{Accepted, Promise};
 use super::{Ballot, Coordinator, Key, Msg, Row, View};
@@ -7,7 +7,8 @@ use crate::mechanism::Mechanisms;
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 
-/// Promises in an epoch that is decided, as if it had never voted there.
+/// Injects a bug: the acceptor sends a promise for an already decided epoch, as if it had never
+/// voted in that epoch.
 pub(super) fn promise_again<V: View, S: Store<Key, Row<V>>, M: Mechanisms>(
     proposer: Id,
     epoch: u64,
@@ -17,7 +18,7 @@ pub(super) fn promise_again<V: View, S: Store<Key, Row<V>>, M: Mechanisms>(
     out.send(proposer, Msg::Promise(Promise { epoch, ballot, accepted: None }));
 }
 
-/// Votes in an epoch that is decided.
+/// Injects a bug: the acceptor votes in an already decided epoch.
 pub(super) fn vote_again<V: View, S: Store<Key, Row<V>>, M: Mechanisms>(
     proposer: Id,
     epoch: u64,

@@ -8,8 +8,8 @@ use crate::store::Store;
 use stateright::actor::Id;
 
 impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
-    /// Tells whether a message can never affect this coordinator. Its epoch and its promise only
-    /// grow.
+    /// Returns whether a message can never affect this coordinator. This assumes that its epoch and
+    /// its promised ballot never decrease.
     pub(crate) fn is_obsolete(&self, state: &StateOf<V, S>, msg: &MsgOf<V>) -> bool {
         let next = state.decided.epoch() + 1;
         let lasting = self.keeps(Mechanism::PromiseSaved);

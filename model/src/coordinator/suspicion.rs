@@ -13,19 +13,20 @@ use std::time::Duration;
 /// Number of timely heartbeats per member after which a lengthened suspicion timeout is halved.
 pub(super) const STABLE_HEARTBEATS: usize = 100;
 
-/// A member with at most this many heartbeats has only just restarted, so its removal was no false
-/// suspicion.
+/// A member that has sent at most this many heartbeats since booting counts as just restarted, so
+/// its removal is not treated as a false suspicion.
 const STARTUP_HEARTBEATS: u64 = 20;
 
-/// The lengthening of the suspicion timeout after false suspicions. It is not saved, and is unused
-/// if [`Timeouts::doublings`] is 0, as in models, whose timers have no duration.
+/// The backoff state that lengthens the suspicion timeout after false suspicions. It is not saved,
+/// and is unused if [`Timeouts::doublings`] is 0, as in models, whose timers have no duration.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct SuspicionBackoff {
     /// Number of times that the suspicion timeout is currently doubled.
     pub level: u32,
     /// Number of heartbeats since the last false suspicion or the last decrease of `level`.
     pub calm: u32,
-    /// Number of false suspicions since the start: a suspected or removed member had been alive.
+    /// Number of times since startup that a suspected or removed member turned out to have been
+    /// alive.
     pub wrong: u64,
     /// Each removed member, with the `boot` of its last heartbeat.
     pub left_out: BTreeMap<Id, u32>,
@@ -67,8 +68,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
     }
 
-    /// Starts the give-up timer when some keys lose their majority. When they regain it, cancels
-    /// the timer and withdraws this coordinator's consent.
+    /// Starts the force-removal timer when some keys lose a majority of their replicas. When they
+    /// regain it, cancels the timer and withdraws this coordinator's consent to the removal.
     pub(super) fn watch(&self, id: Id, state: &mut StateOf<V, S>, out: &mut Out<Self>) {
         let Some(after) = self.timeouts.give_up else { return };
         let is_unserved = state.decided.unserved(&state.reports).is_some();
@@ -86,8 +87,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
     }
 
-    /// Tells all coordinators, repeatedly, which nodes this one would force-remove, after keys have
-    /// lacked a majority for too long.
+    /// Tells all coordinators, repeatedly, which nodes this coordinator would force-remove, after
+    /// keys have lacked a majority of live replicas for too long.
     pub(super) fn give_up(&self, id: Id, state: &mut StateOf<V, S>, out: &mut Out<Self>) {
         let alone = !self.keeps(Mechanism::GiveUpByMajority);
         let lost = state.decided.unserved(&state.reports);
@@ -113,8 +114,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
     }
 
     /// Tells the other coordinators that a removed member is still silent, and sets a timer to
-    /// repeat that before they would readmit it. Sends nothing while fewer than `min-copies`
-    /// members are heard.
+    /// repeat the notice before they would readmit the member. Sends nothing while fewer than
+    /// `min-copies` members are responsive.
     pub(super) fn miss(&self, id: Id, state: &mut StateOf<V, S>, member: Id, out: &mut Out<Self>) {
         state.unheard.insert(member, (id, 0));
         let heard = state.decided.leased().iter().filter(|it| !state.suspects.contains(*it));
@@ -151,15 +152,16 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         state.said.insert(by, unheard.clone());
         let members = state.decided.members();
         let is_missed = state.unheard.get(&member).is_some_and(|(by, _)| *by == id);
-        // If both coordinators miss the same member, a cut link between the two must still be
-        // noticed.
+        // A relayed notice is no sign of life if this coordinator cannot hear `member` either.
+        // Otherwise it would mask a broken link between the two coordinators.
         let shows_life = src != by && !is_missed;
         if let Some(beside) = beside.filter(|it| shows_life && members.contains(it)) {
             let silence = self.timeouts.heartbeat.end * self.timeouts.pause;
             state.suspects.remove(&beside);
             out.set_timer(Timer::Suspect(beside), silence..silence);
         }
-        // Finds the replica on the node whose coordinator does not hear `other`.
+        // Looks up the coordinator that cannot hear from `other`, and returns the replica on that
+        // coordinator's node.
         let misses = |other: &Id| state.said.get(&state.unheard.get(other)?.0)?.beside;
         // Of two removed nodes that cannot hear each other, the one with the lower id may rejoin.
         let goes_first = beside.is_some_and(|it| member < it && misses(&it) == Some(member));
@@ -173,8 +175,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
     }
 
-    /// Notes that a removed node is heard again. Returns whether to ignore its report, because
-    /// another coordinator still does not hear it.
+    /// Notes that a removed node is reachable again. Returns whether to ignore its report, because
+    /// another coordinator still receives nothing from the node.
     fn has_to_wait(&self, id: Id, state: &mut StateOf<V, S>, src: Id, out: &mut Out<Self>) -> bool {
         let pause = self.timeouts.pause;
         if pause == 0
@@ -193,8 +195,9 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         false
     }
 
-    /// Returns a member's suspicion timeout at the backoff level `doubt`. A learner's doubles only
-    /// once, because it is long already, and other joiners wait for it.
+    /// Returns a member's suspicion timeout, doubled `doubt` times. A learner's timeout doubles at
+    /// most once, because it is already long, and other replicas cannot join until a dead learner
+    /// is dropped.
     pub(super) fn suspect(&self, view: &V, id: Id, member: Id, doubt: u32) -> Range<Duration> {
         let is_newcomer = !view.leased().contains(&member);
         let Timeouts { suspect, suspect_newcomer, .. } = &self.timeouts;
@@ -204,8 +207,9 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self.staggered(view, id, &(silence.start * factor..silence.end * factor))
     }
 
-    /// Returns the delay between a suspicion and the proposal. It is longer if most members are
-    /// suspected, since this coordinator or its machine was then probably stalled itself.
+    /// Returns the delay between suspecting a member and proposing its removal. It is longer if
+    /// most members are suspected, since this coordinator or its host was then probably stalled
+    /// itself.
     pub(super) fn gathering(&self, state: &StateOf<V, S>) -> Range<Duration> {
         let Timeouts { gather, suspect, .. } = &self.timeouts;
         let is_majority = state.suspects.len() * 2 > state.decided.watched().len();
@@ -233,9 +237,10 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         }
     }
 
-    /// Remembers the `boot` of each removed member: a later heartbeat with it proves the suspicion
-    /// false. Skips a member that has restarted and was heard before its removal, which is most
-    /// likely on its own node. That start was never silent.
+    /// Records the boot counter of each removed member: a later heartbeat with the same counter
+    /// proves that the suspicion was false. Skips a member that had already restarted and resumed
+    /// its heartbeats before the removal, since only its previous incarnation was silent. That is
+    /// most likely for the member on this coordinator's own node.
     pub(super) fn note_left_out(&self, state: &mut StateOf<V, S>, members: &[Id]) {
         if self.timeouts.doublings > 0 {
             let (doubt, heard, suspects) = (&mut state.doubt, &state.heard, &state.suspects);
@@ -253,21 +258,22 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self.next_view(copies, state)
     }
 
-    /// Tells whether this coordinator suspects all members, if `view` removes all of them. It is
-    /// true for any other view.
+    /// Returns `false` only if `view` removes all current members and this coordinator does not
+    /// suspect all of them.
     pub(super) fn suspects_all_abandoned(&self, state: &StateOf<V, S>, view: &V) -> bool {
         let is_gone = |member: &Id| state.suspects.contains(member);
         !state.decided.abandons(view) || state.decided.leased().iter().all(is_gone)
     }
 
-    /// Tells whether the proposer must cast the last vote for `view`, because others may refuse it:
-    /// they may have a higher `min-copies`, or still hear the members that it abandons.
+    /// Returns whether the proposer must cast the last vote for `view`, because others may refuse
+    /// it: they may have a higher `min-copies`, or still hear from the members that a re-bootstrap
+    /// would drop.
     pub(super) fn votes_last(&self, state: &StateOf<V, S>, view: &V) -> bool {
         let is_unusual = !state.decided.keeps(view, self.usual) || state.decided.abandons(view);
         is_unusual && self.keeps(Mechanism::UnusualVotedLast)
     }
 
-    /// Tells whether `view` satisfies this coordinator's `min-copies`.
+    /// Returns whether `view` satisfies this coordinator's `min-copies`.
     pub(super) fn keeps_copies(&self, state: &StateOf<V, S>, view: &V) -> bool {
         state.decided.keeps(view, self.copies)
             || !self.keeps(Mechanism::CopiesKept)
@@ -278,7 +284,8 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self.staggered(view, id, &self.timeouts.first_heartbeat)
     }
 
-    /// Lengthens a timeout by this coordinator's position, so that usually only the first proposes.
+    /// Lengthens a timeout in proportion to this coordinator's position in the view's list, so that
+    /// usually only the first coordinator proposes.
     fn staggered(&self, view: &V, id: Id, silence: &Range<Duration>) -> Range<Duration> {
         let index = view.coordinators().iter().position(|coordinator| *coordinator == id);
         let stagger = self.timeouts.stagger * index.unwrap_or(0) as u32;

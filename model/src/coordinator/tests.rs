@@ -38,7 +38,8 @@ fn started(
     Cow::Owned(solo(coordinator.clone(), this.into(), first).state.expect("it has a store"))
 }
 
-/// Starts one of the coordinators 0, 1 and 2, configured by default, with these members in epoch 1.
+/// Starts one of the coordinators 0, 1 and 2, with the default configuration and these members in
+/// epoch 1.
 pub(super) fn coordinator(id: usize, members: &[usize]) -> One {
     solo(Coordinator::new(Vec::new(), Timeouts::default()), id, view(1, members))
 }
@@ -90,7 +91,7 @@ pub(super) fn to_others<M: Clone>(msg: M) -> [(usize, M); 2] {
     [(1, msg.clone()), (2, msg)]
 }
 
-/// Tells whether the coordinator will propose after the usual random delay.
+/// Returns whether the coordinator will propose after the usual random delay.
 pub(super) fn drives(this: &One) -> bool {
     this.timer(&Timer::Drive) == Some(Timeouts::default().drive)
 }
@@ -101,9 +102,9 @@ pub(super) fn grants(this: &mut One, member: usize, n: u64) -> bool {
     sent.contains(&(member, Msg::Lease(Lease { boot: 1, n })))
 }
 
-/// Another coordinator has voted for a view without a member that is alive, so that nothing else
-/// can be decided: this one's grants to that member end, and it votes. Where no proposer insists,
-/// grants go on.
+/// Another coordinator has voted to remove a live member, so no other view can be decided. This
+/// coordinator must stop granting that member leases, and then vote too. If no proposer retries,
+/// the grants resume.
 #[test]
 fn a_vote_that_others_insist_on_ends_grants() {
     let (this, other, third) = (Id::from(0), Id::from(1), Id::from(2));
@@ -139,8 +140,8 @@ fn a_vote_that_others_insist_on_ends_grants() {
     assert!(state.accepted.is_some() && !is_granted(&mut state, 4));
 }
 
-/// Two coordinators do not hear each other's member, and this one hears both. Each proposes again
-/// and again, more often than a grant ends.
+/// Two coordinators each propose to remove the member on the other's node, while this coordinator
+/// hears from both members. The proposals alternate faster than a lease grant expires.
 #[test]
 fn proposers_that_disagree_do_not_keep_grants_alive() {
     let [this, other, third, stays] = [0, 1, 2, 3].map(Id::from);
@@ -164,7 +165,7 @@ fn proposers_that_disagree_do_not_keep_grants_alive() {
     assert_eq!([members[0], stays, members[1]].map(is_granted), [false, true, false]);
 }
 
-/// A learner that is dropped repeatedly waits longer each time, until it has once become a member.
+/// A learner waits longer to rejoin each time it is dropped. Becoming a member resets the delay.
 #[test]
 fn a_learner_that_keeps_failing_waits_longer_each_time() {
     let (this, member, newcomer) = (Id::from(0), Id::from(1), Id::from(2));
@@ -227,7 +228,7 @@ fn silence_goes_on_when_somebody_else_is_left_out() {
 }
 
 /// Each false suspicion doubles the timeout, up to eightfold, and timely heartbeats shorten it
-/// again. The suspicion of a member that has restarted was not false.
+/// again. A suspicion does not count as false if the member has restarted.
 #[test]
 fn false_suspicions_take_longer_each_time() {
     type Heard = Out<Coordinator<Chain, ChainStore>>;
@@ -280,8 +281,8 @@ fn false_suspicions_take_longer_each_time() {
     assert_eq!((state.doubt.level, state.doubt.wrong), (1, 5));
 }
 
-/// A coordinator that was late itself finds all members silent, and then hears one after the other.
-/// So it waits as long again before it proposes.
+/// A coordinator that was stalled itself suspects all members before it reads their queued
+/// heartbeats. So it waits for another suspicion timeout before proposing a removal.
 #[test]
 fn a_coordinator_that_suspects_most_members_waits_again() {
     type Told = Out<Coordinator<Chain, ChainStore>>;
@@ -327,8 +328,9 @@ fn a_live_member_prevents_a_rebootstrap() {
     assert!(is_voted_for(2, &[Timer::Suspect(member)]));
 }
 
-/// The proposer may be alone in suspecting the member, and could not withdraw its vote. The chain
-/// would then be re-bootstrapped at the member's next pause, long after the operator was refused.
+/// The proposer may be alone in suspecting the only member. If it voted first, it could not
+/// withdraw that vote, and the chain would be re-bootstrapped at the member's next pause, long
+/// after the operator's request had failed.
 #[test]
 fn a_proposer_votes_last_for_a_rebootstrap() {
     let (this, other, third) = (Id::from(0), Id::from(1), Id::from(2));
@@ -355,8 +357,8 @@ fn a_proposer_votes_last_for_a_rebootstrap() {
     assert_eq!((&state.proposal, &state.accepted), (&None, &None));
 }
 
-/// The coordinator has missed a member's removal and return. It would forget any grant on its way
-/// to the newest view.
+/// The coordinator has missed a member's removal and return. It would forget any lease grant to
+/// that member while catching up to the newest view.
 #[test]
 fn a_coordinator_that_is_behind_grants_nothing() {
     let (this, other, third) = (Id::from(0), Id::from(1), Id::from(2));
@@ -378,7 +380,7 @@ fn a_coordinator_that_is_behind_grants_nothing() {
 struct Council {
     coordinator: Coordinator<Chain, ChainStore>,
     states: Vec<Cow<'static, StateOf<Chain, ChainStore>>>,
-    /// Two coordinators that do not hear each other.
+    /// The two coordinators between which all messages are dropped.
     cut: [Id; 2],
 }
 
@@ -423,8 +425,8 @@ fn sent(src: Id, out: &Out<Coordinator<Chain, ChainStore>>) -> Vec<(Id, Id, MsgO
     sent.collect()
 }
 
-/// Cuts the link between the first and the last of three nodes, so that the last coordinator has
-/// the first node's member removed.
+/// Cuts the link between the first and the last of three nodes, so that the last coordinator gets
+/// the first node's replica removed from the chain.
 fn without_a_member_that_two_hear() -> Council {
     let [first, middle, last, stays, member] = [0, 1, 2, 3, 4].map(Id::from);
     let coordinator = Coordinator::new(Vec::new(), Timeouts::default());
@@ -451,8 +453,8 @@ fn without_a_member_that_two_hear() -> Council {
     council
 }
 
-/// Otherwise the member would be removed again and again while the link is cut. The notice that it
-/// is silent is relayed to the coordinator on the far side of the cut.
+/// A member that rejoined while a link is still down would be removed again and again. The notice
+/// that it is silent is relayed to the coordinator on the far side of the broken link.
 #[test]
 fn a_member_that_was_left_out_waits_until_every_coordinator_hears_it() {
     let [first, middle, last, stays, member] = [0, 1, 2, 3, 4].map(Id::from);
@@ -472,7 +474,8 @@ fn a_member_that_was_left_out_waits_until_every_coordinator_hears_it() {
     assert!(council.states[usize::from(last)].unheard.is_empty());
 }
 
-/// No notices arrive from a coordinator that has died or is cut off.
+/// A dead or partitioned coordinator sends no more `Unheard` notices, so the removed member may
+/// rejoin.
 #[test]
 fn a_coordinator_that_is_gone_keeps_no_node_out() {
     let [first, middle, stays, member] = [0, 1, 3, 4].map(Id::from);
@@ -485,8 +488,8 @@ fn a_coordinator_that_is_gone_keeps_no_node_out() {
     assert_eq!(council.view(middle), (&[stays][..], Some(member)));
 }
 
-/// Both nodes were removed, and each one's coordinator reports the other as silent. If both waited,
-/// they would do so for as long as the link between them is cut.
+/// Both nodes were removed, and each one's coordinator reports the other as silent. Without a
+/// tie-break, neither could rejoin for as long as the link between them is cut.
 #[test]
 fn of_two_nodes_that_do_not_hear_each_other_one_is_let_in() {
     let [first, this, last, stays, node, other] = [0, 1, 2, 3, 4, 5].map(Id::from);
@@ -504,7 +507,8 @@ fn of_two_nodes_that_do_not_hear_each_other_one_is_let_in() {
     assert_eq!(state.reports.keys().collect::<Vec<_>>(), [&node]);
 }
 
-/// A coordinator that hears fewer members than `min-copies` does not keep any node out.
+/// A coordinator that hears from fewer members than `min-copies` does not block any node from
+/// rejoining.
 #[test]
 fn a_node_that_is_needed_is_let_in() {
     let (this, other) = (Id::from(0), Id::from(1));
@@ -524,8 +528,9 @@ fn a_node_that_is_needed_is_let_in() {
     assert!(!says_so(members[2]), "one member is heard, and two are to be");
 }
 
-/// A relayed notice shows that its author's node is alive, so the member there is no suspect. It
-/// counts once, and not after a newer view. Notices from a suspect's node delay no rejoin.
+/// A relayed `Unheard` notice shows that its author's node is alive, which clears the suspicion of
+/// that node's replica. Duplicate notices and those of an older epoch are ignored. Notices from a
+/// suspected node do not delay a rejoin.
 #[test]
 fn a_relayed_notice_shows_that_its_node_is_alive() {
     let [this, between, speaker, stays, member, node] = [0, 1, 2, 3, 4, 5].map(Id::from);

@@ -6,8 +6,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 /// The bound on clock drift: any machine's clock runs at least 5/6 as fast as any other's. So a
-/// lease ends before its grant, which is armed later, if `lease * 6 <= grant * 5`. This is the one
-/// assumption about clocks.
+/// lease ends before the coordinator's timer for it, which starts later, if
+/// `lease * 6 <= grant * 5`. This is the one assumption about clocks.
 pub const RATES: (u32, u32) = (5, 6);
 
 /// The timers of a coordinator.
@@ -19,7 +19,8 @@ pub enum Timer {
     Expire(Id),
     /// Fires while a view change is undecided, to begin a new ballot.
     Drive,
-    /// Fires when keys have lacked a majority for too long, to propose force-removing their nodes.
+    /// Fires when keys have lacked a majority of live replicas for too long, to propose
+    /// force-removing the failed nodes.
     GiveUp,
 }
 
@@ -29,31 +30,33 @@ pub struct Timeouts {
     /// Interval between a member's heartbeats.
     pub heartbeat: Range<Duration>,
     /// How long a lease lasts, from when its heartbeat was sent. It must be less than `grant` by
-    /// more than the rates of two clocks may differ: see [`RATES`].
+    /// enough to cover clock drift: see [`RATES`].
     pub lease: Duration,
     /// How long a coordinator waits for a lease that it granted to end ([`Timer::Expire`]).
     pub grant: Duration,
     /// Time without a heartbeat after which a member is suspected ([`Timer::Suspect`]).
     pub suspect: Range<Duration>,
-    /// Suspicion timeout for a member that the coordinator has not heard since its own start. Nodes
-    /// do not all start at once, and a removed member has to join again.
+    /// Suspicion timeout for a member whose first heartbeat has not arrived yet. It is long because
+    /// nodes do not all start at once, and a member that is removed too early has to rejoin.
     pub first_heartbeat: Range<Duration>,
-    /// Extra delay of each further coordinator's suspicions, so that usually only one proposes.
+    /// Added to the suspicion timeout once per position in the list of coordinators, so that
+    /// usually only the first coordinator proposes.
     pub stagger: Duration,
     /// Suspicion timeout for a learner. It can be long, because nothing waits for a learner, and
-    /// dropping one wastes its copy.
+    /// dropping one wastes its state transfer.
     pub suspect_newcomer: Range<Duration>,
-    /// How long a coordinator waits after a suspicion before it proposes. So members that fail
-    /// together are left out together; and a coordinator that was late itself hears them meanwhile.
+    /// Delay between suspecting a member and proposing its removal. It lets members that fail
+    /// together be removed in one view, and lets a stalled coordinator read its queued heartbeats
+    /// first.
     pub gather: Duration,
-    /// Initial delay of [`Timer::Drive`].
+    /// Initial delay before a coordinator starts or retries a ballot ([`Timer::Drive`]).
     pub drive: Range<Duration>,
     /// Maximum number of doublings of the suspicion timeout. Each false suspicion adds one, and
     /// each stable period removes one.
     pub doublings: u32,
     /// Number of join requests to ignore from a learner that was dropped. It doubles with each
-    /// failure, up to 64-fold. As many are ignored from a node that another coordinator does not
-    /// hear. Requests come as often as heartbeats. 0 turns off both delays.
+    /// failure, up to 64-fold. The same base number is ignored from a node that another coordinator
+    /// cannot hear from. Requests arrive as often as heartbeats. 0 turns off both delays.
     pub pause: u32,
     /// Delay of [`Timer::GiveUp`]; with `None`, lost nodes are never force-removed automatically.
     pub give_up: Option<Duration>,

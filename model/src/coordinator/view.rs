@@ -26,22 +26,23 @@ pub trait View: Clone + Debug + Eq + Hash + Ord {
         self.members()
     }
 
-    /// Returns the learners. One that is dropped has to wait before it may try to join again.
+    /// Returns the learners. A learner that is dropped has to wait before it may try to join again.
     fn on_probation(&self) -> Vec<Id> {
         let mut members = self.members();
         members.retain(|member| !self.leased().contains(member));
         members
     }
 
-    /// Returns the members that may hold leases. The next view *leaves out* a member if its own
-    /// list lacks that member.
+    /// Returns the members that may hold leases. A view change *leaves out* (removes) a member if
+    /// it drops the member from this list.
     fn leased(&self) -> &[Id];
 
-    /// Tells whether `next`, with the same coordinators, may follow this view.
+    /// Returns whether `next`, with the same coordinators, may follow this view.
     fn permits(&self, next: &Self) -> bool;
 
-    /// Chooses the next view, or `None` for no change. The result must be permitted, and depend
-    /// only on the arguments. The reports are those that this view [`heeds`](Self::heeds).
+    /// Chooses the next view, or `None` for no change. The result must satisfy `permits`, and
+    /// depend only on the arguments. The reports are those that [`heeds`](Self::heeds) accepts as
+    /// relevant.
     fn next(&self, suspects: &BTreeSet<Id>, reports: &BTreeMap<Id, Self::Report>) -> Option<Self>;
 
     /// Chooses the next view like [`next`](Self::next), but [keeps](Self::keeps) enough copies.
@@ -54,46 +55,49 @@ pub trait View: Clone + Debug + Eq + Hash + Ord {
         self.next(suspects, reports)
     }
 
-    /// Tells whether `next` removes no member, or leaves at least the given number, or as many as
-    /// an operator has allowed.
+    /// Returns whether `next` keeps enough members: it removes none, or leaves at least `_copies`,
+    /// or at least the lower minimum that an operator has allowed.
     fn keeps(&self, _next: &Self, _copies: usize) -> bool {
         true
     }
 
-    /// Tells whether `next` removes all members on an operator's order. A coordinator votes for
+    /// Returns whether `next` removes all members on an operator's order. A coordinator votes for
     /// that only if it suspects all of them.
     fn abandons(&self, _next: &Self) -> bool {
         false
     }
 
-    /// Tells whether every coordinator should act on a report at once. Such a report is dropped if
-    /// it changes nothing now, and at the next heartbeat of any member.
+    /// Returns whether every coordinator should act on a report at once. Such a report is dropped
+    /// immediately if it calls for no view change, and otherwise when any member's next heartbeat
+    /// arrives.
     fn is_urgent(_report: &Self::Report) -> bool {
         false
     }
 
-    /// Tells whether a report is relevant to the next view. Other reports are dropped.
+    /// Returns whether a report is relevant to the next view. Other reports are dropped.
     fn heeds(&self, src: Id, report: &Self::Report) -> bool;
 
-    /// Returns the nodes that are reported as gone, if some keys have no majority without them.
+    /// Returns the nodes that are reported as failed, if some keys have no majority of replicas
+    /// without them.
     fn unserved(&self, _: &BTreeMap<Id, Self::Report>) -> Option<BTreeSet<Id>> {
         None
     }
 
-    /// Returns a coordinator's consent to force-remove these nodes, or `None` if the protocol has
-    /// no such report. Only a mutant sets `_alone`, which makes that one report sufficient.
+    /// Returns the report by which a coordinator consents to force-remove these nodes, or `None` if
+    /// the protocol has no such report. Only a mutant sets `_alone`, which makes that one report
+    /// sufficient.
     fn would_give_up(&self, _lost: BTreeSet<Id>, _alone: bool) -> Option<Self::Report> {
         None
     }
 
-    /// Returns this view with another epoch and other coordinators, or `None` if they cannot
-    /// change.
+    /// Returns a copy of this view with the given epoch and coordinators, or `None` if the protocol
+    /// does not support changing coordinators.
     fn with_coordinators(&self, _epoch: u64, _coordinators: Vec<Id>) -> Option<Self> {
         None
     }
 
-    /// Tells whether a new epoch with the same members would undo no work, so that the coordinators
-    /// may change.
+    /// Returns whether the coordinators may be changed now, that is, whether a new epoch would not
+    /// discard work in progress, such as a ring's key migration.
     fn is_settled(&self) -> bool {
         true
     }

@@ -1,20 +1,21 @@
-//! Values with a deadline or a name, as the registers of a ring hold them.
+//! Values annotated with an expiry time or a full key name, as stored in a ring's registers.
 //!
-//! A register's content is a closed struct, and a stored value is arbitrary bytes. So the deadline
-//! travels inside the [`Value`], and only the serialized form of an optional value has a new case.
+//! The public struct for a register's content cannot gain fields, and a stored value is arbitrary
+//! bytes. So the annotations are carried inside the [`Value`], and only the serialized form of an
+//! optional value has extra variants.
 
 use super::Value;
 use super::batch::{Annotated, Payload};
 
 impl Value {
     /// Attaches an expiry time in milliseconds since 1970, and the full name of a key that is too
-    /// long for a register. Only a machine interprets them.
+    /// long for a register. Only the state machine interprets them.
     pub fn annotated(self, deadline: Option<i64>, name: Option<Value>) -> Self {
         self.annotated_at(None, deadline, name)
     }
 
-    /// Annotates these bytes as [`annotated`](Self::annotated) does, and with the time of their
-    /// write. Nodes understand a time from feature level 2 on.
+    /// Annotates the value like [`annotated`](Self::annotated), and also attaches its write
+    /// timestamp. Timestamps require cluster feature level 2 or higher.
     #[doc(hidden)]
     pub fn annotated_at(
         self,
@@ -29,7 +30,7 @@ impl Value {
         Value::holding(Payload::Annotated(Annotated { bytes, deadline, name, time }))
     }
 
-    /// Returns the time that [`annotated_at`](Self::annotated_at) was given.
+    /// Returns the write timestamp that [`annotated_at`](Self::annotated_at) has attached.
     #[doc(hidden)]
     pub fn time(&self) -> Option<i64> {
         self.annotation()?.time
@@ -56,8 +57,8 @@ impl Value {
     }
 }
 
-/// Serialization of a register's optional value. The first two cases have the bytes of an `Option`,
-/// and a format such as JSON has only those.
+/// Serialization of a register's optional value. Absent and unannotated values are encoded exactly
+/// like an `Option`. Human-readable formats such as JSON support only those two cases.
 pub(crate) mod held {
     use super::{Annotated, Payload, Value};
     use serde::{Deserialize, Deserializer, Serialize, Serializer};

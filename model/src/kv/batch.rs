@@ -1,9 +1,9 @@
 //! Batches, and what executing them yields: see [`machine`](crate::machine).
 //!
-//! [`Op`] and [`Outcome`] are closed enums, which programs match on. So these travel as a [`Value`]
-//! that holds no bytes, in an [`Op::Put`] with the empty key or in an [`Outcome::Value`]. Only this
-//! module and `wire` know that. All other code asks [`Op::batch`], [`Op::effects`] and
-//! [`Outcome::replies`].
+//! [`Op`] and [`Outcome`] are exhaustive public enums, so they cannot gain variants. Batches,
+//! effects and replies are therefore wrapped in a [`Value`] that holds no bytes, in an [`Op::Put`]
+//! with the empty key or in an [`Outcome::Value`]. Only this module and `wire` know that. All other
+//! code uses [`Op::batch`], [`Op::effects`] and [`Outcome::replies`].
 
 use super::{Content, Key, MAX_KEY_BYTES, Op, Outcome, Value};
 use crate::encoding::prints_decoded;
@@ -13,13 +13,13 @@ use std::ops::Bound::{self, Unbounded};
 use std::ops::RangeBounds;
 use std::sync::Arc;
 
-/// The most bytes of a batch, and of its effects.
+/// Maximum size of a batch in bytes. The same limit applies to its effects.
 pub const MAX_BATCH_BYTES: usize = 8 << 20;
 
-/// The most rows that one batch writes.
+/// Maximum number of rows that one batch may write.
 pub const MAX_WRITES: usize = 100_000;
 
-/// The longest row that a machine writes, in bytes.
+/// Maximum size in bytes of a row that the state machine writes.
 pub const MAX_ROW_BYTES: usize = 2 << 20;
 
 /// Commands of several clients, as one request.
@@ -28,9 +28,10 @@ pub const MAX_ROW_BYTES: usize = 2 << 20;
 pub struct Batch {
     /// Whether the batch only reads, so that any member may answer it.
     pub is_read: bool,
-    /// The commands of each client, in a form that only the machine knows.
+    /// One group of commands (a *run*) per client, in an encoding that only the state machine
+    /// interprets.
     pub runs: Vec<Value>,
-    /// Data that several runs may refer to, such as the text of a script.
+    /// Data that several clients' commands may refer to, such as the text of a script.
     pub shared: Vec<Value>,
 }
 
@@ -38,14 +39,15 @@ pub struct Batch {
 #[derive(Clone, Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
 #[non_exhaustive]
 pub struct Effects {
-    /// The new value of each row, or none to delete it, in ascending order of keys.
+    /// The new value of each row, or `None` to delete it, in ascending order of keys.
     #[serde(with = "super::wire::writes")]
     pub writes: Vec<(Key, Option<Value>)>,
-    /// How many clients' keys there are afterwards.
+    /// Total number of client keys after the batch is applied.
     pub keys: u64,
-    /// The reply to each run.
+    /// One reply for each client's group of commands, in the order of `Batch::runs`.
     pub replies: Vec<Value>,
-    /// The messages that every member passes to its listener when the entry commits.
+    /// Notifications, such as Pub/Sub messages, that every replica passes to its own node when the
+    /// batch commits.
     pub messages: Vec<Value>,
 }
 
@@ -58,11 +60,11 @@ pub(super) enum Payload {
     Effects(Effects),
     /// The keys that a committed and retained entry wrote.
     Wrote(#[serde(with = "super::wire::keys")] Vec<Key>),
-    /// The reply to each run.
+    /// One reply for each client's group of commands in a batch.
     Replies(Vec<Option<Value>>),
-    /// A ring's value with its deadline, name or time.
+    /// A ring's value with its expiry time, full key name or write timestamp.
     Annotated(Annotated),
-    /// In a gateway of a ring: a batch, and the outcome of each of its proposals.
+    /// A batch and the outcome of each attempt to propose it. Used only inside a ring's gateway.
     #[serde(skip)]
     Proposed(Op, Vec<Outcome>),
 }
@@ -73,7 +75,8 @@ pub(super) struct Annotated {
     pub bytes: Value,
     pub deadline: Option<i64>,
     pub name: Option<Value>,
-    /// Serialized beside the other fields, which keep their released bytes.
+    /// The write timestamp. It is serialized separately, so that this struct's encoding stays
+    /// compatible with earlier releases.
     #[serde(skip)]
     pub time: Option<i64>,
 }
@@ -89,7 +92,7 @@ impl Batch {
         Batch { is_read: true, runs, shared: Vec::new() }
     }
 
-    /// Returns the key of a request that carries a batch to a chain.
+    /// Returns the placeholder key (the empty key) for a request that carries a batch to a chain.
     #[doc(hidden)]
     pub fn chain_key() -> Key {
         "".into()
@@ -106,7 +109,7 @@ impl Batch {
 }
 
 impl Effects {
-    /// Creates effects without messages.
+    /// Creates effects with an empty `messages` list.
     pub fn new(writes: Vec<(Key, Option<Value>)>, keys: u64, replies: Vec<Value>) -> Self {
         Effects { writes, keys, replies, messages: Vec::new() }
     }
@@ -129,8 +132,8 @@ impl Effects {
         Outcome::of_runs(self.replies.iter().cloned().map(Some).collect())
     }
 
-    /// Returns whether the writes are sorted, and all is within the limits of the log and the
-    /// store.
+    /// Returns whether the writes are sorted, and the effects are within the size limits of the log
+    /// and the store.
     pub(crate) fn fits(&self) -> bool {
         self.writes.len() <= MAX_WRITES
             && self.bytes() <= MAX_BATCH_BYTES
@@ -144,8 +147,8 @@ impl Effects {
     }
 }
 
-/// Returns whether a store accepts this row. A key outside the first table takes a byte for its
-/// table.
+/// Returns whether a store accepts this row. A key outside `Table::Plain` needs one extra byte to
+/// identify its table.
 pub(crate) fn is_storable(key: &Key, value: Option<&Value>) -> bool {
     key.len() + usize::from(!key.is_plain()) <= MAX_KEY_BYTES
         && value.is_none_or(|value| value.payload().is_none() && value.len() <= MAX_ROW_BYTES)
@@ -215,20 +218,23 @@ impl Op {
         Some(keys)
     }
 
-    /// Returns this batch with the outcome of one more proposal of a ring's gateway.
+    /// Returns this batch with `outcome` appended to its list of outcomes, which has one for each
+    /// time that a ring's gateway has proposed the batch.
     pub(crate) fn with_proposal(&self, outcome: Outcome) -> Self {
         let (op, earlier) = self.proposals();
         let outcomes = earlier.iter().cloned().chain([outcome]).collect();
         Op::Put(Value::holding(Payload::Proposed(op.clone(), outcomes)))
     }
 
-    /// Returns the operation as it was invoked, and the outcomes of its proposals.
+    /// Returns the operation as it was invoked, and the outcome of each attempt by a ring's gateway
+    /// to propose it.
     pub(crate) fn proposals(&self) -> (&Op, &[Outcome]) {
         let Some(Payload::Proposed(op, outcomes)) = self.payload() else { return (self, &[]) };
         (op, outcomes)
     }
 
-    /// Returns whether this is an operation on one key, and wraps nothing.
+    /// Returns whether this is an ordinary single-key operation, rather than a wrapper for a batch
+    /// or another payload.
     pub fn is_plain(&self) -> bool {
         self.values().into_iter().flatten().all(|value| value.payload().is_none())
     }
@@ -240,13 +246,13 @@ impl Op {
 }
 
 impl Outcome {
-    /// Creates the outcome of a batch: the reply to each run, or none where only the tail can
-    /// answer it.
+    /// Creates the outcome of a batch from one reply per client's group of commands. A reply is
+    /// `None` if only the tail can answer those commands.
     pub fn of_runs(replies: Vec<Option<Value>>) -> Self {
         Outcome::Value(Value::holding(Payload::Replies(replies)))
     }
 
-    /// Returns the reply to each run, if this is the outcome of a batch.
+    /// Returns the reply to each client's group of commands, if this is the outcome of a batch.
     pub fn replies(&self) -> Option<&[Option<Value>]> {
         let Outcome::Value(value) = self else { return None };
         let Payload::Replies(replies) = value.payload()? else { return None };

@@ -1,8 +1,8 @@
 //! How keys, values, operations and outcomes are serialized.
 //!
 //! A key and a value are each one byte string. An operation or outcome that holds a
-//! [payload](super::batch) is an extra, last variant, and a key's table is written by whatever
-//! holds the key. So everything without batches has the bytes that it had in every release.
+//! [payload](super::batch) is encoded as an extra, last variant, and a key's table is written by
+//! whatever holds the key. So data without batches has the same encoding in every release.
 
 use super::batch::Payload;
 use super::{Bytes, Content, Key, Op, Outcome, Refusal, Table, Value};
@@ -197,7 +197,7 @@ impl<'de> Deserialize<'de> for Bytes {
                 Ok(Bytes(bytes.into()))
             }
             fn visit_seq<A: de::SeqAccess<'de>>(self, mut seq: A) -> Result<Bytes, A::Error> {
-                // Formats without byte strings (JSON) spell them as numbers.
+                // Formats without byte strings (JSON) encode them as arrays of numbers.
                 let mut bytes = Vec::new();
                 while let Some(byte) = seq.next_element()? {
                     bytes.push(byte);

@@ -1,16 +1,18 @@
-//! Durable state without whole-state writes.
+//! Durable actor state that can be saved without rewriting all of it.
 //!
 //! stateright's `Save` takes the whole `Storage` of an actor. A replica with ten million keys
 //! cannot write all of them at every step, and should not hold them in memory. So `Storage` *is* a
 //! [`Store`]: a handler mutates `state.store` and calls `out.save(state.store.clone())`, and the
-//! two interpreters give that the same meaning at different cost:
+//! model checker and the runtime give that the same meaning at different cost:
 //!
-//! - in proofs a store is a [`MapStore`], a small ordered map, and cloning it is a snapshot;
-//! - in the runtime it is an `LmdbStore`: an LMDB snapshot under tables of the writes that are not
-//!   in LMDB yet; cloning it is a snapshot too, and a save costs what changed since the last one.
+//! - in the model checker a store is a [`MapStore`], a small ordered map, and cloning it is a
+//!   snapshot;
+//! - in the runtime it is an `LmdbStore`: an LMDB snapshot overlaid with in-memory tables of the
+//!   writes that are not in LMDB yet; cloning it is a snapshot too, and a save writes only the
+//!   changes since the previous save.
 //!
-//! A store is created by an explicit `init`, never by starting an actor: one that starts without
-//! its store refuses to run.
+//! A store is created by an explicit `init`, never by starting an actor. An actor that starts
+//! without its store refuses to run.
 //!
 //! # Tables
 //!
@@ -64,7 +66,7 @@ use std::sync::Arc;
 
 /// All durable state of one actor: an ordered map from keys to rows.
 ///
-/// A clone is a snapshot: what is written to one of the two afterwards does not show in the other.
+/// A clone is a snapshot: later writes to the original or the clone are not visible in the other.
 /// `K` and `V` are enums with one variant per table, so that a scan of one table is a range of
 /// keys.
 pub trait Store<K, V>: Clone + Debug + PartialEq + Hash {
@@ -84,7 +86,8 @@ pub trait Store<K, V>: Clone + Debug + PartialEq + Hash {
     /// [`MapStore`] panics, as [`BTreeMap::range`] does.
     fn scan(&self, from: Bound<&K>, to: Bound<&K>, limit: usize) -> Vec<(K, V)>;
 
-    /// Returns only the keys of a [`scan`](Self::scan). A store can override this to skip the rows.
+    /// Returns only the keys of a [`scan`](Self::scan). A store can override this to avoid reading
+    /// the values.
     fn keys(&self, from: Bound<&K>, to: Bound<&K>, limit: usize) -> Vec<K> {
         self.scan(from, to, limit).into_iter().map(|(key, _)| key).collect()
     }
@@ -92,14 +95,16 @@ pub trait Store<K, V>: Clone + Debug + PartialEq + Hash {
     /// Returns the last `limit` rows whose keys lie between the bounds, in descending order of
     /// keys.
     ///
-    /// The bounds are those of [`scan`](Self::scan): `from` is the lower one. The default reads
-    /// all rows between them, so a store that wraps another should pass the call on.
+    /// The bounds are those of [`scan`](Self::scan): `from` is the lower one. The default
+    /// implementation reads all rows between them, so a store that wraps another should delegate
+    /// this method.
     fn scan_back(&self, from: Bound<&K>, to: Bound<&K>, limit: usize) -> Vec<(K, V)> {
         self.scan(from, to, usize::MAX).into_iter().rev().take(limit).collect()
     }
 }
 
-/// A key whose bytes sort as the key does, so that a store of bytes can scan in order.
+/// A key with an order-preserving byte encoding, so that a byte-oriented store can scan in key
+/// order.
 ///
 /// Law: `a < b` exactly if `a.to_bytes() < b.to_bytes()`, and `from_bytes` inverts `to_bytes`.
 pub trait OrderedKey: Ord + Clone + Debug {
@@ -115,11 +120,11 @@ pub trait OrderedKey: Ord + Clone + Debug {
     fn from_bytes(bytes: &[u8]) -> Option<Self>;
 }
 
-/// The store of proofs and tests: an ordered map in memory. Cloning it copies a pointer, hashing it
-/// reads a digest that every write keeps up to date.
+/// An in-memory ordered map, used as the store in model checking and tests. Cloning it copies a
+/// pointer, and hashing it reads a digest that every write keeps up to date.
 pub struct MapStore<K, V> {
     rows: Arc<BTreeMap<K, V>>,
-    /// The exclusive or of all rows' hashes: independent of the order in which they were written.
+    /// The XOR of all rows' hashes, which is independent of the order of writes.
     digest: u64,
 }
 

@@ -50,8 +50,8 @@ fn other_nodes_begin_no_round_and_only_members_answer() {
     assert!(auditor.ignores(1, Msg::Round { number: 8, others: vec![], digests: vec![] }));
 }
 
-/// A member of three, with one bucket that is written between any two rounds. The message of a
-/// round is also the question to the others.
+/// One of three modelled members. It has a single bucket, whose contents change between any two
+/// audit rounds. The `Round` message doubles as the request for the other members' digests.
 #[derive(Clone)]
 struct Member {
     is_damaged: bool,

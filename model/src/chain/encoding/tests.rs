@@ -1,4 +1,4 @@
-//! Pins each encoded value: nodes of earlier releases send and store these.
+//! Tests that the encodings do not change, because nodes of earlier releases send and store them.
 
 use super::*;
 use crate::chain::Reads;

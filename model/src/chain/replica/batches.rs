@@ -1,19 +1,21 @@
 //! Batches: executed once at the head, applied by every replica, and read at any member.
 //!
-//! - **The head executes** a batch against all that it has logged, committed or not. The entry
-//!   holds the writes and the replies. So it is valid only behind the entries on which it was
-//!   executed. `take` sees to that: two entries are the same only if their effects are, and a
+//! - **The head executes** a batch against all its logged entries, committed or not. The entry
+//!   holds the writes and the replies. So it is valid only after the entries on which it was
+//!   executed. `take` ensures that: two entries are the same only if their effects are, and a
 //!   replica that replaces an entry drops all later ones.
-//! - **No reply leaves before its entry is committed**, even if it writes nothing: it has read rows
-//!   that may never be committed.
-//! - **The others execute nothing.** They apply the writes when the entry commits, in one save.
-//! - **A read is dirty** if the window writes any row or range that it has read. A clean one is one
-//!   moment of the chain, as a clean key is in `reads`. The unit is a run, so that a client's later
-//!   read is never older than its earlier one.
+//! - **No reply is sent before its entry is committed**, even if it writes nothing: it has read
+//!   rows that may never be committed.
+//! - **The other replicas execute nothing.** They apply the writes when the entry commits, in one
+//!   save.
+//! - **A read is dirty** if an uncommitted entry writes any row or range that it has read. A clean
+//!   read sees a consistent snapshot of the chain: see `reads`. Dirtiness is decided per *run* (one
+//!   connection's commands in the batch), so that a client's later read never sees older data than
+//!   its earlier read.
 //!
-//! A log may also hold operations, which earlier releases have written, or clients without batches.
-//! They stay as they are, and apply when they commit. The head executes nothing behind one until
-//! then.
+//! A log may also hold single-key operations, written by earlier releases or by clients that do not
+//! use batches. They are logged unexecuted, and are applied when they commit. The head executes no
+//! batch while such an operation is uncommitted.
 
 use super::overlay::{Committed, Overlaid};
 use super::reads::Responder;
@@ -26,15 +28,17 @@ use crate::mechanism::{Keeps, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 
-/// After how many bytes of replies a member executes no further run of a batch of reads.
+/// Reply budget of one read batch, in bytes. Once it is used up, the remaining clients' commands in
+/// the batch are not executed.
 const READ_BYTES: usize = 1 << 20;
 
-/// The bytes that each row read adds towards [`READ_BYTES`], since a short reply may take long too.
+/// Bytes charged against [`READ_BYTES`] for each row read, because a command with a short reply may
+/// still read many rows.
 const ROW_BYTES: usize = 64;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// Returns the operation that the head logs: a plain one unchanged, or a batch's effects.
-    /// Returns `None` if a batch cannot be executed yet.
+    /// Returns the operation that the head logs: a single-key operation unchanged, or a batch's
+    /// effects. Returns `None` if a batch cannot be executed yet.
     pub(super) fn execute(&self, state: &ReplicaState<S>, op: Op) -> Option<Op> {
         let Some(batch) = op.batch() else { return Some(op) };
         let window = &state.window;
@@ -51,14 +55,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         if effects.fits() {
             return Some(Op::of_effects(effects));
         }
-        // No successor would accept effects this large. An entry without replies says that nothing
-        // was executed.
+        // No successor would accept effects this large. Log an entry without replies instead, which
+        // signals that the batch was not executed.
         let keys = rows.keys();
         Some(Op::of_effects(Effects::new(Vec::new(), keys, Vec::new())))
     }
 
-    /// Answers the runs that this member may answer; the clients of the others ask the tail. If it
-    /// may answer none, it forwards the batch to the tail.
+    /// Executes a read batch, and replies for each client whose commands this member may answer.
+    /// The other clients retry at the tail. If this member may answer no client, it forwards the
+    /// whole batch to the tail.
     pub(super) fn on_read_batch(
         &self,
         id: Id,
@@ -97,7 +102,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 }
 
 impl<S: Store<Key, Row>> ReplicaState<S> {
-    /// Applies the effects of the entry at `index`. No row is read for that.
+    /// Applies the effects of the log entry at `index`, without reading any rows.
     pub(super) fn apply_effects(&mut self, index: u64, effects: &Effects) -> Outcome {
         for (key, value) in &effects.writes {
             let key = Key::Data(key.clone());

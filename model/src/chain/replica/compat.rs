@@ -13,14 +13,14 @@ use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::ops::Bound;
 
-/// The most keys in one [`Msg::Scanned`].
+/// Maximum number of keys in one [`Msg::Scanned`].
 pub const SCAN_KEYS: u32 = 1024;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Answers a request for a page of keys, or for their total number.
     ///
     /// A listing is a read of a whole range, including its absent keys. This replica answers if the
-    /// range is clean, and otherwise forwards the request to the tail.
+    /// range has no uncommitted writes, and otherwise forwards the request to the tail.
     pub(super) fn on_scan(
         &self,
         id: Id,
@@ -49,7 +49,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             Responder::Tail(tail) => {
                 out.send(tail, Msg::ScanFor(ScanFor { client, ticket, after, limit }))
             }
-            Responder::Unavailable => {} // the client asks again
+            Responder::Unavailable => {} // the client retries
         }
     }
 }

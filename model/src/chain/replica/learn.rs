@@ -1,30 +1,31 @@
 //! The learner's side of a state transfer: it copies the tail's data, and then acts as the tail
 //! before a view appoints it.
 //!
-//! `teach` describes the whole exchange. The learner follows these rules:
+//! `teach` describes the whole transfer protocol. The learner follows these rules:
 //!
 //! - **It starts empty.** It first deletes its old data, durably. Otherwise a key that was deleted
 //!   meanwhile would come back, and old entries of its log would be committed.
 //! - **Or it resumes.** A former member holds the result of a committed prefix of the history. If
 //!   the tail retains all later entries, the learner needs only those, and drops only its
-//!   uncommitted entries. It names its last operation: a tail with another one at that index has a
-//!   different history. A learner that had finished its copy may resume too. Some of its rows may
-//!   be newer than its `committed`; the current tail has committed those updates.
+//!   uncommitted entries. It sends the id of its last operation: a tail with a different operation
+//!   at that index has a different history. A learner that had finished its copy may resume too.
+//!   Some of its rows may be newer than its `committed`; the current tail has committed those
+//!   updates.
 //! - **It accepts each page once, in order.** Its cursor is saved together with the rows. The first
 //!   page carries the tail's commit index, where the learner's `committed` starts. The tail retains
 //!   all later entries.
-//! - **It merges by index.** A row of a scan may be newer than `committed`, and a change may be
-//!   older than a row that has come already: the one with the higher index stays. A deletion leaves
-//!   a *tombstone* until the next page arrives: the tail may have read that page before the delete.
+//! - **It merges by index.** A copied row may be newer than `committed`, and a change may be older
+//!   than a row that has already arrived: the row with the higher index wins. A deletion leaves a
+//!   *tombstone* until the next page arrives: the tail may have read that page before the delete.
 //!   It reads all later pages afterwards.
 //! - **It accepts no changes while it has uncommitted entries.** After a crash, entries that it had
 //!   committed as the last replica may be uncommitted again. Changes include the effects of later
-//!   entries, so a logged entry would be applied twice. The learner is in doubt then, so the head
-//!   tells it which entries are committed.
+//!   entries, so a logged entry would be applied twice. Instead, the learner asks the head which
+//!   entries are committed.
 //! - **It knows when its rows are consistent.** Until it reaches the commit index at which the tail
 //!   read the newest rows, it may hold half of a batch. It saves that index, and is not
-//!   [whole](ReplicaState::is_whole) before.
-//! - **It answers no reads**, has no lease, and is asked for none, until a view appends it.
+//!   [whole](ReplicaState::is_whole) until it reaches it.
+//! - **It answers no reads** and has no lease until a view appends it to the chain.
 //!
 //! The learner requests both pages and changes, with one request of each kind in flight, and
 //! retries on a timer. So neither side is flooded, and any message may be lost.
@@ -48,7 +49,7 @@ use std::time::Duration;
 pub enum Cursor {
     /// The learner is deleting its old data.
     Emptying,
-    /// The learner has copied the rows up to this key, or with `None` no rows yet.
+    /// The learner has copied the rows up to this key. `None` means that it has copied no rows yet.
     After(Option<Key>),
     /// The learner has copied all rows.
     Done,
@@ -71,7 +72,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Starts the transfer of a view that names this replica as its learner, or continues it.
+    /// Starts or continues the state transfer, after installing a view that names this replica as
+    /// the learner.
     pub(super) fn begin_learning(
         &self,
         id: Id,
@@ -99,8 +101,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         self.learn(id, state, out);
     }
 
-    /// Tells whether changes alone can bring the data up to date, and its last operation is known,
-    /// so that the tail can verify it. An unfinished copy does not qualify: it lacks some keys.
+    /// Returns whether this replica can catch up without a full copy. It must have no unfinished
+    /// copy, which would lack some keys, and must know the id of its last committed operation, so
+    /// that the tail can verify its history.
     fn has_prefix(&self, state: &ReplicaState<S>) -> bool {
         let is_whole = match &state.transfer {
             None | Some(Transfer::HandedOver) => true,
@@ -179,7 +182,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         self.ask(state, since, &place, out);
     }
 
-    /// Sends the tail the requests that fit the cursor, and sets the retry timer.
+    /// Sends the tail the requests for the current stage of the transfer, and sets the retry timer.
     fn ask(
         &self,
         state: &ReplicaState<S>,
@@ -243,7 +246,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         self.ask(state, this, &place, out);
     }
 
-    /// Stores the rows of entries that the tail has committed meanwhile, and reports the progress.
+    /// Stores the rows written by entries that the tail has committed during the transfer, and
+    /// reports the learner's progress to the tail.
     pub(super) fn on_changes(
         &self,
         id: Id,
@@ -306,8 +310,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Stores a data or lane row, or applies a tombstone, unless the local row is newer. The
-    /// tombstone itself is stored only with `keeps_tombstones`.
+    /// Stores a data or deduplication row, or applies a tombstone, unless the local row is newer.
+    /// The tombstone itself is stored only if `keeps_tombstones` is set.
     fn merge(&self, state: &mut ReplicaState<S>, key: Key, row: Row, keeps_tombstones: bool) {
         match (key, row) {
             (Key::Data(key), Row::Data { index, value }) => {
@@ -357,7 +361,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Tells whether this is a learner that has finished its copy, and so accepts updates.
+    /// Returns whether this is a learner that has finished its copy, and so accepts updates.
     pub(super) fn takes_updates(&self, id: Id, state: &ReplicaState<S>) -> bool {
         let learns = state.learns(id);
         learns.is_some_and(|(_, place)| {
@@ -392,9 +396,10 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         }
     }
 
-    /// Deletes the uncommitted entries, since others may have been committed at their indexes.
+    /// Deletes the uncommitted entries, since different entries may have been committed at their
+    /// indexes.
     fn drop_log(&mut self) {
-        let (own, last) = (Key::Log(self.committed), Key::Log(u64::MAX)); // a window is bounded
+        let (own, last) = (Key::Log(self.committed), Key::Log(u64::MAX)); // a bounded range
         for (key, _) in self.store.scan(Bound::Excluded(&own), Bound::Included(&last), usize::MAX) {
             self.store.delete(&key);
         }

@@ -1,7 +1,8 @@
-//! A replica that an operator takes out of its chain.
+//! Removal of a replica from its chain at an operator's request.
 //!
-//! It sends no heartbeats and does not ask to join, also after a restart. To the coordinators that
-//! is the same as lost messages: they remove it when its lease has ended, if enough copies remain.
+//! A leaving replica sends no heartbeats and does not ask to join, even after a restart. To the
+//! coordinators that is the same as lost messages: they remove it when its lease has ended, if
+//! enough copies remain.
 
 use super::{Replica, ReplicaState};
 use crate::chain::encoding::{self, Message};
@@ -10,7 +11,7 @@ use crate::mechanism::Mechanisms;
 use crate::store::Store;
 use stateright::actor::Out;
 
-/// Returns the message that tells a replica to be in its chain, or to leave it.
+/// Returns the message that tells a replica to join its chain (if `wanted`) or to leave it.
 pub fn belong(wanted: bool) -> Msg {
     Message::encode(if wanted { Message::Join } else { Message::Leave })
 }
@@ -30,7 +31,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 }
 
 impl<S: Store<Key, Row>> ReplicaState<S> {
-    /// Tells whether an operator has told this replica to leave its chain.
+    /// Returns whether an operator has told this replica to leave its chain.
     pub fn is_leaving(&self) -> bool {
         encoding::is_leaving(&self.store)
     }

@@ -1,8 +1,8 @@
-//! The wrong code that mutants of a replica run. The intact protocol runs none of it.
+//! Deliberate bugs for mutants of a replica. The correct protocol runs none of this code.
 //!
 //! A function named `before_…` or `after_…` is a hook: a handler always calls it, and it does
-//! nothing unless a [mechanism](crate::mechanism) is missing. The others take the place of correct
-//! code, and their callers ask for the mechanism.
+//! nothing unless a [mechanism](crate::mechanism) is disabled. The other functions replace correct
+//! code, and their callers check whether the mechanism is disabled.
 
 use super::overlay::{Committed, Overlaid};
 use super::{Cursor, Replica, ReplicaState, RetainedLog, Transfer};
@@ -18,7 +18,8 @@ use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 use std::cell::RefCell;
 
-/// Forgets after a restart that its uncommitted entries may have been acknowledged.
+/// Injects a bug: the replica forgets after a restart that its uncommitted entries may have been
+/// acknowledged.
 pub(super) fn after_start<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     state: &mut ReplicaState<S>,
@@ -28,7 +29,8 @@ pub(super) fn after_start<S: Store<Key, Row>, M: Mechanisms>(
     }
 }
 
-/// Forgets in a new view that its uncommitted entries may have been acknowledged.
+/// Injects a bug: the replica forgets after a view change that its uncommitted entries may have
+/// been acknowledged.
 pub(super) fn after_install<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     state: &mut ReplicaState<S>,
@@ -38,7 +40,8 @@ pub(super) fn after_install<S: Store<Key, Row>, M: Mechanisms>(
     }
 }
 
-/// Times a lease from the arrival of a grant, not from the heartbeat that asked for it.
+/// Injects a bug: the replica times a lease from the arrival of a grant, not from the heartbeat
+/// that asked for it.
 pub(super) fn after_grant<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     state: &ReplicaState<S>,
@@ -51,12 +54,13 @@ pub(super) fn after_grant<S: Store<Key, Row>, M: Mechanisms>(
     }
 }
 
-/// Goes on in a new term with the log and the progress of the old one.
+/// Injects a bug: the replica enters a new term, but keeps the old term's log and sync progress.
 pub(super) fn note_term_only<S>(state: &mut ReplicaState<S>, term: Term) {
     state.progress.term = term;
 }
 
-/// Counts entries that were received or synced in the previous term as part of the new one.
+/// Injects a bug: the replica counts entries that were received or synced in the previous term as
+/// part of the new one.
 pub(super) fn after_entering<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     state: &mut ReplicaState<S>,
@@ -70,7 +74,8 @@ pub(super) fn after_entering<S: Store<Key, Row>, M: Mechanisms>(
     }
 }
 
-/// Replies to the gateway, acknowledges, or tells its listener, on receipt of an entry.
+/// Injects a bug: the replica sends a reply, an acknowledgement or a commit notice as soon as it
+/// logs an entry, before the entry is committed.
 pub(super) fn after_logging<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     id: Id,
@@ -101,7 +106,7 @@ pub(super) fn after_logging<S: Store<Key, Row>, M: Mechanisms>(
     }
 }
 
-/// Commits on receipt, as the last replica.
+/// Injects a bug: the last replica commits an entry on receipt, without waiting for disk syncs.
 pub(super) fn after_passing_on<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     id: Id,
@@ -114,7 +119,8 @@ pub(super) fn after_passing_on<S: Store<Key, Row>, M: Mechanisms>(
     }
 }
 
-/// Forgets in a crash that it has handed over, or how far its scan was.
+/// Injects a bug: after a crash, a tail forgets that it has handed over to its learner, or a
+/// learner forgets how far it has copied.
 pub(super) fn before_resuming<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     state: &mut ReplicaState<S>,
@@ -132,13 +138,14 @@ pub(super) fn before_resuming<S: Store<Key, Row>, M: Mechanisms>(
     }
 }
 
-/// Joins with whatever it holds, as if its scan were done.
+/// Injects a bug: the learner skips the state transfer, and joins with whatever data it has.
 pub(super) fn skip_learning<S: Store<Key, Row>>(state: &mut ReplicaState<S>, since: u64) {
     (state.retained, state.held) = (state.committed + 1, RetainedLog::default());
     state.put_cursor(since, Cursor::Done);
 }
 
-/// Takes a change in place of an entry that is still in its log.
+/// Injects a bug: the learner discards an uncommitted log entry in favour of the tail's changed
+/// rows for the same index.
 pub(super) fn before_retaining<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     state: &mut ReplicaState<S>,
@@ -149,7 +156,8 @@ pub(super) fn before_retaining<S: Store<Key, Row>, M: Mechanisms>(
     }
 }
 
-/// Drops the retained entries as it sends their changes, before the learner has them.
+/// Injects a bug: the tail trims retained log entries as soon as it sends their changes, before the
+/// learner has confirmed them.
 pub(super) fn send_and_trim<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     state: &mut Cow<'_, ReplicaState<S>>,
@@ -164,7 +172,7 @@ pub(super) fn send_and_trim<S: Store<Key, Row>, M: Mechanisms>(
     out.save(state.store.clone());
 }
 
-/// Sends a learner the retained operations, not the rows that they left.
+/// Injects a bug: the tail sends its learner the logged operations instead of the resulting rows.
 pub(super) fn send_operations<S: Store<Key, Row>, M: Mechanisms>(
     state: &ReplicaState<S>,
     learner: Id,
@@ -179,7 +187,8 @@ pub(super) fn send_operations<S: Store<Key, Row>, M: Mechanisms>(
     }
 }
 
-/// Lists its keys as a tail, although clients may know of entries that it has not committed.
+/// Injects a bug: the tail answers a key scan although some of its uncommitted entries may already
+/// have been acknowledged to clients.
 pub(super) fn before_listing<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     id: Id,
@@ -197,7 +206,8 @@ pub(super) fn before_listing<S: Store<Key, Row>, M: Mechanisms>(
     }
 }
 
-/// Executes a batch without the window, or with the entries of its own term alone.
+/// Injects a bug: the head executes a batch while ignoring all uncommitted entries, or those from
+/// earlier terms.
 pub(super) fn execute_without_overlay<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     state: &ReplicaState<S>,
@@ -212,7 +222,7 @@ pub(super) fn execute_without_overlay<S: Store<Key, Row>, M: Mechanisms>(
     Some(Op::of_effects(replica.machine?.execute(batch, state.last() + 1, &rows)))
 }
 
-/// Saves the first write of a batch as if it were all of it.
+/// Injects a bug: the replica saves a batch as committed after applying only its first write.
 pub(super) fn before_applying<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     state: &ReplicaState<S>,
@@ -232,7 +242,8 @@ pub(super) fn before_applying<S: Store<Key, Row>, M: Mechanisms>(
     }
 }
 
-/// Checks only the first key that a run reads for dirtiness, or ignores the gaps in its ranges.
+/// Injects a bug: the check for uncommitted writes covers only the first key that a client's
+/// commands read, or skips the absent keys of a scanned range.
 pub(super) fn after_reading<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     state: &ReplicaState<S>,
@@ -249,7 +260,7 @@ pub(super) fn after_reading<S: Store<Key, Row>, M: Mechanisms>(
     }
 }
 
-/// Returns the keys that a run asks for, and those that it finds in ranges.
+/// Returns the keys that the commands in `run` look up directly or find in range scans.
 fn keys_read<S: Store<Key, Row>, M: Mechanisms>(
     replica: &Replica<S, M>,
     state: &ReplicaState<S>,

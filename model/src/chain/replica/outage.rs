@@ -1,25 +1,28 @@
-//! How a chain grows while a member is down that cannot be removed, because the chain has no more
-//! members than `min-copies`. It has to append its learner first, without that member.
+//! Extending a chain while one of its members is down. If the chain has no more than `min-copies`
+//! members, the failed member cannot be removed, so the learner must be appended first, without
+//! that member's help.
 //!
 //! **The head is down.** A tail in doubt (see `updates`) cannot find out which entries of its log
 //! are committed. It does not need to know: it gives the learner all of them, uncommitted.
 //!
-//! 1. The tail has asked the head in vain. It hands over, and enters the *final term* of its epoch,
-//!    which is above every term of a head. So it takes no more updates, and it ignores
-//!    acknowledgements: its log stays as it is until the next view.
+//! 1. The tail has queried the head without getting an answer. It hands over, and enters the *final
+//!    term* of its epoch, which is above every term of a head. So it accepts no more updates, and
+//!    it ignores acknowledgements: its log stays as it is until the next view.
 //! 2. It sends its log to the learner as updates of that term. No replica claims that they are
 //!    durable everywhere, so the learner commits none of them.
-//! 3. The learner reports how far its log is on its disk. When that covers the tail's doubt, the
-//!    tail reports it ready. So the new member has every acknowledged update in its table or log.
+//! 3. The learner reports how far its log is on its disk. When that covers all entries that the
+//!    tail is in doubt about, the tail reports it ready. So the new member has every acknowledged
+//!    update in its data or log.
 //! 4. The learner is appended, and is in doubt in turn. Now the head can be removed. The next head
 //!    begins a term with its log, and commits it on enough disks.
 //!
-//! A head that was only slow waits for one change of the view, which appends or drops the learner.
+//! If the head was only slow, its writes stall until the next view, which appends or drops the
+//! learner.
 //!
 //! **The tail is down.** Only a tail transfers state. So the learner reports that it hears nothing
-//! from the tail, and if the coordinators suspect the tail too, the next view moves it to the
-//! front. That is the case above. Any order of the members is safe, because each of them has every
-//! committed entry in its table or log, and a new tail is in doubt.
+//! from the tail, and if the coordinators suspect the tail too, the next view makes the tail the
+//! head. That reduces to the case of a failed head. Any order of the members is safe, because each
+//! of them has every committed entry in its data or log, and a new tail is in doubt.
 
 use super::updates::reset_silence;
 use super::{Cursor, Replica, ReplicaState};
@@ -30,19 +33,23 @@ use crate::store::Store;
 use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 
-/// Number of times that a tail asks its head before it proceeds without an answer. The requests are
-/// counted up to [`resend_doublings`](crate::chain::Timeouts::resend_doublings) only.
+/// Number of unanswered commit queries to the head after which a tail stops waiting. The effective
+/// limit is at most [`resend_doublings`](crate::chain::Timeouts::resend_doublings), where the query
+/// counter saturates.
 const MAX_HEAD_QUERIES: u32 = 2;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// Returns whether `min-copies` keeps every member in the chain, or did when this term began.
+    /// Returns whether removing any member would violate `min-copies`, now or when this replica
+    /// entered its epoch's final term.
     fn has_none_to_spare(&self, state: &ReplicaState<S>) -> bool {
-        // A final term has to be finished, even if the setting was lowered since it began.
+        // A handover that has frozen the log (the final term) must complete, even if `min-copies`
+        // has since been lowered.
         self.copies > 1 && state.view.chain.len() <= state.view.enough(self.copies)
             || state.is_in_final_term()
     }
 
-    /// Tells whether this tail has stopped waiting for the head to say which entries are committed.
+    /// Returns whether this tail has stopped waiting for the head to say which entries are
+    /// committed.
     pub(super) fn gives_up_on_head(&self, state: &ReplicaState<S>) -> bool {
         state.is_in_doubt()
             && state.view.chain.len() > 1
@@ -61,15 +68,18 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out: &mut Out<ChainActor<S, M>>,
     ) -> bool {
         if !self.has_none_to_spare(state) {
-            // The tail may have handed over in doubt under a higher `min-copies`.
+            // Under a higher `min-copies`, the tail may have handed over with entries of unknown
+            // commit status. The learner still needs those entries.
             return upto >= state.doubt || !self.keeps(Mechanism::DoubtEndsFirst);
         }
         let (epoch, last) = (state.view.epoch, state.last());
         if upto < state.committed {
-            // A learner that has restarted with a log takes no changes until that is committed.
+            // A learner that has restarted with uncommitted entries accepts no `Changes` until it
+            // commits them, so send it the commit index.
             out.send(learner, Msg::Ack(Ack { epoch, index: state.committed }));
         }
-        // With `done` this step is a barrier, as the start of any term has to be.
+        // A new term must be synced before any of its messages is sent. Only a `Caught` with `done`
+        // set guarantees that: see `is_barrier`.
         if done && self.gives_up_on_head(state) {
             let term = Term::final_of(epoch, last);
             let progress = Progress { said: last, ..Progress::since(term, state.committed) };
@@ -84,7 +94,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         upto >= state.doubt || !self.keeps(Rule::ReadyWithLog)
     }
 
-    /// Handles the learner's timer: asks again, and reports a tail that stays silent.
+    /// Handles the learner's retry timer: repeats its request to the tail, and reports an
+    /// unresponsive tail to the coordinators.
     pub(super) fn on_learner_waits(
         &self,
         id: Id,
@@ -96,7 +107,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         };
         let has_asked = *place != Cursor::Emptying;
         if state.is_in_final_term() {
-            // This message waits for the disk.
+            // `Caught` is sent only after the disk sync, so the entries that it reports are
+            // durable.
             out.send(tail, Msg::Caught(Caught { since, upto: state.progress.said, done: true }));
             out.set_timer(Timer::Learn, self.timeouts.resend.clone());
         } else {
@@ -119,7 +131,8 @@ pub(super) fn note_tail<S: Store<Key, Row>>(id: Id, state: &mut Cow<'_, ReplicaS
 }
 
 impl<S: Store<Key, Row>> ReplicaState<S> {
-    /// Tells whether this replica has entered the final term of its epoch.
+    /// Returns whether this replica has entered the final term of its epoch, in which it accepts no
+    /// more entries from the head.
     pub(super) fn is_in_final_term(&self) -> bool {
         self.progress.term.is_final_of(self.view.epoch)
     }

@@ -1,9 +1,9 @@
-//! The rows that a machine sees at a replica.
+//! The rows that the state machine sees when it executes commands at a replica.
 //!
-//! The head executes against its committed rows *overlaid* with the writes of its window. The
-//! overlay is the window itself, searched from the newest entry to the oldest. So nothing has to be
-//! rebuilt after a start, a truncation or a change of head. A read sees the committed rows alone,
-//! and notes whether the window writes anything that it has read.
+//! The head executes against its committed rows *overlaid* with the writes of its *window*, the
+//! uncommitted log entries. The overlay is the window itself, searched from the newest entry to the
+//! oldest. So nothing has to be rebuilt after a start, a truncation or a change of head. A read
+//! sees the committed rows alone, and notes whether the window writes anything that it has read.
 
 use super::ReplicaState;
 use crate::chain::{Key, Row, Window};
@@ -13,7 +13,8 @@ use crate::store::Store;
 use std::cell::Cell;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
-/// Minimum size of each further page of committed rows, after the window has deleted earlier ones.
+/// Minimum page size when a scan has to read more committed rows, because uncommitted entries have
+/// deleted rows of its first page.
 const PAGE_ROWS: usize = 32;
 
 /// A row with its key, and the index of the entry that wrote it.
@@ -22,16 +23,16 @@ type Found = (kv::Key, u64, Value);
 /// The lower and the upper end of a range.
 type Ends = (Bound<kv::Key>, Bound<kv::Key>);
 
-/// The committed rows of a replica, as they will be when its window is committed.
+/// A replica's committed rows, overlaid with the writes of its uncommitted log entries.
 pub(super) struct Overlaid<'a, S> {
     pub(super) state: &'a ReplicaState<S>,
     pub(super) window: &'a Window,
 }
 
-/// The committed rows of a replica, with a record of one run's reads.
+/// A replica's committed rows, with tracking of what one client's commands read from them.
 pub(super) struct Committed<'a, S> {
     state: &'a ReplicaState<S>,
-    /// Whether the window writes a row that was read, or one within a range that was read.
+    /// Whether an uncommitted entry writes a row that was read, or a key within a scanned range.
     pub(super) is_dirty: Cell<bool>,
     /// Number of rows read.
     pub(super) read: Cell<usize>,
@@ -120,7 +121,7 @@ impl<S: Store<Key, Row>> Rows for Overlaid<'_, S> {
         }
     }
 
-    /// Merges the writes of each entry with pages of committed rows.
+    /// Scans a range by merging the writes of the uncommitted entries with pages of committed rows.
     fn scan(&self, range: Range<'_>, order: Order, limit: usize) -> Vec<Found> {
         let mut rest = ends(range);
         let (from, to) = (rest.0.as_ref(), rest.1.as_ref());

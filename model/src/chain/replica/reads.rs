@@ -2,17 +2,17 @@
 //!
 //! A read is not logged, but its answer must not be stale. Two conditions ensure that:
 //!
-//! - The replica has a *lease*. So no view has left it out, and every acknowledged update has
-//!   passed through it.
+//! - The replica has a *lease*. So no view has removed it, and every acknowledged update has passed
+//!   through it.
 //! - The key is *clean*. So every update of it that has passed through the replica is committed.
 //!
 //! If the key is dirty, only the tail knows which updates are committed. A tail that has handed
 //! over to a learner does not know it either, and the learner answers no reads: for that short
-//! while the gateway asks again.
+//! while the gateway retries.
 //!
 //! A listing reads all keys of a range, including absent ones, so the whole range must be clean.
 //! The listing is then a consistent snapshot: every update that was acknowledged before the request
-//! has passed through this replica, and none is still in the window.
+//! has passed through this replica, and none is still uncommitted here.
 
 use super::{Replica, ReplicaState};
 use crate::chain::msg::{Redirect, Reply, Request};
@@ -28,7 +28,7 @@ pub(super) enum Responder {
     Here,
     /// The tail, to which the read is forwarded.
     Tail(Id),
-    /// No replica for now. The gateway will retry.
+    /// No replica can answer right now. The gateway will retry.
     Unavailable,
 }
 
@@ -62,7 +62,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                 let op = Op::Get;
                 out.send(tail, Msg::Request(Request { id: op_id, key, op, reads }));
             }
-            Responder::Unavailable => {} // the gateway asks again
+            Responder::Unavailable => {} // the gateway retries
         }
     }
 
@@ -89,7 +89,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             return Responder::Unavailable;
         }
         if !learner && !self.may_read(state) && self.keeps(Mechanism::LeaseForReads) {
-            return Responder::Unavailable; // a retry may find a lease
+            return Responder::Unavailable; // the lease may be renewed before the gateway retries
         }
         match state.view.tail() {
             Some(tail) if tail != id && is_dirty && self.keeps(Mechanism::DirtyForwarded) => {
@@ -116,8 +116,8 @@ mod tests {
     use crate::chain::{Entry, SCAN_KEYS, Timer};
     use crate::kv::Outcome;
 
-    /// Starts a member of the chain 0, 1 that has a lease, the keys `v`, `w` and `x`, and these
-    /// rows.
+    /// Starts a member of the chain `[0, 1]`. It holds a lease, and stores `rows` and the keys `v`,
+    /// `w` and `x`.
     fn member(own: usize, rows: impl IntoIterator<Item = (Key, Row)>) -> Tested {
         let rows = ["v", "w", "x"].map(|key| data(key, 0)).into_iter().chain(rows);
         let mut member = started(replica(), own, view(5, &[0, 1], Some((2, 5))), rows);
@@ -181,7 +181,7 @@ mod tests {
         head.writes(Entry { key: "y".into(), ..entry(1) });
         for (after, limit, is_dirty) in [
             (None, 3, false),
-            (None, 4, true), // a page that is not full goes to the end
+            (None, 4, true), // a page that is not full covers all later keys
             (Some("y"), 4, false),
             (Some("y"), 0, true), // a count covers all keys
         ] {

@@ -4,9 +4,10 @@
 //! Its data is still on the remaining disks, and an operator copies it from one of them to another
 //! cluster.
 //!
-//! Every member has each acknowledged update in its table or log (the property *held*). It may not
-//! know which log entries are committed, and there is no head to ask. So all of them count, as in a
-//! re-bootstrap. The result has every acknowledged write, and perhaps unacknowledged ones.
+//! Every member has each acknowledged update in its data or log (the property *held*). It may not
+//! know which log entries are committed, and there is no head to ask. So all of them are treated as
+//! committed, as in a re-bootstrap. The result has every acknowledged write, and perhaps
+//! unacknowledged ones.
 
 use super::{PART_ROWS, Replica, ReplicaState};
 use crate::chain::{ChainState, Key, Row};
@@ -21,7 +22,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Opens a store and commits its whole log. Returns the resulting state and the number of
     /// entries that were not known to be committed, or `None` if it is not a replica's store.
     ///
-    /// Never save that state: a member of a chain may not commit entries by itself.
+    /// Never save the returned state: a member of a chain may not commit entries by itself.
     pub fn rescue(&self, id: Id, store: S) -> Option<(ReplicaState<S>, u64)> {
         let Some(Row::Committed { index: known, .. }) = store.get(&Key::Committed) else {
             return None;
@@ -37,7 +38,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 }
 
 impl<S: Store<Key, Row>> ReplicaState<S> {
-    /// Returns all plain keys with their values, in order. Reads one page at a time.
+    /// Returns all keys of `Table::Plain` with their values, in order. Reads one page at a time.
     pub fn into_pairs(self) -> impl Iterator<Item = (kv::Key, kv::Value)> {
         let (first, end) = (Key::Data("".into()), Key::Views(coordinator::Key::Decided));
         let mut after: Option<Key> = None;
@@ -109,7 +110,8 @@ mod tests {
         assert!(Replica::new(Timeouts::default()).rescue(Id::from(0), store).is_none());
     }
 
-    /// The learner may already have deleted the first entries of its log.
+    /// A learner that was deleting its old data may have only part of its log left, so the log must
+    /// not be replayed.
     #[test]
     fn the_log_of_a_learner_that_was_removing_what_it_held_does_not_count() {
         let mut store = store();

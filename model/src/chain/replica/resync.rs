@@ -1,10 +1,11 @@
 //! Resynchronization of a member whose rows differ from the others': see
 //! [`audit`](crate::chain::audit).
 //!
-//! It marks its rows, durably, as those of an unfinished transfer, and from then on behaves like a
-//! member that is down: it answers nothing, and sends no heartbeats. It only asks for views. When
-//! the coordinators have removed it, it joins as any replica does. It cannot resume from an
-//! unfinished transfer, so it removes all rows and fetches them from the tail.
+//! The diverged member durably marks its data as an unfinished state transfer, and from then on
+//! behaves like a member that is down: it answers nothing, and sends no heartbeats. It only polls
+//! the coordinators for new views. When the coordinators have removed it, it joins as any replica
+//! does. It cannot resume from an unfinished transfer, so it removes all rows and fetches them from
+//! the tail.
 
 use super::{Replica, ReplicaState};
 use crate::chain::encoding::{DIVERGED, Message};
@@ -17,8 +18,8 @@ use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// Marks the rows as diverged, as the audit has found in `epoch`. The mark would overwrite a
-    /// tail's record of its handover, so such a tail waits for the next finding.
+    /// Marks this replica's data as diverged, following an audit in `epoch`. A tail that has handed
+    /// over waits for a later audit, because the mark would overwrite its record of the handover.
     pub(super) fn on_diverged(
         &self,
         id: Id,
@@ -33,13 +34,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         let state = state.to_mut();
         state.transfer = Some(DIVERGED);
         state.store.put(Key::Transfer, Row::Transfer(DIVERGED));
-        // Count a new start, so that the coordinators do not mistake the silence for slowness.
+        // Increment the boot number, so that the coordinators treat the coming silence as a restart
+        // and do not lengthen their suspicion timeout.
         state.lease = Lease { boot: state.lease.boot + 1, ..Lease::default() };
         state.store.put(Key::Started, Row::Incarnation(state.lease.boot));
         out.save(state.store.clone());
     }
 
-    /// Tells whether to ignore a message. A diverged member accepts only a view that removes it.
+    /// Returns whether to ignore a message. A diverged member accepts only a view that removes it.
     pub(super) fn ignores_while_diverged(
         &self,
         id: Id,
@@ -62,13 +64,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
 }
 
 impl<S: Store<Key, Row>> ReplicaState<S> {
-    /// Tells whether this replica's rows were found to differ from those of the other members, and
-    /// it has not begun to replace them.
+    /// Returns whether this replica's rows were found to differ from those of the other members,
+    /// and it has not begun to replace them.
     pub fn has_diverged(&self) -> bool {
         self.transfer == Some(DIVERGED)
     }
 
-    /// Tells whether this replica has diverged and is still a member of its view.
+    /// Returns whether this replica has diverged and is still a member of its view.
     pub(super) fn awaits_removal(&self, id: Id) -> bool {
         self.has_diverged() && self.view.chain.contains(&id)
     }
@@ -82,7 +84,8 @@ mod tests {
     use crate::chain::replica::tests::*;
     use crate::chain::{Report, Term};
 
-    /// Starts the middle one of three members, which has a lease, and could resume after entry 1.
+    /// Starts the middle member of a chain of three. It holds a lease and retains committed entry
+    /// 1, so it could normally rejoin without a full copy.
     fn member() -> Tested {
         let rows = history(1, [1]).into_iter().chain([data("x", 1)]);
         let mut member = started(retaining(8), 1, view(5, &[0, 1, 2], None), rows);

@@ -1,20 +1,21 @@
 //! Detection of a rolled-back disk by a chain's members.
 //!
-//! Every member has each committed entry in its table or log, and a head had all entries that were
+//! Every member has each committed entry in its data or log, and a head had all entries that were
 //! committed in earlier terms when its own term began. So a member that hears of a committed entry
-//! which it lacks has lost synced data. It stops, and its node ends.
+//! which it lacks has lost synced data. It stops, and its node exits.
 //!
-//! - An [`Ack`] beyond the log shows that.
+//! - An [`Ack`] for an index beyond the member's log reveals such a loss.
 //! - A head may have logged other entries in the place of the lost ones, so it needs to hear in
 //!   which term they were committed. A member tells it with [`Message::Committed`].
 //! - A member rejects a term that began without an entry which the member has committed. It tells
 //!   the head so.
-//! - An idle chain sends none of these. So a member that has just started, or has no lease, asks
-//!   all others with a `CommitQuery` before each heartbeat. A node answers that before it grants a
-//!   lease, so unless the answer is lost, the member stops before it has answered a read.
+//! - An idle chain sends none of these messages. So a member that has just started, or has no
+//!   lease, sends all other members a `CommitQuery` before each heartbeat. A node answers that
+//!   before it grants a lease, so unless the answer is lost, the member stops before it has
+//!   answered a read.
 //!
-//! The [`witness`](crate::witness) finds older copies of any disk, but only those that lack more
-//! than the last second.
+//! The [`witness`](crate::witness) detects a rollback of any node's disk, but only if more than the
+//! last second of writes is lost.
 
 use super::{Replica, ReplicaState};
 use crate::chain::encoding::Message;
@@ -24,12 +25,13 @@ use crate::mechanism::{Keeps, Mechanisms, Rule};
 use crate::store::Store;
 use stateright::actor::{Id, Out};
 
-/// Number of heartbeats after a start at which a member probes even with a lease, since probes may
-/// be lost. It then stops, because the answers would hide a link that loses only updates.
+/// Number of heartbeats after startup during which a member queries the others' commit indexes even
+/// if it has a lease, since queries may be lost. It then stops, because the answers would make a
+/// link that drops only updates look healthy.
 const PROBES: u64 = 40;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// Tells whether a message shows that this member lacks a committed entry.
+    /// Returns whether a message shows that this member lacks a committed entry.
     pub(in crate::chain) fn detects_rollback(
         &self,
         id: Id,
@@ -52,8 +54,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             && self.keeps(Rule::RollbackStops)
     }
 
-    /// Tells whether a message belongs to a new term whose head lacks what this member has
-    /// committed.
+    /// Returns whether a message belongs to a new term whose head lacks entries that this member
+    /// has committed.
     pub(super) fn is_of_older_head(&self, id: Id, state: &ReplicaState<S>, msg: &Message) -> bool {
         let (Message::Update(Update { term, .. })
         | Message::Durable(Durable { term, .. })

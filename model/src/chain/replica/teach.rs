@@ -1,36 +1,37 @@
 //! The tail's side of a state transfer: it sends its data to a learner, and then hands over.
 //!
 //! OSDI '04, section 3.3, extends a chain by copying the tail's history to a new server while the
-//! chain goes on, and then making it the tail. The interesting moment is the last one: the new
-//! server must have everything, the old tail must have stopped deciding, and under steady load no
-//! quiet moment comes. Here **the learner works as the tail before a view calls it the tail**:
+//! chain keeps serving, and then making it the tail. The hard part is the switchover: the new
+//! server must have everything, the old tail must have stopped committing, and under steady load
+//! the chain is never idle. Here **the learner works as the tail before a view makes it the tail**:
 //!
-//! 1. A view names the *learner*, and `since`, the epoch in which that began. From then on the tail
-//!    **retains** what it commits: the entries stay in its log.
-//! 2. The learner drives. It fetches the tail's rows, page by page ([`Msg::Fetch`], [`Msg::Rows`]),
-//!    while they change. It also tells the tail how far it has caught up ([`Msg::Caught`]), and the
-//!    tail answers with the rows that later entries have touched ([`Msg::Changes`]): rows as they
-//!    are now, never operations. The tail retains no entry that the learner has caught up with.
+//! 1. A view names the *learner*, and `since`, the epoch in which the transfer began. From then on
+//!    the tail **retains** what it commits: the entries stay in its log.
+//! 2. The learner drives the transfer. It fetches the tail's rows, page by page ([`Msg::Fetch`],
+//!    [`Msg::Rows`]), while they change. It also tells the tail how far it has caught up
+//!    ([`Msg::Caught`]), and the tail answers with the rows that later entries have touched
+//!    ([`Msg::Changes`]): rows as they are now, never operations. The tail retains no entry that
+//!    the learner has caught up with.
 //! 3. When the learner says that its scan is done, the tail **hands over**, durably: the learner is
-//!    its successor from now on. New entries go to the learner as updates, behind what is still
-//!    retained; the learner commits them, replies and acknowledges, and the tail commits what is
-//!    acknowledged.
+//!    its successor from now on. New entries go to the learner as updates, after the entries that
+//!    are still retained; the learner commits them, replies and acknowledges, and the tail commits
+//!    what is acknowledged.
 //! 4. When the learner has caught up with all that the tail had committed by itself, the tail
 //!    reports that it is *ready*, and the coordinators may append it. Nothing is left to be done
-//!    then: it *is* the tail.
+//!    then, because it already acts as the tail.
 //!
-//! Every acknowledged update is in table or log of every member of the chain at every moment, so
-//! the learner may fail at any time: a view that drops it lets the tail decide again. For that a
-//! tail in *doubt* (see `updates`) does not hand over: a client may have been told of an entry that
-//! is still in its log. (If its head is down, it hands over with that log: see `outage`.) And a
-//! handover is a barrier, so that a tail that crashes does not commit what its learner was to
-//! decide.
+//! Every member of the chain always has every acknowledged update in its data or log, so the
+//! learner may fail at any time: a view that drops it lets the tail commit by itself again. To
+//! preserve this, a tail in *doubt* (see `updates`) does not hand over: one of its uncommitted
+//! entries may have been acknowledged to a client. (If the head is down, the tail hands over its
+//! log too: see `outage`.) A handover is also synced before it takes effect, so that a restarted
+//! tail does not commit entries that only its learner may commit.
 //!
 //! **A returning member** needs only the entries after its commit index. So every member retains
-//! the keys and the lane of each committed entry, up to a limit in bytes, even without a learner. A
-//! learner that was a member sends its index ([`Msg::Resume`]). If the tail retains all later
-//! entries it confirms that ([`Msg::Resumed`]), and steps 2 to 4 follow without a scan, at a cost
-//! proportional to what was missed. Otherwise the learner makes a full copy.
+//! the keys and the operation id of each committed entry, up to a limit in bytes, even without a
+//! learner. A learner that was a member sends its index ([`Msg::Resume`]). If the tail retains all
+//! later entries it confirms that ([`Msg::Resumed`]), and steps 2 to 4 follow without a scan, at a
+//! cost proportional to what was missed. Otherwise the learner makes a full copy.
 //!
 //! Messages of a transfer carry `since` in place of the current epoch. It identifies both the tail
 //! and the learner, and no such message becomes false later. So the removal of another member does
@@ -49,11 +50,13 @@ use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 use std::ops::{Bound, Range};
 
-/// Maximum backlog of a learner at the handover: 64 MiB, about a second's worth. Under a steady
-/// load of long values, a smaller one might never be reached.
+/// Maximum bytes of changes that a learner may still lack when the tail hands over: 64 MiB, about
+/// one second of transfer. Under a steady load of large values, the learner might never get below a
+/// smaller limit.
 const MAX_HANDOVER_BYTES: usize = 256 * PART_BYTES;
 
-/// Number of rows per store read while a page fills up to [`PART_BYTES`]. Values may be long.
+/// Maximum number of rows per store read while filling a page up to [`PART_BYTES`]. It is small
+/// because values may be large.
 const READ_ROWS: usize = 16;
 
 /// After a handover, a tail waits this multiple of the suspicion timeout for its learner. A learner
@@ -61,7 +64,8 @@ const READ_ROWS: usize = 16;
 const LEARNER_TIMEOUT_FACTOR: u32 = 3;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// Tells whether this replica is the tail of the transfer to `src` that began in epoch `since`.
+    /// Returns whether this replica is the tail of the transfer to `src` that began in epoch
+    /// `since`.
     fn is_transfer_source(&self, id: Id, state: &ReplicaState<S>, src: Id, since: u64) -> bool {
         let this = state.view.learner == Some((src, since))
             || !self.keeps(Mechanism::CaughtOfThisSince) && state.view.learner() == Some(src);
@@ -115,18 +119,19 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out.send(src, Msg::Resumed(Resumed { since, goes_on }));
     }
 
-    /// Tells whether this tail still expects the head to say which of its entries are committed.
+    /// Returns whether this tail still expects the head to say which of its entries are committed.
     fn waits_for_head(&self, state: &ReplicaState<S>) -> bool {
         state.is_in_doubt() && !self.gives_up_on_head(state)
     }
 
-    /// Tells whether the retained log is over its limit, or retention is off.
+    /// Returns whether the retained log is over its limit, or retention is off.
     pub(super) fn exceeds_retention(&self, state: &ReplicaState<S>) -> bool {
         self.retain_bytes == 0 || state.held.bytes > self.retain_bytes
     }
 
-    /// Handles a learner's progress report: trims the log, sends changes, and reports it as ready.
-    /// Hands over only when the backlog is small, because later writes wait for the backlog.
+    /// Handles a learner's progress report: trims the log, sends changes, and tells the
+    /// coordinators when the learner is ready. Hands over only when the backlog is small, because
+    /// later writes wait for the backlog.
     pub(super) fn on_caught(
         &self,
         id: Id,
@@ -215,7 +220,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Pushes the commits from `index` on to a learner that had caught up. One that lags will ask.
+    /// Pushes the changes committed from `index` on to the learner, if it was caught up. A lagging
+    /// learner requests them itself.
     pub(super) fn push_changes(
         &self,
         state: &ReplicaState<S>,
@@ -229,7 +235,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Tells whether the changes since index `from` are small enough for writes to wait for them.
+    /// Returns whether the learner's backlog, the changes from index `from` on, is small enough for
+    /// a handover. New writes stall until the backlog is transferred.
     fn is_backlog_small(&self, state: &ReplicaState<S>, from: u64) -> bool {
         let (first, to) = (Key::Log(from), Key::Log(state.committed));
         let log = state.page(Bound::Included(&first), Bound::Included(&to), self.part_rows);
@@ -291,8 +298,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     /// Returns the current contents of the rows that an entry wrote, with tombstones for absent
     /// keys.
     ///
-    /// For a batch, `batch` is its index, and rows that a later entry has overwritten are left out.
-    /// Otherwise the rows of one small entry could exceed any message.
+    /// If the entry is a batch, `batch` is its log index, and rows that a later entry has
+    /// overwritten are left out. Otherwise the rows of one small entry could exceed the message
+    /// size limit.
     fn touched(
         &self,
         state: &ReplicaState<S>,
@@ -316,8 +324,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         rows.filter(|(_, row)| !batch.is_some_and(|at| is_replaced(row, at))).collect()
     }
 
-    /// Returns the page of rows after a key, and whether it is the last. The operation table comes
-    /// before the data.
+    /// Returns the page of rows after a key, and whether it is the last. The deduplication table
+    /// comes before the data.
     fn part(&self, state: &ReplicaState<S>, after: Option<&Key>) -> (Vec<(Key, Row)>, bool) {
         let mut rows = Vec::new();
         for (first, end) in Key::copied() {
@@ -346,7 +354,7 @@ fn size(key: &Key, row: &Row) -> usize {
 }
 
 impl<S: Store<Key, Row>> ReplicaState<S> {
-    /// Tells whether this is a tail that has handed over to its learner.
+    /// Returns whether this is a tail that has handed over to its learner.
     pub fn has_handed_over(&self, id: Id) -> bool {
         self.transfer == Some(Transfer::HandedOver)
             && self.view.tail() == Some(id)

@@ -15,7 +15,8 @@ pub type Tested = Solo<ChainActor<Ours>>;
 pub const GATEWAY: usize = 4;
 pub const STRANGER: usize = 7;
 
-/// The term of a head's first start. Tests and their state transfers begin in its epoch.
+/// The term of a head after its first boot. Tests and their state transfers begin in this term's
+/// epoch.
 pub const TERM: Term = Term { epoch: 5, boot: 1, last: 0 };
 
 pub const HANDED_OVER: (Key, Row) = (Key::Transfer, Row::Transfer(Transfer::HandedOver));
@@ -58,7 +59,7 @@ impl Tested {
         self.hears(src, Msg::Views(coordinator::Msg::Lease(coordinator::msg::Lease { boot, n })));
     }
 
-    /// Makes a head log an entry, and returns the messages that it sends once that is synced.
+    /// Makes a head log an entry, and returns the messages that it sends once the entry is synced.
     pub fn writes(&mut self, entry: Entry) -> Sent<ChainActor<Ours>> {
         self.hears(GATEWAY, request(entry));
         self.hears(self.id.into(), durable(self.knows().progress.term, self.knows().last()))
@@ -268,7 +269,8 @@ fn the_retained_log_has_a_bounded_number_of_segments() {
     assert_eq!(held.segments.len(), SEGMENTS);
 }
 
-/// A gap is never filled, so a returning member that needs an entry before it gets a full copy.
+/// A gap in the retained log is never filled, so a returning member that needs an entry before the
+/// gap gets a full copy.
 #[test]
 fn a_log_with_a_gap_has_only_what_is_behind_it() {
     let mut held = RetainedLog::default();

@@ -5,15 +5,17 @@
 //!
 //! 1. **A replica knows what is on its own disk**, because it tells itself: with each entry that it
 //!    logs it sends itself [`Message::Synced`], which arrives when the disk has the entry.
-//! 2. **It knows what is on the disks before it**, because its predecessor tells it. It tells its
-//!    successor in turn up to where all disks have the log, its own included. The last replica has
-//!    no successor: it commits the log up to there. The others commit only what is acknowledged.
+//! 2. **It knows what is on the upstream disks**, because its predecessor tells it. It tells its
+//!    successor in turn up to which index those disks and its own have the log. The last replica
+//!    has no successor: it commits the log up to that index. The others commit only what is
+//!    acknowledged.
 //! 3. **A head may forget what it has sent.** It crashes before its disk has an entry that others
 //!    have, and later logs another one at that index. So updates belong to a [`Term`], in which one
-//!    start of one head decides. A replica remembers durably the newest term that it has entered.
-//!    When it enters a term, it drops the entries that the head did not have when the term began.
-//!    Of the entries above `committed`, each counts when the head has resent it: the same entry
-//!    stays, with all after it; another one replaces it and all after it.
+//!    incarnation of one head orders the log. A replica remembers durably the newest term that it
+//!    has entered. When it enters a term, it drops the entries that the head did not have when the
+//!    term began. An entry above `committed` is confirmed only when the head resends that index. If
+//!    the resent entry is identical, the log is kept; otherwise it is truncated there and the new
+//!    entry is appended.
 //! 4. **A change of role is synced before the replica acts on it**: starts, installs and handovers
 //!    are barriers (see [`release`](crate::release)). So a later term is always greater.
 //!
@@ -22,9 +24,9 @@
 //! When the last replica commits an entry, every member has it on its disk, at its index, and has
 //! entered its term or a later one. Only another entry of a later term could replace it there. But
 //! the head of that term was a member, so it had the entry when its term began, and sends the same
-//! entry again. Therefore *every member has each committed entry in its table or log*. No replica
-//! needs to remember that an entry is committed. So an [`Ack`] leaves at once, too, and no message
-//! waits for the save of what was committed.
+//! entry again. Therefore *every member has each committed entry in its data or log*. No replica
+//! needs to remember that an entry is committed. So an [`Ack`] is also sent immediately, and no
+//! message waits for the commit index to be synced.
 //!
 //! # Doubt
 //!
@@ -32,10 +34,10 @@
 //! clients, or its predecessor, may have been told that they are committed. The tail of an older
 //! view may also have acknowledged entries that the new tail does not know to be committed. So a
 //! replica that starts, or installs a view, is in *doubt* until it has committed or dropped all
-//! that was in its log then. (A tail that stays the tail keeps what doubt it had: no other replica
-//! has committed anything since.) A tail in doubt answers no read of a key that these entries
-//! touch, and hands over to no learner. A replica in doubt asks the head (`CommitQuery`), which
-//! tells it what is committed, and the term, and so which entries are gone.
+//! entries that its log held at that time. (A tail that stays the tail gains no new doubt: no other
+//! replica has committed anything since.) A tail in doubt answers no read of a key that these
+//! entries touch, and hands over to no learner. A replica in doubt asks the head (`CommitQuery`),
+//! which tells it the commit index and the term, and so which entries to drop.
 
 use super::{RESEND_BYTES, RESEND_ENTRIES, Replica, ReplicaState, mutants};
 use crate::chain::encoding::Message;
@@ -50,9 +52,9 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// Resets the progress after a start or a view change, when the log is durable. A head begins a
-    /// new term. Other replicas wait for the head to confirm their entries. The caller sets
-    /// `doubt`.
+    /// Resets the replication progress after a restart or a view change, when the log is durable. A
+    /// head begins a new term. Other replicas wait for the head to confirm their entries. The
+    /// caller sets `doubt`.
     pub(super) fn begin_term(
         &self,
         id: Id,
@@ -73,8 +75,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Marks the uncommitted entries as in doubt: others may have been told that they are
-    /// committed.
+    /// Marks the uncommitted entries as in doubt: clients or other replicas may have been told that
+    /// they are committed.
     pub(super) fn begin_doubt(&self, id: Id, state: &mut ReplicaState<S>) {
         let is_in_view = state.view.chain.contains(&id) || state.view.learner() == Some(id);
         let last = state.last();
@@ -89,7 +91,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Enters `term` if it is newer, and drops the entries that its head lacked when it began.
+    /// Enters `term` if it is newer, and drops the entries that the head did not have when that
+    /// term began.
     fn enter(&self, state: &mut ReplicaState<S>, term: Term) {
         if term <= state.progress.term {
             return;
@@ -175,11 +178,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             }
             return;
         }
-        // A final term commits nothing, so a full window would never drain: see `outage`.
+        // Nothing commits while a tail hands over its log without the head (the final term), so a
+        // full window would never drain: see `outage`.
         let is_bounded = !state.is_in_final_term() && self.keeps(Rule::FollowerBound);
         if index > state.last() && self.is_full(&state.window) && is_bounded {
-            // The head's window was not full, so it knows of commits that this replica has
-            // forgotten, or not yet heard of. The predecessor sends the update again.
+            // The head had room for this uncommitted entry, so it knows of commits that this
+            // replica has forgotten or not yet heard of. The predecessor will resend the update.
             return out.send(src, Msg::Ack(Ack { epoch, index: state.committed }));
         }
         let state = state.to_mut();
@@ -225,15 +229,16 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         });
     }
 
-    /// Tells whether a sync up to `index` is of a past term, or adds nothing to the `known` index.
+    /// Returns whether a sync confirmation is stale: it belongs to another epoch or a past term, or
+    /// its `index` does not exceed `known`.
     fn is_stale(&self, state: &ReplicaState<S>, term: Term, index: u64, known: u64) -> bool {
         self.is_of_another_epoch(state, term.epoch)
             || self.is_over(state, &term) && self.keeps(Mechanism::DurableOfTerm)
             || term <= state.progress.term && index <= known
     }
 
-    /// Records a sync in `term`. If more of the log is then durable up to this replica, it tells
-    /// the successor; the last replica commits.
+    /// Records a sync confirmation in `term`. If more of the log is now synced on all members from
+    /// the head to this one, notifies the successor, or commits if there is no successor.
     fn advance(
         &self,
         id: Id,
@@ -259,7 +264,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Tells whether this replica has entered a later term than `term`.
+    /// Returns whether this replica has entered a later term than `term`.
     pub(in crate::chain) fn is_over(&self, state: &ReplicaState<S>, term: &Term) -> bool {
         *term < state.progress.term
             && self.keeps(Mechanism::TermOrder)
@@ -357,8 +362,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         self.resend(src, state, next, out);
     }
 
-    /// Sends the head's commit index and term to a replica in doubt. From the term the replica
-    /// learns which of its entries to drop.
+    /// Sends the head's commit index and term to a replica that is unsure which of its entries are
+    /// committed. From the term the replica learns which of its entries to drop.
     pub(super) fn resolve_doubt(
         &self,
         id: Id,
@@ -376,8 +381,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out.send(src, Msg::Durable(Durable { term, index }));
     }
 
-    /// Handles the resend timer: resends the window, queries the head if in doubt, and reports a
-    /// successor that stays silent.
+    /// Handles the resend timer: resends the uncommitted entries, asks the head for its commit
+    /// index if their status is unknown, and reports an unresponsive successor to the coordinators.
     pub(super) fn on_resend(
         &self,
         id: Id,
@@ -415,7 +420,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Resends a limited number of this term's entries from `next` on, and how far they are synced.
+    /// Resends a limited number of this term's entries from `next` on, followed by a `Durable` with
+    /// the synced index.
     pub(super) fn resend(
         &self,
         successor: Id,
@@ -468,7 +474,8 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
         self.doubt = self.doubt.min(self.last());
     }
 
-    /// Tells whether another actor may have been told more than this replica knows to be committed.
+    /// Returns whether entries that are uncommitted here may already have been acknowledged as
+    /// committed to a client or another replica.
     pub(super) fn is_in_doubt(&self) -> bool {
         self.committed < self.doubt
     }

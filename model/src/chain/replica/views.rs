@@ -1,28 +1,28 @@
 //! How a replica installs views and renews its lease.
 //!
-//! A view takes effect at each replica when that replica installs it, and no message of another
-//! epoch is taken. What a new view asks of a replica is little, because entries apply only when
-//! they commit:
+//! A view takes effect at each replica when that replica installs it, and messages of other epochs
+//! are rejected. Installing a view takes little work, because entries are applied only when they
+//! commit:
 //!
-//! - the **head** begins a term with the log that it has, and sends that to its successor again.
-//!   What is committed is in it, for it was in the log of each member first;
-//! - **every other member** waits for what the head says of its log: entries that are said again
-//!   stay, others give way;
-//! - an **only member** commits every entry of its log: it is on every disk that there is;
-//! - a replica that is **not in the view** falls silent. It keeps its store, asks to join, and
-//!   returns only as a learner, which begins with nothing, or goes on where it was;
-//! - a tail that has **another learner** than before, or none, forgets that it had handed over, and
-//!   what it retained for the old learner. It keeps what every member retains for members that
-//!   return.
+//! - the **head** begins a term with its current log, and resends that log to its successor. It has
+//!   every committed entry, because an entry commits only after all members have logged it;
+//! - **every other member** waits for the head to confirm its log: entries that the head resends
+//!   are kept, and the others are dropped;
+//! - a **sole member** commits its whole log, because there is no other disk to wait for;
+//! - a replica that is **not in the view** stops serving. It keeps its store, asks to join, and
+//!   returns only as a learner, which either makes a full copy or resumes from its commit index;
+//! - a tail whose **learner has changed** or was dropped undoes its handover, and trims the entries
+//!   that it retained for the old learner. It keeps the entries that every member retains for
+//!   returning members.
 //!
-//! An install is a barrier: it is durable before anything is said in the new view. Otherwise a head
-//! could pass on an entry in the new view, crash, forget that it had installed that view, and pass
-//! on another entry in the old one.
+//! An install is a barrier: it is durable before any message is sent in the new view. Otherwise a
+//! head could pass on an entry in the new view, crash, forget that it had installed that view, and
+//! pass on another entry in the old one.
 //!
 //! A lease survives an install: see [`coordinator`], section "Leases".
 //!
-//! Why are messages of another epoch refused, although what is committed is never rolled back? The
-//! check is for members that return. Say that a head is removed, with an entry that no other
+//! Committed entries are never rolled back, but messages of other epochs must still be rejected,
+//! because removed members can return. Suppose that a head is removed, with an entry that no other
 //! replica has. It comes back without that entry, and becomes the predecessor of the same replica
 //! again. Its old `Update` is still for the next index, and its old `Durable` would let the tail
 //! commit the entry.
@@ -38,13 +38,13 @@ use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 use std::ops::Bound;
 
-/// The low bits of a log index, which count entries. The high bits hold the epoch of the last
+/// Number of low bits of a log index that count entries. The high bits hold the epoch of the last
 /// re-bootstrap.
 const INDEX_BITS: u32 = 40;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
-    /// Passes an operator's request to re-bootstrap from this replica on to the coordinators, if
-    /// its data is complete and it knows the view that the operator saw.
+    /// Forwards an operator's re-bootstrap request to the coordinators, provided that this replica
+    /// is outside the view, has complete data, and is at the epoch that the operator saw.
     pub(super) fn on_rebootstrap(
         &self,
         id: Id,
@@ -59,8 +59,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out.broadcast(&state.view.coordinators, &Message::Rebootstrap { epoch }.encode());
     }
 
-    /// Moves the log index of a re-bootstrapped chain far beyond the lost history. A member that
-    /// returns from that history then names an unknown entry, and does a full resync.
+    /// Moves the log index of a re-bootstrapped chain far beyond any index of the lost history. A
+    /// member that returns from that history then asks to resume from an unknown entry, and so gets
+    /// a full resync.
     fn begin_history(&self, id: Id, state: &mut ReplicaState<S>, out: &mut Out<ChainActor<S, M>>) {
         if !state.view.is_begun_anew() || state.view.chain != [id] {
             return;
@@ -87,7 +88,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         Install { view }: Install<View>,
         out: &mut Out<ChainActor<S, M>>,
     ) {
-        // All coordinators that this replica knows may have been replaced.
+        // Also accept a coordinator of the new view as the sender, because all coordinators that
+        // this replica knows may have been replaced.
         let is_coordinator =
             state.view.coordinators.contains(&src) || view.coordinators.contains(&src);
         if !is_coordinator || view.epoch <= state.view.epoch {
@@ -144,7 +146,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         self.resend_log(id, state, out);
         state.save_committed(out);
         if !state.lease.is_live() {
-            self.heartbeat(id, state, out); // it may be a member now for the first time
+            self.heartbeat(id, state, out); // a new member needs its first lease
         }
     }
 
@@ -188,8 +190,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
     }
 
-    /// Sends a heartbeat. A member asks for a lease, which is timed from now. A replica outside the
-    /// view asks for the newest view, and to join.
+    /// Sends a heartbeat to the coordinators. A member asks for a lease, which is timed from now. A
+    /// replica outside the view asks for the newest view, and asks to join the chain.
     pub(super) fn heartbeat(
         &self,
         id: Id,
@@ -254,15 +256,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         mutants::after_grant(self, state, out);
     }
 
-    /// Whether this replica may answer reads: while it has a lease, or where no coordinator grants
-    /// any.
+    /// Returns whether this replica may answer reads: it holds a lease, or the chain has no
+    /// coordinators and so needs no leases.
     pub(super) fn may_read(&self, state: &ReplicaState<S>) -> bool {
         state.view.coordinators.is_empty() || state.lease.is_live()
     }
 
     /// Returns whether this replica may acknowledge writes. A sole member needs a lease, or it
-    /// could go on after the chain was re-bootstrapped elsewhere. A withheld reply is like a lost
-    /// message.
+    /// could keep acknowledging writes after the chain was re-bootstrapped elsewhere. A withheld
+    /// reply is like a lost message.
     pub(super) fn may_acknowledge(&self, id: Id, state: &ReplicaState<S>) -> bool {
         !self.alone_with_lease
             || !self.keeps(Mechanism::AloneWithLease)

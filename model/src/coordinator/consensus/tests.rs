@@ -17,7 +17,8 @@ fn without_tail() -> Chain {
     view(2, &[HEAD, MIDDLE])
 }
 
-/// Returns coordinator 0 in its first ballot to remove the tail, while its grants are still live.
+/// Returns coordinator 0 in its first ballot to remove the tail, while its lease grants have not
+/// yet expired.
 fn proposer() -> One {
     let mut this = coordinator(0, &ALL);
     this.fires(suspect(TAIL));
@@ -25,7 +26,8 @@ fn proposer() -> One {
     this
 }
 
-/// Returns coordinator 0 after a vote in ballot 2.1 for adding a learner, without a `Prepare`.
+/// Returns coordinator 0 after it has voted to add a learner, in round 2 of proposer 1, without
+/// having seen a `Prepare`.
 fn voter() -> One {
     let mut this = coordinator(0, &ALL);
     let sent = this.hears(1, accept(ballot(2, 1), teaching(2, &ALL)));
@@ -217,7 +219,7 @@ fn a_member_in_a_new_role_is_awaited_as_that_role_asks() {
     this.hears(1, install(view(3, &[HEAD, NEWCOMER])));
     assert_eq!(this.timer(&suspect(NEWCOMER)), Some(timeouts.suspect));
 
-    // The member is left out, and returns: it has not been heard since.
+    // The member is removed and added again, so the timeout for a first heartbeat applies.
     this.hears(1, install(view(4, &[HEAD])));
     this.hears(1, install(view(6, &[HEAD, NEWCOMER])));
     assert_eq!(this.timer(&suspect(NEWCOMER)), Some(timeouts.first_heartbeat));

@@ -49,8 +49,9 @@ fn a_member_that_reports_is_still_awaited() {
     assert!(this.timer(&suspect(HEAD)).is_some());
 }
 
-/// Three delays apply to other reports here: the sender was a failed learner, another coordinator
-/// does not hear it, and this coordinator is not the first.
+/// Any other report would be delayed here for three reasons: its sender is a dropped learner,
+/// another coordinator cannot hear the sender, and this coordinator is not first in the view's
+/// list.
 #[test]
 fn a_rebootstrap_request_is_never_delayed() {
     let mut this = solo(Coordinator::new(Vec::new(), Timeouts::default()), 1, teaching(0, &[HEAD]));
@@ -103,7 +104,7 @@ fn a_wish_to_join_is_dropped_when_another_coordinator_misses_the_node() {
 #[test]
 fn a_direct_notice_is_relayed_by_a_coordinator_that_hears_the_member() {
     let mut this = coordinator(0, &ALL);
-    // The replica on the sender's node does not matter, even if it is the silent one.
+    // The notice is relayed whichever replica shares the sender's node, even the silent member.
     for (n, beside) in (0..).zip(ALL) {
         let notice = unheard(MIDDLE, 2, beside, n);
         assert_eq!(this.hears(2, notice.clone()), to_others(notice));
@@ -123,7 +124,8 @@ fn a_relayed_notice_restarts_the_suspicion_timer_of_a_member_only() {
     assert_eq!(this.timer(&suspect(TAIL)), None);
 }
 
-/// Models use these settings, and any leftover would multiply their states.
+/// Models set `pause` and `doublings` to 0. Any leftover state about a dropped learner would
+/// enlarge their state space.
 #[test]
 fn without_pause_and_doublings_nothing_is_left_of_a_dropped_learner() {
     let timeouts = Timeouts { pause: 0, doublings: 0, ..Timeouts::default() };
@@ -220,7 +222,8 @@ fn give_up(nodes: &[usize]) -> MsgOf<ring::View> {
     Msg::Report(ring::Report::GiveUp { epoch: 1, lost })
 }
 
-/// Returns coordinator 0 of the ring 3, 4, 5, after a report that two of those nodes are gone.
+/// Returns coordinator 0 of a ring with nodes 3, 4 and 5, after a report that nodes 4 and 5 have
+/// failed.
 fn without_a_majority() -> Solo<OfRing> {
     let mut store = MapStore::default();
     OfRing::init(&mut store, ring_view(1));

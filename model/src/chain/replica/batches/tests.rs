@@ -1,4 +1,4 @@
-//! Tests of batches at a replica, and what the tests of other parts need of batches.
+//! Tests of batches at a replica, and batch fixtures for other modules' tests.
 
 use super::*;
 use crate::chain::msg::Update;
@@ -11,8 +11,9 @@ use crate::machine::Machine;
 
 const LISTENER: usize = 8;
 
-/// A run names a key. Executed, it appends the index of its entry to the value, and replies with
-/// the result. Read, it replies with the value, or with its room if there is none.
+/// A test state machine whose commands are just key names. A write appends its log index to the
+/// key's value, and replies with the result. A read replies with the value, or with the remaining
+/// reply budget if the key is absent.
 #[derive(Debug)]
 pub struct Appends;
 
@@ -35,14 +36,14 @@ pub fn row(table: Table, name: &str) -> kv::Key {
     kv::Key::of(table, name.as_bytes().into())
 }
 
-/// The gateway's batch of this number, with these writes.
+/// Returns the log entry of an executed batch with sequence number `seq` and these writes.
 pub fn executed(seq: u64, writes: &[(kv::Key, Option<&str>)]) -> Entry {
     let writes = writes.iter().map(|(key, value)| (key.clone(), value.map(Value::from)));
     let effects = Effects::new(writes.collect(), 7, vec!["ok".into()]);
     Entry { id: op_id(seq), key: "".into(), op: Op::of_effects(effects) }
 }
 
-/// A member of the chain 0, 1 that has a lease, and the keys `w` and `x`.
+/// Starts a member of the chain `[0, 1]`. It holds a lease, and stores the keys `w` and `x`.
 fn member(own: usize, rows: impl IntoIterator<Item = (Key, Row)>) -> Tested {
     let counted = (Key::Committed, Row::Committed { index: 0, keys: 2 });
     let rows = [data("w", 0), data("x", 0), counted].into_iter().chain(rows);

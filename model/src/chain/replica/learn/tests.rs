@@ -19,7 +19,7 @@ fn fetch(since: u64, after: Option<Key>) -> Msg {
     Msg::Fetch(Fetch { since, after })
 }
 
-/// Returns a page that is not the last, read at the commit index 3.
+/// Returns a non-final page of rows, as read by a tail with commit index 3.
 fn part<const N: usize>(after: Option<Key>, rows: [(Key, Row); N]) -> Rows {
     Rows { since: 5, after, rows: rows.into(), last: false, committed: 3 }
 }
@@ -207,7 +207,7 @@ fn a_learner_is_whole_when_it_has_committed_what_the_tail_had_for_its_newest_row
     let replica = retaining(8).executing(&Appends);
     let mut learner = started(replica, 2, view(5, &[0, TAIL], Some((2, 5))), rows);
     let tail_at = |index| (Key::Committed, Row::Committed { index, keys: 0 });
-    // Tells whether the learner's data is consistent when it restarts into a new transfer.
+    // Returns whether the learner's data is consistent when it restarts into a new transfer.
     let is_whole = |learner: &Tested| {
         let mut again = Tested::start(learner.actor.clone(), 2, learner.disk.clone().unwrap());
         again.installs(view(7, &[0, TAIL], Some((2, 7))));

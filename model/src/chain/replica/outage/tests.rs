@@ -12,7 +12,8 @@ fn two() -> View {
     view(5, &[0, TAIL], Some((LEARNER, 5)))
 }
 
-/// Starts a tail with entry 1 committed and 2 and 3 logged, and lets it query its head in vain.
+/// Starts a tail with entry 1 committed and entries 2 and 3 only logged. It then sends the head
+/// `questions` commit queries, which go unanswered.
 fn tail(copies: usize, view: View, questions: u32) -> Tested {
     let mut tail = started(retaining(8).copies(copies), TAIL, view, history(1, 1..=3));
     (0..questions).for_each(|_| _ = tail.fires(Timer::Resend));
@@ -144,8 +145,9 @@ fn a_member_that_waits_for_its_successor_is_not_soothed_by_the_tail() {
     assert_eq!(head.knows().unheard, 1);
 }
 
-/// The tail has acknowledged entry 2, and has forgotten that commit in a crash. It hands over in
-/// doubt, its updates to the learner are lost, and it restarts with a lower `min-copies`.
+/// The tail has acknowledged entry 2, and has forgotten that commit in a crash. It hands over
+/// without knowing that entry 2 is committed, its updates to the learner are lost, and it restarts
+/// with a lower `min-copies`.
 #[test]
 fn lowering_min_copies_during_a_handover_allows_no_stale_read() {
     let (mut tail, mut learner) = (tail(2, two(), 2), learner(1, Cursor::Done));

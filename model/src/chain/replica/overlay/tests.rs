@@ -1,4 +1,4 @@
-//! Compares the rows that a machine sees with a plain map, in seeded random cases.
+//! Compares the rows that the state machine sees with a plain map, in seeded random cases.
 
 use super::*;
 use crate::chain::Entry;
@@ -38,7 +38,7 @@ impl Dice {
     }
 }
 
-/// A replica's state, with the rows expected without its window and with it.
+/// A replica's state, and the rows expected without and with its uncommitted entries applied.
 struct Case {
     state: ReplicaState<Ours>,
     committed: Map,

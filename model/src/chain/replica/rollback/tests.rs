@@ -2,7 +2,8 @@ use super::*;
 use crate::chain::replica::tests::*;
 use crate::chain::{ChainState, Timer};
 
-/// Starts a replica with entry 1 committed and 2 logged. The chain is 0, 1, 2, and its learner 3.
+/// Starts a replica with entry 1 committed and entry 2 only logged. The chain is `[0, 1, 2]`, and
+/// replica 3 is its learner.
 fn member(own: usize) -> Tested {
     started(replica().probing(), own, view(5, &[0, 1, 2], Some((3, 5))), history(1, [2]))
 }

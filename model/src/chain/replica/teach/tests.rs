@@ -26,7 +26,7 @@ fn lane(number: u32) -> (Key, Row) {
     )
 }
 
-/// Fetches all rows, and returns the number in each page.
+/// Fetches all rows, and returns the number of rows in each page.
 fn parts(mut tail: Tested) -> Vec<usize> {
     let (mut after, mut sizes) = (None, Vec::new());
     loop {

@@ -3,7 +3,8 @@ use crate::chain::msg::Unsure;
 use crate::chain::replica::tests::*;
 use crate::chain::{Cursor, Timeouts};
 
-/// Starts a member of the chain 0, 1, 2, whose learner is 3, with this many uncommitted entries.
+/// Starts a member of the chain `[0, 1, 2]` with `entries` uncommitted log entries. Replica 3 is
+/// the learner.
 fn member(own: usize, entries: u64) -> Tested {
     started(replica(), own, view(5, &[0, 1, 2], Some((3, 5))), history(0, 1..=entries))
 }
@@ -14,7 +15,7 @@ fn missing(next: u64) -> Msg {
 
 const UNSURE: Msg = Msg::Unsure(Unsure { epoch: 5 });
 
-/// Returns the number of resends before a replica reports its successor, if it ever does.
+/// Returns the number of resends before a replica reports its successor as silent, if it ever does.
 fn max_unheard(replica: &mut Tested) -> Option<u32> {
     (0..20).find(|_| replica.fires(Timer::Resend).iter().any(|(dst, _)| *dst == COORDINATOR))
 }

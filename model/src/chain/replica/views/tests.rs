@@ -3,14 +3,13 @@ use crate::chain::Cursor;
 use crate::chain::Term;
 use crate::chain::replica::tests::*;
 
-/// The view with which replica 1 begins the chain anew.
+/// Returns the view that re-bootstraps the chain from replica 1.
 fn begun(epoch: u64) -> View {
     View { allowed: Some(0), ..view(epoch, &[1], None) }
 }
 
-/// A removed member begins the chain anew: it commits what it had received, counts from far
-/// beyond the lost history, retains nothing of the old one, and takes nothing before it has a
-/// lease.
+/// A removed member re-bootstraps the chain. It commits its log, moves its log index far beyond the
+/// lost history, retains no old entries, and accepts no writes until it has a lease.
 #[test]
 fn a_history_that_begins_anew_shares_no_index_with_the_lost_one() {
     let replica = retaining(8).alone_with_lease();
@@ -60,8 +59,8 @@ fn a_learner_that_finds_itself_the_only_member_goes_on_with_its_history() {
     assert_eq!((learner.saved(Key::Transfer), learner.timer(&Timer::Learn)), (None, None));
 }
 
-/// An operator says that the chain is to begin anew from a removed replica: it tells the
-/// coordinators, if that word is about the view that it knows, and if its copy is whole.
+/// A removed replica forwards an operator's re-bootstrap request to the coordinators only if the
+/// request names the replica's current epoch and the replica's data is complete.
 #[test]
 fn an_operators_word_is_passed_on_from_a_whole_copy_alone() {
     for (own, place, epoch, is_told) in [
@@ -159,7 +158,7 @@ fn a_removed_member_asks_for_views_and_to_join_at_once_and_again() {
     assert_eq!(removed.fires(Timer::Heartbeat), asks);
 }
 
-/// No timer would end that lease.
+/// Removal cancels a member's lease timers, so a lease from a late grant would never expire.
 #[test]
 fn a_late_grant_gives_a_removed_member_no_lease() {
     let mut removed = started(replica(), 1, view(5, &[0, 1], None), []);
