@@ -1,20 +1,22 @@
-//! The agreement on the time by which keys expire.
+//! Clock agreement: how nodes agree on the time that is used to expire keys.
 //!
 //! An expiry cannot be undone, so no single wall clock decides it. A node keeps the time as an
-//! offset from its monotonic clock, and asks its peers for their wall clocks in rounds. An answer
-//! was read at some moment of its round trip, so it gives an *interval* of offsets, as in Marzullo
-//! and Owicki, "Maintaining the time in a distributed system" (PODC '83).
+//! offset from its monotonic clock, and asks its peers for their wall clocks in rounds. A peer
+//! reads its clock at some point during the round trip, so each answer gives an *interval* of
+//! offsets, as in Marzullo and Owicki, "Maintaining the time in a distributed system" (PODC '83).
 //!
-//! A quorum has at least two clocks, and so a right one. If a quorum is ahead of the node's time,
-//! the time moves forward just until that is no longer so, and likewise backward. It therefore
-//! never moves past the right clocks, whatever a wrong one says and however late an answer is.
-//! Otherwise the time follows the monotonic clock. A node that starts has no time until a quorum
-//! has answered, and two clocks bound it closely from each side. Nothing is stored.
+//! A quorum has at least two clocks, so it includes a correct clock. If a quorum is ahead of the
+//! node's time, the time moves forward just until no quorum is ahead, and likewise backward. It
+//! therefore never moves past the correct clocks, whatever a faulty clock reports and however late
+//! an answer is. Otherwise the time follows the monotonic clock. After startup, a node has no
+//! agreed time until a quorum has answered and two clocks bound the time closely from each side.
+//! Nothing is persisted.
 //!
-//! The time is within half of [`MARGIN`] of the true time: 10 ms for the error of a right clock,
-//! 30 ms for a start or a round trip, and 10 ms for drift. `model/tests/clocks.rs` checks that.
+//! The time is within half of [`MARGIN`] of the true time: 10 ms for the error of a correct clock,
+//! 30 ms for the initial estimate or a round trip, and 10 ms for drift. `model/tests/clocks.rs`
+//! checks that.
 //!
-//! This module is no part of the released API.
+//! This module is not part of the released API.
 
 use serde::{Deserialize, Serialize};
 use stateright::actor::{Actor, Id, Out};
@@ -22,74 +24,77 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A time, or the difference of two, in microseconds.
+/// A timestamp or a time difference, in microseconds.
 pub type Micros = i64;
 
-/// The most by which a key ends early, under the assumptions in `docs/guarantees.md`.
+/// The maximum time by which a key can expire early, under the assumptions in `docs/guarantees.md`.
 pub const MARGIN: Micros = 100_000;
 
-/// The longest prompt round trip, and the most by which a first time misses the right clocks.
+/// The round-trip time above which an answer counts as late. Also the maximum distance of a node's
+/// initial agreed time from the correct clocks.
 pub const PRECISION: Micros = 30_000;
 
-/// The pause between two rounds of questions, and the age at which an answer no longer counts.
+/// The interval between rounds of clock queries, and the age at which an answer expires.
 pub const ROUND: Micros = 1_000_000;
 
-/// The pause between two rounds while the node waits for a quorum.
+/// The interval between rounds of clock queries while the node has no agreed time.
 const RETRY: Micros = 50_000;
 
-/// The distance from a new time within which a quorum of clocks has to be.
+/// A new agreed time is accepted only if a quorum of clocks is within this distance of it.
 const SPREAD: Micros = 5_000_000;
 
-/// The number of late answers in a row that shows a peer to be far away.
+/// The number of consecutive late answers after which a peer is assumed to have a slow link.
 const FAR: u8 = 8;
 
-/// The number of rounds without an answer after which a node that serves alone trusts its clock.
+/// The number of unanswered rounds of clock queries after which a node falls back to its own clock,
+/// if it can accept writes without its peers.
 const SILENT_ROUNDS: u8 = 10;
 
-/// A message between timekeepers. `sent` is the monotonic time of the node that asks.
+/// A clock query or its answer. `sent` is the querying node's monotonic time when it sent the
+/// query.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Hash, PartialEq, Serialize)]
 pub enum Msg {
     Question { sent: Micros },
     Answer { sent: Micros, wall: Micros },
 }
 
-/// A rule that a mutant lacks.
+/// A rule of clock agreement that a mutant can disable.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Rule {
-    /// A quorum has two clocks, also where one coordinator is a majority.
+    /// A quorum has at least two clocks, even if a single coordinator is a majority.
     TwoClocks,
     /// A quorum is a majority of the clocks that answered in the last round.
     Majority,
-    /// An answer stands for its whole round trip.
+    /// A peer may have read its clock at any point during the round trip.
     RoundTrip,
-    /// An answer counts for one round.
+    /// A peer's clock reading expires after one round.
     Fresh,
-    /// A first time needs bounds that are close to each other.
+    /// The initial time is accepted only if its lower and upper bounds are close together.
     NarrowStart,
-    /// The time stays while clocks disagree.
+    /// A node keeps its last agreed offset while the clocks disagree.
     Holdover,
-    /// The time follows a quorum backward too.
+    /// The agreed time moves backward if a quorum of clocks is behind it.
     StepBack,
-    /// Clocks that are far from each other are no quorum.
+    /// Clocks that are far apart do not form a quorum.
     Spread,
-    /// Only a node that serves alone trusts its own clock.
+    /// A node falls back to its own clock only if it can accept writes without its peers.
     Alone,
 }
 
-/// The actor. Its fields are the inputs of one step, so a node sets them before each.
+/// The clock agreement actor. Its fields are inputs, which the node updates before each step.
 #[derive(Clone, Debug, Default)]
 pub struct Timekeeper {
-    /// The other nodes whose clocks count.
+    /// The other nodes whose clocks take part in the agreement.
     pub peers: Vec<Id>,
-    /// The fewest nodes that keep the cluster serving.
+    /// The minimum number of nodes that the cluster needs to serve requests.
     pub quorum: usize,
-    /// Whether this node takes writes without any other.
+    /// Whether this node can accept writes without any other node.
     pub serves_alone: bool,
     /// The reading of the monotonic clock.
     pub monotonic: Micros,
     /// The reading of the wall clock at the same moment, since 1970.
     pub wall: Micros,
-    /// The missing rule, in a mutant.
+    /// The disabled rule, if this actor is a mutant.
     pub without: Option<Rule>,
 }
 
@@ -98,7 +103,8 @@ pub struct Timekeeper {
 pub struct Interval(pub Micros, pub Micros);
 
 impl Interval {
-    /// Returns how far the clock is ahead of `offset` at least. That is negative if it is behind.
+    /// Returns the signed distance from `offset` to this interval: positive if the clock is ahead,
+    /// negative if it is behind, and 0 if the interval contains `offset`.
     pub fn ahead_of(self, offset: Micros) -> Micros {
         offset.clamp(self.0, self.1).saturating_sub(offset)
     }
@@ -109,15 +115,17 @@ impl Interval {
 pub struct State {
     /// The agreed time, as an offset from the monotonic clock.
     pub agreed: Option<Micros>,
-    /// The offset of the node's own clock, while it serves alone and no peer answers.
+    /// The offset of the node's own wall clock. It is set only while the node can accept writes
+    /// alone and no peer answers.
     pub fallback: Option<Micros>,
-    /// Each peer's last answer, with the time of its question.
+    /// Each peer's latest clock offset, with the monotonic time at which the query was sent.
     pub answers: BTreeMap<Id, (Interval, Micros)>,
     /// The number of peers that answered in the last round.
     pub heard: usize,
-    /// Each peer's late answers in a row, with the arrival of the last, until a time is agreed.
+    /// For each peer, the number of consecutive late answers and the arrival time of the latest.
+    /// Cleared once a time is agreed.
     pub late: BTreeMap<Id, (u8, Micros)>,
-    /// The number of rounds for which the node has served alone without an answer.
+    /// The number of consecutive rounds in which the node served alone and no peer answered.
     pub silent: u8,
 }
 
@@ -127,7 +135,8 @@ impl State {
         self.agreed.or(self.fallback)
     }
 
-    /// Stops following the node's own clock, but keeps the time, since deadlines were set by it.
+    /// Stops following the node's own wall clock. Keeps the current offset, because keys' expiry
+    /// times were computed from it.
     fn end_fallback(&mut self) {
         (self.agreed, self.fallback, self.silent) = (self.offset(), None, 0);
     }
@@ -169,7 +178,8 @@ impl Timekeeper {
         let earliest = if self.keeps(Rule::RoundTrip) { sent } else { self.monotonic };
         let mut clock =
             Interval(wall.saturating_sub(self.monotonic), wall.saturating_sub(earliest));
-        // Nodes that are far apart would never get a first time, so they favour their own clocks.
+        // Over a slow link the interval is always too wide to yield an initial time, so narrow it
+        // to the point nearest to this node's own clock.
         if self.is_far(state, peer, sent) {
             let nearest = self.own().max(clock.0).min(clock.1);
             clock = Interval(nearest, nearest);
@@ -184,7 +194,7 @@ impl Timekeeper {
     }
 
     /// Counts a peer's late answers, and returns whether there were [`FAR`] in a row. Round trips
-    /// that overlap count once, since one pause delays them all.
+    /// that overlap count once, since a single process pause delays them all.
     fn is_far(&self, state: &mut State, peer: Id, sent: Micros) -> bool {
         if self.monotonic - sent <= PRECISION {
             state.late.remove(&peer);
@@ -197,8 +207,8 @@ impl Timekeeper {
         *count >= FAR
     }
 
-    /// Returns the offset that a quorum supports and that is nearest to the one `held`, or at a
-    /// start to that of the node's own clock.
+    /// Returns the quorum-supported clock offset that is nearest to the current offset, `held`. At
+    /// startup, `held` is `None` and the offset of the node's own clock takes its place.
     fn decide(&self, state: &State, held: Option<Micros>) -> Option<Micros> {
         let answers = state.answers.values().map(|(clock, _)| *clock);
         let mut clocks: Vec<_> = answers.chain([Interval(self.own(), self.own())]).collect();
@@ -207,7 +217,7 @@ impl Timekeeper {
         let quorum = self.quorum.max(if self.keeps(Rule::TwoClocks) { majority } else { 1 });
         clocks.sort_by_key(|clock| clock.1);
         let upper = clocks.get(quorum - 1)?.1;
-        // One of any two clocks is right, so two bound the error of a first time.
+        // At most one clock is assumed faulty, so two clocks bound the error of the initial time.
         let pair = quorum.min(2);
         let from = clocks[pair - 1].1.saturating_sub(PRECISION);
         clocks.sort_by_key(|clock| clock.0);
@@ -226,7 +236,7 @@ impl Timekeeper {
 impl Actor for Timekeeper {
     type Msg = Msg;
     type State = State;
-    /// Fires when the next round is due.
+    /// Fires when the next round of clock queries should start.
     type Timer = ();
     type Random = ();
     type Storage = ();

@@ -7,10 +7,12 @@
 
 use std::fmt::{Debug, Formatter};
 
-/// Added to the epoch of a `Reform` report, this makes it a request for other coordinators.
+/// A flag in the epoch of a `Reform` report that turns the report into a request to change the set
+/// of coordinators.
 pub(crate) const CHANGE_COORDINATORS: u64 = 1 << 63;
 
-/// The receiver of a message, as far as the message's meaning depends on it.
+/// The kind of receiver of a message. Some encoded messages mean different things to different
+/// receivers.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Route {
     /// The sender itself.
@@ -23,10 +25,11 @@ pub enum Route {
     ToPeer,
 }
 
-/// Prints a value like `{:?}`, but shows each encoded value inside it by its meaning.
+/// Formats a value like `{:?}`, but decodes enum variants that were reused for a second meaning.
 ///
-/// Plain `{:?}` keeps printing the released variants, which users' schedules name. The request
-/// travels as the format flag `-`, which derived implementations pass on and otherwise ignore.
+/// Plain `{:?}` still prints the released variant names, because users' schedule files refer to
+/// them. Decoding is requested with the format flag `-`, which derived `Debug` implementations pass
+/// on and otherwise ignore.
 pub fn print_decoded(value: &dyn Debug) -> String {
     format!("{value:-?}")
 }

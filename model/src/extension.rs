@@ -1,16 +1,16 @@
-//! Messages that were added after the released `Msg` enums were closed.
+//! Messages that were added after the released `Msg` enums were frozen.
 //!
-//! An [`Extension`] is such a message, and that enum grows at its end. A [`Packet`] is a released
-//! message or an extension, and is the `Msg` of an actor that handles both. Inside a packet a
-//! released message keeps its bytes, its hash and its printed form. So an actor that changes over
-//! to packets still understands older nodes and recorded traces.
+//! An [`Extension`] is such a message, and new variants are appended to that enum. A [`Packet`] is
+//! a released message or an extension, and is the `Msg` of an actor that handles both. Inside a
+//! packet a released message keeps its bytes, its hash and its printed form. So an actor that
+//! switches to packets still understands older nodes and recorded traces.
 //!
 //! An older node cannot decode an extension. Each therefore has a feature level, and is sent only
 //! once the cluster uses that level. A receiver handles it at any level, because another node may
 //! learn of the new level first.
 //!
-//! This module is no part of the released API. Match on `Extension` without a wildcard, so that the
-//! compiler finds each place that a new message concerns.
+//! This module is not part of the released API. Match on `Extension` without a wildcard, so that
+//! the compiler finds each place that must handle a new message.
 
 use crate::chain;
 use serde::de::value::EnumAccessDeserializer;
@@ -20,14 +20,14 @@ use std::fmt::{self, Debug, Formatter};
 use std::hash::{Hash, Hasher};
 use std::marker::PhantomData;
 
-/// The first byte of every extension. A released message begins with the position of its variant.
+/// The first byte of every encoded extension. Other messages begin with their variant index.
 pub const FIRST_BYTE: u8 = 200;
 
-/// A message that no released enum has. The position of its variant is its second byte.
+/// A message added after the `Msg` enums were frozen. Its second encoded byte is its variant index.
 #[derive(Clone, Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
 pub enum Extension {
-    /// An [auditor](chain::audit) asks another member for the digests of the rows behind `after`
-    /// and up to `upto`, as of the index `committed`.
+    /// An [auditor](chain::audit) asks another member for digests of the rows in the key range
+    /// `(after, upto]`, as of the log index `committed`.
     AuditQuestion {
         epoch: u64,
         round: u64,
@@ -35,12 +35,13 @@ pub enum Extension {
         after: Option<chain::Key>,
         upto: Option<chain::Key>,
     },
-    /// The member answers with a digest of each bucket that has not been written since.
+    /// The answer to an `AuditQuestion`: a digest for each bucket of rows, or `None` for a bucket
+    /// that was written after the requested log index.
     AuditAnswer { round: u64, digests: Vec<Option<u64>> },
 }
 
 impl Extension {
-    /// Returns the feature level from which all nodes understand this message.
+    /// Returns the minimum feature level at which all nodes understand this message.
     fn level(&self) -> u32 {
         match self {
             Extension::AuditQuestion { .. } | Extension::AuditAnswer { .. } => 1,
@@ -58,7 +59,7 @@ impl Extension {
 #[derive(Clone, Eq, Ord, PartialEq, PartialOrd)]
 pub enum Packet<M> {
     Released(M),
-    /// Senders get this from [`Extension::at_level`].
+    /// A newer message. Senders construct this variant with [`Extension::at_level`].
     Extension(Extension),
 }
 

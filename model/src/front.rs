@@ -1,36 +1,37 @@
-//! The decisions between a client's socket and a gateway, as state machines without I/O.
+//! The logic between a client's socket and a gateway, as state machines without I/O.
 //!
-//! A node runs these modules, and `chainring check connection` searches them:
+//! A node runs these modules, and `chainring check connection` model-checks them:
 //!
 //! | module | decides |
 //! |---|---|
-//! | `queue` | the order of a connection's commands, their route, and the tries of a blocking pop |
-//! | `resend` | which commands go into another batch, under a new identity |
-//! | `delivery` | when subscribers are closed, and when a subscription may change |
+//! | `queue` | the order of a connection's commands, their route, and retries of blocking pops |
+//! | `resend` | which commands are resent in another batch, under a new operation id |
+//! | `delivery` | when subscribers are disconnected, and when a subscription may change |
 //!
-//! The items in this file are for servers that send single operations, which nodes do not.
-//! `chainring check front` searches them.
+//! The items in this file are for servers that send single operations, whereas nodes send batches.
+//! `chainring check front` model-checks them.
 //!
-//! - [`Queues`] starts the commands of a connection on one key in the order sent, each when the one
-//!   before it has ended. (A write with an unknown outcome has ended, and may take effect later.)
-//!   No server in this repository uses it.
-//! - [`Exchange`] is `SET … GET` for a program's own `Service`. No operation both writes and
-//!   returns the old value, which replicas would have to remember. So an exchange takes several.
+//! - [`Queues`] starts the commands of a connection on one key in the order sent, each after the
+//!   previous command has ended. (A write with an unknown outcome has ended, and may take effect
+//!   later.) No server in this repository uses it.
+//! - [`Exchange`] is a get-and-set (`SET … GET`) for a program's own `Service`. No operation both
+//!   writes and returns the old value, which replicas would have to remember. So an exchange takes
+//!   several operations.
 //!
-//! # Why an exchange is one operation
+//! # Why an exchange is atomic
 //!
-//! It reads the key, and then writes only if the key still holds what was read
-//! ([`Op::CompareAndSwap`], or [`Op::Create`] where there was nothing). If another write came
-//! between, it begins again. The write that succeeds is one linearizable operation, and at the
-//! instant at which it takes effect the key holds exactly what the client is told. The key may have
-//! changed and changed back since the read; that makes no difference, since the answer speaks of
-//! values only. Where nothing is to be written, because a condition is not met, the read is the
-//! instant.
+//! An exchange reads the key, and then writes only if the key still holds what was read
+//! ([`Op::CompareAndSwap`], or [`Op::Create`] if the key was absent). If another write intervened,
+//! the exchange restarts. The write that succeeds is one linearizable operation, and at the instant
+//! at which it takes effect the key holds exactly what the client is told. The key may have changed
+//! and changed back since the read; that makes no difference, since the reply contains only a
+//! value. If nothing is to be written, because a condition is not met, the read is the
+//! linearization point.
 //!
-//! Each write but the last was definitely refused. So an exchange that loses again and again may be
-//! given up, and has changed nothing. If the outcome of a write is *unknown*, the exchange ends,
+//! Each write but the last was definitely refused. So an exchange that keeps losing races can be
+//! abandoned, and has changed nothing. If the outcome of a write is *unknown*, the exchange ends,
 //! and its outcome is unknown, too. Another attempt could follow a write that did happen, write
-//! twice, and tell its own value as the one before.
+//! twice, and return its own value as the old value.
 
 #[doc(hidden)]
 pub mod delivery;
@@ -45,24 +46,24 @@ use crate::kv::{Key, Op, Outcome, Refusal, Value};
 use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use std::collections::{BTreeMap, VecDeque};
 
-/// The commands of a connection that wait for an earlier one on their key.
+/// A connection's commands that are waiting for an earlier command on the same key.
 ///
-/// Invariant: a key has a queue exactly while one of its commands is carried out.
+/// Invariant: a key has a queue exactly while one of its commands is executing.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Queues<T>(BTreeMap<Key, VecDeque<T>>);
 
-/// An update whose client is told what the key held before.
+/// A get-and-set: an update that returns the key's previous value.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Exchange(pub Op);
 
-/// The next step of an exchange.
+/// The next step of a get-and-set.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Next {
     /// Send this operation.
     Ask(Op),
-    /// Start again or give up: another write came between, and nothing was changed.
+    /// Restart or give up: another write intervened, and this attempt changed nothing.
     Again,
-    /// The exchange has ended with this outcome.
+    /// The get-and-set has finished with this outcome.
     End(Outcome),
 }
 
@@ -73,7 +74,7 @@ impl<T> Default for Queues<T> {
 }
 
 impl<T> Queues<T> {
-    /// Adds a command on a key. Returns it if it starts now, and queues it otherwise.
+    /// Adds a command on a key. Returns the command if it can start now, and queues it otherwise.
     pub fn enter(&mut self, key: Key, command: T, mechanisms: &impl Mechanisms) -> Option<T> {
         let in_turn = mechanisms.keeps(Mechanism::KeysInTurn);
         match self.0.get_mut(&key).filter(|_| in_turn) {
@@ -97,7 +98,7 @@ impl<T> Queues<T> {
         next
     }
 
-    /// Forgets the waiting commands that are not wanted any more.
+    /// Drops the waiting commands for which `wanted` returns `false`.
     pub fn retain(&mut self, mut wanted: impl FnMut(&T) -> bool) {
         for queue in self.0.values_mut() {
             queue.retain(&mut wanted);
@@ -109,8 +110,8 @@ impl Exchange {
     /// The first operation of each attempt.
     pub const FIRST: Op = Op::Get;
 
-    /// Applies the exchange atomically, like [`Op::apply`]. Returns the key's next value, and the
-    /// outcome of a read just before.
+    /// Applies the get-and-set atomically, like [`Op::apply`]. Returns the key's new value, and its
+    /// previous value as the outcome of a read.
     pub fn apply(&self, current: Option<&Value>) -> (Option<Value>, Outcome) {
         (self.0.apply(current).0, Op::Get.apply(current).1)
     }
@@ -138,8 +139,8 @@ impl Exchange {
         }
     }
 
-    /// Returns the step after the read. No operation deletes only a given value, so an update that
-    /// deletes ends with its read.
+    /// Returns the step that follows the initial read, usually a conditional write. There is no
+    /// compare-and-delete operation, so an update that would delete the key ends after the read.
     fn write(&self, found: Outcome) -> Next {
         let before = if let Outcome::Value(value) = &found { Some(value) } else { None };
         let (after, outcome) = self.0.apply(before);
@@ -152,7 +153,7 @@ impl Exchange {
     }
 }
 
-/// Returns the value that an exchange's successful write replaced, as the outcome of a read.
+/// Returns the value that a successful conditional write replaced, as the outcome of a read.
 fn replaced(write: &Op) -> Outcome {
     let [_, expected] = write.values();
     expected.cloned().map_or(Outcome::Refused(Refusal::Absent), Outcome::Value)
@@ -163,7 +164,7 @@ mod tests {
     use super::*;
     use crate::mechanism::Intact;
 
-    /// Carries an exchange out on a key that nothing else writes.
+    /// Runs a get-and-set to completion without concurrent writers.
     fn alone(exchange: &Exchange, mut value: Option<Value>) -> (Option<Value>, Outcome) {
         let mut op = Exchange::FIRST;
         loop {

@@ -3,10 +3,9 @@
 //!
 //! This crate is fully deterministic. It does no networking, reads no clock, draws no random number
 //! and touches no file; it depends on stateright, serde and the [`Store`](store::Store) trait
-//! alone, and tests hold it to that. Durations, addresses and durable state are data that are
-//! handed in, so that the very same actor values are taken by the model checker
-//! (`chainring-proofs`) and by the UDP runtime (`chainring-runtime`), and nothing in here can tell
-//! which of the two is running it.
+//! alone, and tests enforce that. Durations, addresses and durable state are passed in, so that the
+//! same actors are run by the model checker (`chainring-proofs`) and by the UDP runtime
+//! (`chainring-runtime`), and nothing in here can tell which of the two is running it.
 //!
 //! Start with [`kv`], which has the requests that the protocols carry, then read
 //! [`chain::Replica`] from top to bottom: it is the protocol.

@@ -3,24 +3,24 @@
 //! Every node runs a *member* actor. It keeps a table of all members, probes one of them at a time,
 //! and piggybacks updates of its table on those messages. Its findings are only *hints*: a crash
 //! cannot be told from slowness, and tables may differ at any moment. Members [report](Msg::Report)
-//! the nodes that are gone to the [`coordinator`](crate::coordinator)s, which decide views. No
-//! safety property of the ring depends on a hint being right.
+//! the nodes that are dead or have left to the [`coordinator`](crate::coordinator)s, which decide
+//! views. No safety property of the ring depends on a hint being right.
 //!
 //! The protocol is SWIM (Das, Gupta & Motivala, DSN '02) with two refinements of Lifeguard (Dadgar,
 //! Phillips & Currey, DSN-W '18) and an exchange of tables. Heartbeat tables that are gossiped
-//! whole (van Renesse, Minsky & Hayden, Middleware '98) are simpler, but each message of theirs
-//! grows with the number of members. Here nothing that is sent periodically does.
+//! whole (van Renesse, Minsky & Hayden, Middleware '98) are simpler, but their messages grow with
+//! the number of members. Here all periodic messages have a bounded size.
 //!
 //! | message | from → to | purpose |
 //! |---|---|---|
 //! | [`Ping`](GossipKind::Ping) / [`Ack`](GossipKind::Ack) | member ↔ member | are you alive? |
-//! | [`Seek`](GossipKind::Seek) | member → member | ask it for me; the answer comes back the same way |
-//! | [`Compare`](GossipKind::Compare) / [`Same`](GossipKind::Same), [`Rows`](GossipKind::Rows) | member ↔ member | a part of a table: do ours differ? |
-//! | [`Tell`](GossipKind::Tell) | member → member | rows that the other one lacks; what it is suspected of; that it is alive |
-//! | [`Report`](Msg::Report) | member → coordinator beside it | the nodes that are gone |
-//! | [`Leave`](Msg::Leave) | member → itself, for the operator | go by choice |
+//! | [`Seek`](GossipKind::Seek) | member → member | indirect probe: ping a member and relay its answer |
+//! | [`Compare`](GossipKind::Compare) / [`Same`](GossipKind::Same), [`Rows`](GossipKind::Rows) | member ↔ member | compare one page of two tables |
+//! | [`Tell`](GossipKind::Tell) | member → member | missing rows, a suspicion or a refutation |
+//! | [`Report`](Msg::Report) | member → local coordinator | dead or departed nodes |
+//! | [`Leave`](Msg::Leave) | member → itself, for the operator | leave voluntarily |
 //!
-//! # Rows, and which of two is the newer
+//! # Rows and their precedence
 //!
 //! A row gives a member's status (*alive*, *suspect*, *dead* or *left*) and its **incarnation**
 //! number. A higher incarnation wins, and within one incarnation the worse status wins. So:
@@ -35,32 +35,31 @@
 //! - **Only a member raises its own incarnation**: at a start, and when it learns that it is
 //!   suspected or declared dead. It then *refutes* that: it saves the next incarnation, and
 //!   announces it.
-//! - **Leaving is final** for the incarnation, as death is. A member that starts again is there
-//!   again.
+//! - **Leaving is final** for the incarnation, as death is. A member that restarts rejoins in a new
+//!   incarnation.
 //!
 //! # Suspicion
 //!
-//! 1. Once a period a member pings the next one, in an order that is a permutation of those alive,
-//!    another one in each pass and for each member. (SWIM, section 4.3: so each is asked within
-//!    one pass by all others.)
-//! 2. While no answer comes, it pings again, and asks some others to ping: a lost datagram, or one
-//!    bad link, is not a crash. The relays keep no state, since pings and answers name the original
-//!    asker.
+//! 1. In each period, a member pings the next live member in a permutation that differs for each
+//!    pass and each prober. So every member is probed by all others within one pass (SWIM, section
+//!    4.3).
+//! 2. If no answer arrives, it pings again, and asks some others to relay a ping: a lost datagram,
+//!    or one bad link, is not a crash. The relays keep no state, since pings and answers name the
+//!    original asker.
 //! 3. Without an answer in the period, the target becomes *suspect*, and is told so at once and in
 //!    each later period. The suspicion spreads by gossip, and each member that learns of it runs
 //!    its own countdown.
-//! 4. A refutation ends a suspicion. Otherwise the member is *dead* after a number of periods: a
-//!    small multiple of the logarithm of the number of members, since news takes as long to reach
-//!    all. The number is large at first, and each *further* member that suspects the same one makes
-//!    it smaller. For all that ask a crashed member find it silent, whereas a member whose own link
-//!    is bad finds all others silent, and is alone with that. (Lifeguard's suspicion.)
+//! 4. A refutation ends a suspicion. Otherwise the suspect is declared *dead* after a timeout of a
+//!    small multiple of log(members) periods, since gossip takes that long to reach everyone. The
+//!    timeout starts long, and shrinks with each *further* member that confirms the suspicion. This
+//!    works because all probers suspect a crashed member, whereas nobody confirms the suspicions of
+//!    a member whose own link is bad. (Lifeguard's suspicion.)
 //! 5. Every message carries two rows before anything else, the sender's and what it knows of the
-//!    receiver. So a suspect hears of it from the next member that it talks to.
+//!    receiver. So a suspect learns of the suspicion from the next member that it talks to.
 //!    (Lifeguard's "buddy".)
 //!
-//! A period is also the clock of suspicions: they are counted in periods of the member that counts,
-//! not in time. A process that was suspended for a minute has missed no period when it goes on, and
-//! declares no member dead.
+//! Suspicion timeouts are counted in the local member's probe periods, not in elapsed time. So a
+//! process that resumes after a minute's suspension does not declare any member dead.
 //!
 //! # Spreading and repairing rows
 //!
@@ -74,16 +73,16 @@
 //!
 //! # What it costs
 //!
-//! A member sends one ping a period, and answers one on the average; both have a bounded size. An
+//! A member sends one ping a period, and answers one on average; both have a bounded size. An
 //! exchange has two or three messages, of bounded size. None of it depends on how many members
-//! there are, but for the width of their ids. `xtask/src/measure/gossip.rs` measures that with this
-//! actor.
+//! there are, except for the width of their ids. `xtask/src/measure/gossip.rs` measures that with
+//! this actor.
 //!
 //! # Randomness
 //!
-//! Nothing here is drawn at random but the moment at which a timer fires, within a range, by the
-//! interpreter of the actor. Orders are permutations by a hash of the asking member, of the pass
-//! and of the one asked. So a run can be repeated, and checked.
+//! The only randomness is when a timer fires within its range, which the actor's runtime chooses.
+//! The probe order is determined by a hash of the prober, the pass number and the target. So an
+//! execution is reproducible and can be model-checked.
 //!
 //! # Members and nodes
 //!
@@ -93,7 +92,7 @@
 //!
 //! # What is left out
 //!
-//! Protection against false rows. Lifeguard's third refinement, a member that slows down when it
+//! Protection against forged rows. Lifeguard's third refinement, a member that slows down when it
 //! finds itself to be the slow one. Removing the rows of ids that will never come back.
 
 mod exchange;
@@ -124,7 +123,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
 use std::ops::Bound;
 
-// Names of earlier releases.
+// Aliases for the names used by earlier releases.
 pub use self::{GossipKind as Say, MAX_MEMBERS as MOST_MEMBERS, ProbeCursor as Turn};
 
 /// Maximum number of rows piggybacked on a message, besides the sender's and the receiver's.
@@ -155,10 +154,10 @@ pub struct MemberState<S> {
     /// The durable state. Invariant: equal to what was last saved, after every handler.
     pub store: S,
     /// The status of all members, including this one. Invariants: no row is removed or returns to
-    /// an older version. The own incarnation mirrors [`Key::Own`]. Apart from suspicions and
-    /// unchanged seeds, the other rows mirror [`Key::Member`].
+    /// an older version. This member's own incarnation mirrors [`Key::Own`]. Apart from suspicions
+    /// and unchanged seeds, the other rows mirror [`Key::Member`].
     pub table: Table,
-    /// This member's incarnation at its start. Invariant: larger at each start.
+    /// This member's incarnation at startup. Invariant: increases with each restart.
     pub start: u64,
     /// Number of probe periods since the start.
     pub round: u64,
@@ -166,8 +165,8 @@ pub struct MemberState<S> {
     pub turn: ProbeCursor,
     /// The current period's probe, while it is unanswered.
     pub probe: Option<Probe>,
-    /// The countdown of each suspect. Invariant: has exactly the members that are suspect in
-    /// `table`.
+    /// The countdown until each suspect is declared dead. Invariant: has exactly the members that
+    /// are suspect in `table`.
     pub suspicions: BTreeMap<Id, Suspicion>,
     /// The members whose rows are still being spread, with the number of times that each was sent.
     /// Invariant: that number is below the retransmission limit.
@@ -197,7 +196,7 @@ pub enum Row {
     Member(Entry),
 }
 
-/// A member's state, as handlers get it.
+/// A member's copy-on-write state, as it is passed to handlers.
 type Part<'a, S> = Cow<'a, MemberState<S>>;
 
 impl<S: Store<Key, Row>> Member<S> {
@@ -219,7 +218,7 @@ impl<S: Store<Key, Row>> Member<S> {
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
-    /// Creates a member with the given mechanisms, of which a mutant lacks one.
+    /// Creates a member with the given protocol mechanisms enabled. A mutant disables one of them.
     pub fn with(
         node: Id,
         seeds: BTreeMap<Id, Id>,
@@ -320,7 +319,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
                 }
             }
             Msg::Leave => self.on_leave(id, state, src, out),
-            // Not for members.
+            // Reports are addressed to coordinators, so members ignore them.
             Msg::Report(_) => {}
         }
     }

@@ -1,8 +1,9 @@
 //! Helpers for embedding one actor in a protocol's actor enum.
 //!
-//! An interpreter runs many actors of one type, so each protocol joins its actors in one enum, and
-//! their states in another. The coordinator and the failure detector know no protocol, so their
-//! messages, timers and rows are wrapped in variants of the protocol's types.
+//! The checker and the runtime need all actors to have the same type, so each protocol joins its
+//! actors in one enum, and their states in another. The coordinator and the failure detector are
+//! shared between protocols, so their messages, timers and rows are wrapped in variants of the
+//! protocol's types.
 
 use stateright::actor::{Actor, Command, Out};
 use std::borrow::Cow;
@@ -58,8 +59,8 @@ pub(crate) fn with_some<T: Clone>(
 /// Runs `$call` on the state inside one variant of a state enum, or does nothing for another
 /// variant. A borrowed state that is not changed stays borrowed.
 ///
-/// In a node the state is owned, and some hundred bytes long. It is moved out and back for each
-/// message, so this avoids any further move.
+/// In production the state is owned, and is several hundred bytes long. It is moved out of the enum
+/// and back for each message, and this macro avoids any additional move.
 macro_rules! with_part {
     ($state:ident, $whole:ident :: $variant:ident, |$part:ident| $call:expr) => {
         match $state {

@@ -1,6 +1,6 @@
 //! Pruning of messages that can never have an effect again.
 //!
-//! The checker's network never uses a message up: whatever was sent may be delivered at any later
+//! The checker's network never consumes a message: whatever was sent may be delivered at any later
 //! time, any number of times. That covers loss, delay, reordering and duplication at once, and it
 //! makes state spaces large, because every message ever sent stays part of the state. An actor that
 //! can tell, from its own state alone, that a message is a no-op *now and for ever* lets the
@@ -8,7 +8,8 @@
 
 use stateright::actor::{Actor, Id};
 
-/// An actor that knows which messages are obsolete. By default none is: models are larger then.
+/// An actor that can identify obsolete messages. By default no message is obsolete, which is safe
+/// but makes the state space larger.
 pub trait Prune: Actor {
     /// Tells whether delivering `msg` from `src` to this actor is a no-op in `state`, and in every
     /// state that can follow it, across crashes.

@@ -2,11 +2,11 @@
 //!
 //! Keys are placed by consistent hashing, as in DeCandia et al., "Dynamo: Amazon's Highly Available
 //! Key-value Store" (SOSP '07): each on the N successive nodes of a ring ([`place`]), read and
-//! written at majorities of them. What Dynamo merges afterwards, or leaves to its clients, is
-//! decided here: each key is a *register* in the sense of Rystsov, "CASPaxos: Replicated State
-//! Machines without logs" (arXiv 1802.07000), one instance of Paxos whose value changes from ballot
-//! to ballot. There is no log and no leader. The *proposer* of an operation is the gateway that it
-//! came in through, the nodes are the *acceptors*.
+//! written at majorities of them. Dynamo merges conflicting writes afterwards, or leaves that to
+//! its clients. Here consensus orders them: each key is a *register* in the sense of Rystsov,
+//! "CASPaxos: Replicated State Machines without logs" (arXiv 1802.07000), one instance of Paxos
+//! whose value changes from ballot to ballot. There is no log and no leader. The *proposer* of an
+//! operation is the gateway that received it, and the nodes are the *acceptors*.
 //!
 //! # Messages
 //!
@@ -18,16 +18,16 @@
 //! | [`Prepare`](Msg::Prepare) / [`Promise`](Msg::Promise) | gateway ↔ node | no lower ballot from now on; what was accepted last | 1802.07000 §2.2 |
 //! | [`Accept`](Msg::Accept) / [`Accepted`](Msg::Accepted) | gateway ↔ node | the register's next content; with a *rider*, the promise of the next ballot | 1802.07000 §2.2 |
 //! | [`Refuse`](Msg::Refuse) | node → gateway | a higher ballot was promised | 1802.07000 §2.2 |
-//! | [`Outbid`](Msg::Outbid) | node → gateway | a rival has prepared above its rider; only a hint | |
+//! | [`Outbid`](Msg::Outbid) | node → gateway | another gateway has superseded its piggybacked prepare; only a hint | |
 //! | [`Sweep`](Msg::Sweep) / [`Held`](Msg::Held) | node ↔ node | a tombstone, on its way to being purged | |
 //! | [`Fetch`](Msg::Fetch) / [`Rows`](Msg::Rows) | newcomer ↔ old replica | registers of a span of the ring | |
 //! | [`Compare`](Msg::Compare) / [`Compared`](Msg::Compared) | node ↔ node | whether both have the same registers in a slice of the ring | |
 //! | [`Want`](Msg::Want) / [`Copies`](Msg::Copies) | node ↔ node | registers that one of two replicas has missed | |
-//! | [`Behind`](Msg::Behind) | gateway → node | a read shows that it has missed a write | |
+//! | [`Behind`](Msg::Behind) | gateway → node | a read shows that the node has missed a write | |
 //! | [`Rewrite`](Msg::Behind) | node → client | a key has to be written again; `ring/encoding.rs` translates it | |
-//! | [`Scan`](Msg::Scan) / [`Scanned`](Msg::Scanned) | client ↔ node | a part of its keys; not linearizable | |
-//! | [`Belong`](Msg::Belong) | operator → node | it is to join the ring, or to leave it | |
-//! | [`Members`](Msg::Members) | member ↔ member | which members are there: the table of [`membership`] | |
+//! | [`Scan`](Msg::Scan) / [`Scanned`](Msg::Scanned) | client ↔ node | a page of the node's keys; not linearizable | |
+//! | [`Belong`](Msg::Belong) | operator → node | join or leave the ring | |
+//! | [`Members`](Msg::Members) | member ↔ member | failure detection: see the table of [`membership`] | |
 //! | [`Views`](Msg::Views) | node, gateway ↔ coordinator, and each other | views, and reports of finished fetches, joins and leaves: see [`coordinator`]; nodes and gateways answer [`Ask`](crate::coordinator::Msg::Ask), too | |
 //!
 //! Messages may be lost, duplicated and reordered. Every message between gateways and nodes carries
@@ -36,14 +36,15 @@
 //! # One write
 //!
 //! 1. The gateway takes a ballot that it has never used, and sends `Prepare` to the key's replicas.
-//! 2. Each replica that has promised no higher ballot promises this one, durably, and tells what it
-//!    has accepted.
+//! 2. Each replica that has promised no higher ballot promises this one, durably, and reports what
+//!    it has accepted.
 //! 3. With promises of a *quorum* the gateway takes the content with the highest accepted ballot,
 //!    applies the operation, and sends the next content with `Accept`.
 //! 4. Each replica that has promised no higher ballot accepts the content, durably. With a quorum
 //!    of `Accepted` the content is *chosen*, and the gateway replies.
-//! 5. If a replica refuses, the gateway begins again with a higher ballot: at once if other
-//!    gateways have only counted further, after a random while if it has a rival.
+//! 5. If a replica refuses, the gateway retries with a higher ballot: immediately if its ballot
+//!    counter was merely behind, or after a random backoff if another gateway is competing for the
+//!    key.
 //!
 //! Why is only one content ever built upon? Two quorums share a node. Say that a content was chosen
 //! with ballot b. The node that its quorum shares with the quorum of a higher ballot had accepted b
@@ -56,14 +57,14 @@
 //! An `Accept` may name a *rider*, a piggybacked `Prepare`: a further ballot of its gateway, which
 //! a replica promises as it accepts. A quorum of `Accepted` is then steps 1 and 2 of the gateway's
 //! next write of the key, and that write takes one round. See `gateway/rider.rs` for its rules, and
-//! for where it pays.
+//! for when it pays off.
 //!
 //! # One read
 //!
 //! The gateway asks all replicas. If a quorum *votes* for the same ballot, its content was chosen,
 //! and it was the newest when the read began: a newer chosen content would show in one of the
 //! answers. So one round is enough. If no ballot has a quorum, a write is half done, or its gateway
-//! is gone. A later proposer may build on that write or not, so a read that returned it, or the
+//! has crashed. A later proposer may build on that write or not, so a read that returned it, or the
 //! content before it, would guess. So the read *completes* the write first: it prepares, and has
 //! the content that it finds accepted, unchanged, by a quorum.
 //!
@@ -72,22 +73,23 @@
 //! An attempt that was refused may have taken effect all the same: one node accepted, and another
 //! proposer built on that. So the content carries `recent`, the last K operations with their
 //! outcomes, and a `version`, the number of operations in its lineage. An attempt that finds its
-//! operation in `recent` knows that it has happened, and how. If the operation is not there, the
-//! version decides. An attempt that saw version v can take effect as number v + 1, or not at all.
-//! So if the version is at most K beyond the *smallest* that any attempt of the operation has seen,
-//! the operation would still be in `recent`: it has not happened. Otherwise its outcome is
-//! *unknown*.
+//! operation in `recent` knows that it has happened, and with which outcome. If the operation is
+//! not there, the version decides. An attempt that saw version v can take effect as number v + 1,
+//! or not at all. So if the version is at most K beyond the *smallest* that any attempt of the
+//! operation has seen, the operation would still be in `recent`: it has not happened. Otherwise its
+//! outcome is *unknown*.
 //!
 //! If a quorum of promises votes for one ballot, its content is *chosen*, and the lineage up to
 //! there is settled:
 //!
-//! - The operation is not in it: no attempt that saw an older version can take effect any more. So
-//!   this version is the smallest from then on, and only what others write between two attempts
-//!   counts against K, not what they have written since the first.
-//! - The operation is in it: the client is told at once.
-//! - The operation is refused because of it, and was never proposed: the client is told at once.
-//!   (If it was proposed, that proposal may still be built upon. And a tombstone is accepted again
-//!   first, because one below a promise cannot be purged.)
+//! - If the content does not include the operation, no attempt that saw an older version can take
+//!   effect any more. So this version becomes the smallest seen, and only other gateways' writes
+//!   between two attempts count against K, not all writes since the first attempt.
+//! - If the content includes the operation, the gateway replies immediately.
+//! - If the content causes the operation to be refused, and the operation was never proposed, the
+//!   gateway replies immediately. (If it was proposed, that proposal may still be built upon. And a
+//!   tombstone is accepted again first, because it cannot be purged while a higher ballot is
+//!   promised.)
 //!
 //! If the content is not known to be chosen, the client is told only after a quorum has accepted
 //! the register unchanged. Until then the content may be a half-done write that no proposer will
@@ -102,44 +104,44 @@
 //! # Deletes
 //!
 //! A deleted key leaves a *tombstone*, a content without value, because a replica that missed the
-//! delete would otherwise bring the old value back. The nodes sweep: each shows its tombstones to
+//! delete would otherwise bring the old value back. The nodes sweep: each sends its tombstones to
 //! the key's other replicas, which take them as copies if they have nothing newer. A node purges a
-//! tombstone when all replicas of a stable view hold it, none of them as a copy below a promise,
-//! and it has itself promised no higher ballot.
+//! tombstone when all replicas of a stable view hold it, none of them as a copy whose ballot is
+//! below that replica's promise, and the node has itself promised no higher ballot.
 //!
 //! A missing register is not blank: it reads as having promised the node's *ballot floor*, at its
-//! *version floor*. A purge raises the first to the tombstone's ballot, so that no late duplicate
-//! of an older write is accepted, and the second to K beyond the tombstone's version, so that a
-//! late retry of an operation that was in its `recent` comes out as unknown rather than being
-//! applied again. (A gateway whose attempts all came after the purge sees the floor as its base,
-//! and is not affected.)
+//! *version floor*. A purge raises the ballot floor to the tombstone's ballot, so that no late
+//! duplicate of an older write is accepted, and the version floor to K beyond the tombstone's
+//! version, so that a late retry of an operation that was in its `recent` comes out as unknown
+//! rather than being applied again. (A gateway whose attempts all came after the purge sees the
+//! floor as its base, and is not affected.)
 //!
 //! # Repairs
 //!
-//! A write ends at a quorum. A replica that missed it would lack it until the next write. So
-//! the replicas of a stable view compare what they hold, round after round, and each copies what it
-//! lacks: see `node/repair.rs`. A read whose votes show that a replica is behind tells it so. What
-//! is copied is a copy, as in a fetch, and no vote. What cannot be copied, or purged, is written
-//! again: see `node/rewrite.rs`.
+//! A write completes once a quorum has accepted it. A replica that missed it would lack it until
+//! the next write. So the replicas of a stable view compare what they hold, round after round, and
+//! each copies what it lacks: see `node/repair.rs`. A read whose votes show that a replica is
+//! behind tells it so. A repaired register, like a fetched register, does not count as a vote. A
+//! register that cannot be copied or purged is written again: see `node/rewrite.rs`.
 //!
 //! # Views
 //!
-//! See [`view`] for which may follow which, and for what coordinators choose. A lost announcement
-//! repairs itself: nodes and gateways ask the coordinators from time to time; an actor that gets a
-//! message of an older epoch answers with its view, and one that gets a message of a newer epoch
-//! asks for that. In a joint view every quorum is a majority of the key's old replica set and one
-//! of its new set. A node that joins a set *fetches, then votes*: it discards what it held there
-//! before, asks the old replicas in the new epoch, takes per key the content with the highest
-//! ballot from a majority of them, and only then answers gateways. An old replica that answers has
-//! left the epoch before, so nothing can be chosen there that the newcomer does not hear of. **A
-//! copy is not a vote**: another node has accepted a content that was fetched, not the newcomer. If
-//! copies counted as votes, two readers could find two quorums for two contents of which neither
-//! was chosen. A copy counts only if every answer of that majority voted for the same ballot,
-//! because then the content was chosen.
+//! See [`view`] for the allowed view transitions, and for how coordinators choose among them. A
+//! lost announcement repairs itself: nodes and gateways ask the coordinators from time to time; an
+//! actor that gets a message of an older epoch answers with its view, and one that gets a message
+//! of a newer epoch asks for the newer view. In a joint view every quorum is a majority of the
+//! key's old replica set and one of its new set. A node that joins a set *fetches, then votes*: it
+//! discards what it held there before, asks the old replicas in the new epoch, takes per key the
+//! content with the highest ballot from a majority of them, and only then answers gateways. An old
+//! replica that answers has left the previous epoch, so nothing can be chosen there that the
+//! newcomer does not hear of. **A copy is not a vote**: a fetched content was accepted by another
+//! node, not by the newcomer. If copies counted as votes, two readers could find two quorums for
+//! two contents of which neither was chosen. A copy counts only if every answer of that majority
+//! voted for the same ballot, because then the content was chosen.
 //!
-//! Where sets of unequal size meet, an old replica that has to fetch too is one of its own sources,
-//! and keeps what it holds: it is an acceptor of the old set, and forgetting would take a vote
-//! back.
+//! If the old and new replica sets differ in size, an old replica may have to fetch too. It then
+//! counts as one of its own sources and keeps its data: it is an acceptor of the old set, so
+//! discarding the data would retract a vote.
 //!
 //! [`coordinator`]: crate::coordinator
 //! [`membership`]: crate::membership
@@ -176,5 +178,5 @@ pub use script::{Lists, Script, ScriptState};
 pub use timeouts::{Timeouts, Timer};
 pub use view::{Report, View};
 
-// Names of earlier releases.
+// Aliases for the names used by earlier releases.
 pub use self::{PiggybackedPrepare as Kept, RepairCursor as Walk, RequestSlot as Lane};

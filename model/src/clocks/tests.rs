@@ -4,7 +4,7 @@ use stateright::actor::Command;
 const MS: Micros = 1000;
 const YEAR: Micros = 365 * 86_400_000 * MS;
 
-/// Node 0, whose peers are numbered from 1.
+/// The node under test. Its id is 0, and its peers are numbered from 1.
 struct Node {
     actor: Timekeeper,
     state: Cow<'static, State>,
@@ -22,7 +22,8 @@ impl Node {
         self.actor.wall += time;
     }
 
-    /// Begins a round, checks its questions, and returns the milliseconds until the next one.
+    /// Starts a round, checks the clock queries sent, and returns the delay to the next round in
+    /// ms.
     fn round(&mut self) -> u128 {
         let mut out = Out::new();
         self.actor.on_timeout(0.into(), &mut self.state, &(), &mut out);
@@ -33,7 +34,8 @@ impl Node {
         pause.start.as_millis()
     }
 
-    /// Delivers an answer that was read at the end of its round trip, and returns the offset.
+    /// Delivers a peer's clock reading, taken at the end of a round trip that lasted `trip`.
+    /// Returns the node's resulting offset.
     fn hear(&mut self, peer: usize, offset: Micros, trip: Micros) -> Option<Micros> {
         let now = self.actor.monotonic;
         let answer = Msg::Answer { sent: now - trip, wall: now.saturating_add(offset) };
@@ -41,7 +43,7 @@ impl Node {
         self.state.offset()
     }
 
-    /// Runs a round in which the first peers answer at once.
+    /// Runs a round in which peers 1, 2, … immediately answer with the given clock offsets.
     fn compare(&mut self, offsets: &[Micros]) -> Option<Micros> {
         self.wait(1000 * MS);
         self.round();

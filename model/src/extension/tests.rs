@@ -15,12 +15,12 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 type Store = MapStore<Key, Row>;
 type State = (ChainState<Store>, AuditorState);
 
-/// A replica with its auditor, in a chain of three. The first two audit once when they start.
+/// A replica and its auditor, in a chain of three. Members 0 and 1 each run one audit at startup.
 struct Member {
     replica: ChainActor<Store>,
-    /// The digest of its rows.
+    /// The digest of the replica's rows.
     digest: u64,
-    /// The feature level that its node uses.
+    /// The feature level that this member's node uses.
     level: u32,
 }
 
@@ -83,7 +83,8 @@ impl Actor for Member {
     }
 }
 
-/// Returns what is reachable when the members use these levels and the first one's rows differ.
+/// Returns the names of the `Sometimes` properties that are reached when the members use the given
+/// feature levels and member 0's rows have diverged.
 fn reachable(levels: [u32; 3]) -> BTreeSet<&'static str> {
     fn has_diverged((replica, _): &State) -> bool {
         matches!(replica, ChainState::Replica(replica) if replica.has_diverged())

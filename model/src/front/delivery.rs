@@ -1,16 +1,17 @@
 //! Decides when a node's subscribers have missed a message, and when a subscription may change.
 //!
 //! Messages are part of log entries, and a node delivers them when its replica commits. A member
-//! commits every entry, with or without a lease. So subscribers are closed only if the replica is
-//! no member, or has skipped entries as a learner.
+//! commits every entry, with or without a lease. So subscribers are disconnected only if the
+//! replica is not a chain member, or has skipped entries as a learner.
 //!
 //! The tail acknowledges a `PUBLISH` before the other members learn of the commit. But a member
 //! with a lease has *received* every acknowledged entry. So `SUBSCRIBE` and `UNSUBSCRIBE` wait at a
 //! [`Barrier`] until the entries that the replica had received are delivered.
 //!
-//! Some libraries publish on another connection without waiting for the confirmation. So where it
-//! can, a subscription starts at once, for the entries after its barrier. Only its confirmation
-//! waits: a read that follows it must see the writes whose messages were left out.
+//! Some client libraries publish on another connection without waiting for the reply to
+//! `SUBSCRIBE`. So when possible, a subscription starts immediately, for the entries after its
+//! barrier. Only the reply waits, because a read that follows the reply must see the writes whose
+//! messages the subscriber did not get.
 
 use super::rules::{Rule, Rules};
 
@@ -25,17 +26,19 @@ pub struct Member {
     pub has_lease: bool,
 }
 
-/// The progress of a node's delivery of messages.
+/// A node's progress in delivering pub/sub messages from the log.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Delivery {
     /// The index of the last entry that was delivered or skipped.
     delivered: u64,
-    /// The commit index at the last poll. Notices up to there arrive before the next poll.
+    /// The replica's commit index at the last poll. The commit notices up to this index arrive
+    /// before the next poll.
     polled: u64,
     rules: Rules,
 }
 
-/// The index up to which a command waits for delivery, once that is known.
+/// The log index up to which messages must be delivered before a `SUBSCRIBE` or `UNSUBSCRIBE`
+/// completes. It is `None` until the index is known.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Barrier(Option<u64>);
 
@@ -45,16 +48,17 @@ impl Delivery {
         Delivery { delivered: 0, polled: 0, rules }
     }
 
-    /// Handles the notice of a commit. Returns whether all subscribers must be closed first.
+    /// Records that the entry at `index` is committed. Returns whether all subscribers must be
+    /// disconnected before it is delivered, because it is out of sequence.
     pub fn on_commit(&mut self, index: u64) -> bool {
         let before = std::mem::replace(&mut self.delivered, index);
         index != before + 1 && self.rules.keeps(Rule::GapCloses)
     }
 
-    /// Handles a periodic poll of the replica. Returns whether all subscribers must be closed.
+    /// Handles a periodic poll of the replica. Returns whether to disconnect all subscribers.
     pub fn on_poll(&mut self, member: Option<Member>) -> bool {
         let Some(member) = member else {
-            // The replica may come back with a shorter history.
+            // The replica may rejoin the chain with a shorter log.
             *self = Delivery::new(self.rules);
             return self.rules.keeps(Rule::RemovalCloses);
         };
@@ -66,8 +70,8 @@ impl Delivery {
         !self.rules.keeps(Rule::LapseTolerated) && !member.has_lease
     }
 
-    /// Returns the barrier of a subscription that starts at once. There is none while a poll may
-    /// be about to close all subscribers.
+    /// Returns the log position after which a new subscription receives messages. Returns `None` if
+    /// it cannot start immediately, because the next poll might disconnect all subscribers.
     pub fn start(&self, member: Member) -> Option<Barrier> {
         let is_current = member.has_lease && member.committed <= self.delivered;
         is_current.then_some(Barrier(Some(member.received)))
@@ -78,7 +82,8 @@ impl Delivery {
         start.0 < Some(self.delivered) || !self.rules.keeps(Rule::BarrierFilters)
     }
 
-    /// Returns whether every entry that was acknowledged before `barrier` was made is delivered.
+    /// Returns whether all log entries acknowledged before `barrier` was created have been
+    /// delivered.
     pub fn has_passed(&self, barrier: &mut Barrier, member: Member) -> bool {
         if member.has_lease || !self.rules.keeps(Rule::BarrierNeedsLease) {
             // A new head may drop entries, but none that was acknowledged.

@@ -1,13 +1,13 @@
-//! The commands of one connection for one chain, or for one key of a ring.
+//! The queue of one connection's commands for one chain, or for one key of a ring.
 //!
-//! The first commands leave together as a *run*, and the next run waits for the answers. So the
-//! commands take effect in the order sent. The answers may cover only a prefix of the run: the
-//! other commands were not executed, and stay queued. Reads at the front go to a replica as a run
-//! of their own. From the first write on, a run goes through the log.
+//! The commands at the front of the queue are sent together as a *run*, and the next run waits for
+//! the answers. So the commands take effect in the order sent. The answers may cover only a prefix
+//! of the run: the other commands were not executed, and stay queued. Reads at the front go to a
+//! replica as a run of their own. From the first write on, a run goes through the log.
 //!
-//! A blocking command that finds nothing is *parked*, and tried again when it is woken. A pop that
-//! goes through the log may take an element at any later time, and only its reply names that
-//! element. So its run is *persistent*: it has no deadline, and the pop cannot be cancelled.
+//! A blocking command that finds no element is *parked*, and tried again when it is woken. A pop
+//! that goes through the log may take an element at any later time, and only its reply contains
+//! that element. So its run is *persistent*: it has no deadline, and the pop cannot be cancelled.
 
 use super::resend::Failure;
 use super::rules::{Rule, Rules};
@@ -15,37 +15,38 @@ use crate::chain::Reads;
 use std::collections::VecDeque;
 use std::ops::Range;
 
-/// A command, as far as its queue needs to know it.
+/// The properties of a command that determine how the queue sends it.
 pub trait Command {
-    /// Returns which replica may answer it, or `None` if it has to go through the log.
+    /// Returns which replicas may answer the command, or `None` if it must go through the log.
     fn reads(&self) -> Option<Reads>;
-    /// Returns whether it may change data.
+    /// Returns whether the command may modify data.
     fn writes(&self) -> bool;
-    /// Returns whether it waits for an element and takes it.
+    /// Returns whether the command blocks until it can pop an element, like `BLPOP`.
     fn is_blocking_pop(&self) -> bool;
 }
 
-/// The first commands of a queue, as one request.
+/// A group of commands from the front of a queue that are sent together as one request.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub struct Run {
     /// The number of commands.
     pub count: usize,
-    /// Which replica may answer, or `None` for the log.
+    /// Which replicas may answer the commands, or `None` if the commands go through the log.
     pub reads: Option<Reads>,
-    /// Whether it is retried under one identity until its outcome is known.
+    /// Whether the request is retried under the same operation id until its outcome is known.
     pub is_persistent: bool,
 }
 
-/// The kind of a replica's answer to one command. All but `Reply` end their run.
+/// The kind of a replica's answer to one command. After any kind but `Reply`, the remaining
+/// commands of the same request are not executed.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub enum Answer {
     /// The command was executed.
     Reply,
     /// The command was sent as a read, but has to write.
     NeedsWrite,
-    /// The blocking command has found nothing.
+    /// The blocking command found no element and must wait.
     Blocked,
-    /// The command exceeds a bound, and has changed nothing.
+    /// The command exceeded a size limit and changed nothing.
     TooLarge,
 }
 
@@ -53,20 +54,20 @@ pub enum Answer {
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Queue<T> {
     commands: VecDeque<T>,
-    /// The number of commands in the run in flight, or 0.
+    /// The number of commands, at the front of the queue, that are in flight.
     in_flight: usize,
-    /// Whether the last run that was sent goes through the log.
+    /// Whether the most recently sent commands go through the log.
     is_logged: bool,
     first: Tries,
     rules: Rules,
 }
 
-/// The results of the first command's earlier tries.
+/// The results of earlier attempts to execute the command at the front of the queue.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 struct Tries {
-    /// Whether the next try goes through the log.
+    /// Whether the next attempt must go through the log.
     needs_write: bool,
-    /// Whether any try has found nothing.
+    /// Whether any attempt has blocked because no element was available.
     has_blocked: bool,
     is_parked: bool,
 }
@@ -83,12 +84,12 @@ impl<T: Command> Queue<T> {
         &self.commands
     }
 
-    /// Returns the first command, so that its next try can have other arguments.
+    /// Returns the first command, so that its arguments can be changed before it is retried.
     pub fn first_mut(&mut self) -> Option<&mut T> {
         self.commands.front_mut()
     }
 
-    /// Returns whether a run of reads is in flight.
+    /// Returns whether read commands that bypass the log are in flight.
     pub fn is_reading(&self) -> bool {
         self.in_flight > 0 && !self.is_logged
     }
@@ -98,7 +99,8 @@ impl<T: Command> Queue<T> {
         self.commands.push_back(command);
     }
 
-    /// Returns the run that may leave now. It ends before the first command that `fits` refuses.
+    /// Returns the group of commands that can be sent now, if any. The group ends before the first
+    /// command for which `fits` returns `false`.
     pub fn next_run<'a>(&'a self, mut fits: impl FnMut(&'a T) -> bool) -> Option<Run> {
         if self.first.is_parked || self.in_flight > 0 && self.rules.keeps(Rule::OneRunInFlight) {
             return None;
@@ -121,12 +123,14 @@ impl<T: Command> Queue<T> {
         (self.in_flight, self.is_logged) = (run.count, run.reads.is_none());
     }
 
-    /// Ends the run in flight, and returns its number of commands. Its answers follow, if any.
+    /// Marks the in-flight request as finished, and returns its number of commands. The caller then
+    /// passes any answers to `on_answer`.
     pub fn on_returned(&mut self) -> usize {
         std::mem::take(&mut self.in_flight)
     }
 
-    /// Handles the answer to the first command. Returns that command unless it is tried again.
+    /// Handles the answer to the first command. Dequeues and returns the command, unless it must be
+    /// retried.
     pub fn on_answer(&mut self, answer: Answer) -> Option<T> {
         let is_read = self.commands.front()?.reads().is_some() && !self.first.needs_write;
         match answer {
@@ -139,14 +143,15 @@ impl<T: Command> Queue<T> {
             Answer::Blocked => {
                 self.first = Tries { needs_write: false, has_blocked: true, is_parked: true };
             }
-            // A run of reads may return more than an entry holds.
+            // Retry the read outside the log, where its reply need not fit in a log entry.
             Answer::TooLarge if self.is_logged && is_read => {}
             Answer::Reply | Answer::TooLarge => return self.pop(),
         }
         None
     }
 
-    /// Ends the run in flight. Returns the commands that fail, each with what its client is told.
+    /// Handles the failure of the in-flight request. Returns the failed commands, each with the
+    /// error to report to the client.
     pub fn on_failure(&mut self, failure: Failure) -> Vec<(T, Failure)> {
         let (sent, reports) = (self.on_returned(), self.rules.keeps(Rule::UnknownReported));
         let count = if failure == Failure::TooLarge { 1 } else { sent };
@@ -157,7 +162,8 @@ impl<T: Command> Queue<T> {
         std::iter::from_fn(|| self.pop()).take(count).map(report).collect()
     }
 
-    /// Queues the parts of the command that [`on_answer`](Self::on_answer) returned as too large.
+    /// Puts the parts of a split command at the front of the queue, after
+    /// [`on_answer`](Self::on_answer) has returned the command as too large.
     pub fn push_parts(&mut self, parts: Vec<T>) {
         let count = parts.len();
         self.commands.extend(parts);
@@ -175,14 +181,15 @@ impl<T: Command> Queue<T> {
         self.commands.drain(unsent).collect()
     }
 
-    /// Lets a parked command try again, through the log if an element is likely to be there.
+    /// Lets a blocked command retry. With `skips_read`, the retry goes straight through the log,
+    /// which saves a read when an element is likely to be available.
     pub fn wake(&mut self, skips_read: bool) {
         if self.first.is_parked {
             (self.first.is_parked, self.first.needs_write) = (false, skips_read);
         }
     }
 
-    /// Removes and returns the first command if it has blocked, and has no try in flight.
+    /// Removes and returns the first command if it has blocked, and has no attempt in flight.
     pub fn cancel(&mut self) -> Option<T> {
         let is_idle = self.in_flight == 0 || !self.rules.keeps(Rule::CancelWaits);
         if self.first.has_blocked && is_idle { self.pop() } else { None }
@@ -233,7 +240,7 @@ mod tests {
         queue
     }
 
-    /// Sends the next run, into which `x` does not fit.
+    /// Sends the next group of commands, treating the command `x` as too large to fit.
     fn send(queue: &mut Queue<char>) -> Option<Run> {
         queue.next_run(|command| *command != 'x').inspect(|run| queue.on_sent(*run))
     }

@@ -1,34 +1,36 @@
-//! Decides what follows for each run of a batch that has ended.
+//! Decides, when a batch completes, whether to answer or resend each of its *runs* (groups of
+//! commands from one connection).
 //!
-//! Replicas execute a batch at most once, by its identity. A run that goes into another batch gets
-//! a new identity, so it may do that only if the replies prove that it was not executed.
+//! Replicas deduplicate batches by operation id. A run that is resent in another batch gets a new
+//! id, so it may be resent only if the replies prove that it was not executed.
 
 use super::rules::{Rule, Rules};
 use crate::kv::{Outcome, Value};
 
-/// The reason why a run has no answers.
+/// The reason why a group of commands got no replies.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub enum Failure {
-    /// No command of the run has taken effect, or will.
+    /// None of the commands has taken effect, or ever will.
     Unavailable,
-    /// Any prefix of the run may have taken effect, or still may.
+    /// Any prefix of the commands may have taken effect, or still may.
     Unknown,
-    /// The run's effects fit no entry. Nothing has changed.
+    /// The commands' effects do not fit in a log entry. Nothing has changed.
     TooLarge,
 }
 
-/// The next step of a run whose batch has ended.
+/// What to do with one connection's commands after their batch has completed.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Step {
-    /// Its connection gets the answers to a prefix of its commands, or a failure.
+    /// Give the connection the replies to a prefix of the commands, or a failure.
     Return(Result<Value, Failure>),
-    /// It was not executed, and goes into another batch.
+    /// Resend the commands in another batch, because they were not executed.
     Resend,
-    /// It has read dirty rows, and goes into a batch for the tail.
+    /// Resend the commands to the chain's tail, because they read rows with uncommitted writes.
     AskTail,
 }
 
-/// Returns the next step of the run at `index` of a batch. An overdue run is not sent again.
+/// Decides what to do with the group of commands at `index` in a completed batch. Commands that are
+/// past their deadline are not resent.
 pub fn settle(
     outcome: &Outcome,
     index: usize,

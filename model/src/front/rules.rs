@@ -1,46 +1,48 @@
-//! The rules of a connection that a mutant can lack.
+//! The rules of connection handling that a mutant can disable.
 
-/// One rule between a socket and a batch.
+/// A rule of command queueing, resending or pub/sub delivery that a mutant can disable.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 #[non_exhaustive]
 pub enum Rule {
-    /// A queue sends no run while it has one in flight.
+    /// A queue has at most one group of commands in flight.
     OneRunInFlight,
-    /// A run of reads has one read policy.
+    /// Reads that are sent together have the same read policy.
     OnePolicy,
     /// A read that has to go through the log stays first in its queue.
     RetryStaysFirst,
-    /// The parts of a split command take its position in the queue.
+    /// The parts of a split command take the original command's position in the queue.
     PartsStayFirst,
-    /// A write in a run with an unknown outcome is reported as unknown.
+    /// If a request's outcome is unknown, each write in it is reported to the client as unknown.
     UnknownReported,
     /// A blocking pop that goes through the log has no deadline.
     PopPersists,
-    /// A blocking pop shares no logged run with other commands, which have a deadline.
+    /// A blocking pop goes through the log on its own, because other commands have a deadline.
     PopGoesAlone,
-    /// A blocking command is not cancelled while a try is in flight.
+    /// A blocking command is not cancelled while an attempt to execute it is in flight.
     CancelWaits,
-    /// A run with an unknown outcome is not sent under a new identity.
+    /// Commands with an unknown outcome are not resent under a new operation id.
     UnknownNotResent,
-    /// A run that is left out although it is first in its batch is refused.
+    /// Commands that are skipped even though they are first in their batch are rejected as too
+    /// large.
     OversizeRefused,
-    /// Subscribers are closed when the replica commits an entry after a gap.
+    /// Subscribers are disconnected when the replica commits a log entry out of sequence.
     GapCloses,
-    /// Subscribers are closed when the replica has skipped entries and commits no further one.
+    /// Subscribers are disconnected when the replica has skipped log entries, even if no further
+    /// entry is committed.
     SkipCloses,
-    /// Subscribers are closed when the replica is no member.
+    /// Subscribers are disconnected when the replica is not a member of the chain.
     RemovalCloses,
-    /// A lapsed lease closes no subscriber.
+    /// Subscribers stay connected when the replica's lease expires.
     LapseTolerated,
     /// A subscription changes only after the entries that the replica had received are delivered.
     BarrierAwaitsLog,
-    /// The end of that log is read under a lease.
+    /// The log index that a subscription change waits for is read while the replica holds a lease.
     BarrierNeedsLease,
-    /// A subscription that starts before its barrier has passed gets only later entries.
+    /// A subscription that starts immediately gets no messages from entries already in the log.
     BarrierFilters,
 }
 
-/// The rules that are kept. The default keeps all.
+/// The set of enabled rules. By default, all rules are enabled.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Rules(Option<Rule>);
 

@@ -10,15 +10,16 @@ use std::collections::BTreeMap;
 /// A member's progress in comparing its table with those of others.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub struct Exchange {
-    /// The last live member that was compared with.
+    /// The live member that was most recently chosen for a table comparison.
     pub partner: Id,
-    /// The last dead member that was compared with.
+    /// The dead member that was most recently chosen for a table comparison.
     pub dead: Id,
     /// Whether the next comparison is with a dead member.
     pub is_of_the_dead: bool,
-    /// First id of the next page. While joining, it advances only when a page is answered.
+    /// The first member id of the next page to compare. While `is_joining`, it advances only when a
+    /// comparison is answered.
     pub from: Id,
-    /// Whether the first pass over the table since the start is unfinished.
+    /// Whether the member is still making its first pass over the table after startup.
     pub is_joining: bool,
 }
 
@@ -90,8 +91,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         }
     }
 
-    /// Compares the next page at once, during the first pass after a start. If no answer comes, the
-    /// timer continues from there with another member.
+    /// Compares the next page immediately, during the first pass over the table after startup. If
+    /// no answer arrives, the timer retries that page with another member.
     fn go_on(
         &self,
         id: Id,

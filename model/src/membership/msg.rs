@@ -6,15 +6,15 @@ use stateright::actor::Id;
 use std::collections::BTreeSet;
 use std::fmt::{self, Debug, Formatter};
 
-// Names of earlier releases.
+// An alias for the name used by earlier releases.
 pub use self::GossipKind as Say;
 
-/// The id of a probe, which matches an answer to it, even across restarts.
+/// The id that matches an acknowledgement to its probe. It is unique across restarts.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Number {
-    /// The incarnation with which the asker started.
+    /// The probing member's incarnation at startup.
     pub start: u64,
-    /// Number of the asker's probe period.
+    /// The sequence number of the probing member's current period.
     pub round: u64,
 }
 
@@ -23,7 +23,7 @@ pub struct Number {
 pub enum Msg {
     /// A message from one member to another.
     Gossip(Gossip),
-    /// A member tells its coordinator which nodes are gone.
+    /// A member tells its coordinator which nodes are dead or have left.
     Report(Report),
     /// The operator takes the member out of the ring. Accepted only from the member's own id.
     Leave,
@@ -79,7 +79,7 @@ pub enum GossipKind {
 /// A probe of whether the receiver is alive, sent directly or by a relay. The answer is an [`Ack`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Ping {
-    /// The member that started the probe: the sender, or the one for which it relays.
+    /// The member that started the probe: the sender, or the member on whose behalf it pings.
     pub origin: Id,
     /// The probe's id.
     pub number: Number,
@@ -140,8 +140,8 @@ pub struct Rows {
     pub rows: Vec<Rumour>,
 }
 
-/// Rows for a member that lacks them. An empty one serves to carry a piggybacked suspicion or
-/// refutation.
+/// Membership rows that the receiver lacks. A `Tell` without rows is sent just to carry a
+/// piggybacked suspicion or refutation.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Tell {
     /// The rows that the receiver lacks.

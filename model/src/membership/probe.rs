@@ -1,4 +1,4 @@
-//! Probes: in each period a member pings one other, directly and then through relays.
+//! Probes: in each period a member pings one other member, directly and then through relays.
 
 use super::{
     Entry, GossipKind, Key, Member, MemberState, Number, Part, Row, Rumour, Status, Timer, table,
@@ -39,7 +39,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
         self.send_gossip(id, state, src, GossipKind::Ack(Ack { origin, target: id, number }), out);
     }
 
-    /// Pings a member on behalf of another that got no answer from it.
+    /// Pings `target` on behalf of a member whose direct ping went unanswered.
     pub(super) fn on_seek(
         &self,
         id: Id,

@@ -10,7 +10,8 @@ use stateright::actor::{Id, Out};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-/// Number of confirmations by further members at which a suspicion has its shortest timeout.
+/// The number of confirmations from other members that reduces a suspicion's timeout to its
+/// minimum.
 pub(super) const CONFIRMATIONS: usize = 3;
 
 /// The countdown until a suspect is declared dead.
@@ -18,12 +19,14 @@ pub(super) const CONFIRMATIONS: usize = 3;
 pub struct Suspicion {
     /// Number of periods since the suspicion began.
     pub periods: u32,
-    /// The members whose own probes failed. Invariant: no more than can shorten the timeout.
+    /// The members whose probes of the suspect failed. Invariant: at most `CONFIRMATIONS + 1`,
+    /// since more would not shorten the timeout.
     pub by: BTreeSet<Id>,
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
-    /// Merges received rows into the table. Returns whether this member refuted one about itself.
+    /// Merges received rows into the table. Returns whether this member refuted a rumour about
+    /// itself.
     pub(super) fn learn(
         &self,
         id: Id,
@@ -83,7 +86,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
                 && matches!(&entry.status, Status::Suspect { by } if is_confirmed(by))
     }
 
-    /// Refutes a rumour about this member by taking a higher incarnation. Returns whether it could.
+    /// Refutes a rumour about this member by raising its incarnation. Returns `true` on success.
     fn refute(&self, id: Id, state: &mut MemberState<S>, rumour: &Rumour) -> bool {
         let (Some(own), Some(incarnation)) =
             (state.table.get(id).copied(), rumour.entry.incarnation.checked_add(1))
@@ -119,13 +122,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Member<S, M> {
     /// Returns the timeout, in periods, of a suspicion that `by` members share. It falls from the
     /// maximum to the minimum with the logarithm of the number of confirmations.
     pub(super) fn suspicion_timeout(&self, logarithm: u32, alive: usize, by: usize) -> u32 {
-        /// Percentage of the full reduction, indexed by possible and then by actual confirmations.
+        /// The percentage of the maximum timeout reduction that applies, indexed by the possible
+        /// and then the actual number of confirmations.
         const SHARES: [&[u32]; CONFIRMATIONS + 1] =
             [&[100], &[0, 100], &[0, 63, 100], &[0, 50, 79, 100]];
         let Range { start, end } = self.timeouts.suspicion;
         let (lowest, max) = ((start * logarithm).max(1), (end * logarithm).max(1));
-        // The suspect and the first to find out cannot confirm. Where no member can, there
-        // is nothing to wait for.
+        // Neither the suspect nor the first member to suspect it can confirm the suspicion. If
+        // there is no other member, the shortest timeout applies.
         let shares = SHARES[alive.saturating_sub(2).min(CONFIRMATIONS)];
         let share = shares[by.saturating_sub(1).min(shares.len() - 1)];
         max - max.saturating_sub(lowest) * share / 100

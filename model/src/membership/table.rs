@@ -5,14 +5,14 @@ use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-/// A member's status, as far as another knows it.
+/// A member's status, as seen by another member.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Status {
     /// The member is not suspected.
     Alive,
     /// The member has not answered a probe.
     Suspect {
-        /// The latest member known to have probed it in vain.
+        /// The most recent member known to have probed the suspect without getting an answer.
         by: Id,
     },
     /// A suspicion of the member has timed out.
@@ -82,7 +82,7 @@ pub struct Rumour {
     pub entry: Entry,
 }
 
-/// All rows that a member has, its own among them.
+/// A member's table of all known members, including itself.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Table(BTreeMap<Id, Entry>);
 
@@ -159,7 +159,7 @@ impl Table {
     }
 }
 
-/// Hashes rows. Nodes compare the results, so these must be the same in every build.
+/// Hashes rows. Nodes compare the results, so the hash must be the same in every build.
 pub(super) fn digest(rows: &[Rumour]) -> u64 {
     rows.iter().fold(0, |digest, Rumour { member, entry }| {
         let (incarnation, rank) = entry.version();

@@ -99,7 +99,7 @@ fn said(commands: &Commands) -> Vec<(Id, GossipKind)> {
     said.collect()
 }
 
-/// Returns the duration for which a step sets a timer, if it does.
+/// Returns the duration with which `commands` set `timer`, or `None` if they do not set it.
 fn sets(commands: &Commands, timer: Timer) -> Option<Range<Duration>> {
     commands.iter().find_map(|command| match command {
         Command::SetTimer(set, lasts) if *set == timer => Some(lasts.clone()),
@@ -107,7 +107,7 @@ fn sets(commands: &Commands, timer: Timer) -> Option<Range<Duration>> {
     })
 }
 
-/// Returns the member that a step pings directly.
+/// Returns the member to which `commands` send a direct ping.
 fn pinged(commands: &Commands) -> Option<Id> {
     sent(commands).into_iter().find_map(|(dst, msg)| match msg {
         Msg::Gossip(Gossip { say: GossipKind::Ping(_), .. }) => Some(dst),

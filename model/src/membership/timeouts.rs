@@ -36,7 +36,7 @@ pub struct Timeouts {
     pub retell: u32,
     /// Interval between comparisons of tables.
     pub exchange: Range<Duration>,
-    /// Interval between comparisons during the first pass after a start.
+    /// Interval between table comparisons during the first pass over the table after startup.
     pub join: Range<Duration>,
     /// Interval at which the report of failed nodes is repeated.
     pub report: Range<Duration>,

@@ -1,4 +1,4 @@
-//! The actors of a ring as one type, for interpreters that run many actors of one type.
+//! An enum of all ring actors, since the checker and the runtime need a single actor type.
 
 use super::{
     Gateway, GatewayState, Key, Msg, Node, NodeState, Oracle, OracleState, Report, Row, Script,
@@ -25,7 +25,7 @@ pub enum RingActor<S, M = Intact> {
     Coordinator(Coordinator<View, Nested<S>, M>),
     /// A failure detector.
     Member(Member<Nested<S>, M>),
-    /// A stand-in for the coordinators, in models with a fixed plan of views.
+    /// A stand-in for the coordinators, in models with a fixed sequence of views.
     Oracle(Oracle<M>),
     /// A client of a gateway, in models.
     Script(Script),
@@ -193,8 +193,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Actor for RingActor<S, M> {
     }
 }
 
-/// Wraps a failure detector's message as a ring's. Its list of failed nodes becomes a report to the
-/// coordinator.
+/// Wraps a failure detector's message in a ring message. A list of failed nodes becomes a report to
+/// the coordinator.
 fn said_by_member(msg: membership::Msg) -> Msg {
     match msg {
         membership::Msg::Report(membership::msg::Report { gone }) => {
