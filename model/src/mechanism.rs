@@ -1,35 +1,33 @@
-//! Mechanisms that can be switched off by name, so that each is shown to be needed.
+//! Protocol mechanisms that can be disabled by name, to show that each of them is needed.
 //!
-//! A protocol is as good as the checks that fail without it. An actor asks `self.keeps(…)` about a
-//! [`Mechanism`] or a [`Rule`] before it acts by it; only a mutant gets the answer `false`. The
-//! actors that run are made with [`Intact`], which keeps each mechanism as a constant, so that
-//! the question compiles to nothing. A *mutant* is the same actor made [`Without`] one mechanism,
-//! and the proofs hold, for each, which claim falls: their table of controls does not compile while
-//! one is missing. The proofs make the protocol itself in the same way, with nothing taken away, so
-//! that each model is compiled once.
+//! An actor calls `self.keeps(…)` before it applies a [`Mechanism`] or a [`Rule`], and only a
+//! mutant gets `false`. Production actors are built with [`Intact`], which returns a constant, so
+//! the check of a mechanism compiles to nothing. A *mutant* is the same actor built [`Without`] one
+//! mechanism. The proofs crate lists the property that each mutant violates, and does not compile
+//! if a mechanism is missing from that list. It builds the unmodified protocol as `Without(None)`,
+//! so that each model is compiled only once.
 //!
 //! [`Mechanism`] is a closed enum, which programs may match on. Further mechanisms are [`Rule`]s.
 //!
-//! Two mechanisms are no actor's, but of the process around it, so only the proofs ask for them:
-//! [`Mechanism::SaveThenSend`] (the order in which commands are carried out) and
-//! [`Mechanism::StoreRequired`] (what a process does that finds no store).
+//! Two mechanisms belong to the process that hosts the actors, so only the proofs crate checks
+//! them: [`Mechanism::SaveThenSend`] (the order in which commands are carried out) and
+//! [`Mechanism::StoreRequired`] (what a process does if it finds no store).
 
 use std::fmt::Debug;
 
-/// Which mechanisms an actor has.
+/// The set of protocol mechanisms that are enabled in an actor.
 pub trait Mechanisms: Clone + Debug + Send + Sync + 'static {
-    /// Whether `mechanism` is there.
+    /// Returns whether `mechanism` is enabled.
     fn has(&self, mechanism: Mechanism) -> bool;
 
-    /// Whether `mechanism` is not there. A branch behind this is a mutant's alone: the protocol
-    /// never takes it.
+    /// Returns whether `mechanism` is disabled. Code guarded by this check runs only in a mutant.
     #[inline(always)]
     fn lacks(&self, mechanism: Mechanism) -> bool {
         !self.has(mechanism)
     }
 }
 
-/// All mechanisms: what runs in production, and what is claimed to be correct.
+/// Enables all mechanisms. This is the configuration that runs in production.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Intact;
 
@@ -50,7 +48,7 @@ impl Mechanisms for Without {
     }
 }
 
-/// Which [`Rule`]s an actor keeps: all, unless it is a mutant.
+/// The [`Rule`]s that are enabled in an actor: all of them, unless the actor is a mutant.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Rules(Option<Rule>);
 
@@ -61,7 +59,7 @@ impl Rules {
     }
 }
 
-/// The question that a handler asks about a [`Mechanism`] or a [`Rule`].
+/// Lets a handler check whether a [`Mechanism`] or a [`Rule`] is enabled.
 pub(crate) trait Keeps<R> {
     /// Returns `true`, except in the mutant that lacks `rule`.
     fn keeps(&self, rule: R) -> bool;
@@ -81,7 +79,8 @@ impl Keeps<Rule> for Rules {
     }
 }
 
-/// Implements [`Keeps`] for an actor by its field `mechanisms`, and by `rules` if that is named.
+/// Implements [`Keeps`] for an actor by delegating to its `mechanisms` field, and also to its
+/// `rules` field if the argument `rules` is given.
 macro_rules! impl_keeps {
     ($actor:ident<$($param:ident),+>) => {
         impl_keeps!($actor<$($param),+>, mechanisms: Mechanism);
@@ -120,14 +119,15 @@ macro_rules! mechanisms {
             /// All variants, in the order of their declaration.
             pub const ALL: &[$name] = &[$($name::$variant,)+];
 
-            /// The name of the mutant that lacks it, as `chainring check --mutants` prints it.
+            /// Returns the name of the mutant that disables this variant, as `chainring check
+            /// --mutants` prints it.
             pub fn mutant(self) -> &'static str {
                 match self {
                     $($name::$variant => $mutant,)+
                 }
             }
 
-            /// Returns a description of one or two sentences.
+            /// Returns the variant's doc comment, which describes it in one or two sentences.
             pub fn sentence(self) -> &'static str {
                 match self {
                     $($name::$variant => concat!($($doc),+).trim_start(),)+
@@ -138,309 +138,337 @@ macro_rules! mechanisms {
 }
 
 mechanisms! {
-    /// One rule of a protocol that a mutant can break. Unlike [`Mechanism`], this enum grows.
+    /// A protocol rule that a mutant can break. Unlike [`Mechanism`], this enum may gain variants.
     #[non_exhaustive]
     Rule:
 
-    /// A tail that does not know whether its log is committed hands that log to its learner, if the
-    /// head is silent and cannot be removed.
+    /// If the head is unresponsive and cannot be removed, a tail sends its log to the learner even
+    /// though it does not know which entries are committed.
     TeachesInDoubt = "a tail in doubt waits for its head",
-    /// A tail reports its learner ready only when that has every entry which may be committed.
+    /// A tail reports its learner as ready only once the learner has every entry that may be
+    /// committed.
     ReadyWithLog = "a learner is ready without the log",
-    /// A learner reports a silent tail that cannot be removed, so that another member sends the
-    /// data.
+    /// If the tail is unresponsive and cannot be removed, its learner reports that to the
+    /// coordinators, so that another member sends the data.
     TailMissed = "a learner waits for its tail",
-    /// A member stops when it hears of a committed entry that it lacks.
+    /// A chain member stops when it learns that it lacks a committed entry.
     RollbackStops = "a member ignores that it lacks a committed entry",
-    /// A member refuses a term that began without an entry which it has committed.
+    /// A chain member rejects a new term if the head lacks an entry that the member has committed.
     OlderHeadRefused = "a head that lacks a committed entry is followed",
-    /// A member that starts asks the others how far they have committed.
+    /// At startup, a chain member asks the other members for their commit indexes.
     MembersProbed = "a member starts without probing",
-    /// A member whose rows differ installs no view in which it is still a member.
+    /// A replica whose data has diverged installs only a view that removes it from the chain.
     DivergedStaysOut = "a member that differs stays in the next view",
-    /// A node ignores each peer that has not checked its disk for a rollback since it started.
+    /// After startup, a node ignores each peer until that peer has checked the node's disk for a
+    /// rollback.
     SilentIgnored = "a node listens to one that may refuse its disk",
-    /// Ring: a copy of a tombstone below a promise does not count as held.
+    /// Ring: a replica does not confirm a tombstone for purging if it has only copied the tombstone
+    /// and has promised a higher ballot.
     HeldAsVote = "a copy below a promise counts as held",
-    /// Ring: a copy from an earlier epoch does not count as a vote in a listing.
+    /// Ring: a copied register with a ballot of an earlier epoch does not count towards a quorum in
+    /// a key listing.
     ListedAsVote = "a fetched copy counts as a vote in a listing",
-    /// Ring: in a joint view, a listing believes what a majority of both replica sets has.
+    /// Ring: in a joint view, a key listing trusts a key's state only if majorities of both the old
+    /// and the new replicas agree on it.
     ListedJointly = "a listing believes the old replicas alone",
-    /// A tail that does not know whether its log is committed lists no key that the log touches.
+    /// A tail that does not know which of its log entries are committed does not list the keys that
+    /// those entries write.
     ListingWaitsInDoubt = "a tail in doubt answers a listing",
-    /// A coordinator's vote leaves when its disk has it.
+    /// A coordinator syncs its vote to disk before sending it.
     VoteSynced = "a vote leaves before the sync",
-    /// Ring: a node's promise leaves when its disk has it.
+    /// Ring: a node syncs its promise to disk before sending it.
     PromiseSynced = "a promise leaves before the sync",
-    /// Ring: a purge never lowers the floor of ballots.
+    /// Ring: purging a tombstone never lowers the promised ballot that is assumed for missing keys.
     FloorRaised = "a purge lowers the floor of ballots",
-    /// The head executes a batch against all that it has logged, committed or not.
+    /// When the head executes a batch, it sees the writes of all logged entries, committed or not.
     WindowOverlaid = "a batch sees committed rows only",
-    /// The head also sees the entries that it had before its term began.
+    /// When the head executes a batch, it also sees the uncommitted entries of earlier terms.
     OlderTermsOverlaid = "a new head has no overlay",
-    /// The head executes no batch behind an operation that is not committed.
+    /// The head does not execute a batch while its log has an uncommitted single-key operation.
     OperationsAwaited = "a batch overtakes an operation",
-    /// The reply to a batch leaves when its entry is committed, even if that writes nothing.
+    /// A batch is answered only once its log entry is committed, even if the entry writes nothing.
     RepliesWait = "a reply without writes leaves at once",
-    /// All writes of an entry are applied in one save.
+    /// All writes of a log entry are saved atomically.
     AppliedWhole = "an entry is applied in two saves",
-    /// A run is dirty if the window writes any row that it has read.
+    /// A read is dirty if an uncommitted entry writes any of the rows read, not just the first.
     EveryRowChecked = "only the first key of a read is checked",
-    /// A run is dirty if the window adds a key to a range that it has read.
+    /// A range read is dirty if an uncommitted entry adds a key to the range.
     RangesChecked = "a range is checked by the keys that it has",
-    /// A listener is told of an entry when that is committed.
+    /// The pub/sub messages in a log entry are delivered only once the entry is committed.
     ToldWhenCommitted = "a message is delivered before its commit",
-    /// The changes that a learner gets for a batch omit the rows that a later entry has
+    /// When a tail sends a batch's writes to a learner, it omits the rows that a later entry has
     /// overwritten.
     ReplacedRowsLeft = "a change carries the rows of later entries",
-    /// A learner's data is incomplete until it has committed the index at which its newest rows
-    /// were read.
+    /// A learner's data counts as incomplete until its commit index reaches the index at which the
+    /// tail read the last rows that it sent.
     WholeAfterParts = "a learner is whole with newer parts",
-    /// A learner's data is incomplete until it has the later entries whose rows earlier changes
-    /// omitted.
+    /// If the tail omitted rows that later entries overwrote, the learner's data counts as
+    /// incomplete until it has received those entries.
     WholeAfterChanges = "a learner is whole with half a batch",
-    /// A read that finds a deadline passed does not answer: it needs a write.
+    /// A read that finds an expired key is retried as a write, instead of being answered locally.
     DueNeedsWrite = "a reader answers absent by its own clock",
-    /// An execution that treats a key as expired deletes it in the same entry.
+    /// A command that treats a key as expired deletes the key in the same log entry.
     ExpiredDeleted = "an expired key is hidden and not deleted",
-    /// A sweep deletes a key only if the key's own row says that it is due.
+    /// Background expiry rechecks the expiry time in a key's own row before it deletes the key.
     SweepChecksDeadline = "a sweep deletes a key that was renewed",
-    /// A watch is the last command of its entry, so that the index of a row is a version.
+    /// WATCH is the last command of its log entry, so that any later write to the watched key has a
+    /// higher log index.
     WatchEndsEntry = "a write behind a watch has the same version",
-    /// A coordinator that its newest view does not name proposes nothing.
+    /// A coordinator makes no proposals unless its newest view lists it as a coordinator.
     StandbyAbstains = "a removed coordinator proposes",
-    /// A coordinator that has voted for other coordinators grants no lease.
+    /// A coordinator grants no leases after voting to change the set of coordinators.
     ChangeEndsGrants = "grants go on after a vote for other coordinators",
-    /// Where coordinators may change, a heartbeat of an older epoch gets no grant.
+    /// If the set of coordinators can change, a heartbeat from an older epoch is granted no lease.
     GrantsInEpoch = "a heartbeat of an older epoch is granted",
-    /// After a change of the coordinators, each assumes that every member has a lease.
+    /// After the set of coordinators changes, each coordinator assumes that every member has a
+    /// lease.
     GrantsInherited = "new coordinators do not wait for old leases",
     /// A coordinator that skips an epoch assumes that every member has a lease.
     GrantsAfterGap = "a coordinator that missed two changes does not wait",
-    /// A member counts no grants of an earlier set of coordinators towards a majority of a new one.
+    /// Lease grants from an earlier set of coordinators do not count towards a majority of the
+    /// current set.
     GrantsOfOneSet = "grants of two sets of coordinators are added up",
-    /// Ring: a batch that a register remembers is not executed again.
+    /// Ring: a batch that is among a register's recent operations is not executed again.
     BatchRecalled = "a batch that a rival built upon is executed again",
     /// Ring: a batch is answered with the replies of the proposal that took effect.
     RepliesOfProposal = "a batch gets the replies of its newest proposal",
-    /// Ring: a batch without writes is answered only when the content that it read is chosen.
+    /// Ring: a batch that writes nothing is answered only once the value that it read is chosen.
     UnchangedChosen = "a batch without writes is answered at once",
-    /// A replica whose window is full takes no further entry from its predecessor.
+    /// A replica that has reached its limit of uncommitted entries accepts no more from its
+    /// predecessor.
     FollowerBound = "only the head bounds its window",
-    /// Ring: a newcomer keeps the rows that it has fetched in earlier views of the same move.
+    /// Ring: a new replica keeps the rows that it fetched in earlier views of the same rebalancing.
     FetchedKept = "each joint view erases the fetched rows",
 }
 
 mechanisms! {
-    /// One mechanism of a protocol.
+    /// A protocol mechanism that a mutant can disable.
     Mechanism:
 
-    /// An operation that is in the log or in the operation table is not logged again.
+    /// An operation that is in the log or in the deduplication table is not logged again.
     Deduplication = "no deduplication",
-    /// Admission looks for the operation in the log too, not in the operation table alone.
+    /// The head looks for a duplicate operation in the log, not only in the deduplication table.
     LogAdmission = "operation admitted by table alone",
-    /// Operations of different incarnations of a gateway are different, and the older one is older.
+    /// Deduplication distinguishes and orders operations by their gateway's incarnation number.
     IncarnationCheck = "no incarnation check",
     /// Operations in different request slots of a gateway are never duplicates of each other.
     LanesApart = "lanes mixed up",
-    /// A gateway's incarnation grows, durably, at each of its starts.
+    /// A gateway increments and persists its incarnation number at each startup.
     IncarnationGrows = "incarnation reused after a restart",
-    /// An update is taken only at the index after the last one.
+    /// A replica accepts an update only if its index directly follows the last log entry.
     FifoCheck = "no FIFO check",
     /// Only the tail answers a write.
     TailReplies = "reply before the tail has it",
-    /// A replica that is not the tail forwards a read of a dirty key.
+    /// A replica that is not the tail forwards a read to the tail if the key has an uncommitted
+    /// write.
     DirtyForwarded = "dirty key answered locally",
-    /// A key is dirty to every reader, whichever gateway's update is pending.
+    /// An uncommitted write makes its key dirty for all readers, not only for the writing gateway.
     DirtyToAll = "a dirty key answered to gateways that do not write it",
     /// A replica that is not the tail lists no range of keys that has an uncommitted write.
     StretchClean = "a stretch listed with dirty keys in it",
-    /// A replica acknowledges what it has applied, not what it has only received.
+    /// A replica acknowledges an entry only after applying it, not on receipt.
     ApplyThenAcknowledge = "acknowledge before applying",
-    /// A duplicate update is acknowledged with the receiver's own `committed`.
+    /// A duplicate update is acknowledged with the receiver's commit index, not the update's index.
     OwnAcknowledgement = "re-ack with the duplicate's index",
-    /// The last replica commits what is durable at every member, not what it has received.
+    /// The last replica commits an entry only once it is durable at every member, not on receipt.
     DurableEverywhere = "commit on receipt",
-    /// The last replica commits nothing that is not durable at itself.
+    /// The last replica commits an entry only after syncing it to its own disk.
     OwnSynced = "commit before the own log is durable",
-    /// A replica calls its log durable when the disk has it.
+    /// A replica reports its log as durable only after syncing it to disk.
     SyncedThenSaid = "durable said before the sync",
-    /// Each update carries its term, which identifies one start of one head.
+    /// Each update carries a term, which changes whenever the head is replaced or restarts.
     Terms = "no terms",
-    /// An update of an older term is not taken.
+    /// A replica rejects an update from an older term.
     TermOrder = "an older term goes on",
-    /// Which term a replica has entered survives a crash.
+    /// A replica's current term survives a crash.
     TermRecovered = "term forgotten in a crash",
-    /// A Durable message counts only in its own term.
+    /// A notice that entries are durable is valid only in the term in which it was sent.
     DurableOfTerm = "durable of another term counts",
-    /// In a new term, a logged entry counts only once the head has sent it again.
+    /// In a new term, a replica treats a logged entry as matching the head's log only once the head
+    /// has resent it.
     SaidAgain = "old entries count in a new term",
     /// In a new term the log counts as durable only as far as it was synced in that term.
     SyncedAgain = "an old sync counts in a new term",
-    /// An entry that replaces another one replaces all after it.
+    /// When a replica overwrites a conflicting log entry, it also discards all later entries.
     RestCut = "entries after a replaced one kept",
     /// Receiving an entry that is already logged does not truncate the log.
     SameStays = "the log dropped in a new term",
     /// In a new term a replica drops the entries that the head did not have when the term began.
     LostCut = "entries that the head has lost kept",
-    /// A replica that does not know whether its log is committed asks the head.
+    /// A replica that does not know which of its log entries are committed asks the head for its
+    /// commit index.
     HeadAsked = "nobody asks what becomes of a log",
-    /// An Ack is not dropped in favour of a Durable that is sent with it.
+    /// When outgoing messages are coalesced, a durability notice never replaces an acknowledgement.
     AcksStay = "an acknowledgement left out for word of the disks",
-    /// A replica syncs its restart before it sends a message.
+    /// After a restart, a replica syncs its state to disk before it sends any message.
     StartSynced = "start not synced",
-    /// A replica syncs a new view before it sends a message in it.
+    /// A replica syncs a new view to disk before it sends any message in that view.
     InstallSynced = "install not synced",
-    /// A tail syncs its handover before it sends a further message.
+    /// A tail that hands its role over to a learner syncs that to disk before it sends any further
+    /// message.
     HandoverSynced = "handover not synced",
-    /// A tail that has started answers no dirty key before it has committed what it had logged.
+    /// After a restart, a tail answers no reads of dirty keys until it has committed the entries in
+    /// its log.
     DoubtOnStart = "dirty keys answered after a restart",
-    /// A replica that has become the tail by installing a view answers no dirty key before it has
-    /// committed what it had logged.
+    /// A replica that becomes the tail in a new view answers no reads of dirty keys until it has
+    /// committed the entries in its log.
     DoubtOnInstall = "dirty keys answered after an install",
-    /// A tail that has not yet committed what it had logged hands over to no learner.
+    /// A new or restarted tail does not hand its role over to a learner until it has committed the
+    /// entries that were in its log.
     DoubtEndsFirst = "a tail in doubt hands over",
-    /// A new tail commits what is durable at every member, not its log.
+    /// A new tail commits only the entries that are durable at every member, not its whole log.
     NewTailWaits = "a new tail commits its log",
     /// A learner that restarts resumes with the updates in its log.
     LearnerRecovers = "a learner forgets its log in a crash",
-    /// A learner whose log holds entries commits them, and takes no changes meanwhile.
+    /// A learner commits the entries in its log before it accepts more changed rows from the tail.
     LogBeforeChanges = "changes taken beside a log",
-    /// A step's messages leave only after its save, except for updates.
+    /// An actor saves its state before it sends a step's messages. Only log updates are sent
+    /// earlier.
     SaveThenSend = "send before save",
     /// A replica that recovers resumes from the log in its store.
     LogRecovery = "log forgotten in a crash",
-    /// A replica that recovers with a log sends it again.
+    /// After a restart, a replica resends its uncommitted log entries to its successor.
     ResumeAfterRestart = "no resend after a restart",
-    /// The head logs no more than its window holds.
+    /// The head stops appending to its log when it reaches the limit of uncommitted entries.
     WindowBound = "window without a bound",
-    /// A replica reports a neighbour that it hears nothing from.
+    /// A replica reports an unresponsive chain neighbour to the coordinators.
     SilenceReported = "silence is not reported",
     /// Entries that the successor has not acknowledged are sent again.
     Retransmission = "no retransmission",
-    /// A write whose deadline has passed is unknown.
+    /// A write that times out is reported as having an unknown outcome, not as refused.
     UnknownIsUnknown = "timed-out write called refused",
-    /// A gateway remembers from one view to the next what it has sent.
+    /// A gateway remembers across view changes which operations it has already sent.
     SentRemembered = "a gateway forgets in a new view what it has sent",
-    /// A gateway sends an operation again while no reply came.
+    /// A gateway resends an operation until a reply arrives.
     Retry = "no retry",
-    /// The head answers an operation that is committed with its recorded outcome.
+    /// The head answers a retry of a committed operation with the recorded outcome.
     RecordedOutcome = "no recorded outcome",
-    /// On a new view, a replica with a successor sends it the log again.
+    /// After installing a new view, a replica resends its log to its successor.
     ResendOnInstall = "no resend on install",
-    /// An only member commits its log when it starts, or installs its view.
+    /// The sole member of a chain commits its log at startup and when it installs a view.
     AloneCommitsLog = "an only member does not commit its log",
     /// A replica answers reads only while it has a lease.
     LeaseForReads = "reads without a lease",
-    /// A lease is counted from when its heartbeat was sent.
+    /// A lease period starts when the heartbeat is sent, not when the grant arrives.
     LeaseFromSending = "lease counted from receipt",
-    /// A lease lasts less than its grant, by more than clocks differ.
+    /// A lease expires earlier at the replica than at the coordinators, by more than the maximum
+    /// clock drift.
     LeaseShorter = "a lease as long as its grant",
-    /// Each heartbeat that may become the lease has a timer of its own.
+    /// Each heartbeat that requests a lease has its own lease expiry timer.
     LapseEach = "one timer for all heartbeats",
-    /// A grant counts only in the start of the replica that asked for it.
+    /// A replica ignores lease grants that it requested before its last restart.
     BootCheck = "heartbeat without boot",
-    /// A view that leaves a member out is voted for only when no grant to it may be live.
+    /// A coordinator votes to remove a member only after its lease grants to that member have
+    /// expired.
     LeaseWait = "no lease wait",
-    /// A coordinator times each grant, also while an earlier one lives.
+    /// A coordinator sets an expiry timer for each lease grant, even if an earlier grant is still
+    /// valid.
     GrantsTimed = "a grant is not timed while another one lives",
-    /// Every acceptor waits for its own grants, not the proposer alone.
+    /// Every acceptor, not only the proposer, waits for its own lease grants to expire before it
+    /// votes to remove a member.
     EveryVoteWaits = "an acceptor votes while its own grant lives",
-    /// A coordinator that voted for a view that leaves a member out grants that member nothing.
+    /// After voting to remove a member, a coordinator grants that member no more leases.
     VoteEndsGrants = "grants go on after the vote",
-    /// A coordinator that starts assumes that it granted every member a lease at that moment.
+    /// At startup, a coordinator assumes that it has just granted every member a lease.
     GrantsAssumed = "a restarted coordinator forgets its grants",
-    /// A coordinator remembers what it granted from one view to the next.
+    /// A coordinator remembers its lease grants across view changes.
     GrantsRemembered = "grants forgotten on an install",
-    /// A coordinator grants nothing to a heartbeat of a newer view than it knows.
+    /// A coordinator grants no lease for a heartbeat whose epoch is newer than its own.
     GrantsInView = "a coordinator that is behind grants leases",
     /// No coordinator proposes or votes for a view with fewer members than min-copies.
     CopiesKept = "a chain shrinks as far as it is suspected",
     /// An acceptor enforces its own min-copies, whatever the proposer's setting.
     CopiesVoted = "an acceptor votes for fewer copies than it keeps",
-    /// A proposer votes last for a view that the other coordinators' min-copies may forbid.
+    /// If the other coordinators' min-copies setting may forbid a view, its proposer votes for it
+    /// only after they have.
     UnusualVotedLast = "a proposer votes first for what others refuse",
     /// A head logs nothing new while its chain has fewer members than min-copies.
     CopiesAwaited = "updates are taken on fewer copies",
-    /// An only member takes and acknowledges updates only while it has a lease.
+    /// The sole member of a chain accepts and acknowledges updates only while it has a lease.
     AloneWithLease = "an only member goes on without a lease",
-    /// A replica takes updates and acknowledgements of its own epoch only.
+    /// A replica accepts updates and acknowledgements only from its current epoch.
     EpochCheck = "no epoch check",
-    /// A member that returns learns what it lacks, before it says that it has everything.
+    /// A rejoining member copies the data that it missed before it reports that it has caught up.
     JoinsByLearning = "rejoin without joining",
-    /// A learner removes what it held.
+    /// A learner deletes its old data before a full resync.
     LearnerEmptied = "a learner keeps what it held",
-    /// A learner is sent rows, and updates only when its scan is done.
+    /// Until a learner has finished copying the data, it is sent changed rows rather than
+    /// operations to apply.
     RowsNotOperations = "operations instead of rows to a learner",
-    /// The operation table is transferred, too.
+    /// A state transfer includes the deduplication table.
     LanesTransferred = "operation table left out of the transfer",
-    /// A scan ends behind the last operation of the table, also where there is no data.
+    /// A state transfer sends every page of the deduplication table, even if the store has no keys.
     TableWhole = "a scan without data ends with its first part",
-    /// A key that was deleted leaves a tombstone until the learner has taken the next part.
+    /// During a state transfer, a learner keeps a tombstone for each deleted key until the next
+    /// page of rows arrives.
     TombstonesKept = "tombstone dropped during the scan",
     /// A learner accepts rows and changes only from the current state transfer.
     RowsOfThisSince = "rows of an earlier since accepted",
     /// A tail accepts its learner's progress reports only from the current state transfer.
     CaughtOfThisSince = "caught of an earlier since accepted",
-    /// Coordinators forget reports that do not bear on the view that they follow.
+    /// Coordinators discard reports that do not apply to their current view.
     ReportsHeeded = "ready of an earlier since accepted",
-    /// A learner takes each part of its scan once.
+    /// A learner applies each page of a state transfer only once.
     PartsOnce = "a part taken twice",
-    /// A learner takes each change once.
+    /// A learner applies each incremental change from the tail only once.
     ChangesOnce = "a change taken twice",
-    /// A learner takes every change of a message, and then says that it has them.
+    /// A learner applies all the changes in a message before it acknowledges them.
     ChangesWhole = "the first of several changes taken for all of them",
-    /// A learner keeps the newer of two rows of a key.
+    /// A learner that receives two versions of a row keeps the newer version.
     RowsByAge = "an older row replaces a newer one",
-    /// A learner keeps the newer of two operations in a request slot.
+    /// A learner keeps the newer of two deduplication records for the same request slot.
     LanesByAge = "an older operation replaces a newer one in the table",
     /// A state transfer continues in the next view if its tail and learner stay the same.
     TeachingGoesOn = "every view ends what is retained",
-    /// A member that returns removes what it had received and did not know committed.
+    /// A rejoining member discards the log entries that it does not know to be committed.
     LogDropped = "who returns keeps its uncommitted entries",
-    /// A learner whose scan was incomplete when it left does a full resync.
+    /// A learner that was removed partway through a state transfer does a full resync when it
+    /// rejoins.
     WholePrefix = "half a scan taken for a prefix",
     /// A tail allows a partial resync only if it retains every entry that the learner lacks.
     ResumeWithin = "a tail lets go on who lacks what it has trimmed",
-    /// A tail allows a partial resync only if the learner's last operation matches its own log.
+    /// A tail allows a partial resync only if the learner's last operation matches the tail's log.
     PrefixOfThisHistory = "a prefix of another history taken for its own",
-    /// A tail that starts resumes with what it retained.
+    /// The log entries that a tail retains for a learner survive a restart of the tail.
     RetainedRecovered = "retained entries forgotten in a crash",
-    /// A learner takes changes only after the first part has said where they begin.
+    /// A learner accepts incremental changes only after the first page of the state transfer has
+    /// set their starting log index.
     ScanBeforeChanges = "changes before the first part",
-    /// A learner's place in its scan survives a crash.
+    /// A learner's cursor in a state transfer survives a crash.
     PlaceDurable = "scan place forgotten in a crash",
-    /// A tail remembers its handover after a crash.
+    /// After a crash, a tail remembers that it has handed its role over to a learner.
     HandoverDurable = "handover forgotten in a crash",
-    /// A handover ends when the tail's learner changes.
+    /// A tail cancels the handover of its role when its learner changes.
     HandoverEnds = "handover kept for another since",
-    /// A tail calls its learner ready when it has caught up with everything.
+    /// A tail reports its learner as ready only once the learner has fully caught up.
     ReadyWhenCaughtUp = "ready before the learner acknowledged everything",
-    /// A tail retains an entry until its learner has caught up with it.
+    /// A tail retains a log entry until its learner has acknowledged the entry.
     TrimWhenCaughtUp = "tail trims retained entries early",
-    /// A tail that has handed over commits what its learner has acknowledged, and nothing else.
+    /// After handing its role over to a learner, a tail commits only entries that the learner has
+    /// acknowledged.
     LearnerCommits = "tail commits on its own after the handover",
-    /// A tail that has handed over does not answer reads of dirty keys.
+    /// After handing its role over to a learner, a tail does not answer reads of dirty keys.
     HandedOverWaits = "tail answers dirty keys after the handover",
     /// A learner answers no reads.
     LearnerSilent = "a learner answers reads",
-    /// An actor that has lost its store does not start with a new one.
+    /// An actor that has lost its store refuses to start, rather than starting with an empty store.
     StoreRequired = "start without a store taken for a fresh node",
-    /// An acceptor's promise is saved before it is given.
+    /// An acceptor saves its promise before sending it.
     PromiseSaved = "an acceptor forgets its promise",
-    /// Of the votes that a majority shows it, a proposer takes up the newest.
+    /// A proposer adopts the value with the highest ballot among the promises of a majority.
     NewestVote = "a proposer takes up the oldest vote that it is shown",
-    /// An acceptor votes only for a view that may follow the one that it knows: a vote for a later
-    /// epoch would be dropped when it hears of the one in between.
+    /// An acceptor votes only for a valid successor of its current view. A vote for a later epoch
+    /// would be lost when the acceptor installs an intermediate view.
     VotesInOrder = "an acceptor votes for an epoch after the next",
     /// For an epoch that is decided, an acceptor answers with the view, and never promises or
     /// votes.
     DecidedAnswers = "an acceptor promises for a decided epoch",
-    /// A node that was left out waits while a coordinator says that it does not hear the node.
+    /// A removed node may not rejoin while a coordinator reports it as unreachable.
     MissedWait = "a node is let in that a coordinator does not hear",
     /// Ring: answers count as a quorum when they are a majority of a replica set.
     QuorumMajority = "quorum of one",
-    /// Ring: a read answers what a quorum has voted for, and completes anything else.
+    /// Ring: a read returns only a value that a quorum has accepted. If the replicas disagree, it
+    /// first completes the unfinished write.
     ReadQuorum = "read answers the highest ballot seen",
     /// Ring: a node accepts no ballot below the one that it has promised.
     PromiseKept = "accept below the promise",
@@ -448,21 +476,25 @@ mechanisms! {
     PromiseDurable = "promise forgotten across a crash",
     /// Ring: a ballot serves one attempt of one operation only.
     BallotPerAttempt = "ballot shared by two lanes",
-    /// Ring: the ballots of a gateway's starts differ.
+    /// Ring: a gateway never reuses a ballot after a restart.
     BallotIncarnation = "ballot reused after a restart",
-    /// Ring: an attempt looks for its operation among the recent ones.
+    /// Ring: a retry checks whether its operation is already among the register's recent
+    /// operations.
     Recent = "no recent",
-    /// Ring: a retry judges whether its operation took effect from the lowest version that any
-    /// attempt saw.
+    /// Ring: to decide whether its operation may already have taken effect, a retry uses the lowest
+    /// register version that any attempt saw.
     SmallestBase = "base version of the last attempt",
-    /// Ring: an outcome found among the recent operations is returned only after a quorum has
-    /// accepted it.
+    /// Ring: an outcome found among a register's recent operations is returned only after a quorum
+    /// has accepted it.
     FoundAccepted = "answer from recent without a quorum",
-    /// Ring: a refusal is returned only after a quorum has accepted the content that caused it.
+    /// Ring: an operation fails its precondition only after a quorum has accepted the value that it
+    /// was checked against.
     RefusalAccepted = "refusal without a quorum",
-    /// Ring: a refusal is told only when no earlier attempt of the operation can still take effect.
+    /// Ring: an operation is reported as refused only when none of its earlier attempts can still
+    /// take effect.
     RefusalOfAll = "refused while an earlier attempt is open",
-    /// Ring: a node that accepts promises the rider, the ballot of the gateway's next write.
+    /// Ring: a node that accepts a proposal also promises the piggybacked ballot for the gateway's
+    /// next write.
     RiderPromised = "rider not promised",
     /// Ring: a piggybacked prepare has a ballot that no other attempt has.
     RiderFresh = "rider not counted",
@@ -472,118 +504,133 @@ mechanisms! {
     RiderOfContent = "rider kept with another lane's content",
     /// Ring: a piggybacked prepare is used for one write only.
     RiderOnce = "rider used twice",
-    /// Ring: no operation is refused because of the content cached with a piggybacked prepare.
+    /// Ring: an operation is never refused based on the possibly stale value that is cached with a
+    /// piggybacked prepare.
     RiderRefusesNothing = "refusal from a kept content",
-    /// Ring: a one-round write records the cached version as its base.
+    /// Ring: a write that skips the prepare phase records the cached register version, so that a
+    /// retry can tell whether the write may have taken effect.
     RiderBase = "write in one round without a base version",
-    /// Ring: a one-round write counts as proposed, so its outcome is unknown after a timeout.
+    /// Ring: a write that skips the prepare phase counts as proposed, so its outcome is unknown
+    /// after a timeout.
     RiderProposed = "write in one round called unavailable",
     /// Ring: a gateway drops its piggybacked prepares in a new view.
     RiderOfView = "rider kept in a new view",
-    /// Ring: a tombstone is purged when all replicas hold it.
+    /// Ring: a tombstone is purged only when all replicas hold it.
     PurgeAll = "purge before all hold it",
-    /// Ring: a tombstone is purged when no higher ballot was promised.
+    /// Ring: a node purges a tombstone only if it has promised no higher ballot for the key.
     PurgePromise = "purge below a promise",
     /// Ring: a missing register counts as having promised the highest purged ballot.
     BallotFloor = "purge without ballot floor",
     /// Ring: a missing register has a version above those of all purged registers.
     VersionFloor = "purge without version floor",
-    /// Ring: a newcomer fetches the floors too.
+    /// Ring: a new replica also fetches the ballot and the version that stand in for purged
+    /// tombstones.
     FloorsFetched = "floors not fetched",
-    /// Ring: the ballots of an epoch are higher than those of the one before.
+    /// Ring: every ballot of an epoch is higher than all ballots of earlier epochs.
     BallotEpoch = "ballot without epoch",
-    /// Ring: a message is served in its own epoch only.
+    /// Ring: a node handles a request only if it is from the node's current epoch.
     RingEpochCheck = "no epoch check on the ring",
-    /// Ring: in a joint view a quorum is a majority of both replica sets.
+    /// Ring: in a joint view a quorum is a majority of both the old and the new replicas.
     QuorumJoint = "joint view with one majority only",
-    /// Ring: a newcomer votes, and reports, when it has fetched everything.
+    /// Ring: a new replica votes, and reports that it is ready, only after it has fetched its data.
     FetchThenVote = "newcomer votes before its fetch ends",
-    /// Ring: a newcomer fetches from a majority of the old replicas.
+    /// Ring: a new replica fetches its data from a majority of the old replicas.
     FetchMajority = "fetch from one old replica",
-    /// Ring: a newcomer deletes the rows that it held before the current move.
+    /// Ring: before fetching a range, a new replica deletes any rows in it that predate the current
+    /// rebalancing.
     FetchForgets = "newcomer merges what it held before",
-    /// Ring: a node that was a newcomer in the view before fetches again.
+    /// Ring: a new replica fetches its data again in each new joint view.
     FetchEachView = "newcomer does not fetch again",
-    /// Ring: a register that was fetched does not count for a read.
+    /// Ring: a register that a new replica has merely fetched does not count towards a read quorum.
     CopyIsNoVote = "a copy counts as a vote",
-    /// Ring: a register that was copied from another replica does not count for a read.
+    /// Ring: a register that was copied by a repair does not count towards a read quorum.
     RepairIsNoVote = "a repaired copy counts as a vote",
-    /// Ring: a register is copied from another replica only where it is newer.
+    /// Ring: a repair copies another replica's register only if it is newer than the local
+    /// register.
     RepairNewer = "an older copy replaces a newer register",
-    /// Ring: what was purged is not copied from another replica.
+    /// Ring: a repair does not restore a key whose tombstone has been purged.
     RepairFloor = "a repaired copy brings back what was purged",
-    /// Ring: a page of a listing is made of answers of a quorum of each key's replicas.
+    /// Ring: each page of a key listing needs answers from a quorum of each key's replicas.
     ListQuorum = "a listing made of one answer",
     /// A view is decided by a majority of coordinators.
     ViewsByMajority = "suspicion removes without consensus",
-    /// Ring: nodes that are gone are given up when a majority of the coordinators would do so.
+    /// Ring: failed nodes are force-removed automatically only if a majority of the coordinators
+    /// agrees.
     GiveUpByMajority = "one coordinator gives up for all",
-    /// Ring: a new ring alone is decided when every newcomer has reported.
+    /// Ring: a joint view gives way to the new ring only after every new replica has reported that
+    /// it has fetched its data.
     ReportsAwaited = "stable view decided early",
-    /// A row of a member is taken only if it is newer: by incarnation, then by status.
+    /// A gossiped membership row is accepted only if it is newer, comparing first the incarnation
+    /// and then the status.
     NewerRowsOnly = "a stale table accepted",
-    /// A dead member's row stays on the table.
+    /// A dead member's row stays in the membership table as a tombstone.
     TombstonesOfMembers = "the dead forgotten at once",
     /// A member refutes a suspicion of itself by raising its incarnation.
     Refutation = "a suspicion not refuted",
     /// A member saves its raised incarnation before it announces it.
     RefutationSaved = "a refutation forgotten in a crash",
-    /// A member's incarnation grows, durably, at each of its starts.
+    /// A gossip member increments and persists its incarnation number at each startup.
     LivesCounted = "a member restarts in its old incarnation",
-    /// Members compare tables also with those that they hold dead.
+    /// A gossip member also compares membership tables with members that it considers dead.
     DeadSought = "no exchange with those held dead",
-    /// A gateway of a chain asks the coordinators for views, again and again.
+    /// A chain's gateway periodically polls the coordinators for a newer view.
     GatewaysFollow = "a gateway does not ask for views",
     /// A gateway of a chain retries the operations in all its request slots.
     RetryInEachLane = "a gateway sends again in its first lane alone",
     /// A coordinator answers a heartbeat of an older epoch with the newest view.
     OldHeartbeatsAnswered = "a heartbeat of an older epoch gets no answer",
-    /// A replica that is in no view asks to join, again and again.
+    /// A replica outside the current view keeps asking the coordinators to let it join.
     JoinsAgain = "a replica asks to join once",
-    /// A learner that hears nothing asks again.
+    /// A learner resends its request for data if the tail does not answer.
     LearnsAgain = "a learner asks once",
-    /// A coordinator whose ballot gets nowhere begins another one.
+    /// A coordinator whose proposal stalls retries with a new ballot.
     ProposesAgain = "a coordinator proposes once",
-    /// An acceptor that hears of no decision proposes what it has voted for.
+    /// If an acceptor has voted for a view but learns of no decision, it proposes that view itself.
     VotesFinished = "an undecided vote is left undecided",
-    /// Each report that a coordinator does not hear a node delays that node's join only once.
+    /// Each report that a node is unreachable from a coordinator delays the node's join only once.
     SaidOnce = "an old word keeps a node out",
-    /// Ring: a gateway that gets no answers asks again.
+    /// Ring: a gateway resends its request to the replicas that have not answered.
     AsksAgain = "a gateway of a ring asks once",
     /// Ring: a gateway that gets no answers retries in all its request slots.
     AsksInEachLane = "a gateway of a ring asks again in its first lane alone",
-    /// Ring: a read with a quorum of votes that do not agree waits no longer for other votes.
+    /// Ring: if a quorum answers a read but disagrees, the gateway stops waiting for the other
+    /// replicas after a timeout.
     ReadsComplete = "a read waits for every replica",
-    /// Ring: a gateway that was refused begins another attempt after a while.
+    /// Ring: a gateway whose ballot was refused retries after a backoff.
     BackoffEnds = "a refused attempt is the last",
-    /// Ring: a newcomer that hears nothing fetches, and reports, again.
+    /// Ring: a new replica resends its fetch requests and its completion report until they are
+    /// answered.
     FetchesAgain = "a newcomer fetches once",
-    /// Ring: nodes ask the coordinators for views, and to come or to go, again and again.
+    /// Ring: nodes periodically poll the coordinators for a newer view, and repeat any request to
+    /// join or leave.
     NodesFollow = "a node asks for views once",
     /// Ring: a node withdraws its request to leave or join when an operator cancels it.
     WishTakenBack = "a wish is not taken back",
     /// A starting node waits for its peers to check its disk for a rollback.
     WitnessesAsked = "a node starts without asking",
-    /// A witness keeps the highest position reported for a disk, and not the latest report.
+    /// A rollback detector keeps the highest position reported for a peer's disk, not the latest.
     MarksKept = "a disk talks a witness out of its mark",
-    /// A witness saves a mark before it says that it has seen it.
+    /// A rollback detector saves a peer's disk position before acknowledging it.
     MarksSaved = "a mark is answered before it is saved",
-    /// A recreated store never passes for a node's earlier one, however many records it has.
+    /// A recreated store is never mistaken for the node's previous store, however many records it
+    /// has.
     StoresCompared = "a new store passes for the old one",
-    /// Records written after a start do not hide that the disk was rolled back before it.
+    /// Records written after a restart do not hide a disk rollback that preceded the restart.
     StartsCompared = "a disk that went back catches up by growing",
-    /// A disk remembers the starts before the newest one, too.
+    /// A disk's history includes earlier startups, so that another restart does not hide a
+    /// rollback.
     StartsKept = "a disk that went back catches up by starting once more",
-    /// A node ignores witnesses' answers from before its last restart.
+    /// A node ignores answers to rollback checks that it requested before its last restart.
     AnswersOfStart = "an answer to an earlier start counts",
-    /// A witness reports its disk's position to a node that joins, without waiting for a restart.
+    /// A rollback detector reports its disk's position to a node that joins, without waiting for a
+    /// restart.
     JoinedTold = "a witness does not tell one that has joined",
-    /// A witness asks again those that were silent when its node started.
+    /// A rollback detector keeps querying the peers that did not answer at startup.
     WitnessesAskedAgain = "a witness asks once",
-    /// The commands of a connection on one key are carried out one after the other.
+    /// A connection's commands on the same key are executed one at a time, in order.
     KeysInTurn = "commands on a key overtake each other",
-    /// An exchange begins again when another write came between its read and its write.
+    /// A get-and-set restarts if another write intervenes between its read and its write.
     ExchangeRepeats = "an exchange that lost answers as if it had written",
-    /// An exchange ends when it is unknown what became of its write.
+    /// A get-and-set is not retried if the outcome of its write is unknown.
     UnknownEndsExchange = "an exchange goes on after an unknown write",
 }
