@@ -1,12 +1,12 @@
 //! Decisions about a cluster's list of nodes: how two lists merge, whether a node may serve, and
 //! whether an operator may remove a node or bypass the coordinators.
 //!
-//! A silent node may be rebooting or behind a firewall, and its disk may have the only copy of a
-//! write. So each permission here rests on the nodes that answer.
+//! An unresponsive node may be rebooting or behind a firewall, and its disk may have the only copy
+//! of a write. So each decision here relies only on the nodes that answer.
 //!
 //! | decision | rule |
 //! |---|---|
-//! | [`merge`] | A removal is final, the newer address wins, and so does a node's first store. |
+//! | [`merge`] | A removal is final, the newer address wins, and a recorded store id is kept. |
 //! | [`standing`] | A removed node stops. An unconfirmed store waits for all other nodes. |
 //! | [`against_removal`] | The nodes that answer must hold every acknowledged write. |
 //! | [`may_recover`] | Consensus is bypassed only if no majority of the coordinators answers. |
@@ -17,9 +17,10 @@ use crate::{chain, coordinator, ring};
 use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A node in a list.
+/// An entry in a cluster's list of nodes.
 pub trait Entry: Clone {
-    /// Returns the node's number. Two lists may give one number to different nodes.
+    /// Returns the node's number in the cluster file. Two node lists may use the same number for
+    /// different nodes.
     fn number(&self) -> u32;
 
     /// Returns the id of the node's replica, which no other node has.
@@ -31,15 +32,15 @@ pub trait Entry: Clone {
     /// Returns whether the identity of the node's store is recorded.
     fn has_store(&self) -> bool;
 
-    /// Copies the addresses, and their count of moves, from another entry of this node.
+    /// Copies the addresses and their change counter from another entry for the same node.
     fn copy_addresses(&mut self, from: &Self);
 
     /// Copies the store's identity from another entry of this node.
     fn copy_store(&mut self, from: &Self);
 }
 
-/// Merges a second list into the first. Each has its nodes, sorted by number, and the replica ids
-/// of the removed nodes.
+/// Merges the second node list into the first. Each list is a pair of its nodes, sorted by number,
+/// and the replica ids of the removed nodes.
 pub fn merge<E: Entry>(
     (nodes, removed): (&mut Vec<E>, &mut BTreeSet<u32>),
     (other_nodes, other_removed): (&[E], &BTreeSet<u32>),
@@ -66,19 +67,19 @@ fn update<E: Entry>(node: &mut E, other: &E) {
     }
 }
 
-/// The store that a peer has recorded for this node.
+/// How the store id that a peer has recorded for this node compares with the node's current store.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub enum Record {
-    /// The peer has recorded none, or has not answered.
+    /// The peer has recorded no store id for this node, or has not answered.
     Missing,
-    /// The store that the node has now.
+    /// The peer has recorded the node's current store.
     Same,
-    /// An earlier store, which the node has lost.
+    /// The peer has recorded an earlier store, which the node has lost.
     Other,
 }
 
 impl Record {
-    /// Compares the store in a peer's list with the node's own.
+    /// Compares the store id that a peer has recorded for this node with the node's own store id.
     pub fn of<S: Eq>(recorded: Option<S>, own: S) -> Self {
         recorded.map_or(Record::Missing, |it| if it == own { Record::Same } else { Record::Other })
     }
@@ -87,21 +88,23 @@ impl Record {
 /// Whether a node may serve.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Standing {
-    /// The node may serve, and its store is confirmed from now on.
+    /// The node may serve requests, and its store needs no further confirmation from peers.
     Serves,
-    /// The node waits until these peers have recorded its store.
+    /// The node waits until these peers have recorded the id of its store.
     Waits(Vec<u32>),
     /// The node stops, because it was removed.
     Removed,
-    /// The node stops, because this peer has recorded an earlier store for it.
+    /// The node stops, because the given peer knows it by a different store id, so its data was
+    /// lost.
     LostStore(u32),
 }
 
-/// Decides whether a node may serve. `peers` has every other node of its list, by number.
+/// Decides whether a node may serve requests. `peers` has an entry for every other node in the
+/// cluster, by node number.
 ///
-/// A store is unconfirmed if it was created only because there was none, so that it may stand in
-/// for a lost one. Every peer records a store before it serves. So any surviving peer can tell its
-/// successor from a first store.
+/// A store is unconfirmed if it was created automatically because none existed, since it may be
+/// replacing a lost store. The node serves only after every peer has recorded the store's id. So
+/// any surviving peer can tell a replacement from the node's first store.
 pub fn standing(is_removed: bool, is_confirmed: bool, peers: &BTreeMap<u32, Record>) -> Standing {
     if is_removed {
         return Standing::Removed;
@@ -124,15 +127,16 @@ pub trait Replicated: coordinator::View {
 }
 
 impl Replicated for chain::View {
-    /// Each member has every write. Without a member, even a former member's data may be needed.
+    /// Returns `true` only if no chain member answers, since each member has every write. In that
+    /// case even a former member's data may be needed.
     fn may_need(&self, _: Id, answering: &BTreeSet<Id>) -> bool {
         !self.chain.iter().any(|member| answering.contains(member))
     }
 }
 
 impl Replicated for ring::View {
-    /// A write is on a majority of its replicas in the old ring. That majority may include
-    /// force-removed replicas, whose copies an operator has given up.
+    /// Returns whether `replica` is part of an unreachable majority of some replica set in the old
+    /// ring, which may be alone in holding a write. Force-removed replicas count as unreachable.
     fn may_need(&self, replica: Id, answering: &BTreeSet<Id>) -> bool {
         let is_absent = |id: &Id| self.lost.contains(id) || !answering.contains(id);
         let mut sets = self.old.tokens.keys().map(|token| self.old.replicas(*token));
@@ -144,7 +148,7 @@ impl Replicated for ring::View {
 /// A reason not to remove a node.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Objection {
-    /// The node answers.
+    /// The node is still running and answers requests.
     Running,
     /// No majority of the coordinators answers, so the view may be out of date.
     NoMajority,
@@ -152,8 +156,8 @@ pub enum Objection {
     Needed,
 }
 
-/// Returns the reasons not to remove the node of `replica`, as `replace` and `forget` do.
-/// `answering` has the replicas and coordinators of the nodes that answer and are not removed.
+/// Returns the reasons why `replace` or `forget` should not remove the node of `replica`.
+/// `answering` has the replica and coordinator ids of the reachable nodes that are not removed.
 pub fn against_removal(
     view: &impl Replicated,
     replica: Id,
@@ -182,7 +186,7 @@ mod tests {
     use super::Record::{Missing, Other, Same};
     use super::*;
 
-    /// A number, a replica id, an address with its count of moves, and a store.
+    /// A node number, a replica id, an address with its change counter, and a store id.
     #[derive(Clone, Copy, Debug, PartialEq)]
     struct Node(u32, u32, (char, u32), Option<u8>);
 

@@ -1,13 +1,15 @@
 //! A client's session with its gateway, whatever the protocol behind the gateway is.
 //!
-//! - **Incarnations.** A gateway counts its starts, durably, before it says anything, and tells its
-//!   clients of each ([`Opened`]). An operation of an earlier start can never be taken for one of
-//!   this start; its client was told that it is unknown.
-//! - **Lanes.** A lane has one operation under way; many operations at a time take many lanes.
-//!   Within a start the numbers of a lane's operations only grow.
-//! - **Names.** A client names an operation after the gateway's start ([`OpId`]), and every retry
-//!   has that name. So a late or duplicate call is refused by its name alone, and of several
-//!   answers the first one counts.
+//! - **Incarnations.** At startup, a gateway increments and persists its incarnation number before
+//!   it sends anything, and then notifies its clients ([`Opened`]). An operation from an earlier
+//!   incarnation is never mistaken for a current operation, and its client treats its outcome as
+//!   unknown.
+//! - **Lanes.** A lane is a request slot with at most one operation in flight, so concurrent
+//!   operations use different lanes. Within an incarnation, a lane's sequence numbers only
+//!   increase.
+//! - **Ids.** A client gives each operation an id that includes the gateway's incarnation
+//!   ([`OpId`]), and every retry uses the same id. So a late or duplicate request is rejected by
+//!   its id alone, and only the first of several answers counts.
 //!
 //! Each protocol has its own `Invoke`, because a chain lets a client choose which replica may
 //! answer a read. Each also has its own state for a lane. [`Sessions`] has the shared rules.
@@ -32,28 +34,30 @@ pub struct Return {
     pub outcome: Outcome,
 }
 
-/// A gateway's record of its lanes, and the checks of operation ids against it.
+/// A gateway's record of its request slots (*lanes*), with methods to validate operation ids.
 pub trait Sessions {
     /// Returns the gateway's start counter.
     fn incarnation(&self) -> u32;
 
-    /// Returns the sequence number of a lane's newest operation, and whether it is in flight.
+    /// Returns the sequence number of a request slot's newest operation, and whether it is in
+    /// flight.
     fn newest(&self, lane: u32) -> Option<(u64, bool)>;
 
-    /// Returns whether an operation is new, of this incarnation, and in a free lane.
+    /// Returns whether an operation is new, of this incarnation, and in a free request slot.
     fn takes(&self, id: &OpId) -> bool {
         let is_free = |(seq, is_pending): (u64, bool)| !is_pending && seq < id.seq;
         id.incarnation == self.incarnation() && self.newest(id.lane).is_none_or(is_free)
     }
 
-    /// Returns whether an `Invoke` is obsolete: its incarnation is over, or its lane has reached
-    /// its sequence number.
+    /// Returns whether a request is obsolete: it is from an earlier incarnation, or its request
+    /// slot has already reached its sequence number.
     fn has_come_to(&self, id: &OpId) -> bool {
         id.incarnation < self.incarnation()
             || self.newest(id.lane).is_some_and(|(seq, _)| seq >= id.seq)
     }
 
-    /// Returns whether an operation is its lane's newest, in flight or not.
+    /// Returns whether an operation is the newest in its request slot, whether in flight or
+    /// finished.
     fn is_newest(&self, id: &OpId) -> bool {
         let newest = self.newest(id.lane).map(|(seq, _)| seq);
         id.incarnation == self.incarnation() && newest == Some(id.seq)
@@ -74,8 +78,8 @@ pub trait Sessions {
 mod tests {
     use super::*;
 
-    /// A gateway in its second start, whose lane 0 waits for operation 3 and whose lane 1 has ended
-    /// 5.
+    /// A gateway in incarnation 2. Request slot 0 has operation 3 in flight, and slot 1 has
+    /// completed operation 5.
     struct Known;
 
     impl Sessions for Known {

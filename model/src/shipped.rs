@@ -1,4 +1,4 @@
-//! The actors as a node runs them.
+//! Builders for the actors in their production configuration.
 //!
 //! Nodes, models and simulations all get their actors from here, so none of them can leave a
 //! [`Feature`] out by accident. A model may shrink sizes and times. To switch a feature off it has
@@ -13,7 +13,7 @@ use crate::ring::{self, Node};
 use crate::store::Store;
 use stateright::actor::Id;
 
-/// A part of a protocol that is on in a node, and that a model may switch off.
+/// A protocol feature that is enabled in production, and that a model may disable.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 #[non_exhaustive]
 pub enum Feature {
@@ -21,25 +21,25 @@ pub enum Feature {
     Deadlines,
     /// A node that was removed or fell silent waits before it joins again.
     RejoinDelay,
-    /// Chain: no write is acknowledged by fewer than two members.
+    /// Chain: a write is acknowledged only if at least two members have it.
     MinCopies,
-    /// Chain: committed entries are retained for members that return.
+    /// Chain: committed log entries are retained so that rejoining members can catch up.
     Retention,
-    /// Chain: an only member takes writes only while it has a lease.
+    /// Chain: the sole member of a chain accepts writes only while it has a lease.
     LeaseWhenAlone,
-    /// Chain: a member that starts asks the others how far they have committed.
+    /// Chain: at startup, a member asks the other members for their commit indexes.
     Probes,
-    /// Chain: a replica reports a neighbour that it does not hear.
+    /// Chain: a replica reports an unresponsive neighbour to the coordinators.
     Complaints,
-    /// Chain: waits double after a retransmission, and after a false suspicion.
+    /// Chain: timeouts double after a retransmission, and after a node is wrongly suspected.
     Backoff,
     /// Ring: an `Accept` piggybacks the next ballot, so the next write takes one round.
     Riders,
     /// Ring: tombstones are purged.
     Sweeps,
-    /// Ring: replicas copy what they have missed.
+    /// Ring: replicas copy missed writes from each other.
     Repairs,
-    /// Ring: a node asks for a write of a key that neither a repair nor a sweep can settle.
+    /// Ring: a key that cannot be repaired or purged is rewritten under a new ballot.
     Rewrites,
 }
 
@@ -119,7 +119,7 @@ impl<M: Mechanisms> ChainActors<M> {
         }
     }
 
-    /// Sets the machine with which replicas execute batches.
+    /// Sets the state machine with which replicas execute batches.
     pub fn executing(self, machine: &'static dyn Machine) -> Self {
         ChainActors { machine: Some(machine), ..self }
     }
@@ -142,7 +142,7 @@ impl<M: Mechanisms> ChainActors<M> {
         self
     }
 
-    /// Returns the features that are off, by `without` or by a setting.
+    /// Returns the features that are disabled, either by `without` or by a configuration value.
     pub fn switched_off(&self) -> Vec<Feature> {
         let chain::Timeouts { deadline, unheard, resend_doublings, views, .. } = &self.timeouts;
         let is_off = |feature: &Feature| match feature {
@@ -233,7 +233,7 @@ impl<M: Mechanisms> RingActors<M> {
         self
     }
 
-    /// Returns the features that are off, by `without` or by a setting.
+    /// Returns the features that are disabled, either by `without` or by a configuration value.
     pub fn switched_off(&self) -> Vec<Feature> {
         let is_off = |feature: &Feature| match feature {
             Feature::Deadlines => self.timeouts.deadline.is_none(),

@@ -2,9 +2,9 @@
 //!
 //! Every protocol here rests on one assumption: a disk keeps what was synced. A node that starts
 //! with last week's copy of its directory breaks it, and nothing on that disk says so. It has
-//! forgotten votes, promises and entries that others rely on. But *others* can know better. So each
-//! node has a [`RollbackDetector`], its *witness*, and asks the witnesses of the others before any
-//! of its actors starts.
+//! forgotten votes, promises and entries that others rely on. But *others* can detect the rollback.
+//! So each node has a [`RollbackDetector`], its *witness*, and asks the witnesses of the others
+//! before any of its actors starts.
 //!
 //! | message | from → to | purpose |
 //! |---|---|---|
@@ -14,22 +14,22 @@
 //!
 //! # The protocol
 //!
-//! 1. A disk has a [`DiskHistory`]: which store it is, how many records it has had, and how many of
-//!    them it had at each of the last starts of its node. A start is on the disk before the witness
+//! 1. Each disk has a [`DiskHistory`]: its store id, the number of records ever written, and the
+//!    record count at each recent *start* of its node. A start is persisted before the witness
 //!    sends anything and before the node writes a record.
-//! 2. A witness that is asked remembers how far it has seen the asker's disk: a [`Mark`], which is
-//!    a start and a number of records. It saves that before it answers. A history that lacks the
-//!    mark changes nothing, so a rolled-back disk cannot erase the evidence.
+//! 2. A witness that receives an `Ask` remembers the furthest position seen of the sender's disk: a
+//!    [`Mark`], which is a start and a number of records. It saves that before it answers. A
+//!    history that lacks the mark changes nothing, so a rolled-back disk cannot erase the evidence.
 //! 3. A witness that starts asks all others, and its node waits. If another witness has seen
-//!    records that the disk's history lacks, or another store, the disk *went back in time*, and
-//!    the node does not start.
-//! 4. If some are silent, the node does not wait for ever: it has to start while another one is
-//!    down. Its witness goes on asking. If it learns later that the disk went back, the node ends.
-//!    Meanwhile the node [ignores](RollbackDetector::ignored) the nodes that have not answered. So
-//!    it gets no lease and no vote from a node that would refuse its disk.
-//! 5. As the disk grows, its witness asks again, until each of the others has seen how far it is. A
-//!    witness that it did not know of, and that asks, is one of the others from then on: its node
-//!    has joined.
+//!    records that the disk's history lacks, or another store, the disk was *rolled back*, and the
+//!    node does not start.
+//! 4. If some witnesses do not answer, the node does not wait for ever: it has to start while
+//!    another node is down. Its witness goes on asking. If it learns later that the disk was rolled
+//!    back, the node exits. Meanwhile the node [ignores](RollbackDetector::ignored) the nodes that
+//!    have not answered. So it gets no lease and no vote from a node that would refuse its disk.
+//! 5. As records are written, the witness resends its history until every peer has confirmed the
+//!    new position. An `Ask` from an unknown witness means that a node has joined, and adds that
+//!    witness to the peers.
 //!
 //! A history lacks a mark if it has another start in place of the marked one, or continued from
 //! that start with fewer records:
@@ -42,14 +42,15 @@
 //! Answers to an earlier start do not count, because the others had seen less then. So each start
 //! has its own number. It is random, since a rolled-back disk would repeat a counter.
 //!
-//! # What no witness can see
+//! # Rollbacks that go undetected
 //!
-//! - All disks went back together, or all nodes that knew better are lost, or silent.
+//! - All disks were rolled back together, or all nodes that saw the newer state are lost or
+//!   unreachable.
 //! - A copy lacks only the last records before a crash. A disk tells its witness that it has grown
 //!   about once a second, and when its node stops; not with each write. (A member of a chain finds
 //!   that out from the others, if it lacks a committed entry.)
-//! - A node served with an older copy while all that knew better were silent, and started
-//!   [`STARTS`] times before it heard one of them: a history goes no farther back.
+//! - A node served from an older copy while all nodes that saw the newer state were unreachable,
+//!   and restarted [`STARTS`] times before reaching any of them. The history goes no further back.
 
 use crate::mechanism::{Intact, Keeps, Mechanism, Mechanisms, Rule, Rules, Without, impl_keeps};
 use crate::release::Release;
@@ -60,31 +61,31 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-// Names of earlier releases.
+// Aliases for the names used by earlier releases.
 pub use self::{
     DiskHistory as Past, RollbackDetector as Witness, RollbackDetectorState as WitnessState,
 };
 
-/// Number of starts that a disk's history keeps.
+/// The maximum number of node startups that a disk's history records.
 pub const STARTS: usize = 32;
 
-/// A disk's identity, its recent starts, and the number of records written to it.
+/// A disk's identity, its node's recent startups, and the number of records written to it.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct DiskHistory {
     /// The store's id, chosen at random when it was created.
     pub store: u128,
-    /// The last starts of its node, oldest first; at most [`STARTS`], and at least one.
+    /// The node's most recent startups, oldest first: at least one, and at most [`STARTS`].
     pub starts: Vec<Start>,
     /// Total number of records ever written.
     pub records: u64,
 }
 
-/// A start of a node, as its disk remembers it.
+/// One startup of a node, as recorded on its disk.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Start {
-    /// The start's id, which is unique even if the disk was rolled back.
+    /// The startup's random id, which is unique even if the disk was rolled back.
     pub number: u64,
-    /// The disk's record count at this start.
+    /// The disk's record count at this startup.
     pub began: u64,
 }
 
@@ -93,17 +94,18 @@ pub struct Start {
 pub struct Mark {
     /// The store's id.
     pub store: u128,
-    /// Id of the last start in which the disk got a record.
+    /// The id of the most recent startup after which a record was written.
     pub start: u64,
     /// The disk's record count.
     pub records: u64,
 }
 
 impl DiskHistory {
-    /// Notes that the node starts. This has to be durable before its rollback detector runs.
+    /// Records a startup of the node. This must be durable before the rollback detector runs.
     pub fn start(&mut self, number: u64) {
         if self.starts.len() >= STARTS {
-            // A start without records is no evidence, so drop it in preference to the oldest.
+            // A startup that wrote no records cannot reveal a rollback, so drop it rather than the
+            // oldest startup.
             let ends = self.starts.iter().skip(1).map(|start| start.began).chain([self.records]);
             let idle = self.starts.iter().zip(ends).position(|(start, end)| start.began == end);
             self.starts.remove(idle.unwrap_or(0));
@@ -111,13 +113,14 @@ impl DiskHistory {
         self.starts.push(Start { number, began: self.records });
     }
 
-    /// Returns the id of the newest start.
+    /// Returns the id of the node's most recent startup.
     pub fn newest(&self) -> u64 {
         self.starts.last().map_or(0, |start| start.number)
     }
 
-    /// Returns the disk's current point, under the last start that wrote a record. Later starts,
-    /// such as refused ones, added nothing that another copy of the disk could lack.
+    /// Returns the disk's current position, labelled with the last startup that wrote a record.
+    /// Later startups, such as refused ones, wrote nothing that another copy of the disk could
+    /// lack.
     pub fn mark(&self) -> Mark {
         let grown = self.starts.iter().rev().find(|start| start.began < self.records);
         let start = grown.map_or(self.newest(), |start| start.number);
@@ -130,13 +133,14 @@ impl DiskHistory {
 pub enum Msg {
     /// The detector's own disk now has this many durable records.
     Grown(u64),
-    /// Another node has started, or its disk has grown.
+    /// Another node reports its disk's history, at startup or after writing more records.
     Ask(Ask),
     /// Another detector answers an `Ask`.
     Answer(Answer),
 }
 
-/// A request to record the sender's disk, and to say how far it was seen. Repeated until answered.
+/// A request to record the position of the sender's disk, and to reply with the furthest position
+/// seen so far. It is resent until answered.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Ask {
     /// The history of the sender's disk.
@@ -146,9 +150,10 @@ pub struct Ask {
 /// A rollback detector's answer to an [`Ask`].
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Answer {
-    /// The newest start in the [`Ask`].
+    /// The id of the most recent startup in the [`Ask`], which lets the requester discard stale
+    /// answers.
     pub start: u64,
-    /// The furthest point at which the asker's disk was seen.
+    /// The furthest position of the requester's disk that this detector has seen.
     pub seen: Mark,
 }
 
@@ -157,7 +162,7 @@ pub struct Answer {
 pub enum Timer {
     /// Fires to repeat the request to the detectors that have not answered.
     Again,
-    /// Fires when the node should start without the missing answers.
+    /// Fires when the node should stop waiting for its peers' rollback checks, and start anyway.
     Patience,
 }
 
@@ -185,22 +190,22 @@ impl Default for Timeouts {
 pub struct Memory {
     /// The history of this node's disk.
     pub own: DiskHistory,
-    /// The furthest point at which each other node's disk was seen.
+    /// The furthest position seen of each other node's disk.
     pub seen: BTreeMap<Id, Mark>,
 }
 
 /// A rollback detector's judgement of its own node's disk.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub enum Verdict {
-    /// Answers are missing, and the node waits to start.
+    /// Some peers have not answered yet, so the node waits to start.
     Open,
     /// No node that has answered has seen records that the disk lacks.
     Sound,
     /// Another node has seen records that the disk lacks, or a different store.
     WentBack {
-        /// The detector that has seen them.
+        /// The peer's detector whose answer revealed the rollback.
         witness: Id,
-        /// The point at which that detector saw the disk.
+        /// The furthest position of this node's disk that the peer has seen.
         seen: Mark,
     },
 }
@@ -212,7 +217,7 @@ pub struct RollbackDetectorState {
     pub memory: Memory,
     /// The detectors of all other known nodes.
     pub others: BTreeSet<Id>,
-    /// The detectors that have not answered since this start.
+    /// The peers' detectors that have not answered since this node started.
     pub silent: BTreeSet<Id>,
     /// The detectors that have not confirmed the disk's current record count.
     pub ignorant: BTreeSet<Id>,
@@ -246,14 +251,16 @@ impl RollbackDetector<Without> {
 }
 
 impl<M: Mechanisms> RollbackDetector<M> {
-    /// Creates a detector with the given mechanisms, of which a mutant lacks one.
+    /// Creates a detector with the given protocol mechanisms enabled. A mutant disables one of
+    /// them.
     pub fn with(others: impl IntoIterator<Item = Id>, timeouts: Timeouts, mechanisms: M) -> Self {
         let (others, rules) = (others.into_iter().collect(), Rules::default());
         RollbackDetector { others, timeouts, mechanisms, rules }
     }
 
-    /// Returns the detectors whose nodes this node must ignore: those that have not answered, and
-    /// so might refuse its disk, or all unless the verdict is `Sound`.
+    /// Returns the detectors of the peers that this node must ignore. If the verdict is `Sound`,
+    /// these are the peers that have not answered, and so might still report a rollback. Otherwise
+    /// all peers are ignored.
     pub fn ignored(&self, state: &RollbackDetectorState) -> BTreeSet<Id> {
         match state.verdict {
             Verdict::Sound if !self.keeps(Rule::SilentIgnored) => BTreeSet::new(),
@@ -262,8 +269,8 @@ impl<M: Mechanisms> RollbackDetector<M> {
         }
     }
 
-    /// Tells whether a disk lacks records that were seen on it. Of the marked start it has kept the
-    /// lowest record count with which any later start began.
+    /// Returns whether a disk lacks records that a peer has seen on it. Records from the startup
+    /// `seen.start` survive only up to the lowest record count at any later startup.
     fn lacks(&self, own: &DiskHistory, seen: Mark) -> bool {
         if seen.store != own.store {
             return self.keeps(Mechanism::StoresCompared);
@@ -279,8 +286,9 @@ impl<M: Mechanisms> RollbackDetector<M> {
         seen.records > fewest.unwrap_or(own.records)
     }
 
-    /// Records that the disk has grown, and tells all others. An unchanged count only repeats the
-    /// open requests, which a node does when it hears a silent peer, or is about to stop.
+    /// Saves the disk's new record count, and sends it to all peers. If the count is unchanged,
+    /// only resends the unanswered requests. A node uses that when an unresponsive peer reappears,
+    /// and before it stops.
     fn on_grown(
         &self,
         state: &mut Cow<'_, RollbackDetectorState>,
@@ -297,8 +305,8 @@ impl<M: Mechanisms> RollbackDetector<M> {
         self.ask(state, out);
     }
 
-    /// Records how far another node's disk is, unless it went back, and answers with the furthest
-    /// point seen.
+    /// Records the position of a peer's disk, unless the disk was rolled back, and answers with the
+    /// furthest position seen.
     fn on_ask(
         &self,
         state: &mut Cow<'_, RollbackDetectorState>,
@@ -330,7 +338,7 @@ impl<M: Mechanisms> RollbackDetector<M> {
         }
     }
 
-    /// Checks this node's disk against the point at which another node has seen it.
+    /// Checks this node's disk for a rollback, against the furthest position that a peer has seen.
     fn on_answer(
         &self,
         state: &mut Cow<'_, RollbackDetectorState>,
@@ -359,13 +367,13 @@ impl<M: Mechanisms> RollbackDetector<M> {
         }
     }
 
-    /// Tells whether an answer is to an earlier start than this one.
+    /// Returns whether an answer is to a request from before this node's last restart.
     fn is_late(&self, state: &RollbackDetectorState, answer: &Answer) -> bool {
         answer.start != state.memory.own.newest() && self.keeps(Mechanism::AnswersOfStart)
     }
 
-    /// Tells whether a message can never have an effect again. Only the checker asks, and its
-    /// starts have increasing numbers.
+    /// Returns whether a message can never have an effect again. Only the model checker calls this,
+    /// and in models the startup ids always increase.
     pub fn is_obsolete(&self, state: &RollbackDetectorState, msg: &Msg) -> bool {
         match msg {
             Msg::Answer(answer) => self.is_late(state, answer),
@@ -373,7 +381,8 @@ impl<M: Mechanisms> RollbackDetector<M> {
         }
     }
 
-    /// Sends the disk's history to all that have not confirmed it, unless the disk was rolled back.
+    /// Sends the disk's history to all peers that have not confirmed it, unless the disk was rolled
+    /// back.
     fn ask(&self, state: &RollbackDetectorState, out: &mut Out<Self>) {
         if state.ignorant.is_empty() || matches!(state.verdict, Verdict::WentBack { .. }) {
             return;
@@ -392,7 +401,8 @@ impl<M: Mechanisms> Actor for RollbackDetector<M> {
     type Storage = Memory;
     type Random = ();
 
-    /// Starts from the memory that the node has loaded, and asks the other detectors.
+    /// Starts from the saved state, and asks the peers' detectors to check this disk for a
+    /// rollback.
     fn on_start(
         &self,
         _: Id,

@@ -1,9 +1,10 @@
 //! Models of [`chainring_model::clocks`], with a mutant for each rule.
 //!
 //! A step is one round of one node: the clocks take any values that the model allows, and each
-//! answer takes any trip. An answer depends only on its sender's wall clock, so the rounds of
-//! different nodes commute, and most models follow one node. Rounds and restarts are unbounded.
-//! Monotonic clocks count from the start of the round, so an offset is the error of a node's time.
+//! answer is delayed or lost in any allowed way. An answer depends only on its sender's wall clock,
+//! so the rounds of different nodes commute, and most models follow one node. Rounds and restarts
+//! are unbounded. Monotonic clocks count from the start of the round, so an offset is the error of
+//! a node's time.
 
 use chainring_model::clocks::{MARGIN, Micros, Msg, ROUND, Rule, State, Timekeeper};
 use stateright::actor::{Actor, Command, Id, Out};
@@ -13,13 +14,14 @@ use std::borrow::Cow;
 const MS: Micros = 1000;
 const YEAR: Micros = 365 * 86_400_000 * MS;
 
-/// The assumed error of a right clock.
+/// The assumed maximum error of a correct clock.
 const ERROR: Micros = 10 * MS;
 
-/// The assumed drift between two rounds in which most clocks are right and answer promptly.
+/// The assumed maximum drift between two rounds in which most clocks are correct and answer
+/// promptly.
 const DRIFT: Micros = 10 * MS;
 
-/// The assumed round trip of a prompt answer.
+/// The maximum round-trip time of an answer that counts as prompt.
 const PROMPT: Micros = 30 * MS;
 
 const ACCURATE: &str = "a node's time is within half the margin of the true time";
@@ -31,7 +33,7 @@ const HAS_TIME: &str =
 enum Trip {
     /// The peer is down, or a message is lost.
     Lost,
-    /// The delays of the question and of the answer.
+    /// The network delays of the clock query and of its answer.
     Takes(Micros, Micros),
     /// An answer from an earlier round arrives. The peer's clock was a year ahead then.
     Stale,
@@ -51,7 +53,8 @@ struct Node {
     state: State,
     has_drifted: bool,
     must_have_time: bool,
-    /// Whether most clocks were wrong alike since the last good round.
+    /// Whether a majority of clocks has shared the same wrong time, since the last round in which a
+    /// majority was correct and answered promptly.
     is_misled: bool,
 }
 
@@ -64,19 +67,19 @@ impl Node {
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 struct World {
     nodes: Vec<Node>,
-    /// The error of the time from which a key's deadline was computed.
+    /// The clock error of the node that set the key's expiry time, or `None` if no key is set.
     key: Option<Micros>,
 }
 
 #[derive(Clone)]
 struct Clocks {
-    /// The number of nodes whose states are followed. The others only answer.
+    /// The number of nodes whose state the model tracks. The other nodes only answer clock queries.
     followed: usize,
     /// The possible errors of all wall clocks in a round.
     clocks: Vec<Vec<Micros>>,
     trips: Vec<Trip>,
     drifts: &'static [Micros],
-    /// The state of a node that starts.
+    /// A node's state at startup.
     start: State,
     /// The actor's settings.
     actor: Timekeeper,
@@ -135,7 +138,8 @@ impl Clocks {
         node.state.late.values_mut().for_each(|(_, arrival)| *arrival = 0);
 
         node.is_misled |= clocks.iter().filter(|it| **it == YEAR).count() > clocks.len() / 2;
-        // Show the properties a bad time that a later answer of the round has corrected.
+        // If the time was out of bounds at any point in the round, keep that value so that the
+        // properties see it, even though a later answer corrected it.
         let bad = offsets.into_iter().find(|it| it.abs() > MARGIN / 2 && !node.is_misled);
         node.state.agreed = bad.or(node.state.agreed);
         node.must_have_time |= node.state.fallback.is_some();
@@ -188,7 +192,7 @@ impl Model for Clocks {
         Some(World { nodes, key })
     }
 
-    /// A node without a time gets at most two late answers in a row from each peer.
+    /// Limits the search to at most two consecutive late answers from each peer.
     fn within_boundary(&self, world: &World) -> bool {
         world.nodes.iter().flat_map(|node| node.state.late.values()).all(|(count, _)| *count <= 2)
     }
@@ -212,7 +216,8 @@ impl Model for Clocks {
     }
 }
 
-/// One wrong clock, which may be another in each round, with drift and every kind of trip.
+/// Returns a model with drift and with lost, delayed and stale answers. At most one clock is wrong
+/// in each round, but not always the same clock.
 fn delays(nodes: usize) -> Clocks {
     let errors = [-4000 * MS, -70 * MS, -ERROR, ERROR, 70 * MS, YEAR];
     let mut model = Clocks { drifts: &[-DRIFT, DRIFT], ..Clocks::new(nodes, &errors, 1) };
@@ -223,35 +228,37 @@ fn delays(nodes: usize) -> Clocks {
     model
 }
 
-/// One node sets a key and another ends it, while nodes are down or restart, also all at once.
+/// Returns a model in which one node sets a key and another expires it. Nodes may be down or
+/// restart, even all at once.
 fn restarts() -> Clocks {
     Clocks { followed: 2, ..Clocks::new(3, &[-4000 * MS, 0, 50 * MS, YEAR], 1) }
 }
 
-/// Any clocks are a year ahead, and are corrected.
+/// Returns a model in which any number of clocks jump a year ahead and are later corrected.
 fn corrected() -> Clocks {
     Clocks { followed: 2, ..Clocks::new(3, &[0, YEAR], 3) }
 }
 
-/// Two clocks of three are wrong in different ways.
+/// Returns a model in which two of three clocks are wrong by different amounts.
 fn scattered() -> Clocks {
     Clocks { clocks: vec![vec![0; 3], vec![0, YEAR, 2 * YEAR]], ..Clocks::new(3, &[], 0) }
 }
 
-/// Two clocks of five become wrong alike, while all nodes answer.
+/// Returns a model in which two of five clocks are wrong by the same amount, and all nodes answer.
 fn five() -> Clocks {
     let start = State { heard: 4, ..State::default() };
     let trips = vec![Trip::Takes(0, 0), Trip::Takes(0, PROMPT)];
     Clocks { start, trips, ..Clocks::new(5, &[0, YEAR], 2) }
 }
 
-/// A quorum is three of five nodes, as in a ring. Any of them may be down.
+/// Returns a model with a quorum of three out of five nodes, as in a ring. Any peer may be down.
 fn ring() -> Clocks {
     let actor = Timekeeper { quorum: 3, ..Timekeeper::default() };
     Clocks { actor, ..Clocks::new(5, &[-4000 * MS, ERROR, 80 * MS, YEAR], 1) }
 }
 
-/// A node with a right clock serves alone, and its peer may come with any clock.
+/// Returns a model in which a node with a correct clock serves alone, and its peer may come online
+/// with a wrong clock.
 fn alone() -> Clocks {
     let mut model = delays(2);
     model.actor.serves_alone = true;

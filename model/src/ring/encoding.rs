@@ -1,4 +1,4 @@
-//! Translates between a ring's released types and what their values mean.
+//! Encodes newer ring messages as special values of the frozen wire types, and decodes them.
 //!
 //! [`Msg`], [`Report`] and [`Listed`] fix the bytes on the wire. Some of their values have a second
 //! meaning, and only this module knows which. Batches and values with a deadline are encoded in
@@ -13,22 +13,26 @@ use stateright::actor::Id;
 use std::collections::BTreeSet;
 use std::fmt::{self, Debug, Formatter};
 
-/// [`RepairCursor::again`](super::RepairCursor::again) of a node that compares slices slowly.
+/// The sentinel in [`RepairCursor::again`](super::RepairCursor::again) that marks a repair round as
+/// running at the slow pace.
 pub(super) const SLOW_PACE: u8 = u8::MAX;
 
-/// The messages that travel as a [`Msg`] of another name. Every other `Msg` means what it says.
+/// The messages that have no [`Msg`] variant of their own, and are encoded as a special case of
+/// another variant.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Message {
-    /// A node asks its client to write a key again.
+    /// A node asks its in-process client to rewrite a key's current value under a new ballot.
     Rewrite { epoch: u64, key: kv::Key },
-    /// Asks a node for a sign of life. It is a scan behind the last key, so its answer is short.
+    /// Checks that a node is alive. It is encoded as a scan past the last key, so the answer is
+    /// short.
     Ping { epoch: u64 },
-    /// Makes a node take a step that does nothing. It asks for a view that cannot exist.
+    /// Wakes a node's actor without any effect. It is encoded as a request for a view that cannot
+    /// exist.
     Wake,
 }
 
 impl Message {
-    /// Returns what `msg` means on this route, if that is not what it says.
+    /// Decodes `msg` for the given kind of receiver. Returns `None` for an ordinary message.
     pub fn decode(msg: &Msg, route: Route) -> Option<Self> {
         match *msg {
             Msg::Behind(Behind { epoch, ref key }) if route == Route::ToClient => {
@@ -53,7 +57,7 @@ impl Message {
     }
 }
 
-/// The meaning of a [`Report`]. A variant without a comment is the `Report` of the same name.
+/// A decoded [`Report`]. Undocumented variants match the `Report` variant of the same name.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Reported<'a> {
     Stabilized {
@@ -69,12 +73,12 @@ pub(super) enum Reported<'a> {
         epoch: u64,
         lost: &'a BTreeSet<Id>,
     },
-    /// An operator gives up these nodes with their data.
+    /// An operator force-removes the `lost` nodes, accepting the loss of their data.
     ForceRemove {
         epoch: u64,
         lost: &'a BTreeSet<Id>,
     },
-    /// The view after `epoch` is to have these coordinators.
+    /// Requests that the view after `epoch` have these coordinators.
     ChangeCoordinators {
         epoch: u64,
         coordinators: &'a BTreeSet<Id>,
@@ -98,25 +102,27 @@ impl<'a> Reported<'a> {
     }
 }
 
-/// Encodes [`Reported::ChangeCoordinators`], unless the epoch is beyond that of any view.
+/// Encodes [`Reported::ChangeCoordinators`]. Returns `None` if the epoch is too large to encode.
 pub(super) fn change_coordinators(epoch: u64, coordinators: BTreeSet<Id>) -> Option<Report> {
     Some(Report::Reform { epoch: epoch.checked_add(CHANGE_COORDINATORS)?, lost: coordinators })
 }
 
-/// Encodes which proposal of a batch has taken effect. A register keeps that as the outcome.
+/// Encodes the index of one of a batch's proposals as an `Outcome`. A register stores this index
+/// instead of the batch's replies.
 pub(super) fn encode_proposal(number: usize) -> Outcome {
     Outcome::Number(number as i64)
 }
 
-/// Returns the number of the proposal, given the outcome that a register keeps for a batch.
+/// Decodes the proposal index that a register stores as a batch's outcome.
 pub(super) fn decode_proposal(outcome: &Outcome) -> Option<usize> {
     let Outcome::Number(number) = outcome else { return None };
     Some(*number as usize)
 }
 
 impl Listed {
-    /// Returns the key's deadline, if this row carries one. Such a row follows the key's own row,
-    /// with a ballot of epoch 0, which no merge prefers to a real one.
+    /// Returns the key's expiry time, if this is the extra row that encodes it. That row follows
+    /// the key's regular row and has a ballot of epoch 0, so it never wins when listings are
+    /// merged.
     pub fn deadline(&self) -> Option<i64> {
         let Ballot { epoch: 0, n, incarnation: 0, .. } = self.accepted else { return None };
         Some(n.cast_signed())
@@ -127,8 +133,8 @@ impl Listed {
         Listed { key, accepted, is_live: true }
     }
 
-    /// Marks this row as a copy that `node` has not voted for. Its ballot then names the node in
-    /// place of a gateway, so it agrees with no other replica's row.
+    /// Marks this row as copied by `node` rather than voted for. The node's id replaces the
+    /// gateway's in the ballot, so the row cannot form a quorum with other replicas' rows.
     pub(super) fn without_vote(self, node: Id) -> Self {
         Listed { accepted: Ballot { gateway: node, ..self.accepted }, ..self }
     }

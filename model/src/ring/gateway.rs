@@ -2,15 +2,15 @@
 //!
 //! All attempts of an operation come from one gateway, so it knows the smallest version that any of
 //! them saw. Sessions work as in the chain's gateway. A *lane* is a request slot with one operation
-//! at a time. The gateway counts its starts durably, and announces each with [`Msg::Opened`];
-//! operations that were in flight then have an unknown outcome.
+//! at a time. The gateway persists a restart counter, and announces each startup with
+//! [`Msg::Opened`]; operations that were in flight then have an unknown outcome.
 //!
 //! A message that got no answer is sent again as it is; only a refusal begins a new attempt. So
-//! ballots rise with contention, not with loss. Where values are large, replicas are given more
-//! time before that: each repetition is as much work for them as the first message.
+//! ballots rise with contention, not with loss. The resend timeout is longer for large values,
+//! since each resend costs the replicas as much as the first message.
 //!
-//! How a write can do without its `Prepare` is in `gateway/rider.rs`, and how batches of commands
-//! are executed in `gateway/batches.rs`.
+//! See `gateway/rider.rs` for how a write skips its `Prepare`, and `gateway/batches.rs` for how
+//! batches of commands are executed.
 
 mod batches;
 mod mutants;
@@ -38,11 +38,11 @@ use std::marker::PhantomData;
 use std::ops::Range;
 use std::time::Duration;
 
-/// Amount by which a refused gateway's next ballot exceeds its rival's. It is more than the rival
-/// can use up during the backoff.
+/// How far a refused gateway advances its ballot counter past the competing gateway's. This is more
+/// ballots than the competitor can use during the backoff.
 pub(super) const STRIDE: u64 = 1 << 16;
 
-/// The resend timeout grows by its base length for each this many bytes of a message.
+/// The number of payload bytes that adds one base timeout to the resend timeout.
 const BYTES_PER_TIMEOUT: usize = 128 << 10;
 
 /// The configuration of a ring's gateway actor. Its state is a [`GatewayState`].
@@ -66,28 +66,29 @@ pub struct GatewayState<S> {
     /// Durable state: the incarnation and the view. Invariant: equal to what was last saved, after
     /// every handler.
     pub store: S,
-    /// Number of this start of the gateway. Invariant: greater than at any earlier start.
+    /// The number of times that the gateway has started. Invariant: increases with each restart.
     pub incarnation: u32,
     /// The newest known view. Invariant: its epoch never decreases.
     pub view: View,
-    /// The ballot counter. Invariant: only grows, and no ballot of this start has a higher `n`.
+    /// The ballot counter. Invariant: only grows, and no ballot of this incarnation has a higher
+    /// `n`.
     pub n: u64,
-    /// The request slots in use, by lane number.
+    /// The request slots in use, by slot number.
     pub lanes: BTreeMap<u32, RequestSlot>,
     /// The piggybacked prepare of each recently written key. Not saved. Invariant:
     /// [`Timer::Forget`] is set while this is not empty.
     pub kept: BTreeMap<kv::Key, PiggybackedPrepare>,
 }
 
-/// One lane of a gateway, which holds one operation at a time.
+/// A gateway's request slot (a *lane*), which holds one operation at a time.
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub struct RequestSlot {
-    /// Sequence number of the lane's newest operation. Invariant: only grows.
+    /// Sequence number of the slot's newest operation. Invariant: only grows.
     pub seq: u64,
     /// The newest operation, while it is in flight.
     pub pending: Option<Pending>,
-    /// The key and the chosen ballot of a read that ended before all replicas had answered. A
-    /// replica whose late vote is lower is told that it is behind.
+    /// The key and the chosen ballot of a read that finished before all replicas had answered. A
+    /// late answer with a lower ballot triggers read repair.
     pub read: Option<(kv::Key, Ballot)>,
 }
 
@@ -102,10 +103,11 @@ pub struct Pending {
     pub op: Op,
     /// Number of ballots tried so far.
     pub attempts: u32,
-    /// The smallest register version that any attempt saw, or a later one that was chosen without
-    /// the operation. Invariant: the operation can take effect only in a version above this.
+    /// The lowest register version that any attempt saw, or a later version known to be chosen
+    /// without this operation. Invariant: the operation can take effect only in a higher version.
     pub base: Option<u64>,
-    /// Whether an `Accept` with the operation's effect was sent. If not, it cannot have happened.
+    /// Whether an `Accept` with the operation's effect was sent. If not, the operation cannot have
+    /// taken effect.
     pub proposed: bool,
     /// The current phase, with the answers so far.
     pub phase: Phase,
@@ -116,7 +118,8 @@ pub struct Pending {
 pub enum Phase {
     /// A read waits for a quorum of votes for one ballot.
     Reading {
-        /// Each replica's answer: its accepted ballot, whether that is a vote, and its value.
+        /// Each replica's answer: its accepted ballot, whether it voted for that ballot rather than
+        /// copied it, and its value.
         votes: BTreeMap<Id, (Ballot, bool, Option<Value>)>,
     },
     /// The gateway waits for a quorum of promises (Paxos, phase 1).
@@ -125,11 +128,12 @@ pub enum Phase {
         ballot: Ballot,
         /// The replicas that have promised.
         promised: BTreeSet<Id>,
-        /// The highest accepted ballot that the promises show.
+        /// The highest accepted ballot among the promises so far.
         accepted: Ballot,
-        /// The content that was accepted with that ballot.
+        /// The register content that was accepted with the ballot `accepted`.
         content: Content,
-        /// Whether all promises so far show a vote for `accepted`. With a quorum, it was chosen.
+        /// Whether all promises so far report a vote for `accepted`. If they form a quorum,
+        /// `content` is chosen.
         agreed: bool,
     },
     /// The gateway waits for a quorum to accept its proposal (Paxos, phase 2).
@@ -228,7 +232,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             Msg::Refuse(refuse) => self.on_refuse(id, state, refuse, out),
             Msg::Outbid(outbid) => self.on_outbid(state, outbid),
             Msg::Views(msg) => self.on_views(id, state, src, msg, out),
-            // Not for gateways.
+            // Gateways ignore these messages, which are meant for other actors.
             Msg::Opened(_)
             | Msg::Return(_)
             | Msg::Read(_)
@@ -262,7 +266,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         match msg {
             coordinator::Msg::Install(install) => self.on_install(id, state, install, out),
             coordinator::Msg::Ask(ask) => self.on_ask(state, src, ask, out),
-            // Not for gateways.
+            // The other view messages are not meant for gateways.
             _ => {}
         }
     }
@@ -300,9 +304,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// Counts a node's first answer to a read, and ends the read if a quorum agrees. The votes need
-    /// not be simultaneous: all are newer than the read's start, and a ballot that a quorum has
-    /// ever voted for is chosen.
+    /// Counts a node's first answer to a read, and completes the read if a quorum agrees. The
+    /// answers need not be simultaneous: all were sent after the read began, and a ballot is chosen
+    /// once a quorum has voted for it.
     fn on_vote(
         &self,
         gateway: Id,
@@ -374,7 +378,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// Tells a node that it is behind, if its late vote is below the ballot that the read returned.
+    /// Triggers read repair on a node whose late answer has a lower ballot than the finished read.
     fn on_late_vote(
         &self,
         state: &GatewayState<S>,
@@ -412,13 +416,15 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         else {
             return;
         };
-        // Missing registers do not count as a chosen content, because their floors may differ.
+        // Agreement that a register is missing does not make its content chosen, because replicas
+        // may assume different versions for missing registers.
         let is_vote = voted && accepted > Ballot::default();
         *agreed = is_vote && (promised.is_empty() || (*agreed && accepted == *highest));
         promised.insert(src);
         let with_epoch = self.keeps(Mechanism::BallotEpoch);
         let rank = |ballot: Ballot| if with_epoch { ballot } else { Ballot { epoch: 0, ..ballot } };
-        // Equal ballots have equal contents, except for missing registers: take the highest floor.
+        // Equal ballots have equal contents, except that missing registers may differ in their
+        // assumed version. Take the highest version.
         if (rank(accepted), content.version) > (rank(*highest), newest.version) {
             (*highest, *newest) = (accepted, content);
         }
@@ -455,8 +461,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                 if !pending.op.is_read() && !is_remembered && self.keeps(Mechanism::Recent) {
                     return self.end(state, id, Outcome::Unknown, out);
                 }
-                // If this version was chosen without the operation, no attempt on an older one can
-                // still take effect.
+                // If this version was chosen without the operation, no attempt on an older version
+                // can still take effect.
                 pending.base = Some(if is_chosen { newest.version } else { base });
                 let (next, outcome) = self.execute(pending, id, &newest);
                 if let Some(next) = next {
@@ -468,10 +474,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                     } else {
                         !self.keeps(Rule::UnchangedChosen)
                     };
-                    // A rival may still build on an earlier attempt's proposal, until a quorum
-                    // accepts this ballot.
+                    // Another gateway may still build on an earlier attempt's proposal, until a
+                    // quorum accepts this ballot.
                     let is_open = pending.proposed && self.keeps(Mechanism::RefusalOfAll);
-                    // A tombstone below this promise could not be purged: it is accepted again.
+                    // A tombstone cannot be purged while a higher ballot is promised, so have it
+                    // accepted again under this ballot.
                     let is_swept = newest.value.is_none() && self.timeouts.sweep.is_some();
                     if (is_chosen && !is_open && !is_swept) || is_rash {
                         return self.end(state, id, outcome, out);
@@ -511,10 +518,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     }
 
     /// Retries a refused operation with a higher ballot. A first `Prepare` may fail only because
-    /// other gateways' counters are ahead, so it is retried at once. A later refusal means a rival:
-    /// the gateway backs off for a random time, and skips the ballots that the rival may use
-    /// meanwhile. A write that began with a piggybacked promise skips them without waiting, because
-    /// it is already proposed, and further rival writes could make its outcome unknown.
+    /// other gateways' counters are ahead, so it is retried at once. A later refusal means that
+    /// another gateway is competing: the gateway backs off for a random time, and skips the ballots
+    /// that the competitor may use meanwhile. A write that began with a piggybacked promise skips
+    /// those ballots without waiting, because it is already proposed, and further competing writes
+    /// could make its outcome unknown.
     fn on_refuse(
         &self,
         gateway: Id,
@@ -526,7 +534,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         let (is_first, leap) = match &pending.phase {
             Phase::Preparing { ballot, .. } if *ballot == of && pending.attempts == 1 => (true, 0),
             Phase::Preparing { ballot, .. } if *ballot == of => (false, STRIDE),
-            // The node has accepted, and refuses a `Prepare` that came late.
+            // The node has already accepted this proposal, and is only refusing its delayed
+            // `Prepare`.
             Phase::Accepting { rider, .. } if *rider == Some(promised) => return,
             Phase::Accepting { ballot, is_prepared, .. } if *ballot == of => (!is_prepared, STRIDE),
             _ => return,
@@ -548,7 +557,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// Installs a newer view, and restarts the operations in flight in its epoch.
+    /// Installs a newer view, and restarts the in-flight operations in the new epoch.
     fn on_install(
         &self,
         gateway: Id,
@@ -627,8 +636,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         out.set_timer(Timer::Follow, self.timeouts.follow.clone());
     }
 
-    /// Resends an unanswered request. A read whose quorum disagrees stops waiting for the other
-    /// replicas, and begins a ballot.
+    /// Resends an unanswered request. If a quorum has answered a read but disagrees, starts a Paxos
+    /// round instead of waiting for the other replicas.
     fn on_resend(
         &self,
         gateway: Id,
@@ -701,7 +710,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             return out.cancel_timer(Timer::Resend(number));
         }
         pending.attempts += 1;
-        rider::take(&mut state.kept, &pending.key); // the new ballot supersedes the rider
+        rider::take(&mut state.kept, &pending.key); // superseded by the new ballot
         let shared = !self.keeps(Mechanism::BallotPerAttempt);
         let n = if shared { u64::from(pending.attempts) } else { n };
         let with_incarnation = self.keeps(Mechanism::BallotIncarnation);
@@ -766,7 +775,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         start * times..end * times
     }
 
-    /// Frees an operation's lane, cancels its timers, and returns its outcome to the client.
+    /// Frees an operation's request slot, cancels its timers, and returns its outcome to the
+    /// client.
     fn end(
         &self,
         state: &mut GatewayState<S>,
@@ -803,7 +813,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
     }
 }
 
-/// Returns the operation in flight in the lane of `id`, without checking that it is `id`.
+/// Returns the in-flight operation in the request slot `id.lane`, without checking the rest of
+/// `id`.
 fn in_flight<'a>(lanes: &'a mut BTreeMap<u32, RequestSlot>, id: &OpId) -> Option<&'a mut Pending> {
     lanes.get_mut(&id.lane)?.pending.as_mut()
 }
@@ -815,7 +826,8 @@ impl<S> GatewayState<S> {
         lane.pending.as_ref()
     }
 
-    /// Returns the key and the chosen ballot of a finished read whose late votes are still checked.
+    /// Returns the key and the chosen ballot of a finished read, if late answers can still trigger
+    /// read repair.
     pub(super) fn last_read(&self, id: &OpId) -> Option<&(kv::Key, Ballot)> {
         let lane = self.lanes.get(&id.lane).filter(|_| self.is_newest(id))?;
         lane.read.as_ref()

@@ -5,7 +5,8 @@
 //! span in it has answers from a quorum, so one of three replicas may be down. A key's highest
 //! ballot says whether it exists, if a quorum has that ballot. Otherwise a write may have been
 //! abandoned halfway, and the key has to be read. In a joint view a majority of the old replicas is
-//! not enough for either, because the new ones may go on without what those have accepted.
+//! not enough for either, because the new replicas may proceed without a write that the old
+//! replicas accepted.
 
 mod mutants;
 
@@ -16,7 +17,7 @@ use crate::mechanism::{Keeps, Mechanism, Mechanisms};
 use stateright::actor::Id;
 use std::collections::BTreeMap;
 
-/// A cursor on the hash ring: a position, and a key to order those that share it.
+/// A cursor on the hash ring: a position, and a key to break ties between hash collisions.
 pub type At = (u64, Key);
 
 /// One node's answer to a scan.
@@ -59,7 +60,8 @@ pub fn merge(
     if !is_covered {
         return None;
     }
-    // For each key: its highest ballot, whether that has a value, and the replicas that have it.
+    // For each key: its highest ballot, whether the key exists at that ballot, and the replicas
+    // that report that ballot.
     let mut newest: BTreeMap<At, (Ballot, bool, Vec<Id>)> = BTreeMap::new();
     for (id, page) in answers {
         for Listed { key, accepted, is_live } in &page.rows {
@@ -168,8 +170,8 @@ mod tests {
         }
     }
 
-    /// The ring has moved to three other nodes, which have taken a write. Neither the client nor
-    /// the old nodes know that, so their answers must not make a page.
+    /// The ring has moved to three other nodes, which have accepted a write. Neither the client nor
+    /// the old nodes know that, so the old nodes' answers alone must not complete a page.
     #[test]
     fn old_replicas_that_have_not_heard_of_the_next_ring_are_not_enough() {
         let ring = |ids: std::ops::Range<usize>| Ring::with(ids.map(Id::from), 8, 3);
@@ -204,8 +206,8 @@ mod tests {
         assert_eq!(merged(&[2, 3, 3]), [], "whichever replica has missed the delete");
     }
 
-    /// Node 3 takes the place of node 0. If it has fetched before the delete came, it and node 2
-    /// go on without the delete.
+    /// Node 3 replaces node 0. If node 3 fetched the key before the delete arrived, nodes 2 and 3
+    /// form a new majority that lacks the delete.
     #[test]
     fn in_a_joint_view_agreement_takes_a_majority_of_the_new_replicas_too() {
         let ring = |ids: std::ops::Range<usize>| Ring::with(ids.map(Id::from), 8, 3);
@@ -232,7 +234,8 @@ mod tests {
         assert_eq!(merged, Some((vec![("k".into(), false)], None)));
     }
 
-    /// Node 0 is the only replica of the positions 11 to 20. Node 1 has the others, and is away.
+    /// Node 0 is the only replica of the positions 11 to 20. Node 1 has all other positions, and is
+    /// down.
     #[test]
     fn a_page_needs_quorums_of_exactly_the_spans_that_it_touches() {
         let tokens = Arc::new([(10, Id::from(1)), (20, Id::from(0))].into());

@@ -1,18 +1,22 @@
-//! The state machine that executes a [`Batch`] on one register. The protocol knows no command.
+//! The state machine that executes a [`Batch`] on one register. The protocol itself never
+//! interprets commands.
 
 use crate::kv::{Batch, Key, Value};
 use std::fmt::Debug;
 use std::panic::RefUnwindSafe;
 
-/// Functions from commands and a register's value to its next value and the replies.
+/// A state machine that executes commands against a register's value, producing its next value and
+/// the replies.
 ///
-/// Like [the machine of a chain](crate::machine::Machine), it does not panic, and in a node it
-/// reads the agreed time. An empty reply says that nothing of that run was executed.
+/// Like [a chain's state machine](crate::machine::Machine), it must not panic, and in production it
+/// reads the cluster's agreed time. There is one reply per run (one connection's commands). An
+/// empty reply means that none of the run's commands was executed.
 pub trait Machine: Debug + Send + Sync + RefUnwindSafe {
-    /// Executes the runs of a batch in order. Each write of a key gives it a higher `version`.
+    /// Executes the commands of a batch in order. `version` increases with each write of the key.
     fn execute(&self, batch: &Batch, key: &Key, version: u64, value: Option<&Value>) -> Executed;
 
-    /// Executes each run as far as it changes nothing, and returns the replies.
+    /// Executes each connection's commands in the batch, stopping before the first that needs to
+    /// write, and returns the replies.
     fn read(&self, batch: &Batch, key: &Key, value: Option<&Value>) -> Vec<Value>;
 }
 
@@ -22,7 +26,7 @@ pub trait Machine: Debug + Send + Sync + RefUnwindSafe {
 pub struct Executed {
     /// The register's new value, if the batch writes. `Some(None)` deletes it.
     pub write: Option<Option<Value>>,
-    /// The reply to each run.
+    /// The encoded replies, one element for each connection's group of commands in the batch.
     pub replies: Vec<Value>,
 }
 

@@ -16,7 +16,8 @@ pub struct Copied {
     pub key: kv::Key,
     /// The ballot that was accepted.
     pub accepted: Ballot,
-    /// Whether the sender has voted for that ballot, rather than copied it.
+    /// Whether the sender accepted the content from a proposer, rather than copying it from a
+    /// replica.
     pub voted: bool,
     /// The accepted content.
     pub content: Content,
@@ -81,7 +82,7 @@ pub enum Msg {
     Sweep(Sweep),
     /// A replica confirms that it holds a tombstone, or has purged it.
     Held(Held),
-    /// A new replica asks an old one for the registers of a span.
+    /// A new replica asks an old replica for the registers in a token range.
     Fetch(Fetch),
     /// An old replica answers a `Fetch`.
     Rows(Rows),
@@ -103,16 +104,17 @@ pub enum Msg {
     Want(Want),
     /// A replica answers a `Want`.
     Copies(Copies),
-    /// A gateway tells a replica that it has missed a write, as a read has shown.
+    /// A gateway tells a replica that a read found its register out of date (read repair).
     Behind(Behind),
-    /// A node tells a gateway that a rival has outbid its piggybacked ballot.
+    /// A node tells a gateway that another gateway has superseded its piggybacked ballot.
     Outbid(Outbid),
 }
 
 /// A client's request to its gateway, which answers with a [`Return`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Invoke {
-    /// The operation's id, which the client forms from the gateway's incarnation and a free lane.
+    /// The operation's id, which the client forms from the gateway's incarnation and a free request
+    /// slot.
     pub id: OpId,
     /// The operation's key.
     pub key: kv::Key,
@@ -140,7 +142,8 @@ pub struct Vote {
     pub id: OpId,
     /// The ballot that the node has accepted.
     pub accepted: Ballot,
-    /// Whether the node has voted for that ballot. A mere copy does not count towards a quorum.
+    /// Whether the node accepted the value from a proposer. A value copied from another replica
+    /// does not count towards a quorum.
     pub voted: bool,
     /// The key's value at this node, if it has one.
     #[serde(with = "kv::held")]
@@ -168,7 +171,8 @@ pub struct Promise {
     pub ballot: Ballot,
     /// The ballot that the node has accepted.
     pub accepted: Ballot,
-    /// Whether the node has voted for `accepted`. A mere copy does not count towards a quorum.
+    /// Whether the node accepted the content from a proposer. A content copied from another replica
+    /// does not count towards a quorum.
     pub voted: bool,
     /// The content of the ballot `accepted`.
     pub content: Content,
@@ -186,8 +190,8 @@ pub struct Accept {
     pub ballot: Ballot,
     /// The register's proposed content.
     pub content: Content,
-    /// The ballot of the gateway's next write of the key: a node that accepts promises it. See
-    /// `gateway/rider.rs`.
+    /// A piggybacked `Prepare`: the ballot for the gateway's next write of the key. A node that
+    /// accepts the proposal also promises this ballot. See `gateway/rider.rs`.
     pub rider: Option<Ballot>,
 }
 
@@ -236,18 +240,19 @@ pub struct Held {
     pub ballot: Ballot,
 }
 
-/// A new replica's request to each old replica for the next page of a span. The answer is [`Rows`].
+/// A new replica's request to each old replica for the next page of a token range. The answer is
+/// [`Rows`].
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Fetch {
     /// The sender's epoch.
     pub epoch: u64,
     /// The range of positions that is fetched.
     pub span: Span,
-    /// The page starts after this position and key, or with `None` at the start of the span.
+    /// The position and key after which the page starts, or `None` for the start of `span`.
     pub after: Option<(u64, kv::Key)>,
 }
 
-/// A page of a span's registers, which an old replica sends to a new one.
+/// A page of the registers in a token range, which an old replica sends to a new replica.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Rows {
     /// The epoch of the `Fetch`.
@@ -272,7 +277,7 @@ pub struct Scan {
     pub epoch: u64,
     /// A number that the client chooses, to match the answer to this request.
     pub ticket: u64,
-    /// The page starts after this position and key, or with `None` at the start of the ring.
+    /// The position and key after which the page starts, or `None` for the start of the ring.
     pub after: Option<(u64, kv::Key)>,
     /// Maximum number of registers in the page. The node also has a limit of its own.
     pub limit: u32,
@@ -285,8 +290,8 @@ pub struct Scanned {
     pub epoch: u64,
     /// The ticket of the `Scan`.
     pub ticket: u64,
-    /// The registers, in ascending order of position and key. A key with a deadline has a second
-    /// row: see [`Listed::deadline`].
+    /// The registers, in ascending order of position and key. A key with an expiry time has a
+    /// second row: see [`Listed::deadline`].
     pub rows: Vec<Listed>,
     /// The last register scanned, or `None` if the scan reached the end of the ring.
     pub upto: Option<(u64, kv::Key)>,
@@ -307,7 +312,7 @@ pub struct Compare {
     pub epoch: u64,
     /// The range to compare.
     pub slice: Slice,
-    /// Digest of the sender's registers in the range, of the keys that both nodes replicate.
+    /// Digest of the sender's registers in the range, covering only keys that both nodes replicate.
     pub digest: Digest,
 }
 
@@ -348,8 +353,8 @@ pub struct Copies {
     pub then: Option<Slice>,
 }
 
-/// A gateway's notice to a replica that it has missed a write. Sent by a node to its client, it
-/// asks for the key to be written again.
+/// A gateway's notice to a replica that the replica has missed a write. A node also sends this
+/// message to its in-process client, to request a rewrite of the key.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Behind {
     /// The sender's epoch.
@@ -358,8 +363,8 @@ pub struct Behind {
     pub key: kv::Key,
 }
 
-/// A node's notice that a rival has prepared above a gateway's piggybacked ballot, so the content
-/// that the gateway keeps may be stale. It is only a hint, and is not sent again.
+/// A node's notice to a gateway that another gateway has superseded its piggybacked ballot, so its
+/// cached content may be stale. The notice is only a hint, and is not resent.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Outbid {
     /// The register's key.
@@ -402,8 +407,9 @@ impl Debug for Msg {
 }
 
 impl Hash for Accept {
-    /// Hashes all fields, but nothing for an absent `rider`. Hashes choose the representative of
-    /// symmetric states, so this keeps the state counts of models without piggybacked prepares.
+    /// Hashes all fields, but skips `rider` if it is `None`. Symmetry reduction picks
+    /// representative states by hash, so this keeps the field from affecting the state counts of
+    /// models that never set it.
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let Accept { id, key, ballot, content, rider } = self;
         (id, key, ballot, content).hash(hasher);

@@ -42,7 +42,8 @@ pub struct Node<S, M = Intact> {
     timeouts: Timeouts,
     spans: usize,
     part_rows: usize,
-    /// The client that writes keys again: see `node/rewrite.rs`.
+    /// The in-process client that rewrites keys that cannot be repaired or purged: see
+    /// `node/rewrite.rs`.
     rewriter: Option<Id>,
     mechanisms: M,
     rules: Rules,
@@ -61,13 +62,13 @@ pub struct NodeState<S> {
     /// The ballot and the version assumed for missing registers. Mirrors the store. Invariant:
     /// neither decreases.
     pub floors: Floors,
-    /// The unfinished fetches, by the end of their span. Mirrors the store, and is empty in a
-    /// stable view.
+    /// The unfinished fetches, keyed by the end of their token range. Mirrors the store, and is
+    /// empty in a stable view.
     pub transfers: BTreeMap<u64, Transfer>,
     /// For each tombstone being purged: its ballot, and the replicas that have confirmed it. Not
     /// saved.
     pub sweeping: BTreeMap<kv::Key, (Ballot, BTreeSet<Id>)>,
-    /// The tombstone at which the next sweep starts, or `None` for the first. Not saved.
+    /// The tombstone at which the next purge pass resumes, or `None` to start over. Not saved.
     pub unswept: Option<Key>,
     /// The position of the background repair. Not saved.
     pub walk: RepairCursor,
@@ -80,9 +81,11 @@ pub struct RepairCursor {
     pub from: Option<(u64, kv::Key)>,
     /// Inclusive upper bound of the slice; `None` is the end of the ring, and so of the round.
     pub upto: Option<(u64, kv::Key)>,
-    /// Whether registers in the slice were repaired since its comparison, which is then repeated.
+    /// Whether registers in the slice were repaired since it was compared. If so, it is compared
+    /// again.
     pub copied: bool,
-    /// Number of times that the slice's comparison was repeated, or `u8::MAX` in a slow round.
+    /// The number of times that the slice was compared again, or `u8::MAX` if this repair round
+    /// runs at the slow pace.
     pub again: u8,
 }
 
@@ -99,7 +102,7 @@ impl<S: Store<Key, Row>> Node<S> {
         store.put(Key::Floors, Row::Floors(Floors::default()));
     }
 
-    /// Writes a register, for a model that begins with one.
+    /// Writes a register directly to a store, to set up a model's initial state.
     pub fn plant(store: &mut S, key: &kv::Key, register: Register) {
         put(store, key, register);
     }
@@ -113,26 +116,26 @@ impl<S> Node<S, Without> {
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
-    /// Creates a node with the given mechanisms, of which a mutant lacks one.
+    /// Creates a node with the given protocol mechanisms enabled. A mutant disables one of them.
     pub fn with(recent: usize, timeouts: Timeouts, mechanisms: M) -> Self {
         let (spans, part_rows) = (fetch::SPANS, fetch::PART_ROWS);
         let (rewriter, rules) = (None, Rules::default());
         Node { recent, timeouts, spans, part_rows, rewriter, mechanisms, rules, store: PhantomData }
     }
 
-    /// Sets the number of spans that are fetched in parallel, at least one.
+    /// Sets the maximum number of token ranges that are fetched in parallel (at least 1).
     pub fn fetching(self, spans: usize) -> Self {
         Node { spans: spans.max(1), ..self }
     }
 
-    /// Sets the number of registers in a page for a new replica, at least one. It also limits the
-    /// number of tombstones in one sweep.
+    /// Sets the maximum number of registers in a page sent to a new replica (at least 1). The same
+    /// limit applies to a page of tombstones to purge.
     pub fn parts(self, rows: usize) -> Self {
         Node { part_rows: rows.max(1), ..self }
     }
 
-    /// Resumes from the store. A node without one refuses to run: it cannot tell a new disk from a
-    /// lost one, and would have forgotten what it promised.
+    /// Resumes from the store. A node without a store refuses to run: it cannot tell a new disk
+    /// from a lost one, and would have forgotten what it promised.
     pub(super) fn on_start(
         &self,
         id: Id,
@@ -211,7 +214,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             Msg::Want(want) => self.on_want(id, state, src, want, out),
             Msg::Copies(copies) => self.on_copies(id, state, src, copies, out),
             Msg::Behind(behind) => self.on_behind(id, state, behind, out),
-            // Not for nodes.
+            // Nodes ignore these messages, which are meant for other actors.
             Msg::Opened(_)
             | Msg::Invoke(_)
             | Msg::Return(_)
@@ -237,7 +240,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         match msg {
             coordinator::Msg::Install(install) => self.on_install(id, state, install, out),
             coordinator::Msg::Ask(ask) => self.on_ask(state, src, ask, out),
-            // Not for nodes.
+            // The other view messages are not meant for nodes.
             _ => {}
         }
     }
@@ -332,9 +335,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         let accepted = Msg::Accepted(Accepted { id: op_id, ballot });
         let rider = rider.filter(|_| self.keeps(Mechanism::RiderPromised));
         let promised = register.promised.max(ballot).max(rider.unwrap_or(ballot));
-        // Answer a duplicate without saving. A fetched vote lacks the piggybacked promise, so it is
-        // no duplicate. (That is defensive: a rival also needs the old replicas, which have
-        // promised.)
+        // Acknowledge a duplicate without saving. If the value was fetched from other replicas, the
+        // piggybacked ballot is not yet promised, so the message is not a duplicate. (This is
+        // defensive: a competing gateway also needs the old replicas, which have promised.)
         if register.accepted == ballot && register.voted && register.promised == promised {
             return out.send(src, accepted);
         }
@@ -351,7 +354,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         out.send(src, accepted);
     }
 
-    /// Installs a newer view, and begins to fetch the spans that it assigns to this node.
+    /// Installs a newer view, and begins to fetch the token ranges that it assigns to this node.
     fn on_install(
         &self,
         id: Id,
@@ -401,9 +404,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         self.follow(id, state, out);
     }
 
-    /// Polls the coordinators for a newer view, and asks to join or leave if needed. A node that
-    /// has ever had such an order otherwise keeps withdrawing it, because an old report may arrive
-    /// late.
+    /// Polls the coordinators for a newer view, and asks them to add or remove this node if needed.
+    /// Otherwise, a node that was ever told to join or leave sends a withdrawal each time, because
+    /// its old request may still arrive late.
     fn follow(&self, id: Id, state: &NodeState<S>, out: &mut Out<RingActor<S, M>>) {
         let View { epoch, old, new, coordinators, .. } = &state.view;
         let ask = Ask { epoch: *epoch };
@@ -439,7 +442,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
                 self.fetch_on(id, state, out);
             }
             Timer::Fetch => {}  // its view is stable: there is nothing to fetch
-            Timer::Follow => {} // in a mutant
+            Timer::Follow => {} // reached only in a mutant
             // Timers of other actors.
             Timer::Resend(_)
             | Timer::Backoff(_)
@@ -459,8 +462,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             && (!self.keeps(Mechanism::FetchThenVote) || !state.transfers.iter().any(is_fetching))
     }
 
-    /// Returns the promise that rules a ballot out, if any. A missing register also refuses a
-    /// ballot equal to the floor, so that a duplicate cannot bring a purged register back.
+    /// Returns the promised ballot that forces `ballot` to be refused, if any. A missing register
+    /// also refuses the highest purged ballot itself, so that a duplicate message cannot restore a
+    /// purged key.
     fn outranks(&self, register: &Register, is_missing: bool, ballot: Ballot) -> Option<Ballot> {
         let with_epoch = self.keeps(Mechanism::BallotEpoch);
         let rank = |ballot: Ballot| if with_epoch { ballot } else { Ballot { epoch: 0, ..ballot } };
@@ -471,7 +475,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 }
 
 impl<S: Store<Key, Row>> NodeState<S> {
-    /// Returns a key's register, or one made from the floors if it is missing.
+    /// Returns a key's register. For a missing key, returns an empty register with the ballot and
+    /// the version in `self.floors`.
     pub fn register(&self, at: u64, key: &kv::Key) -> Register {
         self.find(at, key).0
     }
@@ -498,7 +503,7 @@ impl<S: Store<Key, Row>> NodeState<S> {
     }
 
     /// Returns the report that withdraws a request to join or leave. Coordinators keep one report
-    /// per node, so a new replica that has finished fetching reports that instead.
+    /// per node, so a new replica that has finished fetching sends `Stabilized` instead.
     fn stays(&self, id: Id) -> Report {
         if self.transfers.is_empty() && !self.view.fetches(id).is_empty() {
             Report::Stabilized { epoch: self.view.epoch }
@@ -522,7 +527,8 @@ fn put<S: Store<Key, Row>>(store: &mut S, key: &kv::Key, register: Register) {
     replace(store, position(key), key.clone(), true, register);
 }
 
-/// Writes a register like [`put`], but saves a delete in the index unless `was_tombstone`.
+/// Writes a register like [`put`], but skips the delete from the tombstone index if `was_tombstone`
+/// is false.
 fn replace<S: Store<Key, Row>>(
     store: &mut S,
     at: u64,

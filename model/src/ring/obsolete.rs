@@ -15,7 +15,8 @@ use crate::session::Sessions;
 use crate::store::Store;
 use stateright::actor::Id;
 
-/// In a mutant that lacks one of these, an answer to an old attempt can matter again.
+/// The mechanisms without which an answer to an old attempt may still affect a gateway, and so
+/// cannot be pruned.
 const ATTEMPTS: [Mechanism; 3] =
     [Mechanism::BallotPerAttempt, Mechanism::BallotIncarnation, Mechanism::RingEpochCheck];
 
@@ -91,9 +92,10 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
     }
 }
 
-/// Tells whether a node has no use for a copy in this epoch, now and later. The repair decides the
-/// same with its own code, and the checker asserts that the two agree. A reduction that asked the
-/// repair would drop the very messages that show a bug in it.
+/// Returns whether a node will ignore a copied register for the rest of this epoch. This
+/// deliberately duplicates the check in the repair code, and the checker asserts that the two
+/// agree. If pruning called the repair code, it would drop the very messages that expose a bug
+/// there.
 fn is_stale_copy<S: Store<Key, Row>>(
     id: Id,
     state: &NodeState<S>,
@@ -160,7 +162,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
             Msg::Views(coordinator::Msg::Install(Install { view })) => {
                 view.epoch <= state.view.epoch
             }
-            // Not for gateways, or a request for the view, which may always need an answer.
+            // Keep all other messages. In particular, a request for the view may always need an
+            // answer.
             _ => false,
         }
     }
@@ -184,7 +187,7 @@ impl Script {
             Msg::Return(Return { id, .. }) => !self.is_waiting_for(state, id),
             Msg::Opened(Opened { incarnation }) => *incarnation <= state.incarnation,
             Msg::Scanned(Scanned { ticket, .. }) => !self.awaits(state, *ticket),
-            // Not for scripts.
+            // Other messages are not sent to scripted clients.
             _ => false,
         }
     }

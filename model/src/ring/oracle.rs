@@ -1,10 +1,10 @@
 //! The oracle: a stand-in for the coordinators, in models.
 //!
 //! It decides views in one place and never fails, so that models of the ring need not contain a
-//! consensus as well. When it decides, and what, is arbitrary within its plan: a suspicion may be
-//! wrong at any time. What it guarantees is what the coordinators guarantee: one view per epoch,
-//! permitted successions only, a new ring alone only when every newcomer of that very epoch has
-//! reported.
+//! consensus as well. When it decides, and what, is arbitrary within a predefined list of views: a
+//! suspicion may be wrong at any time. What it guarantees is what the coordinators guarantee: one
+//! view per epoch, permitted successions only, and a switch to the new ring only after every new
+//! replica has reported a finished fetch in the current epoch.
 
 use super::node::install;
 use super::{Key, Msg, Report, Ring, RingActor, Row, Timer, View};
@@ -16,7 +16,7 @@ use stateright::actor::{Id, Out, model_timeout};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-/// An actor that decides views from a fixed plan. Its state is an [`OracleState`].
+/// An actor that decides views from a predefined list. Its state is an [`OracleState`].
 #[derive(Clone, Debug)]
 pub struct Oracle<M = Intact> {
     /// The view that everyone begins with.
@@ -25,7 +25,7 @@ pub struct Oracle<M = Intact> {
     pub plan: Vec<(Ring, Ring)>,
     /// The nodes and gateways that views are announced to.
     pub told: Vec<Id>,
-    /// The oracle's mechanisms, of which a mutant lacks one.
+    /// The oracle's enabled protocol mechanisms. A mutant disables one of them.
     pub mechanisms: M,
 }
 
@@ -36,9 +36,9 @@ impl_keeps!(Oracle<M>);
 pub struct OracleState {
     /// The newest view.
     pub view: View,
-    /// Number of views in the plan that were decided or skipped.
+    /// The number of views in `Oracle::plan` that have been decided or skipped.
     pub planned: usize,
-    /// The nodes that have fetched all they must in the newest view.
+    /// The new replicas that have finished fetching their data in the newest view.
     pub reported: BTreeSet<Id>,
 }
 
@@ -72,7 +72,7 @@ impl<M: Mechanisms> Oracle<M> {
             Msg::Views(coordinator::Msg::Ask(Ask { epoch })) if epoch < state.view.epoch => {
                 out.send(src, install(&state.view));
             }
-            // Late, or not for oracles.
+            // The message is stale, or is not meant for an oracle.
             _ => {}
         }
     }
@@ -95,7 +95,7 @@ impl<M: Mechanisms> Oracle<M> {
         self.set_timers(state, out);
     }
 
-    /// Returns the view at this index of the plan, if it may be decided now.
+    /// Returns the view at `index` in `self.plan`, if it may be decided now.
     fn permitted(&self, state: &OracleState, index: usize) -> Option<View> {
         if index < state.planned {
             return None;
@@ -132,8 +132,8 @@ mod tests {
         Ring::of([Id::from(node)])
     }
 
-    /// Starts an oracle that may begin to move a ring from node 0 to node 1, finish that, or go
-    /// back.
+    /// Starts an oracle with three possible views: moving the data from node 0 to node 1, finishing
+    /// the move, and cancelling it.
     fn started() -> Running {
         let plan = [(0, 1), (1, 1), (0, 0)].map(|(old, new)| (ring(old), ring(new))).to_vec();
         let view = View::stable(1, ring(0));
@@ -141,7 +141,7 @@ mod tests {
         Solo::start(RingActor::Oracle(oracle), 9, MapStore::default())
     }
 
-    /// Returns the indexes in the plan whose timers are set.
+    /// Returns the indexes of the views that the oracle may decide next.
     fn offered(oracle: &Running) -> Vec<u8> {
         (0..3).filter(|index| oracle.timer(&Timer::Decide(*index)).is_some()).collect()
     }

@@ -2,12 +2,12 @@
 //!
 //! Karger et al., "Consistent Hashing and Random Trees" (STOC '97), with virtual nodes as in
 //! DeCandia et al., "Dynamo" (SOSP '07), section 4.2. Positions on the circle are numbers of 64
-//! bits. A member owns some of them, its *tokens*; a key's replicas are the owners of the first
-//! tokens at or after the key's position, as many different ones as there are to be replicas.
+//! bits. A member owns some of them, its *tokens*; a key's replicas are the first N distinct owners
+//! of the tokens at or after the key's position.
 //!
 //! Tokens are explicit in a [`View`](super::View): no two nodes have to compute the same ones.
 //! [`position`] and [`Ring::of`] depend on bytes and on small ids alone, so a model and a
-//! production cluster place alike.
+//! production cluster place keys identically.
 
 use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
@@ -61,8 +61,7 @@ impl Ring {
     }
 
     /// Creates a ring of these members. Token `i` of a member is the [`position`] of its id and
-    /// `i`, 8 and 4 bytes in big-endian order. Should two members meet at a token, the smaller id
-    /// has it.
+    /// `i`, 8 and 4 bytes in big-endian order. If two members' tokens collide, the smaller id wins.
     pub fn with(members: impl IntoIterator<Item = Id>, tokens: u32, replicas: u8) -> Self {
         let mut owners = BTreeMap::new();
         for id in members {
@@ -76,8 +75,8 @@ impl Ring {
         Ring { tokens: Arc::new(owners), replicas }
     }
 
-    /// Returns this ring with other members. Those that stay keep their tokens, and each new one
-    /// gets as many.
+    /// Returns a ring with the given members. Existing members keep their tokens, and each new
+    /// member gets as many tokens as the existing member with the most.
     pub fn changed_to(&self, members: &BTreeSet<Id>) -> Self {
         let own = |id: &Id| self.tokens.values().filter(|owner| *owner == id).count();
         let each = self.members().iter().map(own).max().unwrap_or(1);
@@ -148,7 +147,7 @@ mod tests {
         own.map(|(token, _)| *token).collect()
     }
 
-    /// Stored data depends on these numbers.
+    /// The on-disk format depends on these hash values.
     #[test]
     fn positions_are_pinned() {
         assert_eq!(position(b""), 0xefd0_1f60_ba99_2926);
@@ -194,7 +193,7 @@ mod tests {
         assert_eq!(tokens_of(&next, 2).len(), 2);
     }
 
-    /// A view then finds that it is stable by comparing two pointers.
+    /// Sharing the tokens lets `View::is_stable` compare two rings by pointer.
     #[test]
     fn a_ring_that_keeps_its_members_is_not_copied() {
         let ring = Ring::of(ids(0..3));

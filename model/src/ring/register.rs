@@ -8,30 +8,30 @@ use stateright::actor::Id;
 /// Default number of recent operations that a register remembers, to recognize retries.
 pub const RECENT: usize = 16;
 
-/// Maximum size in bytes of a content that a gateway keeps for a write in one round.
+/// Maximum size in bytes of a register content that a gateway caches to skip its next `Prepare`.
 pub(super) const RIDER_BYTES: usize = 4096;
 
-/// The number of an attempt to change a register. An epoch's ballots are higher than those of all
-/// epochs before, so that nothing promised or sent there outranks a newer one.
+/// A Paxos ballot, which identifies one attempt to change a register. Ballots are ordered by epoch
+/// first, so no promise or message from an earlier epoch outranks a ballot of a later epoch.
 ///
 /// Invariant: no two attempts of any operations share a ballot: `n` grows with each ballot that one
-/// start of a gateway uses or piggybacks.
+/// incarnation of a gateway uses or piggybacks.
 #[derive(Clone, Copy, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Ballot {
     /// Epoch of the gateway's view.
     pub epoch: u64,
-    /// The gateway's counter, kept above the largest that it has seen.
+    /// The gateway's ballot counter, kept above the highest counter that the gateway has seen.
     pub n: u64,
     /// The proposing gateway, which breaks ties.
     pub gateway: Id,
-    /// Number of the gateway's start, so that a restart reuses no ballot.
+    /// The gateway's restart counter, so that no ballot is reused after a restart.
     pub incarnation: u32,
 }
 
 /// The replicated state of one key, on which its replicas reach consensus.
 #[derive(Clone, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Content {
-    /// Number of writes so far. After a purge it continues from the version floor.
+    /// The number of writes so far. After the key is purged, it continues from `Floors::version`.
     pub version: u64,
     /// The key's value, or `None` if it is absent.
     #[serde(with = "crate::kv::held")]
@@ -49,9 +49,9 @@ pub struct Content {
 pub struct Register {
     /// The highest ballot that the node has promised: it accepts no lower one.
     pub promised: Ballot,
-    /// The ballot of the content; the lowest of all while nothing was accepted.
+    /// The ballot in which `content` was accepted, or the lowest ballot if nothing was accepted.
     pub accepted: Ballot,
-    /// Whether the node has accepted that ballot, rather than copied it from one that had.
+    /// Whether the node accepted `content` from a proposer, rather than copying it from a replica.
     pub voted: bool,
     /// The content of the ballot `accepted`.
     pub content: Content,
@@ -65,10 +65,11 @@ pub struct Register {
     Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize,
 )]
 pub struct Floors {
-    /// The assumed promise, which is at least the ballot of every purged tombstone.
+    /// The ballot that a missing register is assumed to have promised. It is at least the ballot of
+    /// every purged tombstone.
     pub ballot: Ballot,
-    /// The assumed version. It exceeds that of every purged tombstone by at least the number of
-    /// operations that a register remembers.
+    /// The version assumed for a missing register. It exceeds that of every purged tombstone by at
+    /// least the number of operations that a register remembers.
     pub version: u64,
 }
 
@@ -120,15 +121,16 @@ impl Content {
 }
 
 impl Ballot {
-    /// Returns the round as the papers count it: `n` without the jumps that gateways make after a
-    /// refusal. A piggybacked ballot counts as a round.
+    /// Returns the Paxos round number: `n` without the jumps that gateways make after a refusal. A
+    /// piggybacked ballot counts as a round.
     pub fn round(self) -> u64 {
         self.n % gateway::STRIDE
     }
 }
 
 impl Register {
-    /// Returns the register that a node with these floors assumes for a key that has none.
+    /// Returns the empty register that a node assumes for a missing key, with the promised ballot
+    /// and the version from `floors`.
     pub fn missing(floors: &Floors) -> Self {
         Register {
             promised: floors.ballot,
@@ -139,8 +141,8 @@ impl Register {
     }
 
     /// Returns another gateway's piggybacked ballot that a promise of `ballot` would supersede. A
-    /// register does not record how its promise arrived, so this may be the ballot of a `Prepare`;
-    /// its gateway then ignores the notice.
+    /// register does not record how its promise arrived, so this may be the ballot of an ordinary
+    /// `Prepare`, whose gateway ignores the resulting `Outbid` message.
     pub(super) fn outbid_by(&self, ballot: Ballot) -> Option<Ballot> {
         let Register { promised, accepted, content, .. } = self;
         let is_rider = promised > accepted && content.takes_rider(promised.gateway);
@@ -154,7 +156,7 @@ impl Register {
 }
 
 impl Floors {
-    /// Raises each floor to at least that of `other`.
+    /// Raises the ballot and the version to at least those of `other`.
     pub fn raise(&mut self, other: &Floors) {
         self.ballot = self.ballot.max(other.ballot);
         self.version = self.version.max(other.version);

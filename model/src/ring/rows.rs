@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The longest key of a ring, in bytes: a row's key also holds the key's position, of 8 bytes.
+/// The maximum key length in a ring, in bytes. The stored key needs 8 more bytes for the key's
+/// hash.
 pub const MAX_KEY_BYTES: usize = kv::MAX_KEY_BYTES - 8;
 
 /// A key in a ring actor's store. Each variant is one table.
@@ -21,15 +22,17 @@ pub enum Key {
     Floors,
     /// The number of starts of the gateway; holds a [`Row::Incarnation`].
     Started,
-    /// Whether an operator wants the node in the ring, if one has said so; holds a [`Row::Wanted`].
+    /// The operator's last order to join or leave the ring, if any; holds a [`Row::Wanted`].
     Wanted,
     /// A key of a coordinator's store; holds a [`Row::Views`].
     Views(coordinator::Key),
-    /// The fetch of the span that ends at this position; holds a [`Row::Transfer`].
+    /// The progress of fetching the token range that ends at this position; holds a
+    /// [`Row::Transfer`].
     Transfer(u64),
     /// A tombstone, by position and key; holds a [`Row::Tombstone`].
     Tombstone(u64, kv::Key),
-    /// A register, by position and key, so that a span is a range; holds a [`Row::Register`].
+    /// A register, by position and key, so that a token range is contiguous; holds a
+    /// [`Row::Register`].
     Register(u64, kv::Key),
     /// A key of the failure detector's store; holds a [`Row::Members`].
     Members(membership::Key),
@@ -40,9 +43,9 @@ pub enum Key {
 pub enum Row {
     /// The installed view, at [`Key::View`].
     View(View),
-    /// The floors for missing registers, at [`Key::Floors`].
+    /// The ballot and the version assumed for missing registers, at [`Key::Floors`].
     Floors(Floors),
-    /// The number of starts, at [`Key::Started`].
+    /// The number of times that the gateway has started, at [`Key::Started`].
     Incarnation(u32),
     /// Whether the node should be a member, at [`Key::Wanted`].
     Wanted(bool),
@@ -58,17 +61,18 @@ pub enum Row {
     Members(membership::Row),
 }
 
-/// A new replica's progress in fetching one span.
+/// A new replica's progress in fetching one token range.
 #[derive(Clone, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub struct Transfer {
-    /// The first position of the span.
+    /// The first position of the token range.
     pub from: u64,
-    /// Whether the span's stale registers have been deleted. Invariant: no page is requested or
+    /// Whether the range's stale registers have been deleted. Invariant: no page is requested or
     /// accepted before that.
     pub begun: bool,
-    /// The old replicas that have sent the whole span. Invariant: they are not yet a majority.
+    /// The source replicas that have sent the whole range. Invariant: they are not yet enough to
+    /// complete the transfer.
     pub done: BTreeSet<Id>,
-    /// The last position and key received from each old replica that has sent only a part.
+    /// The last position and key received from each source replica that has more to send.
     pub partly: BTreeMap<Id, (u64, kv::Key)>,
 }
 
@@ -93,8 +97,8 @@ impl OrderedKey for Key {
         }
     }
 
-    /// Appends the key's bytes. A register's key needs no allocation, since every request reads
-    /// one.
+    /// Appends the key's bytes. Avoids allocating for register keys, since every request looks one
+    /// up.
     fn write_bytes(&self, bytes: &mut Vec<u8>) {
         let Key::Register(at, key) = self else { return bytes.extend(self.to_bytes()) };
         bytes.push(7);

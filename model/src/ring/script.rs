@@ -10,11 +10,11 @@ use stateright::actor::{Id, Out};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// Page limit of a script's listings, which exceeds any model's number of keys.
+/// The page size of a scripted client's key listings. It exceeds the number of keys in any model.
 const LISTED: usize = 8;
 
-/// A client that runs a list of operations, one at a time, in one lane of a gateway. It never
-/// crashes. When its gateway restarts, it abandons the operation in flight and continues.
+/// A client that runs a list of operations, one at a time, in one request slot of a gateway. It
+/// never crashes. When its gateway restarts, it abandons the operation in flight and continues.
 #[derive(Clone, Debug)]
 pub struct Script {
     /// The gateway that this client uses.
@@ -27,13 +27,13 @@ pub struct Script {
     pub lists: Option<Lists>,
 }
 
-/// The settings of a script's listings. A script lists keys as a node does, but does not go on to
-/// read the keys on which replicas disagree, since those are ordinary reads.
+/// The settings of a scripted client's key listings. The client lists keys as a node does, but does
+/// not go on to read the keys on which replicas disagree, since those are ordinary reads.
 #[derive(Clone, Debug)]
 pub struct Lists {
     /// The view whose members and epoch the listing uses.
     pub view: View,
-    /// The mechanisms for merging the answers, of which a mutant lacks one.
+    /// The protocol mechanisms that are enabled when answers are merged. A mutant disables one.
     pub mechanisms: Without,
 }
 
@@ -50,8 +50,8 @@ pub struct ScriptState {
     pub waiting: bool,
     /// Each node's answer to the current listing.
     pub answers: BTreeMap<Id, Page>,
-    /// The ticket of the newest listing that has ended, and what it found: keys, each with whether
-    /// its replicas agree that it is there.
+    /// The request id and the keys of the last completed listing. Each key's flag says whether its
+    /// replicas agree that it exists.
     pub found: Option<(u64, Vec<(kv::Key, bool)>)>,
 }
 
@@ -88,7 +88,7 @@ impl Script {
                     self.invoke_next(state, out);
                 }
             }
-            // Late, or not for scripts.
+            // The message is stale, or is not meant for a client.
             Msg::Opened(_)
             | Msg::Invoke(_)
             | Msg::Return(_)
@@ -142,7 +142,8 @@ impl Script {
         state.waiting && id.incarnation == state.incarnation && id.seq == state.seq
     }
 
-    /// Tells whether a ticket is that of the current listing, which uses its operation's number.
+    /// Returns whether `ticket` identifies the key listing in progress. A listing's ticket is its
+    /// 1-based position in `ops`.
     pub(super) fn awaits(&self, state: &ScriptState, ticket: u64) -> bool {
         let newest = state.invoked.checked_sub(1).and_then(|last| self.ops.get(last));
         let is_listing = self.lists.is_some() && newest.is_some_and(|(_, op)| op.is_read());

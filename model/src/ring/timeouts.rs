@@ -9,11 +9,12 @@ use std::time::Duration;
 /// The timers of a ring's actors.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Timer {
-    /// Fires when answers to this lane's request are overdue, to resend it.
+    /// Fires to resend the unanswered request in the given request slot.
     Resend(u32),
-    /// Fires a random time after this lane's attempt was refused, to begin the next one.
+    /// Fires after a random backoff, to retry the refused operation in the given request slot.
     Backoff(u32),
-    /// Fires when this lane's operation times out, to end it as unavailable or unknown.
+    /// Fires when the operation in the given request slot times out, to end it as unavailable or
+    /// unknown.
     Deadline(u32),
     /// Fires when a node should look for tombstones to purge.
     Sweep,
@@ -25,7 +26,8 @@ pub enum Timer {
     Views(coordinator::Timer),
     /// A failure detector's timer.
     Members(membership::Timer),
-    /// Fires to make an oracle decide the view at this index of its plan.
+    /// Fires to make a model's stand-in coordinator decide the view at this index of
+    /// `Oracle::plan`.
     Decide(u8),
     /// Fires when a node should compare the next slice of the ring with its other replicas.
     Repair,
@@ -53,8 +55,8 @@ pub struct Timeouts {
     pub sweep: Option<Range<Duration>>,
     /// Pause between rounds of [`Timer::Repair`]; `None` turns repair off.
     pub repair: Option<Range<Duration>>,
-    /// Delay of [`Timer::Repair`] between slices, and after a start. It is also the longest delay
-    /// of [`Timer::Sweep`] between two pages of tombstones.
+    /// Delay of [`Timer::Repair`] at startup and between two compared ranges. It is also the
+    /// longest delay of [`Timer::Sweep`] between two pages of tombstones.
     pub slice: Range<Duration>,
     /// Interval of [`Timer::Fetch`].
     pub fetch: Range<Duration>,

@@ -1,9 +1,10 @@
 //! A ring's views, and the rules for changing them.
 //!
-//! A view has two rings, *stable* when both are one, else *joint*: a joint view moves from one to
-//! the other, and every operation needs majorities of both (as in Ongaro & Ousterhout, "Raft", ATC
-//! '14, section 6). Neighbouring views share a ring whose majorities every operation of either
-//! needs, so nothing that was chosen in one is missed in the next.
+//! A view has an old and a new ring. It is *stable* if they are equal, and *joint* otherwise. A
+//! joint view moves data to the new ring, and every operation needs majorities of both (as in
+//! Ongaro & Ousterhout, "Raft", ATC '14, section 6). Consecutive views share a ring, and operations
+//! in both views need majorities of that ring. So nothing that was chosen in one view is missed in
+//! the next.
 //!
 //! | from | to | when |
 //! |---|---|---|
@@ -14,44 +15,44 @@
 //! | any | joint(A, B) without some of A | an operator has asked for it: see below |
 //!
 //! Only the proposer checks the reports and the operator's request. The acceptors check the view's
-//! form. A report names its epoch, and one of another epoch is forgotten: a newcomer that had
+//! form. A report names its epoch, and is discarded in any other epoch: a newcomer that had
 //! everything in one joint view lacks what was written in the next.
 //!
 //! # Choosing the next view
 //!
-//! 1. All newcomers have reported: the new ring alone. Whatever else is wrong can be dealt with
-//!    from there, and nothing that was fetched is fetched again.
-//! 2. A member of the new ring is gone, or leaves: a joint view without it. *All* members that are
-//!    gone are removed at once, because then the data moves once. It makes no other difference: a
-//!    range that has lost one of its three goes on with the other two, and a range that has lost
-//!    two waits until one is back, which a majority of the old set needs. Nodes that leave of their
-//!    own will go one at a time, when no node is gone. They are alive, and if two of a range went
-//!    at once, newcomers would be its majority.
-//! 3. A node would like to join: one newcomer at a time, so it waits while a view is joint. But
-//!    where one that has to fetch is gone, the newcomer takes its place at once: that one may never
-//!    come back, and the view would stay joint.
+//! 1. If all newcomers have finished fetching, the next view has only the new ring. Any other
+//!    problem can be handled from there, and nothing has to be fetched again.
+//! 2. If a member of the new ring has failed or asks to leave, the next view is a joint view
+//!    without it. *All* failed members are removed together, so that the data moves only once. This
+//!    does not affect availability: a range that has lost one of three replicas continues with the
+//!    other two, and a range that has lost two waits for one to return, since it needs a majority
+//!    of the old set. Voluntary departures happen one at a time, and only while no node has failed.
+//!    If two replicas of a range left together, newcomers would form its majority.
+//! 3. Nodes join one at a time, so a joining node waits while the view is joint. But if a node that
+//!    has to fetch has failed, the joining node replaces it immediately. The failed node may never
+//!    return, and the view would then stay joint.
 //!
 //! A node whose order to leave or join is withdrawn reports that repeatedly, which replaces its
 //! request at the coordinators.
 //!
-//! **A ring never shrinks below its number of replicas**: a node that is gone then stays in the
-//! ring, and is replaced in the same step in which another one joins. The suspicion may be wrong,
-//! and with fewer members than replicas each key would be less safe, for ever, although no operator
-//! has asked for that. If a ring is smaller from the start, nodes may still leave, down to one
-//! member, because an operator asks for it; a node that is only gone stays.
+//! **A ring never shrinks below its number of replicas**: a failed node then stays in the ring, and
+//! is replaced in the same step in which another one joins. The suspicion may be wrong, and with
+//! fewer members than replicas each key would be less safe, for ever, although no operator has
+//! asked for that. If a ring is smaller from the start, nodes may still leave, down to one member,
+//! because an operator asks for it; a node that has merely failed stays.
 //!
-//! A member that was gone and comes back does not stop its own removal: its replacement is under
-//! way, and going back and forth with every suspicion would never end. It asks to join when it is
-//! out. (Only if another member departs meanwhile may the next view take it in again.)
+//! A member that fails and recovers does not stop its own removal: its replacement is under way,
+//! and going back and forth with every suspicion would never end. It asks to join when it is out.
+//! (Only if another member departs meanwhile may the next view take it in again.)
 //!
 //! # Force-removal
 //!
-//! If two of a range's three nodes are gone, the range waits: their disks have what was
-//! acknowledged. If they will never come back, an operator can give them up. A [`Report::Reform`]
-//! removes the nodes that the operator names, and that are gone, from the replica sets of the *old*
-//! ring, too. Then a majority of the survivors counts as a majority. **This gives up
+//! If two of a range's three nodes have failed, the range waits: their disks have what was
+//! acknowledged. If they will never come back, an operator can force-remove them. A
+//! [`Report::Reform`] removes the failed nodes that the operator names from the replica sets of the
+//! *old* ring, too. Then a majority of the survivors counts as a majority. **This gives up
 //! linearizability.** An acknowledged write that only the lost nodes had is lost. And if a majority
-//! of an old replica set lives after all, and has not heard of that view, it goes on serving
+//! of an old replica set is alive after all, and has not heard of that view, it goes on serving
 //! gateways that have not heard of it either.
 
 mod policy;
@@ -95,16 +96,16 @@ struct Written {
 /// Information that the coordinators get for choosing a ring's next view.
 #[derive(Clone, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 pub enum Report {
-    /// A new replica has fetched all its spans.
+    /// A new replica has fetched all its token ranges.
     Stabilized {
-        /// The epoch in which it fetched them.
+        /// The epoch in which the replica fetched its data.
         epoch: u64,
     },
     /// A node outside the new ring asks to join.
     Join,
     /// A node asks to leave.
     Leave,
-    /// A failure detector lists the nodes that it considers gone. This is only a hint.
+    /// A failure detector lists the nodes that it considers dead or departed. This is only a hint.
     Members {
         /// The nodes that seem dead or have left.
         gone: BTreeSet<Id>,
@@ -113,7 +114,8 @@ pub enum Report {
     Reform {
         /// The epoch that the operator saw.
         epoch: u64,
-        /// The nodes to remove. Only those that are also reported as gone count.
+        /// The nodes to remove. A node is removed only if the failure detector also reports it as
+        /// failed.
         lost: BTreeSet<Id>,
     },
     /// A coordinator consents to force-removing failed nodes after its configured timeout. It takes
@@ -204,7 +206,8 @@ impl View {
         new.contains(&id) && (!old.contains(&id) || old.len() != new.len())
     }
 
-    /// Splits the circle at every token of either ring, so that each span has fixed replica sets.
+    /// Splits the hash space at every token of either ring, so that each range has fixed replica
+    /// sets.
     pub fn spans(&self) -> Vec<Span> {
         let cuts: BTreeSet<_> =
             self.old.tokens.keys().chain(self.new.tokens.keys()).copied().collect();
@@ -220,14 +223,14 @@ impl View {
         spans
     }
 
-    /// Returns the last position of the span that contains `position`.
+    /// Returns the last position of the token range that contains `position`.
     pub fn span_end(&self, position: u64) -> u64 {
         let next = |ring: &Ring| ring.tokens.range(position..).next().map(|(token, _)| *token);
         let ends = [next(&self.old), next(&self.new)].into_iter().flatten();
         ends.min().unwrap_or(u64::MAX)
     }
 
-    /// Returns the spans that have no quorum without the nodes in `gone`.
+    /// Returns the token ranges that have no quorum without the nodes in `gone`.
     pub fn without_majority(&self, gone: &BTreeSet<Id>) -> Vec<Span> {
         let lives = |id: Id| !gone.contains(&id);
         let mut spans = self.spans();
@@ -235,7 +238,8 @@ impl View {
         spans
     }
 
-    /// Returns the spans that `id` has to fetch, merging neighbours with the same replica sets.
+    /// Returns the token ranges that `id` has to fetch, merging adjacent ranges with the same
+    /// replica sets.
     pub fn fetches(&self, id: Id) -> Vec<Span> {
         if self.is_stable() || !self.new.has(id) {
             return Vec::new();

@@ -3,7 +3,7 @@
 use super::*;
 use crate::tests::Solo;
 
-/// Returns a history with these starts, each an id and a record count, and this current count.
+/// Returns a disk history with the given startups, as `(id, record count)`, and `records` in total.
 fn past(starts: &[(u64, u64)], records: u64) -> DiskHistory {
     let starts = starts.iter().map(|(number, began)| Start { number: *number, began: *began });
     DiskHistory { store: 1, starts: starts.collect(), records }
@@ -20,23 +20,24 @@ fn a_history_lacks_the_records_beyond_its_next_start() {
     assert!(!lacks(&own, 3, 700) && lacks(&own, 3, 701));
     assert!(!lacks(&own, 4, 1100));
     assert!(lacks(&own, 2, 401), "it never had that start");
-    // Only the journal was rolled back, and not the list of starts.
+    // Only the journal was rolled back, and not the list of startups.
     assert!(lacks(&past(&[(1, 0), (2, 400), (3, 100)], 500), 1, 400));
 }
 
-/// An older copy was refused, but a detector that knew no better recorded its start. The newest
-/// disk, which is then restored, has never had that start.
+/// A node was refused when it started from an old copy of its disk, but a peer that was unaware of
+/// the rollback recorded that startup. The up-to-date disk, which is then restored, has no record
+/// of it.
 #[test]
 fn a_start_that_was_refused_does_not_speak_against_the_newest_disk() {
     let copy = past(&[(1, 0), (3, 400)], 400);
     assert_eq!(copy.mark(), Mark { store: 1, start: 1, records: 400 });
     let newest = past(&[(1, 0), (2, 900)], 900);
     assert!(!lacks(&newest, copy.mark().start, copy.mark().records));
-    // The mark stays the same however often the copy is refused.
+    // The reported position stays the same, however often the old copy tries to start.
     let mut copy = copy;
     (4..100).for_each(|number| copy.start(number));
     assert_eq!((copy.starts.len(), copy.mark().start), (STARTS, 1));
-    // A copy that has written a record is marked with its own start.
+    // Once the old copy has written a record, its position carries its own startup id.
     let served = past(&[(1, 0), (3, 400)], 401);
     assert!(lacks(&newest, served.mark().start, 901) && served.mark().start == 3);
 }
@@ -66,7 +67,7 @@ fn a_malformed_history_is_ignored() {
     }
 }
 
-/// Starts detector 0 for its node's second start, with 400 records from the first.
+/// Starts detector 0 on its node's second startup, with 400 records written before the restart.
 fn started(others: &[usize]) -> Solo<RollbackDetector> {
     let witness = RollbackDetector::new(others.iter().copied().map(Id::from), Timeouts::default());
     Solo::start(witness, 0, Memory { own: past(&[(1, 0), (2, 400)], 400), seen: BTreeMap::new() })
@@ -77,7 +78,7 @@ fn ask(records: u64) -> Msg {
     Msg::Ask(Ask { own: past(&[(1, 0), (2, 400)], records) })
 }
 
-/// Returns an answer that the disk was seen with `records` records in the start `start`.
+/// Returns a peer's answer that it saw the disk with `records` records, under startup id `start`.
 fn seen(start: u64, records: u64) -> Msg {
     Msg::Answer(Answer { start: 2, seen: Mark { store: 1, start, records } })
 }

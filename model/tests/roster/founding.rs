@@ -1,5 +1,6 @@
-//! Three nodes run `init --if-new` before each start. Two of them may lose their volumes, once
-//! each and at any moment. Any node may restart, or stay silent. A client writes once.
+//! A model of cluster bootstrap. Three nodes run `init --if-new` before each start. Two of them may
+//! lose their volumes, once each and at any moment. Any node may restart, or fail to answer. A
+//! client writes once.
 
 use crate::{List, prove, violates};
 use chainring_model::roster::{Record, Standing, standing};
@@ -29,7 +30,7 @@ struct Node {
     is_confirmed: bool,
     has_write: bool,
     list: List,
-    /// The peers' answers since the node started.
+    /// What each peer has reported about this node's store id since the node started.
     records: BTreeMap<u32, Record>,
 }
 
@@ -130,7 +131,7 @@ impl Model for Founding {
     }
 }
 
-/// Returns whether the write is on a surviving disk.
+/// Returns whether the client's write is on any surviving disk.
 fn is_written(nodes: &[Node]) -> bool {
     nodes.iter().any(|node| node.has_write)
 }

@@ -1,6 +1,7 @@
-//! Models of the decisions in [`chainring_model::roster`], with a control for each rule.
+//! Models of the decisions in [`chainring_model::roster`], with a mutant for each rule.
 //!
-//! Replication and consensus are single steps here; `chainring check` searches their messages.
+//! Replication and consensus are atomic steps here. `chainring check` model-checks them message by
+//! message.
 
 mod founding;
 mod removal;
@@ -11,7 +12,8 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::hash::Hash;
 
-/// A node in a list. Its number is also the id of its actors, and it never moves.
+/// An entry in a node list. The node's number is also its actors' id, and its address never
+/// changes.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 struct Listed {
     number: u32,
@@ -49,7 +51,7 @@ struct List {
 }
 
 impl List {
-    /// Returns the list of a cluster file with so many nodes, which names no store.
+    /// Returns the node list of a fresh cluster file, with `nodes` nodes and no store ids.
     fn of_file(nodes: u32) -> Self {
         let nodes = (0..nodes).map(|number| Listed { number, store: None }).collect();
         List { nodes, removed: BTreeSet::new() }
@@ -72,7 +74,7 @@ where
     checker.unique_state_count()
 }
 
-/// Returns whether some run violates this property.
+/// Returns whether some execution of the model violates `property`.
 fn violates<M>(model: M, property: &'static str) -> bool
 where
     M: Model<State: Clone + Debug + Hash + PartialEq + Send + Sync> + Send + Sync + 'static,

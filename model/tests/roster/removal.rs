@@ -1,8 +1,9 @@
-//! An operator runs `replace`, `forget` and `recover` on a cluster of three nodes, and may name any
-//! node. A command is interrupted once one node has taken it, and may be repeated at any node.
+//! A model of node removal. An operator runs `replace`, `forget` and `recover` on a cluster of
+//! three nodes, and may name any node. A command is interrupted once one node has applied it, and
+//! may be repeated at any node.
 //!
-//! Each step picks the group of nodes that hear each other; the rest reboot or are cut off. A group
-//! uses the newest view that one of its nodes knows.
+//! Each step picks the group of nodes that can reach each other; the rest reboot or are cut off. A
+//! group uses the newest view that one of its nodes knows.
 //!
 //! Bounds: one write, one lost disk, two removed nodes, one new node, and one new view, which is
 //! decided or imposed by `recover`. Commands do not go to the nodes that `recover` named as lost.
@@ -47,11 +48,12 @@ enum Rule {
     CheckRecovery,
     StopWhenRemoved,
     MergeOlderFile,
-    /// Assumed: a disk fails before the first removal, or after the data has been copied again.
+    /// Assumption: a disk fails only before the first node removal, or after the data has been
+    /// re-replicated.
     NoFailureBeforeCopying,
-    /// Assumed: a node that checks a removal has learned of the earlier ones.
+    /// Assumption: a node that validates a removal already knows of all earlier removals.
     RemovalsSpreadFirst,
-    /// Assumed: `recover` is not run on a node that was removed without its knowledge.
+    /// Assumption: `recover` is not run on a node that was removed without its knowledge.
     NoRecoveryFromRemoved,
 }
 
@@ -75,13 +77,15 @@ struct State {
     second: Option<(View, Set)>,
     created: Set,
     destroyed: Set,
-    /// The nodes that the write was stored on.
+    /// The nodes that have stored the model's single client write.
     written: Set,
     /// The nodes that `recover --yes` named as lost.
     named_lost: Set,
-    /// The nodes whose copy of the write that flag covers.
+    /// The nodes whose copy of the client's write the operator agreed to lose, with `recover
+    /// --yes`.
     given_up: Set,
-    /// The nodes whose removal was accepted, and those among them that have learned of it.
+    /// The nodes whose removal was accepted. `notified` has those that have learned of their
+    /// removal.
     removed: Set,
     notified: Set,
     has_removed_running: bool,
@@ -132,7 +136,7 @@ impl Removal {
         objections.into_iter().all(|objection| self.lacks(Rule::Heed(objection)))
     }
 
-    /// Adds the steps of replication and consensus that a group can take.
+    /// Adds the steps of replication and consensus that a group of connected nodes can take.
     fn protocol_steps(&self, state: &State, group: Set, actions: &mut Vec<Action>) {
         let View { members, coordinators } = self.view(state, group);
         let (can_write, can_copy) = match self.is_ring {
@@ -148,7 +152,7 @@ impl Removal {
         }
     }
 
-    /// Adds the operator's commands that a group accepts.
+    /// Adds the operator commands that a group of connected nodes would accept.
     fn commands(&self, state: &State, group: Set, actions: &mut Vec<Action>) {
         let view = self.view(state, group);
         if state.second.is_none()
@@ -175,7 +179,8 @@ impl Removal {
 }
 
 impl State {
-    /// Makes a group the members of the second view, and copies its data to all of them.
+    /// Installs the second view with the nodes in `group` as members. If any of them has the
+    /// client's write, copies it to all of them.
     fn install(&mut self, group: Set, coordinators: Set) {
         self.second = Some((View { members: group, coordinators }, group));
         if self.written & group != 0 {
@@ -189,7 +194,8 @@ impl Model for Removal {
     type Action = Action;
 
     fn init_states(&self) -> Vec<State> {
-        // The newcomer is listed from the start, and takes no step until `replace` creates it.
+        // The replacement node is listed from the start, and takes no step until `replace` creates
+        // it.
         let lists = [(); 4].map(|()| List::of_file(4));
         vec![State { lists, created: FOUNDERS, ..State::default() }]
     }
@@ -223,7 +229,8 @@ impl Model for Removal {
         match action {
             Action::Write(group) => {
                 state.written = group;
-                // The flag covers the writes of a lost node only until it reaches a survivor.
+                // `recover --yes` permits losing a node's writes only until that node learns of its
+                // removal.
                 state.given_up &= !state.notified;
             }
             Action::ChangeView(group) => state.install(group, self.coordinators),

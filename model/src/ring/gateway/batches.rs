@@ -1,13 +1,13 @@
-//! Batches: the commands that wait for one key are one operation, which a [`Machine`] executes.
+//! Batches: the queued commands for one key form a single operation, which a [`Machine`] executes.
 //!
 //! Each attempt executes the batch anew, on the content that it has found. So two attempts may have
 //! different replies, and either may be the one that takes effect. Replies can be large, so the
 //! register remembers only the *number* of the proposal, and the gateway keeps the replies of each
 //! proposal until the operation ends. An attempt that finds its batch among the recent operations
-//! answers with the replies of that number.
+//! answers with the replies of the recorded proposal.
 //!
-//! A batch that writes nothing follows the rules of a refused operation: its replies count when the
-//! content that it has read is chosen. A batch of reads is a read.
+//! A batch that writes nothing is treated like a refused operation: its replies are returned only
+//! once the content that it read is chosen. A read-only batch follows the ordinary read path.
 
 use super::{Gateway, Pending};
 use crate::kv::{self, Op, OpId, Outcome, Refusal, Value};
@@ -25,7 +25,7 @@ impl<S> Gateway<S, Without> {
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
-    /// Sets the machine that executes batches. A gateway without one refuses them.
+    /// Sets the state machine that executes batches. Without it, the gateway refuses all batches.
     pub fn executing(self, machine: &'static dyn Machine) -> Self {
         Gateway { machine: Some(machine), ..self }
     }
@@ -47,8 +47,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// Executes an operation on a content. Returns the content to propose, unless it changes
-    /// nothing, and the outcome if that is chosen.
+    /// Executes an operation against the register content `newest`. Returns the content to propose
+    /// (`None` if nothing changes), and the outcome to report once the proposal is chosen.
     pub(super) fn execute(
         &self,
         pending: &mut Pending,

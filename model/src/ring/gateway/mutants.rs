@@ -1,5 +1,5 @@
-//! The wrong code that [mutants](crate::mechanism) of a ring's gateway run.
-//! The intact protocol runs none of it.
+//! Deliberately faulty code for [mutants](crate::mechanism) of a ring's gateway. The real protocol
+//! never runs it.
 
 use super::{Gateway, PiggybackedPrepare};
 use crate::kv::{self, Value};

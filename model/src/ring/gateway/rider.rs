@@ -8,34 +8,37 @@
 //!
 //! # Why it is safe
 //!
-//! That write is an attempt like any other, whose first round was long ago. Paxos sets no limit on
-//! the time between the rounds: if a rival has prepared meanwhile, the nodes refuse. The rules are
-//! those of any attempt, and each has a mutant:
+//! A one-round write is an ordinary Paxos attempt whose prepare round happened earlier. Paxos sets
+//! no limit on the time between the rounds: if another gateway has prepared meanwhile, the nodes
+//! refuse. The rules are those of any attempt, and each has a mutant:
 //!
 //! - The rider is a ballot that no other attempt has, and the nodes promise it.
-//! - It serves when a quorum has accepted, and with the content that it rode with. It serves once.
+//! - The rider is used at most once, only after a quorum has accepted the proposal that carried it,
+//!   and only with that proposal's content.
 //! - The write counts as proposed, and the kept version is the smallest that it has seen.
-//! - The kept content answers no client. It may be stale, and only a quorum can tell. So reads do
-//!   not look at it, and a write that it would refuse prepares.
-//! - A new view ends all riders: nodes serve a ballot in its own epoch only.
+//! - No client is answered from the cached content alone, because only a quorum can tell whether it
+//!   is stale. So reads ignore it, and a write whose precondition fails against it sends a
+//!   `Prepare`.
+//! - A new view invalidates all riders: nodes serve a ballot in its own epoch only.
 //!
-//! # Where it pays
+//! # When it pays off
 //!
 //! A write on a stale content is refused, and takes three rounds. Worse, it was proposed: if others
 //! have written more often since than a register remembers, its outcome is unknown. So a gateway
 //! avoids stale contents in three ways. Safety rests on none of them.
 //!
-//! - It names a rider only where it has made all writes that the register remembers. A key that
+//! - It sends a rider only if it has made all writes that the register remembers. A key that
 //!   several gateways write takes two rounds, as if there were no riders.
-//! - A node that promises a rival more than a rider tells the rider's gateway ([`Outbid`]).
+//! - A node that promises another gateway a ballot above a rider notifies the rider's gateway
+//!   ([`Outbid`]).
 //! - That message may be lost. So the gateway forgets all riders after a short time.
 //!
-//! Riders can harm a rival, too. A rival that has proposed and was refused waits, and each write
-//! meanwhile counts against it. Writes in one round follow each other twice as fast. So a key whose
-//! rider was outbid gets no other one, until the gateway forgets that with all the rest.
+//! Riders can also harm a competing gateway. While that gateway backs off after a refused proposal,
+//! each further write brings its outcome closer to being unknown, and one-round writes are twice as
+//! fast. So a key whose rider was outbid gets no new rider until the gateway next clears its cache.
 //!
-//! No rider goes with a tombstone, because no node purges below a promise. None goes with a large
-//! content, or for more than [`KEYS`] keys, so that the memory is bounded.
+//! A tombstone carries no rider, because the higher promise would prevent its purge. To bound
+//! memory, large contents carry no rider either, and at most [`KEYS`] keys have one.
 
 use super::{Gateway, GatewayState, Pending, Phase, in_flight, mutants};
 use crate::kv::{self, OpId};
@@ -129,8 +132,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         state.kept.insert(key.clone(), kept);
     }
 
-    /// Keeps the content that a quorum has just accepted for the key's next write, unless the
-    /// piggybacked ballot was dropped meanwhile, or replaced by another lane.
+    /// Caches the content that a quorum has just accepted, for the key's next write. Does nothing
+    /// if the piggybacked ballot has since been dropped, or replaced by a concurrent operation.
     pub(super) fn keep(&self, state: &mut GatewayState<S>, id: OpId) {
         let Some(Pending { key, phase, .. }) = in_flight(&mut state.lanes, &id) else { return };
         let Phase::Accepting { content, rider: Some(rider), .. } = phase else { return };
@@ -141,7 +144,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         }
     }
 
-    /// Drops a piggybacked ballot that a rival has outbid, so that the key's next write prepares.
+    /// Drops a piggybacked ballot that another gateway has superseded, so that the key's next write
+    /// sends a `Prepare`.
     pub(super) fn on_outbid(&self, state: &mut Cow<'_, GatewayState<S>>, outbid: Outbid) {
         if state.has_rider(&outbid) {
             state.to_mut().kept.insert(outbid.key, PiggybackedPrepare::Contended);

@@ -1,5 +1,5 @@
-//! Tests of one gateway, which play its client and the nodes 0, 1 and 2. The tests of piggybacked
-//! prepares share these fixtures.
+//! Tests of a single gateway. The tests act as its client and the nodes 0, 1 and 2. The tests of
+//! piggybacked prepares share these fixtures.
 
 use super::*;
 use crate::ring::{MAX_KEY_BYTES, Ring};
@@ -42,7 +42,7 @@ fn doing(op: Op) -> Solo<Actor> {
     gateway
 }
 
-/// Returns a gateway whose read has found three different votes, so that it prepares.
+/// Returns a gateway whose read got three conflicting answers, and has therefore sent a `Prepare`.
 fn completing() -> Solo<Actor> {
     let mut gateway = doing(Op::Get);
     for node in 0..3 {
@@ -72,12 +72,12 @@ pub(super) fn rival(n: u64) -> Ballot {
     Ballot { gateway: RIVAL.into(), ..own(n) }
 }
 
-/// Returns a vote for the rival's ballot `n`.
+/// Returns a read answer from a replica that has accepted the competing gateway's ballot `n`.
 pub(super) fn vote(n: u64) -> Vote {
     Vote { epoch: 1, id: id(), accepted: rival(n), voted: true, value: Some("old".into()) }
 }
 
-/// Returns a content that the rival has written, with this version.
+/// Returns a register content with the value `old` and the given version.
 pub(super) fn old(version: u64) -> Content {
     Content { version, value: Some("old".into()), recent: Vec::new() }
 }
@@ -102,7 +102,7 @@ fn behind(node: usize) -> (usize, Msg) {
     (node, Msg::Behind(Behind { epoch: 1, key: "k".into() }))
 }
 
-/// Returns the content that a step has proposed.
+/// Returns the content of the `Accept` messages in `sent`.
 #[track_caller]
 fn proposed(sent: Sent<Actor>) -> Content {
     let [(0, Msg::Accept(accept)), _, _] = &sent[..] else { panic!("no proposal: {sent:?}") };
@@ -125,15 +125,15 @@ fn ballot(gateway: &Solo<Actor>) -> Ballot {
 /// The registers that the nodes 0 and 1 show in their promises.
 #[derive(Clone, Copy, Debug)]
 enum Shown {
-    /// Both have voted for the content.
+    /// Both nodes have voted for the content in the same ballot.
     Chosen,
     /// Node 0 has voted for the content, and node 1 lacks the key.
     HalfDone,
-    /// Both have voted for the content, in different ballots.
+    /// Both nodes have voted for the content, in different ballots.
     InTwoBallots,
-    /// This node holds a copy of what the other one has voted for.
+    /// The given node has only copied the content, and the other node has voted for it.
     CopiedBy(usize),
-    /// Both lack the key, and the content carries their version floor.
+    /// Both nodes lack the key, and report the version that they assume for missing registers.
     Missing,
 }
 
@@ -162,7 +162,8 @@ fn accept(gateway: &mut Solo<Actor>) -> Sent<Actor> {
     gateway.hears(1, accepted)
 }
 
-/// Makes node 2 refuse the current ballot, because the rival's is higher by 10.
+/// Makes node 2 refuse the current ballot, because it has promised a competing ballot that is
+/// higher by 10.
 fn refuse(gateway: &mut Solo<Actor>) -> Sent<Actor> {
     let ballot = ballot(gateway);
     gateway.hears(2, Msg::Refuse(Refuse { id: id(), ballot, promised: rival(ballot.n + 10) }))
@@ -275,7 +276,8 @@ fn a_read_repairs_nothing_in_a_joint_view_or_where_repairs_are_off() {
     }
 }
 
-/// Returns a read and a write that `old` refuses, both in phase 1, with their expected replies.
+/// Returns two gateways in the prepare phase, each with its expected reply. The first runs a read,
+/// and the second a `Create` that will fail because the key exists.
 fn changing_nothing() -> [(Solo<Actor>, (usize, Msg)); 2] {
     let exists = returns(Outcome::Refused(Refusal::Exists));
     [(completing(), returns_old()), (doing(Op::Create("new".into())), exists)]
@@ -315,8 +317,9 @@ fn a_write_that_finds_itself_chosen_ends_at_once() {
     assert_eq!(promise(&mut gateway, Shown::Chosen, content), [returns(Outcome::Done)]);
 }
 
-/// Proposes a write on version 0, and again on the last version that would remember it, shown as
-/// `second`. Returns the messages of a third attempt, which finds one version more.
+/// Makes three attempts at one write, and returns the messages of the third. The attempts find the
+/// register at versions 0, `REMEMBERED` and `REMEMBERED + 1`. `second` selects what the promises
+/// report in the second attempt.
 fn third_attempt(second: Shown) -> Sent<Actor> {
     let mut gateway = doing(put());
     proposed(promise(&mut gateway, Shown::Missing, Content::default()));
@@ -443,7 +446,8 @@ fn a_gateway_keeps_its_view_across_a_crash_and_tells_it_to_nodes_that_lag() {
     assert!(gateway.ignores(1, ask(2)) && gateway.ignores(1, ask(3)));
 }
 
-/// Otherwise the tombstone would stay below this promise, where it cannot be purged.
+/// Unless it is accepted again, the tombstone has a lower ballot than the refused write's promise,
+/// and cannot be purged.
 #[test]
 fn a_refused_write_has_a_chosen_tombstone_accepted_again_where_tombstones_are_purged() {
     let tombstone = Content { value: None, ..old(1) };

@@ -1,10 +1,10 @@
-//! The wrong code that [mutants](crate::mechanism) of a listing run.
-//! The intact protocol runs none of it.
+//! Deliberately faulty code for [mutants](crate::mechanism) of key listings. The real protocol
+//! never runs it.
 
 use crate::ring::View;
 use stateright::actor::Id;
 
-/// Takes the answer of one replica for that of a quorum.
+/// Treats a single replica's answer as a quorum.
 pub(super) fn has_any_replica(view: &View, at: u64, has: impl Fn(Id) -> bool) -> bool {
     view.old_replicas(at).into_iter().any(has)
 }

@@ -1,35 +1,36 @@
-//! How a newcomer gets what it lacks: fetch, then vote.
+//! State transfer to a new replica (a *newcomer*), which fetches its data before it votes.
 //!
-//! 1. A joint view gives a node spans of the ring. It takes some at a time. It begins each by
-//!    forgetting what it held there, durably, unless it is one of the span's old replicas or has
-//!    fetched those rows in the same move (`fetch/plan.rs`). All spans at once would be slow.
-//! 2. It asks the old replicas, part after part. A replica that answers has installed the joint
-//!    view, and takes part in nothing of an older epoch any more.
-//! 3. Of each key it keeps the content with the highest accepted ballot, and of the floors the
-//!    highest. *A copy is not a vote*, unless every answer shows the same ballot, voted.
-//! 4. A majority of the old replicas has given all of a span: the node votes there. When no span is
-//!    left it reports, again and again until a view answers.
+//! 1. A joint view assigns *spans* (token ranges) to a node. The node fetches a few at a time,
+//!    since fetching all at once would be slow. It first deletes its old rows in a span, durably,
+//!    unless it is one of the span's old replicas or fetched those rows in the same rebalancing
+//!    (`fetch/plan.rs`).
+//! 2. It requests the registers from the old replicas, page by page. A replica that answers has
+//!    installed the joint view, and no longer serves older epochs.
+//! 3. It keeps each key's content with the highest accepted ballot, and the highest ballot and
+//!    version floors. *A copy is not a vote*, unless every source has voted for the same ballot.
+//! 4. Once a majority of the old replicas has sent a whole span, the node votes on the span's keys.
+//!    When no span is left, it reports that to the coordinators until a new view arrives.
 //!
-//! **If we crash here.** What a newcomer has of a span is durable, and never ahead of its rows: a
-//! part's registers, the floors, and how far the span is
-//! ([`Key::Transfer`](crate::ring::Key::Transfer): which old replicas have given everything, and up
-//! to which key the others have) are saved in one step, before the next part is asked for.
-//! - *Between the view and the first part*: the row of each span says whether what was there before
-//!   is forgotten (`begun`); that and the forgetting are one step, too. The node asks again for the
-//!   spans that it had begun, from their beginning.
-//! - *Between two parts*: at its start the node asks each old replica for what comes after the last
-//!   key that it has of it. A part that was on its way is of an earlier place, and not taken twice.
-//! - *After the last part*: the span's row is gone and the node votes there. With no row left it
-//!   reports at its start, and again until a view answers.
-//! - *An old replica* remembers nothing of a fetch. When it is back in the same view it answers the
-//!   next question. Meanwhile the others suffice if they are a majority.
+//! **Crash recovery.** A newcomer's saved progress is never ahead of its rows. Before it requests
+//! the next page, it atomically saves the page's registers, the floors, and its progress with each
+//! old replica ([`Key::Transfer`](crate::ring::Key::Transfer)).
+//! - *Before the first page*: each span's progress row records whether the old data has been
+//!   deleted (`begun`), and is saved atomically with that deletion. The node refetches the spans
+//!   that it had begun from their beginning.
+//! - *Between two pages*: after the restart, the node asks each old replica to continue after the
+//!   last key received from it. A duplicate page has an older cursor, and is ignored.
+//! - *After the last page*: the span's progress row is deleted, and the node votes on the span. If
+//!   no such row is left, it reports completion at startup, and repeats that until a new view
+//!   arrives.
+//! - *An old replica* keeps no state for a fetch. When it is back in the same view it answers the
+//!   next request. Meanwhile the others suffice if they are a majority.
 //!
-//! (The model `ring-pair-crash` crashes newcomer and old replicas at these places; in
-//! `ring-parts-crash` a part is one register of two.)
+//! (The model `ring-pair-crash` crashes newcomer and old replicas at these points; in
+//! `ring-parts-crash` each page holds one of two registers.)
 //!
-//! In a joint view itself nothing hangs on the newcomers, since every quorum has a majority of old
-//! replicas, too. It is the view after it that does: there newcomers vote among themselves, and
-//! what they have not fetched is gone.
+//! The joint view's safety does not depend on the newcomers, since every quorum also includes a
+//! majority of the old replicas. The next view's safety does: newcomers may then form a quorum by
+//! themselves, so any data that they have not fetched is lost.
 
 mod plan;
 
@@ -51,20 +52,20 @@ use std::ops::Bound;
 /// The maximum number of registers in one message.
 pub(super) const PART_ROWS: usize = 1024;
 
-/// A message takes no further register once its keys and values exceed this many bytes.
+/// No more registers are added to a message once its keys and values exceed this many bytes.
 pub(super) const PART_BYTES: usize = 256 << 10;
 
 /// How many registers are read at a time, so that large values do not fill the memory.
 pub(super) const READ: usize = 32;
 
-/// How many spans are fetched at a time, unless told otherwise. After a restart, the first `SPANS`
-/// transfers of an old store count as begun. So to raise `SPANS`, raise `FORMAT` in
-/// `src/node/stores.rs`, too; it does not compile otherwise.
+/// The default maximum number of token ranges that are fetched in parallel. After a restart, the
+/// first `SPANS` transfers in the store are assumed to have begun. So raising `SPANS` also requires
+/// raising `FORMAT` in `src/node/stores.rs`, which a compile-time check enforces.
 pub const SPANS: usize = 4;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
-    /// Replaces the transfers of the view `last` by those of the installed view. Returns whether
-    /// this node is a newcomer.
+    /// Replaces the state transfers of the previous view, `last`, with those of the installed view.
+    /// Returns whether this node has any range to fetch.
     pub(super) fn plan_transfers(&self, id: Id, state: &mut NodeState<S>, last: &View) -> bool {
         let mut fetched = last.fetches(id);
         fetched.retain(|span| state.has_begun(*span) && self.keeps(Rule::FetchedKept));
@@ -79,7 +80,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             let begun = Transfer { from: span.from, begun: true, ..Transfer::default() };
             let stale = plan::subtract(span, &fetched);
             if state.view.old_replicas(span.upto).contains(&id) {
-                // Where sets of unequal size meet, an old replica is one of its own sources.
+                // If the replica set changes size, an old replica fetches too, and counts as one of
+                // its own sources.
                 let transfer = Transfer { done: BTreeSet::from([id]), ..begun };
                 self.save_progress(id, state, span.upto, transfer);
             } else if stale != [span] && plan::continues_move(last, &state.view, span.upto) {
@@ -93,7 +95,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         !spans.is_empty()
     }
 
-    /// Requests the next rows of the active transfers, or reports that none is left.
+    /// Requests the next rows of the active transfers. If all transfers are complete, reports that
+    /// to the coordinators.
     pub(super) fn fetch_on(&self, id: Id, state: &NodeState<S>, out: &mut Out<RingActor<S, M>>) {
         if state.transfers.is_empty() {
             return self.report(state, out);
@@ -104,8 +107,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// Starts the next transfers, and deletes the stale rows in their spans. A transfer without
-    /// sources ends at once.
+    /// Starts the next transfers, and deletes the stale rows in their token ranges. A transfer with
+    /// no replica to fetch from completes immediately.
     fn begin(&self, id: Id, state: &mut NodeState<S>) {
         loop {
             let mut first = state.transfers.iter().take(self.spans);
@@ -121,7 +124,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// Requests more rows of a span from each source that has not sent all.
+    /// Requests the next page of a token range from each source replica that has more to send.
     fn fetch_span(
         &self,
         id: Id,
@@ -140,8 +143,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// Sends a newcomer the next rows of a span. The answer also shows that this node has left the
-    /// previous epoch.
+    /// Sends a new replica the next rows of a token range. The answer also shows that this node has
+    /// left the previous epoch.
     pub(super) fn on_fetch(
         &self,
         id: Id,
@@ -162,7 +165,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         out.send(src, Msg::Rows(Rows { epoch, span, after, rows, more, floors }));
     }
 
-    /// Merges a source's rows, saves the progress, and requests more.
+    /// Merges a page of rows from a source replica, saves the progress, and requests more.
     pub(super) fn on_rows(
         &self,
         id: Id,
@@ -220,7 +223,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         out.broadcast(&state.view.coordinators, &Msg::Views(report));
     }
 
-    /// Stores a span's progress, or removes the transfer once it is complete.
+    /// Stores the progress of a token range's transfer, or removes the transfer if it is complete.
     fn save_progress(&self, id: Id, state: &mut NodeState<S>, upto: u64, transfer: Transfer) {
         debug_assert!(state.view.new.replicas(upto).contains(&id), "only new replicas fetch");
         let is_complete = if self.keeps(Mechanism::FetchMajority) {
@@ -265,7 +268,7 @@ impl<S: Store<Key, Row>> NodeState<S> {
         }
     }
 
-    /// Forgets all registers of a span.
+    /// Deletes all registers in a token range.
     fn forget(&mut self, span: Span) {
         let longest = kv::Key::from(vec![0xff; MAX_KEY_BYTES]);
         let first = Key::Register(span.from, "".into());
@@ -293,7 +296,8 @@ impl<S: Store<Key, Row>> NodeState<S> {
         self.transfers.insert(upto, transfer);
     }
 
-    /// Returns `false` while a span waits for its turn, and so may still hold stale rows.
+    /// Returns `false` while the transfer of `span` is still queued, so the range may hold stale
+    /// rows.
     fn has_begun(&self, span: Span) -> bool {
         self.transfers.get(&span.upto).is_none_or(|transfer| transfer.begun)
     }
@@ -315,7 +319,8 @@ impl<S: Store<Key, Row>> NodeState<S> {
         let from = after.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
         let last =
             last.map_or(Key::Register(span.upto, longest), |(at, key)| Key::Register(at, key));
-        // A row that a new replica lacks says nothing about votes, and it may lack the whole span.
+        // Only a row missing at an old replica invalidates a local vote. A new replica may simply
+        // not have fetched the range yet.
         let held = if self.view.old_replicas(span.upto).contains(&src) {
             self.store.scan(from, Bound::Included(&last), usize::MAX)
         } else {

@@ -1,24 +1,25 @@
 //! Key listings: one page of a node's registers, in ring order.
 //!
-//! A listing is not linearizable, and costs no ballots: a node tells what it has accepted, and the
-//! client that asks [merges](crate::ring::listing) the answers. It walks the circle, so a change of
-//! the ring moves nothing in its order.
+//! A listing is not linearizable, and needs no Paxos round: a node reports what it has accepted,
+//! and the client that asks [merges](crate::ring::listing) the answers. Keys are listed in hash
+//! order, which membership changes do not affect.
 //!
 //! A listing's guarantees follow from quorums. A majority of a key's old replicas answers, and the
 //! highest ballot among the answers counts. So the answer is at least as new as what was chosen
 //! before the first of these replicas answered. If every span of a page has a quorum of answers, a
-//! key that is there throughout is listed once, and a key that was deleted before is not listed.
+//! key that exists throughout is listed once, and a key that was deleted before is not listed.
 //!
-//! As everywhere, *a copy is no vote*. If a replica has copied a content below its promise, a rival
-//! may still succeed without that content. A copy from an earlier epoch may be outranked by a
-//! ballot of that epoch which its sources never saw. So such a row agrees with no other, and the
-//! key is read. Any other copy equals what an `Accept` would have left.
+//! As elsewhere, *a copied register does not count as a vote*. If a replica has copied a content
+//! after promising a higher ballot, that ballot's proposer may still succeed without the content. A
+//! copy from an earlier epoch may be outranked by a ballot of that epoch which its sources never
+//! saw. So such a row never counts towards agreement, and the client reads the key. Any other copy
+//! is equivalent to the result of an `Accept`.
 //!
-//! Question and answer carry the epoch, and a node answers in its own epoch only. In a joint view
+//! Requests and answers carry the epoch, and a node answers in its own epoch only. In a joint view
 //! only the *old* replicas have everything, so only their answers are merged. But a majority of the
-//! new replicas has to answer, too. For the ring may have gone on to the new replicas alone, and
-//! taken writes that no old replica has. The client and a majority of the old replicas may not have
-//! heard of that view; a majority of the new ones has.
+//! new replicas has to answer, too, because the ring may have moved on to the new replicas alone,
+//! and accepted writes that no old replica has. The client and a majority of the old replicas may
+//! not have heard of that view; a majority of the new ones has.
 //!
 //! The node limits the registers and bytes that it reads for an answer, whatever the request says.
 
@@ -35,7 +36,7 @@ use std::ops::Bound;
 /// Maximum number of registers that are read for one answer.
 const MAX_SCAN_ROWS: usize = 1024;
 
-/// An answer ends with the register that takes the bytes read past this limit.
+/// A scan stops once it has read more than this many bytes.
 const MAX_SCAN_BYTES: usize = 256 << 10;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
@@ -58,7 +59,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
 }
 
 impl<S: Store<Key, Row>> NodeState<S> {
-    /// Returns a page of registers after a cursor, and the last one scanned, or `None` at the end.
+    /// Returns a page of registers after the cursor `after`, and the cursor for the next page
+    /// (`None` at the end of the ring).
     fn list(
         &self,
         id: Id,
@@ -118,7 +120,8 @@ mod tests {
 
     type Ours = MapStore<Key, Row>;
 
-    /// Returns node 0's answer to a scan, if any. It holds `keys` keys with values of size `bytes`.
+    /// Returns node 0's answer to a scan, if any. The node holds `keys` keys with values of size
+    /// `bytes`.
     fn ask(
         members: usize,
         keys: usize,
@@ -156,7 +159,7 @@ mod tests {
         View::stable(1, Ring::of((0..3).map(Id::from)))
     }
 
-    /// Returns the page of one of three nodes that holds this register for the key `k`.
+    /// Returns the scan result of node `id` in a ring of three, if it holds `register` for key `k`.
     fn answer(id: usize, register: Register) -> (Id, Page) {
         let mut store = Ours::default();
         Node::init(&mut store, three());
@@ -222,9 +225,9 @@ mod tests {
         assert_eq!(answer(0, promise).1.rows, []);
     }
 
-    /// One of three replicas has accepted a delete, and another one has copied it from there. If
-    /// that one had promised a rival a higher ballot before, the rival may write without the
-    /// delete: the key is there all the time, and has to be read.
+    /// One of three replicas has accepted a delete, and a second has copied it. If the second had
+    /// already promised a higher ballot, that ballot's proposer may write without seeing the
+    /// delete. The key then exists throughout, so the listing has to read it.
     #[test]
     fn a_copy_below_a_promise_is_no_vote_in_a_listing() {
         let page = |id: usize, promised: Ballot, voted: bool| {
@@ -240,8 +243,8 @@ mod tests {
         assert_eq!(listed(page(1, ballot(2), false)), [], "no rival can miss it");
     }
 
-    /// A newcomer has fetched a delete that one old replica had accepted. Another old replica may
-    /// have accepted a higher ballot of that epoch.
+    /// A new replica has fetched a delete that one old replica had accepted. Another old replica
+    /// may have accepted a higher ballot in the same epoch as the delete.
     #[test]
     fn a_copy_of_an_earlier_epoch_is_no_vote_in_a_listing() {
         let page = |id: usize, voted: bool| {

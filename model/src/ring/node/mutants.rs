@@ -1,5 +1,5 @@
-//! The wrong code that [mutants](crate::mechanism) of a ring's node run.
-//! The intact protocol runs none of it.
+//! Deliberately faulty code for [mutants](crate::mechanism) of a ring's node. The real protocol
+//! never runs it.
 
 use super::{Node, NodeState, forget_promises};
 use crate::mechanism::{Keeps, Mechanism, Mechanisms, Rule};
@@ -7,7 +7,7 @@ use crate::ring::{Ballot, Key, RingActor, Row};
 use crate::store::Store;
 use stateright::actor::Out;
 
-/// Forgets its promises in a crash.
+/// Makes a mutant forget its promises when it restarts.
 pub(super) fn before_start<S: Store<Key, Row>, M: Mechanisms>(
     node: &Node<S, M>,
     store: &mut S,
@@ -19,7 +19,7 @@ pub(super) fn before_start<S: Store<Key, Row>, M: Mechanisms>(
     }
 }
 
-/// Reports that its fetch has ended while it still fetches.
+/// Makes a mutant report its fetch as complete while it is still fetching.
 pub(super) fn before_fetching<S: Store<Key, Row>, M: Mechanisms>(
     node: &Node<S, M>,
     state: &NodeState<S>,
@@ -30,7 +30,7 @@ pub(super) fn before_fetching<S: Store<Key, Row>, M: Mechanisms>(
     }
 }
 
-/// Forgets its floor of ballots, so that the purge sets the floor instead of raising it.
+/// Makes a mutant forget the highest purged ballot, so that the next purge can lower it.
 pub(super) fn before_purging<S, M: Mechanisms>(node: &Node<S, M>, state: &mut NodeState<S>) {
     if !node.keeps(Rule::FloorRaised) {
         state.floors.ballot = Ballot::default();

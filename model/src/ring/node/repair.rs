@@ -1,42 +1,44 @@
 //! Anti-entropy repair: replicas compare their registers, and copy the writes that they missed.
 //!
-//! A write ends at a quorum. The replica that was down, or whose messages were lost, lacks it;
-//! quorums do not need that replica, but a copy is missing: should the other two be lost, the write
-//! is lost with them. So every node of a stable view walks the circle, slice after slice, with a
-//! rest after each round:
+//! A write completes once a quorum has accepted it, so a replica that was down or lost messages may
+//! lack it. Quorums still work, but the write is lost if the other two replicas are lost. So in a
+//! stable view every node scans the ring, one *slice* (token range) at a time, and pauses after
+//! each round:
 //!
 //! 1. It sends every other replica of a slice a [`Digest`] of the registers that the two have in
-//!    common: how many, and a sum over keys and accepted ballots ([`Compare`](Msg::Compare)). Equal
-//!    ballots have equal contents.
-//! 2. The other one answers that its own are the same, or lists them ([`Compared`](Msg::Compared)).
-//! 3. The node asks for those of which the other one has accepted a higher ballot
+//!    common: their count, and a sum over keys and accepted ballots ([`Compare`](Msg::Compare)).
+//!    Equal ballots have equal contents.
+//! 2. The peer answers that its registers are the same, or lists them
+//!    ([`Compared`](Msg::Compared)).
+//! 3. The node asks for the registers for which the peer has accepted a higher ballot
 //!    ([`Want`](Msg::Want)).
-//! 4. It is given them ([`Copies`](Msg::Copies)), in parts of bounded bytes, one in flight with
-//!    each neighbour.
+//! 4. The peer sends them ([`Copies`](Msg::Copies)) in pages of bounded size, with one page in
+//!    flight per peer.
 //!
 //! Each node pulls only what *it* lacks. Nothing is retried: the next round makes up for a lost
 //! message. Besides, a gateway whose read shows that a replica is behind tells that replica so
-//! ([`Behind`](Msg::Behind)), and it goes on from step 3.
+//! ([`Behind`](Msg::Behind)), and the replica continues from step 3.
 //!
-//! A round reads every register three times, so its pace is most of what an idle node costs. After
-//! its first round in a view a node with many keys walks slowly, and at the usual pace again from
-//! the first copy that it gets to the end of that round.
+//! A round reads every register three times, so repair dominates the cost of an idle node. After
+//! its first round in a view, a node with many keys therefore slows down. When it receives a missed
+//! write, it returns to the normal pace for the rest of that round.
 //!
 //! **A repaired register is a copy, never a vote**, like a register that a newcomer fetches. A copy
 //! with ballot b says that another node has accepted b. That is true whatever this node has
-//! promised meanwhile, so it may take the copy below a promise. A vote below a promise could break
-//! consensus: the vote would complete a quorum for b, while a rival whose attempt rests on the
-//! promise, and has never seen b, gets a quorum for a content that is not built upon b. Every
-//! promise from then on tells of the copy, so every proposer builds upon it or upon something
-//! higher.
+//! promised meanwhile, so it may store the copy even after promising a higher ballot. A vote below
+//! a promise could break consensus: the vote would complete a quorum for b, while another proposer
+//! whose attempt rests on the promise, and has never seen b, gets a quorum for a content that is
+//! not built upon b. Every promise from then on reports the copy, so every proposer builds upon it
+//! or upon something higher.
 //!
-//! **What was purged does not come back.** Where nothing is accepted, a copy at or below the ballot
-//! floor is refused, as an accept is: it may predate a delete that all replicas have forgotten. A
-//! register of a live key that only other keys' purges have put below the floor is therefore not
-//! copied: it is written again, with a higher ballot (`node/rewrite.rs`).
+//! **Purged keys do not come back.** If a node has accepted nothing for a key, a copy at or below
+//! the ballot floor is refused, as an accept is: it may predate a delete that all replicas have
+//! forgotten. A register of a live key that only other keys' purges have put below the floor is
+//! therefore not copied: it is written again, with a higher ballot (`node/rewrite.rs`).
 //!
-//! Only a stable view repairs. In a joint view newcomers fetch, and nodes that stay have what they
-//! had. Copies of an older epoch are not taken, like all messages of one.
+//! Repair runs only in a stable view. In a joint view, new replicas fetch their data and the
+//! remaining replicas keep theirs. Copies from an older epoch are ignored, like all messages from
+//! older epochs.
 
 use super::fetch::{PART_BYTES, READ};
 use super::{Node, NodeState, RepairCursor, put};
@@ -56,20 +58,20 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};
 
-/// Maximum number of registers in a slice.
+/// Maximum number of registers in a slice, which is the range that one digest covers.
 const SLICE_ROWS: usize = 512;
 
-/// A slice ends with the register that takes it past this many bytes.
+/// A slice (the range that one digest covers) ends once its registers exceed this many bytes.
 const SLICE_BYTES: usize = 1 << 20;
 
 /// Maximum number of registers that are read for one answer.
 const MAX_SCAN_ROWS: usize = 4096;
 
-/// Maximum number of times in a row that a slice is compared again after repairs. Otherwise writes
-/// that keep missing this node could hold it at one slice.
+/// Maximum number of consecutive times that a range is compared again after repairs. Without a
+/// limit, a node that keeps missing writes would never advance to the next range.
 const MAX_REPEATS: u8 = 32;
 
-/// Maximum factor by which a slow round lengthens the pause between slices.
+/// Maximum factor by which the pause between comparisons grows when there is nothing to repair.
 const MAX_SLOWDOWN: u64 = 16;
 
 /// The limits of one scan along the ring.
@@ -85,7 +87,8 @@ struct ScanBounds<'a> {
 }
 
 impl RepairCursor {
-    /// Tells whether this is the first slice of a round, and is compared for the first time.
+    /// Returns whether a repair round has just begun: the cursor is at the first range of the ring,
+    /// and that range's comparison has not been repeated.
     pub fn begins_round(&self) -> bool {
         self.from.is_none() && matches!(self.again, 0 | SLOW_PACE)
     }
@@ -98,7 +101,7 @@ impl RepairCursor {
 }
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
-    /// Sends the digests of the next slice to its other replicas, and schedules the following one.
+    /// Sends digests of the next range of keys to its other replicas, and resets the repair timer.
     pub(super) fn on_repair_timer(
         &self,
         id: Id,
@@ -110,7 +113,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             return out.set_timer(Timer::Repair, rest.clone());
         }
         let RepairCursor { from, upto, copied, again } = state.walk.clone();
-        // A round that has only one slice never slows down.
+        // If all registers fit in one slice, repair never switches to the slow pace.
         let is_round_over = from.is_some() && upto.is_none();
         let (after, again) = match (copied, again) {
             (true, SLOW_PACE) => (from, 1),
@@ -269,7 +272,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// Asks the other replicas for a key of which a gateway's read has found a newer version.
+    /// Requests a key's register from the other replicas, after a read found this node's copy
+    /// stale.
     pub(super) fn on_behind(
         &self,
         id: Id,
@@ -309,8 +313,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         out.send(other, Msg::Compare(Compare { epoch, slice, digest }));
     }
 
-    /// Tells whether to copy another replica's register. It must be newer than the local one, or
-    /// above the ballot floor if there is none, so that a purged key cannot return.
+    /// Returns whether to copy another replica's register. Its ballot must exceed the local
+    /// register's. If the key is missing locally, it must exceed the highest purged ballot, so that
+    /// a purged key cannot return.
     fn may_copy(
         &self,
         id: Id,
@@ -348,7 +353,7 @@ impl<S: Store<Key, Row>> NodeState<S> {
         let to = last.as_ref().map_or(Bound::Unbounded, Bound::Included);
         let mut cursor = after.map(key_of);
         let (mut rows, mut bytes) = (0, 0);
-        // Registers come in the order of the circle, and those of a span have the same replicas.
+        // Registers are scanned in ring order, so the replica set is cached until the next token.
         let (mut replicas, mut span_end) = (BTreeSet::new(), None);
         loop {
             let from = cursor.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
@@ -399,8 +404,9 @@ impl<S: Store<Key, Row>> NodeState<S> {
     }
 }
 
-/// Returns the factor for the pause after a slice in a slow round: a quarter of the number of such
-/// slices in the ring. So a small store keeps the usual pace.
+/// Returns the factor by which a slow repair round lengthens the pause after `slice`. It is a
+/// quarter of the number of slices of this width in the ring, so a small store keeps the normal
+/// pace.
 fn slowdown(slice: &Slice) -> u32 {
     let from = slice.after.as_ref().map_or(0, |(at, _)| *at);
     let upto = slice.upto.as_ref().map_or(u64::MAX, |(at, _)| *at);

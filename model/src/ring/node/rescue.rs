@@ -2,7 +2,8 @@
 //!
 //! For its own ranges a node has what it last accepted or copied. The others may have acknowledged
 //! newer writes, and its own values may never have been chosen. Data left from ranges that it gave
-//! up is older still. So that is returned only by a node that has left the ring, and has no other.
+//! up is older still. So such data is returned only by a node that has left the ring, and has no
+//! ranges of its own.
 
 use super::fetch::READ;
 use super::{Node, NodeState};
@@ -14,7 +15,8 @@ use stateright::actor::{Id, Out};
 use std::ops::Bound;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
-    /// Returns the state in which a node would start from this store, or `None` if it would refuse.
+    /// Returns the state in which a node would start from this store, or `None` if it would refuse
+    /// to start.
     pub fn rescue(&self, id: Id, store: S) -> Option<NodeState<S>> {
         let RingState::Node(state) = self.on_start(id, &Some(store), &mut Out::new()) else {
             return None;
@@ -45,8 +47,8 @@ impl<S: Store<Key, Row>> NodeState<S> {
         })
     }
 
-    /// Tells whether this node replicates a position, and has begun any fetch of it. Data from
-    /// before the fetch may be of any age.
+    /// Returns whether this node replicates position `at` and is not still waiting to begin
+    /// fetching it. Data that predates a fetch may be arbitrarily stale.
     fn holds(&self, id: Id, at: u64) -> bool {
         let is_old = |(upto, transfer): (&u64, &Transfer)| {
             transfer.from <= at && at <= *upto && !transfer.begun
@@ -90,7 +92,7 @@ mod tests {
         }
     }
 
-    /// A newcomer has begun with the positions 10 to 20, and not yet with 30 to 40.
+    /// A new replica has begun to fetch positions 10 to 20, but not yet 30 to 40.
     #[test]
     fn a_newcomer_does_not_hold_a_span_before_it_has_begun_to_fetch_it() {
         let (id, ring) = (Id::from(2), |members| Ring::of((0..members).map(Id::from)));

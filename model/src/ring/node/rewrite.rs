@@ -1,17 +1,17 @@
-//! Rewrites of keys that neither a repair nor a sweep can fix.
+//! Rewrites of keys that neither anti-entropy repair nor tombstone purging can fix.
 //!
-//! A copy is no vote, and nothing is copied from below the ballot floor. So a node may be left with
-//! a register that it cannot put right:
+//! A copied register does not count as a vote, and repair copies nothing below the ballot floor
+//! (the highest purged ballot). So there are two cases that a node cannot fix by itself:
 //!
-//! - A tombstone below a promise, where the attempt that asked for the promise was abandoned. The
-//!   node may not purge it, and a copy of it there does not count as held.
-//! - No register of a live key, where purges of other keys have raised the floor above its ballot.
+//! - A tombstone has a lower ballot than the promise given to an abandoned attempt. The node may
+//!   not purge the tombstone, nor confirm it to other replicas if it is only a copy.
+//! - A live key is missing, and purges of other keys have raised the floor above its ballot.
 //!
-//! A new ballot ends both. The node proposes nothing itself: it names the key to a client in its
-//! own process, with [`Message::Rewrite`]. That client swaps the key's value for the same value.
-//! This is an ordinary operation which changes no value, so safety does not depend on when or how
-//! often it comes. Where the key is absent the swap is refused, and its gateway has the tombstone
-//! accepted with its own ballot.
+//! A write with a new ballot fixes both. The node proposes nothing itself: it sends the key to a
+//! client in its own process, with [`Message::Rewrite`]. That client swaps the key's value for the
+//! same value. This is an ordinary operation which changes no value, so safety does not depend on
+//! when or how often it runs. If the key is absent the swap is refused, and its gateway has the
+//! tombstone accepted with its own ballot.
 
 use super::{Node, NodeState};
 use crate::kv;
@@ -29,7 +29,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         Node { rewriter: Some(client), ..self }
     }
 
-    /// Asks for a key to be written again.
+    /// Asks the in-process client to rewrite a key's current value under a new ballot.
     pub(super) fn ask_for_rewrite(
         &self,
         state: &NodeState<S>,
@@ -41,7 +41,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// Requests a rewrite of each listed live key that the ballot floor keeps from being copied.
+    /// Requests a rewrite of each live key in `compared` that this node lacks but cannot copy,
+    /// because the key's ballot does not exceed the highest purged ballot.
     pub(super) fn rewrite_below_floor(
         &self,
         state: &NodeState<S>,

@@ -1,18 +1,20 @@
 //! Purging of tombstones: each is sent to all replicas, and is deleted when all hold it.
 //!
-//! A tombstone is needed as long as an actor may hold what it outranks. When all replicas of a
-//! stable view hold it, only late messages do; and those the *floors* refuse,
-//! which a purge raises. See the section "Deletes" of the [module of the ring](crate::ring).
+//! A tombstone is needed as long as an actor may hold an older value of its key. When all replicas
+//! of a stable view hold it, older values survive only in delayed messages. A purge raises the
+//! node's *floors* (the ballot and version assumed for missing keys), so those messages are
+//! refused. See the section "Deletes" of the [module of the ring](crate::ring).
 //!
 //! A purge turns a tombstone into a vote that the key is absent, so the delete has to be *chosen*
-//! by then. A copy below a promise does not show that: the promise has told a rival of the value
-//! before the delete, and the rival may still build on it. So such a copy does not count as held.
+//! by then. A tombstone that a replica copied after promising a higher ballot does not prove that:
+//! the promise reported the old value to another proposer, which may still build on it. So such a
+//! copy does not count as held.
 //!
-//! Some tombstones have to wait: those with a replica that is down, and those below a promise,
-//! until their keys are rewritten (`node/rewrite.rs`). So a node sends its tombstones page by page,
-//! and none blocks the others. All replicas have to answer before the next page is sent. That
-//! happens as soon as most of the current page is purged, so the answers set the pace. After its
-//! last tombstone the node pauses.
+//! Some tombstones have to wait: those with a replica that is down, and those with a higher
+//! promised ballot, until their keys are rewritten (`node/rewrite.rs`). So a node sends its
+//! tombstones page by page, and none blocks the others. All replicas have to answer before the next
+//! page is sent. That happens as soon as most of the current page is purged, so the answers set the
+//! pace. After its last tombstone the node pauses.
 
 use super::{Node, NodeState, mutants, put};
 use crate::kv;
@@ -29,10 +31,12 @@ use std::ops::{Bound, Range};
 /// Maximum number of tombstones in one page of a sweep.
 const SWEEP_ROWS: usize = 512;
 
-/// The next page is sent early once at most this many tombstones of the current one are left.
+/// The next page of tombstones is sent early once at most this many of the current page remain
+/// unpurged.
 const FAST_SWEEP_BACKLOG: usize = 128;
 
-/// Factor by which the pause before the next page shrinks when few tombstones are left.
+/// Divisor for the delay before the next page of tombstones, once most of the current page is
+/// purged.
 const FAST_SWEEP_FACTOR: u32 = 10;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
@@ -56,8 +60,8 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             let ballot = register.accepted;
             let replicas = state.view.replicas(at);
             if !replicas.contains(&id) {
-                // The key has moved to other nodes. If it returns, the fetch deletes the old
-                // register.
+                // The key has moved to other nodes. If it moves back, the state transfer deletes
+                // the stale register.
                 let state = state.to_mut();
                 state.store.delete(&Key::Tombstone(at, key));
                 out.save(state.store.clone());
@@ -110,9 +114,9 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         shown
     }
 
-    /// Stores another replica's tombstone as a copy, unless a higher ballot was promised here, and
-    /// confirms it. Also confirms one that was already purged: a missing register with a floor this
-    /// high is as good as the tombstone, because nothing older can be accepted.
+    /// Stores a copy of another replica's tombstone and confirms it, unless this node has promised
+    /// a higher ballot. Also confirms a tombstone that is already purged here, because the node
+    /// then refuses all older ballots, just as if it still held the tombstone.
     pub(super) fn on_sweep(
         &self,
         id: Id,
@@ -171,7 +175,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             || replicas.iter().all(|replica| *replica == id || held.contains(replica));
         let register = state.register(at, &key);
         if register.accepted != ballot {
-            state.sweeping.remove(&key); // written again since
+            state.sweeping.remove(&key); // the key has since been overwritten
         } else if all && self.is_settled(&register) {
             state.sweeping.remove(&key);
             self.purge(state, at, &key, &register, out);
@@ -183,12 +187,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         }
     }
 
-    /// Tells whether this node has promised no ballot above a tombstone: a purge would forget that.
+    /// Returns whether this node has promised no ballot higher than the tombstone's. A purge would
+    /// lose such a promise.
     fn is_settled(&self, register: &Register) -> bool {
         register.promised == register.accepted || !self.keeps(Mechanism::PurgePromise)
     }
 
-    /// Deletes a tombstone, and raises the floors so that late messages cannot revive its key.
+    /// Deletes a tombstone, and raises the ballot and the version assumed for missing keys, so that
+    /// late messages cannot revive its key.
     fn purge(
         &self,
         state: &mut NodeState<S>,
@@ -268,7 +274,8 @@ mod tests {
         assert_eq!(stored(&node, "x"), Some(Register { promised: ballot(6), ..tombstone(5) }));
     }
 
-    /// The promise has told a rival of the value before the delete.
+    /// The node's higher promise reported the old value to another proposer, which may still build
+    /// on it.
     #[test]
     fn a_copy_below_a_promise_is_not_held() {
         let copy = Register { voted: false, ..tombstone(5) };
@@ -377,7 +384,8 @@ mod tests {
         assert!(node.ignores(1, sweep("higher", 2)));
     }
 
-    /// The purge of `x` raises the floor above the delete of `y`, which this node has missed.
+    /// Purging `x` raises the highest purged ballot above the ballot of a delete of `y` that this
+    /// node has missed.
     #[test]
     fn a_tombstone_below_the_floor_replaces_an_older_value() {
         let mut node = sweeper();

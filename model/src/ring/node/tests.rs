@@ -115,7 +115,7 @@ pub(super) fn prepare(key: &str, n: u64) -> Msg {
     Msg::Prepare(Prepare { id: op(), key: key.into(), ballot: ballot(n) })
 }
 
-/// Returns the proposal that leads to this register.
+/// Returns the `Accept` message that makes a node store the given register.
 pub(super) fn accept(key: &str, Register { accepted, content, .. }: Register) -> Msg {
     Msg::Accept(Accept { id: op(), key: key.into(), ballot: accepted, content, rider: None })
 }
@@ -304,7 +304,7 @@ impl Pair {
         self.node = next.into_owned();
     }
 
-    /// Fires the timer at which the node repeats its report.
+    /// Fires the timer that makes the node resend its report to the coordinator.
     fn repeat(&mut self) {
         let (mut next, mut out) = (Cow::Borrowed(&self.node), Out::new());
         node().on_timeout(self.id, &mut next, &Timer::Follow, &mut out);
@@ -352,7 +352,7 @@ fn a_member_that_is_to_join_again_does_not_leave() {
     }
 }
 
-/// While one node joins, another one waits.
+/// Node 4 is waiting for node 3 to finish joining when it gets the operator's orders.
 #[test]
 fn a_node_that_is_to_leave_before_it_has_joined_does_not_join() {
     for (orders, members) in [(&[false][..], 4), (&[false, true], 5), (&[], 5)] {
@@ -392,8 +392,8 @@ fn a_member_on_its_way_out_does_not_come_back_for_another_one_that_leaves() {
     }
 }
 
-/// A coordinator keeps one report of each node. Two nodes fetch, and the ring moves when it has
-/// both reports.
+/// A coordinator keeps only the latest report from each node. Two new replicas fetch data, and the
+/// view becomes stable once both have reported completion.
 #[test]
 fn a_newcomer_that_is_to_stay_does_not_take_back_that_it_has_fetched() {
     let mut pair = Pair::of(3, View::joint(1, ring(3), ring(5)));

@@ -1,4 +1,4 @@
-//! The rules for which view may follow another, and the coordinators' choice among those.
+//! The allowed view transitions, and how the coordinators choose the next view.
 
 use super::{Report, View};
 use crate::coordinator;
@@ -49,7 +49,7 @@ impl View {
     ) -> Option<Ring> {
         let old = self.old.members();
         let any_gone = old.iter().any(|id| gone.contains(id));
-        // Nodes leave one at a time, and only while none has failed. One whose removal has begun
+        // Nodes leave one at a time, and only while none has failed. A node whose removal has begun
         // goes first.
         let leaves = leaving.iter().filter(|id| old.contains(id));
         let leaves = leaves.min_by_key(|id| self.new.has(**id)).filter(|_| !any_gone);
@@ -87,7 +87,8 @@ impl coordinator::View for View {
         Some(View { epoch, coordinators, ..self.clone() })
     }
 
-    /// Requires a stable view: in a joint one, a new epoch would restart all fetches.
+    /// Allows the coordinators to change only in a stable view. In a joint view, the new epoch
+    /// would restart all fetches.
     fn is_settled(&self) -> bool {
         self.is_stable()
     }
@@ -189,7 +190,7 @@ impl coordinator::View for View {
             }
             Reported::Join => !self.new.has(src),
             Reported::Leave => self.old.has(src) || self.new.has(src),
-            // These always count, because they may withdraw an earlier report.
+            // These reports are always accepted, because they may withdraw an earlier report.
             Reported::Members { .. } | Reported::Stay => true,
             Reported::ChangeCoordinators { .. } => false,
             Reported::ForceRemove { epoch, .. } => epoch == self.epoch,

@@ -62,7 +62,7 @@ fn can_spare_one_agrees_with_the_coordinators() {
         assert_eq!(decided.is_some(), spares, "of {members}");
         assert!(decided.is_none_or(|next| !next.new.has(Id::from(0))));
     }
-    // The newcomer takes the leaver's place.
+    // The joining node replaces the leaving node.
     let decided = next(&View::stable(1, ring(0..3)), [(0, Report::Leave), (3, Report::Join)]);
     assert_eq!(members(decided).map(|(_, new)| new), Some(ids([1, 2, 3])));
 }
@@ -164,8 +164,8 @@ fn a_ring_is_not_made_smaller_than_its_replica_sets() {
     assert_eq!(next(&View::stable(1, ring([0])), [(0, Report::Leave)]), None);
 }
 
-/// Six nodes keep five copies, and two are gone for good. One of them has to stay, and to fetch
-/// what only the other had.
+/// In a ring of six with five replicas per key, two nodes fail permanently. One failed node must
+/// stay in the ring to keep five members, and is assigned ranges that it will never fetch.
 #[test]
 fn a_newcomer_takes_the_place_of_one_that_will_never_fetch() {
     let view = View::stable(1, Ring { replicas: 5, ..ring(0..6) });
@@ -223,7 +223,8 @@ fn an_operator_gives_up_who_is_gone() {
     assert!(!view.heeds(Id::from(operator), &stale));
 }
 
-/// A node that is gone and not named is waited for: what only it has is not lost.
+/// The ring still waits for a failed node that the operator did not name, so data that only this
+/// node holds is not lost.
 #[test]
 fn an_operator_gives_up_some_of_those_who_are_gone() {
     let view = View::stable(1, ring(0..6));

@@ -7,7 +7,8 @@ use crate::ring::{Ballot, Msg, RingActor, Timeouts, Timer};
 use crate::store::MapStore;
 use crate::tests::{Sent, Solo};
 
-/// The run `write` stores `new`. Each run is answered with the key, the version and the value.
+/// A state machine that replies with the key, version and value that it saw. The command `write`
+/// also stores the value `new`.
 #[derive(Debug)]
 struct Echo;
 
@@ -51,7 +52,7 @@ fn replies(reply: &str) -> Sent<Actor> {
     returns(outcome(vec![reply.into()]))
 }
 
-/// Nodes 0 and 1 promise. Both have voted for the content if it is chosen.
+/// Delivers promises from nodes 0 and 1. Node 0 reports `held`, and so does node 1 if `chosen`.
 fn promise(gateway: &mut Solo<Actor>, ballot: Ballot, held: Content, chosen: bool) -> Sent<Actor> {
     let promise = |accepted, content| Promise { id: id(), ballot, accepted, voted: true, content };
     gateway.hears(0, Msg::Promise(promise(rival(2), held.clone())));
@@ -69,7 +70,7 @@ fn proposed(sent: &Sent<Actor>) -> Content {
     accept.content.clone()
 }
 
-/// A node refuses the attempt of this ballot. Returns the ballot of the next one.
+/// Makes a node refuse `ballot`, and returns the ballot of the gateway's next attempt.
 fn refuse(gateway: &mut Solo<Actor>, ballot: Ballot) -> Ballot {
     gateway.hears(2, Msg::Refuse(Refuse { id: id(), ballot, promised: rival(ballot.n + 9) }));
     let sent = gateway.fires(Timer::Backoff(0));

@@ -30,7 +30,8 @@ fn is_prepare(sent: &Sent<Actor>) -> bool {
     matches!(sent[..], [(0, Msg::Prepare(_)), _, _])
 }
 
-/// Answers a `Prepare` from the nodes 0 and 1 with a chosen content, and returns the proposal.
+/// Makes nodes 0 and 1 answer a `Prepare` with the same content, and returns the gateway's
+/// proposal.
 #[track_caller]
 fn promised(gateway: &mut Solo<Actor>, sent: Sent<Actor>, content: Content) -> Accept {
     let (0, Msg::Prepare(Prepare { id, ballot, .. })) = sent[0] else { panic!("{sent:?}") };
@@ -53,7 +54,8 @@ fn written(gateway: &mut Solo<Actor>, id: OpId, key: &str, op: Op, content: Cont
     accept
 }
 
-/// Returns a gateway that has written version 8 of `k` in ballot 1, and keeps ballot 2.
+/// Returns a gateway that has written version 8 of `k` in ballot 1, and has prepared ballot 2 for
+/// its next write.
 fn keeping() -> Solo<Actor> {
     let mut gateway = started();
     assert_eq!(written(&mut gateway, nth(1), "k", put(), old(7)).rider, Some(own(2)));
@@ -128,7 +130,7 @@ fn no_rider_goes_with_a_tombstone_a_shared_key_or_a_large_value() {
         Content { recent: vec![(id, Outcome::Done)], ..old(1) }
     };
     assert_eq!((rider(put(), by(RIVAL)), rider(put(), by(OWN))), (None, Some(own(2))));
-    let of = |bytes: usize| Op::Put(vec![0; bytes - 32].into()); // an outcome counts as 32
+    let of = |bytes: usize| Op::Put(vec![0; bytes - 32].into()); // an outcome adds 32 bytes
     assert_eq!(
         (rider(of(RIDER_BYTES + 1), old(1)), rider(of(RIDER_BYTES), old(1))),
         (None, Some(own(2)))
@@ -234,7 +236,7 @@ fn prepare(ballot: Ballot) -> Msg {
 
 #[test]
 fn a_node_that_says_accepted_has_promised_the_rider() {
-    // A newcomer can have a vote from its fetch, before the `Accept` arrives.
+    // A new replica may have fetched the proposed value before the `Accept` arrives.
     let fetched = Register { promised: own(1), accepted: own(1), voted: true, content: old(1) };
     for held in [None, Some(fetched)] {
         let mut node = node(Timeouts::default(), held);

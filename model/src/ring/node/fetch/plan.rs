@@ -1,9 +1,9 @@
-//! Decides which rows a newcomer keeps in a new view, and which nodes it fetches from.
+//! Decides which rows a new replica keeps in a new view, and which nodes it fetches from.
 //!
 //! Rows from before a stable view are dropped, since their tombstones may have been purged. Rows
-//! from the current move are kept. If an operator then force-removes most old replicas, they may be
-//! the last copies of acknowledged writes. So the new replicas of such a span also fetch from each
-//! other, and wait for every source.
+//! from the current rebalancing are kept. If an operator then force-removes most old replicas,
+//! those rows may be the last copies of acknowledged writes. So the new replicas of such a span
+//! also fetch from each other, and wait for every source.
 
 use crate::coordinator::RECOVERY_GAP;
 use crate::ring::place::is_majority;
@@ -11,7 +11,7 @@ use crate::ring::{Span, View};
 use stateright::actor::Id;
 use std::collections::BTreeSet;
 
-/// Returns the nodes from which the span at this position is fetched.
+/// Returns the nodes from which the token range at position `at` is fetched.
 pub(super) fn sources(view: &View, at: u64) -> Vec<Id> {
     if has_lost_majority(view, at) {
         view.replicas(at).into_iter().collect()
@@ -32,8 +32,9 @@ pub(super) fn is_complete(view: &View, at: u64, id: Id, done: &BTreeSet<Id>) -> 
 
 /// Returns whether rows that were fetched in `last` are kept in `view`.
 ///
-/// A skipped view may have been stable. That risk is taken only where an operator has given up
-/// linearizability, by `recover` or by removing most replicas.
+/// If this node skipped a view, that view may have been stable and purged tombstones. The rows are
+/// then kept only if an operator has already given up linearizability, by running `recover` or by
+/// force-removing most replicas.
 pub(super) fn continues_move(last: &View, view: &View, at: u64) -> bool {
     let epochs = view.epoch - last.epoch;
     let is_recovered = epochs >= RECOVERY_GAP && view.coordinators != last.coordinators;

@@ -4,7 +4,7 @@ use crate::ring::node::tests::*;
 use crate::ring::{Floors, Ring, Timeouts, Timer, View};
 use std::sync::Arc;
 
-/// Node 3, which has begun to fetch the circle from nodes 0, 1 and 2.
+/// Returns node 3 after it has begun to fetch the whole ring from nodes 0, 1 and 2.
 fn newcomer() -> Lone {
     let mut node = start(usual(), 3, stable(1), &[]);
     let sent = sorted(node.hears(COUNCIL, install(&joint(2))));
@@ -12,8 +12,8 @@ fn newcomer() -> Lone {
     node
 }
 
-/// A view in which node 3 fetches three spans, span `n` from node `n` alone. Each span has one of
-/// the three keys, and the second span is no wider than its key.
+/// Returns a view in which node 3 fetches three token ranges, range `n` from node `n` only. Each
+/// range contains one of `three_keys()`, and the second range is a single position.
 fn three_spans() -> (View, [Span; 3]) {
     let (at, _) = cursor(three_keys()[1]);
     let tokens = [at - 1, at, u64::MAX].into_iter().zip((0..3).map(Id::from));
@@ -23,14 +23,14 @@ fn three_spans() -> (View, [Span; 3]) {
     (view, spans)
 }
 
-/// More keys than are read from a store at a time, in the order of the circle.
+/// Returns more keys than one store scan reads, in ring order.
 fn many_keys() -> Vec<String> {
     let mut keys: Vec<_> = (0..=2 * READ).map(|n| n.to_string()).collect();
     keys.sort_by_key(|key| cursor(key));
     keys
 }
 
-/// The messages in the order of their receivers.
+/// Sorts messages by receiver.
 fn sorted(mut sent: Vec<(usize, Msg)>) -> Vec<(usize, Msg)> {
     sent.sort();
     sent
@@ -44,7 +44,7 @@ fn fetch_of(span: Span) -> Msg {
     Msg::Fetch(Fetch { epoch: 2, span, after: None })
 }
 
-/// A part of the circle that another part follows.
+/// Returns a non-final page of fetched rows.
 fn part(after: Option<&str>, held: &[(&str, Register)]) -> Msg {
     Msg::Rows(Rows { after: after.map(cursor), more: true, ..whole(held) })
 }
@@ -204,8 +204,8 @@ fn force_removed(epoch: u64, lost: usize) -> View {
     View { new, lost: (0..lost).map(Id::from).collect(), ..stable(epoch) }
 }
 
-/// Nodes 0 and 1 have acknowledged `x`, and node 3 has fetched it. Then they are lost, with or
-/// without node 2. Every new replica needs `x`, or a quorum could miss it.
+/// Nodes 0 and 1 have acknowledged `x`, and node 3 has fetched it. Then nodes 0 and 1 are lost, and
+/// in some cases node 2 as well. Every new replica needs `x`, or a quorum could miss it.
 #[test]
 fn a_key_that_only_a_newcomer_has_survives_a_recovery() {
     let recovered = coordinator::recovered(&joint(2), &[Id::from(98)].into()).expect("a view");

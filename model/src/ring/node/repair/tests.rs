@@ -59,7 +59,7 @@ fn start(id: usize, view: View, held: impl IntoIterator<Item = (kv::Key, Registe
     Solo::start(RingActor::Node(Node::new(16, Timeouts::default())), id, store)
 }
 
-/// Returns the registers of keys that were written once. The message fixtures use the same write.
+/// Returns a register for each key, written in ballot 1, as in this module's message helpers.
 fn written(keys: &[kv::Key]) -> impl Iterator<Item = (kv::Key, Register)> {
     keys.iter().map(|key| (key.clone(), register(1, BYTES)))
 }
@@ -112,7 +112,7 @@ fn held(node: &mut Solo<Ours>, key: &kv::Key) -> Register {
     state(node).register(position(key), key)
 }
 
-/// Fires the repair timer of one of two nodes, and returns the slice that it compares.
+/// Fires the repair timer of a node in a two-node ring, and returns the slice that it compares.
 fn next_slice(node: &mut Solo<Ours>) -> Slice {
     let sent = node.fires(Timer::Repair);
     let [(_, Msg::Compare(compare))] = &sent[..] else { panic!("{sent:?}") };
@@ -153,8 +153,8 @@ fn round(net: &mut [Solo<Ours>], id: usize) -> (usize, usize) {
     }
 }
 
-/// An answer ends early and lists nothing to copy, as with a thousand registers below the floor.
-/// The rest of the slice must still be compared.
+/// A peer's answer covers only part of the slice and has nothing to copy, for example because all
+/// its ballots are below the highest purged ballot. The rest of the slice must still be compared.
 #[test]
 fn a_part_without_anything_missed_does_not_end_the_slice() {
     let mut node = start(0, stable(2), []);
@@ -162,7 +162,7 @@ fn a_part_without_anything_missed_does_not_end_the_slice() {
     assert_eq!(sent, [(1, compare(&slice(Some(&name(1)), None), &[]))]);
 }
 
-/// In a ring of ten, one node has missed all writes, and another some of them.
+/// In a ring of ten, one node has missed all writes, and another node has missed some.
 #[test]
 fn a_round_brings_whatever_was_missed_in_bounded_parts_and_as_copies() {
     const KEYS: usize = 20_000;
@@ -366,7 +366,7 @@ fn a_node_that_has_left_rests_however_much_it_holds() {
     assert_eq!(node.timer(&Timer::Repair), Timeouts::default().repair);
 }
 
-/// Node 0 still holds a key of a range that it has lost.
+/// Node 0 still holds a key from a range that it no longer replicates.
 #[test]
 fn two_nodes_compare_and_give_only_keys_of_which_both_are_replicas() {
     let (keys, shared) = ([0, 1, 2].map(key_without), [key_without(2)]);
@@ -395,7 +395,8 @@ fn a_mere_promise_is_neither_compared_nor_given() {
     assert_eq!(node.hears(1, want(&[name(0)], None)), [(1, copies(&[], &[], None))]);
 }
 
-/// The asker holds exactly the registers that fit into one answer, and lacks the next one.
+/// The requesting node holds exactly the registers that fit into one answer, and lacks the next
+/// register.
 #[test]
 fn an_answer_that_is_full_ends_and_does_not_call_the_slice_the_same() {
     let keys = names(SHOWN + 1);
@@ -404,7 +405,7 @@ fn an_answer_that_is_full_ends_and_does_not_call_the_slice_the_same() {
     assert_eq!(sent, [(1, compared(&CIRCLE, Some(shown), shown.last()))]);
 }
 
-/// A store panics at a range that ends before it begins.
+/// The node must not scan a range whose end precedes its start, because the store would panic.
 #[test]
 fn a_node_outlives_an_answer_that_has_looked_beyond_its_slice() {
     let keys = names(2);
