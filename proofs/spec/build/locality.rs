@@ -1,7 +1,7 @@
-//! Checks that one actor can take a step on its own.
+//! Checks that each step of a specification is local, so that one actor can take it on its own.
 //!
-//! A local step touches only the `Local` fields of its first parameter, never depends on the
-//! absence of a message, and takes no message back.
+//! A local step touches only the `Local` fields of the actor given as its first parameter, never
+//! depends on the absence of a message, and never retracts a sent message.
 
 use crate::source::{Field, Function, Result, Role};
 use crate::term::Term;
@@ -19,7 +19,7 @@ impl<'a> Locality<'a> {
         Locality { fields, actor: None, exceptions: BTreeSet::new() }
     }
 
-    /// Checks a read or a write.
+    /// Records a read or write of `field` as non-local if it is a clock or another actor's state.
     pub fn access(&mut self, field: &'a Field, keys: &[Term]) {
         let is_own = self.actor.is_some() && keys.first() == self.actor.as_ref();
         if field.role == Role::Clock || field.role == Role::Local && !is_own {
@@ -37,7 +37,8 @@ impl<'a> Locality<'a> {
         self.visit(term, None);
     }
 
-    /// Checks an assignment. A message may only be set, or raised with `|=` or `max`.
+    /// Checks that an assignment is local. A `Sent` field may only be set to true, or increased
+    /// with `|=` or `max`.
     pub fn write(&mut self, field: &'a Field, old: &Term, new: &Term) {
         match (new.head(), new.args()) {
             _ if field.role != Role::Sent => self.operand(new),
@@ -54,7 +55,8 @@ impl<'a> Locality<'a> {
         }
     }
 
-    /// Compares the exceptions with those that the step's comment names after `Not local:`.
+    /// Checks that the step's doc comment lists, after `Not local:`, exactly the fields that the
+    /// step uses non-locally.
     pub fn finish(&self, step: &Function) -> Result<()> {
         let declared = step.comment.split_once("Not local:").map_or("", |(_, rest)| rest);
         let declared: BTreeSet<_> = declared.split('`').skip(1).step_by(2).collect();
@@ -67,7 +69,9 @@ impl<'a> Locality<'a> {
         ))
     }
 
-    /// `rising` says whether a greater value of `term` favours the guard, if that is known.
+    /// Records the `Sent` fields in `term` for which another message could falsify the guard.
+    /// `rising` is the polarity of `term`: `Some(true)` if the guard is monotone in it,
+    /// `Some(false)` if antitone, and `None` if unknown.
     fn visit(&mut self, term: &Term, rising: Option<bool>) {
         let falling = rising.map(|rising| !rising);
         match (term.head(), term.args()) {

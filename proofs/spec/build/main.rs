@@ -1,4 +1,5 @@
-//! Translates each specification, and writes its `Schema` and its `Machine` for the library.
+//! Translates each specification to SMT-LIB, and generates its `Schema` and its implementation of
+//! the `Machine` trait for the library.
 
 mod locality;
 mod source;

@@ -6,7 +6,7 @@ use syn::{Attribute, Expr, FnArg, GenericArgument, ImplItem, Item, Lit, Pat, Pat
 
 pub type Result<T> = std::result::Result<T, String>;
 
-/// The methods of `Logic`. A method of the state with such a name would hide one.
+/// The method names of the `Logic` trait, which a specification's `State` must not shadow.
 const RESERVED: [&str; 7] = ["all", "any", "each", "has_rule", "need", "rule", "scope"];
 
 #[derive(Default)]
@@ -24,7 +24,8 @@ pub struct Field {
     pub sort: String,
 }
 
-/// The alias around a field's type. The module `logic` explains each.
+/// The type alias that wraps a field's type, and determines who may access the field. The `logic`
+/// module explains each alias.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Role {
     Given,
@@ -47,7 +48,7 @@ pub struct Function {
     pub body: syn::Block,
 }
 
-/// The heading of a function's `impl` block.
+/// The kind of a function, as given by the doc heading of its `impl` block, such as `# Steps`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Kind {
     Claim,
@@ -152,7 +153,8 @@ impl Field {
     }
 }
 
-/// Refuses attributes such as `cfg`, with which rustc would compile other code than is translated.
+/// A visitor that rejects attributes such as `cfg`, which could make the compiled code differ from
+/// the translated code.
 struct Attributes(Result<()>);
 
 impl Visit<'_> for Attributes {

@@ -9,7 +9,8 @@ use syn::{BinOp, Expr, ExprMethodCall, Lit, Pat, Stmt, UnOp};
 
 #[derive(Default)]
 pub struct Translation<'a> {
-    /// The names of the rules. In a formula, `rule.N.Bool` says that number N is in force.
+    /// The names of the rules, the conditions that a mutant can drop. In a formula, `rule.N.Bool`
+    /// means that `rules[N]` is enabled.
     pub rules: Vec<String>,
     pub functions: Vec<Translated<'a>>,
     variables: usize,
@@ -20,7 +21,7 @@ pub struct Translated<'a> {
     pub params: Vec<Term>,
     /// The value of a predicate, or the guard of a step.
     pub formula: Term,
-    /// The number and the new definition of each field that a step writes.
+    /// The index and the new definition of each field that a step writes.
     pub updates: Vec<(usize, Term)>,
 }
 
@@ -43,7 +44,7 @@ pub fn translate(source: &Source) -> Result<Translation<'_>> {
 
 type Variables = BTreeMap<String, Term>;
 
-/// A field's number, and its keys.
+/// One location in the state: a field's index, and the map keys within that field.
 type Cell = (usize, Vec<Term>);
 
 struct Run<'a, 'b> {
@@ -71,7 +72,7 @@ impl<'a> Run<'a, '_> {
         Ok(Translated { function, params, formula, updates: updates.collect() })
     }
 
-    /// Runs a step, and returns its guard.
+    /// Executes a step symbolically, and returns its guard.
     fn step(&mut self, body: &[Stmt], mut vars: Variables) -> Result<Term> {
         let Some((_, body)) = body.split_last().filter(|(end, _)| text(end) == "Ok (())") else {
             return Err("a step must end with `Ok(())`".into());
@@ -91,7 +92,7 @@ impl<'a> Run<'a, '_> {
         Ok(guard)
     }
 
-    /// Evaluates the leading `let` statements, and returns the others.
+    /// Evaluates the leading `let` statements, and returns the remaining statements.
     fn bind<'s>(&mut self, mut body: &'s [Stmt], vars: &mut Variables) -> Result<&'s [Stmt]> {
         while let [Stmt::Local(local), rest @ ..] = body {
             let Some(init) = &local.init else { return unsupported(local) };
@@ -140,7 +141,8 @@ impl<'a> Run<'a, '_> {
         Ok(())
     }
 
-    /// Runs all iterations at once, which is right if none reads or writes the cell of another.
+    /// Executes all iterations of a loop at once. This is sound only if no iteration accesses a map
+    /// entry that another iteration writes.
     fn execute_loop(&mut self, it: &syn::ExprForLoop, vars: &Variables) -> Result<()> {
         let range = text(&it.expr).replace(' ', "");
         let sort = range.strip_prefix("self.each::<").and_then(|rest| rest.strip_suffix(">()"));
@@ -228,7 +230,7 @@ impl<'a> Run<'a, '_> {
         Ok((number, keys))
     }
 
-    /// Evaluates an expression, which cannot write.
+    /// Evaluates a side-effect-free expression to a term.
     fn value(&mut self, expr: &Expr, vars: &Variables) -> Result<Term> {
         Ok(match expr {
             Expr::Paren(it) => self.value(&it.expr, vars)?,
@@ -357,7 +359,8 @@ impl<'a> Run<'a, '_> {
         term
     }
 
-    /// Tells whether the running code is what an actor does, as opposed to a claim or a note.
+    /// Returns whether the code being translated is an actor's behaviour, as opposed to a predicate
+    /// or a `note_…` function that only records history.
     fn is_actor(&self) -> bool {
         let is_note = self.stack[1..].iter().any(|it| it.name.starts_with("note_"));
         self.stack[0].kind == Kind::Step && !is_note

@@ -1,18 +1,20 @@
 //! Chain replication with crashes, view changes, learners and reads at every member.
 //!
-//! A *view* lists the members from head to tail. The head appends an entry, and sends it on before
-//! its own disk has it. `Durable` then passes down the chain, from each replica whose disk has the
-//! entry. So when the tail commits, every disk has it, and any member can become the head.
+//! A *view* lists the members from head to tail. The head appends an entry, and forwards it before
+//! syncing it to disk. A `Durable` message then passes down the chain, from each replica whose disk
+//! has the entry. So when the tail commits, every disk has the entry, and any member can become the
+//! head.
 //!
 //! A head that crashes may forget an entry that others have, so each start of a head begins a
 //! *term*. Only a different entry of a newer term replaces an entry. A node joins as a *learner*:
-//! it copies the tail's rows, and commits in its place once the tail has *handed over*.
+//! it copies the tail's rows, and commits in the tail's place once the tail has *handed over* that
+//! role.
 //!
 //! A write is acknowledged only after some replica has applied it. Any member with a lease answers
 //! a read from its applied data, unless a pending entry writes the key: see [`State::may_read`].
 //!
-//! This assumes the claims of the [coordinators](crate::coordinators). Rows and clients are left
-//! out. [`logic`](crate::logic) explains the notation.
+//! This specification assumes the properties proved for the [coordinators](crate::coordinators).
+//! Rows and clients are left out. [`logic`](crate::logic) explains the notation.
 
 pub(crate) mod proof;
 
@@ -20,9 +22,10 @@ use crate::logic::*;
 
 /// # Claims
 ///
-/// Each is about the `watched` index of the log, which stands for every index.
+/// The safety properties. Each is stated for the arbitrary log index `watched`, and so holds for
+/// every index.
 impl State {
-    /// All replicas apply the same entry.
+    /// All replicas apply the same entry at a given log index.
     pub fn one_entry_an_index(&self, entry: Entry, other: Entry) -> bool {
         implies(self.applied[entry] && self.applied[other], entry == other)
     }
@@ -35,20 +38,22 @@ impl State {
         implies(self.applied[entry] && self.is_member(self.newest, node), is_stored)
     }
 
-    /// A node that may read a key has applied each write of it that any replica has applied.
+    /// A node that may serve a read of a key has applied every write to that key that any replica
+    /// has applied.
     pub fn reads_miss_nothing(&self, node: Node, key: Key, entry: Entry) -> bool {
         let is_written = self.applied[entry] && self.touches[(entry, key)];
         implies(is_written && self.may_read(node, key), self.watched <= self.committed[node])
     }
 
-    /// A node that may read shows nothing that is not committed.
+    /// A node that may serve reads never exposes an uncommitted write.
     pub fn reads_invent_nothing(&self, node: Node, key: Key) -> bool {
         let is_shown = self.watched <= self.committed[node] && self.may_read(node, key);
         implies(is_shown, self.any(|entry: Entry| self.applied[entry]))
     }
 
-    /// The head executes a batch on top of its uncommitted entries. If the result is applied, at
-    /// any `later` index, then so is the entry that the head had `assumed` here.
+    /// The head executes a batch on top of its uncommitted entries. If the resulting entry is
+    /// applied at index `later`, then the entry `assumed`, which the head had at index `watched`
+    /// during that execution, is applied too.
     pub fn executed_on_its_prefix(&self) -> bool {
         implies(self.applied_depends, self.applied[self.assumed])
     }
@@ -63,11 +68,11 @@ sorts! {
     Key: Eq,
     /// The number of a view.
     Epoch: Ord,
-    /// One start of one head. Zero means none.
+    /// The period in which one head orders the log without restarting. Zero means no term.
     Term: Ord,
-    /// A position in the log. Entries begin after zero.
+    /// A position in the log. The first entry has index 1.
     Index: Ord,
-    /// A position in the chain. The head has zero.
+    /// A position in the chain. The head is at position zero.
     Position: Ord,
     /// One state transfer from a tail to a learner, which may last several epochs.
     Transfer: Ord,
@@ -78,11 +83,11 @@ sorts! {
 pub struct State {
     /// The order of the nodes in each view.
     pub position: Given<Map<(Epoch, Node), Position>>,
-    /// The tail's position. Nodes beyond it are no members.
+    /// The tail's position in each view. Nodes at higher positions are not members.
     pub end: Given<Map<Epoch, Position>>,
     /// The learner of each view, if it has one.
     pub learner: Given<Map<(Epoch, Node), bool>>,
-    /// The transfer that each view belongs to.
+    /// The state transfer (from tail to learner) that each view belongs to.
     pub transfer: Given<Map<Epoch, Transfer>>,
     /// The epoch of each term.
     pub epoch_of: Given<Map<Term, Epoch>>,
@@ -91,13 +96,15 @@ pub struct State {
     /// The keys that each entry writes.
     pub touches: Given<Map<(Entry, Key), bool>>,
 
-    /// The installed view. It survives a crash.
+    /// The epoch of each node's installed view. It survives a crash.
     pub epoch: Local<Map<Node, Epoch>>,
-    /// Whether this tail has left committing to its learner. It survives a crash.
+    /// Whether the node, as tail, has handed the job of committing over to its learner. The flag
+    /// survives a crash.
     pub handed_over: Local<Map<Node, bool>>,
     /// The newest known term of the installed view.
     pub term: Local<Map<Node, Term>>,
-    /// The log. Only the entries after `committed` and up to `last` count: they are *pending*.
+    /// Each node's log. Only the *pending* entries, after `committed` and up to `last`, are
+    /// meaningful.
     pub log: Local<Map<(Node, Index), Entry>>,
     /// The end of the log.
     pub last: Local<Map<Node, Index>>,
@@ -116,41 +123,45 @@ pub struct State {
     /// `committed` at the last sync.
     pub disk_committed: Local<Map<Node, Index>>,
 
-    /// `Install`: the newest decided view.
+    /// `Install` messages: the epoch of the newest decided view.
     pub newest: Sent<Epoch>,
     /// The announced terms.
     pub begun: Sent<Map<Term, bool>>,
-    /// The end of the log with which a term began.
+    /// The last index in the log of the node that began each term, when the term began.
     pub base: Payload<Map<Term, Index>>,
-    /// `Update`.
+    /// The `Update` messages sent, each of which replicates one log entry.
     pub update: Sent<Map<(Term, Index, Entry), bool>>,
     /// The terms whose updates the tail passes on to the learner.
     pub forwarded: Sent<Map<Term, bool>>,
-    /// `Synced`, from a node to itself, which arrives after its sync.
+    /// `Synced` messages: the highest index that a node has reported to itself after a disk sync.
     pub synced: Sent<Map<(Term, Node), Index>>,
-    /// `Durable` from another node, by receiver.
+    /// `Durable` messages: for each receiver, the highest index reported to be on all its
+    /// predecessors' disks.
     pub durable: Sent<Map<(Term, Node), Index>>,
-    /// `Ack`, by receiver.
+    /// `Ack` messages: for each receiver, the highest index reported as committed.
     pub ack: Sent<Map<(Epoch, Node), Index>>,
-    /// `Rows`, `Changes` and `Resumed`: the tail's data as of an index.
+    /// `Rows`, `Changes` and `Resumed` messages: the highest log index as of which the tail has
+    /// sent its data to the learner.
     pub rows: Sent<Map<Transfer, Index>>,
-    /// Whether the learner has sent any `Caught`.
+    /// Whether the learner has sent a progress report (`Caught`).
     pub reported: Sent<Map<Transfer, bool>>,
-    /// `Caught`: how far the learner has come.
+    /// `Caught` messages: the highest log index that the learner has reported reaching.
     pub caught: Sent<Map<Transfer, Index>>,
-    /// `Ready`: the learner may become a member.
+    /// `Ready` messages: whether the tail has reported that the learner may become a member.
     pub ready: Sent<Map<Transfer, bool>>,
 
-    /// The index that the claims are about.
+    /// The arbitrary log index for which the safety properties are stated.
     pub watched: Arbitrary<Index>,
-    /// Any index.
+    /// An arbitrary second index, whose entry may have been executed on top of the entry at
+    /// `watched`.
     pub later: Arbitrary<Index>,
-    /// Any entry.
+    /// An arbitrary entry, which the head may have had at `watched` when it executed index `later`.
     pub assumed: Arbitrary<Entry>,
     /// The entries that any replica has ever applied at `watched`.
     applied: Ghost<Map<Entry, bool>>,
-    /// Marks an entry at `later` that was executed while `assumed` was pending at `watched`. The
-    /// mark travels with each copy: in a log, on a disk, in an update, and when it is applied.
+    /// Whether the node's entry at index `later` was executed while the entry `assumed` was pending
+    /// at index `watched`. The next three fields track the same flag for the entry on disk, in an
+    /// update, and once applied.
     depends: Ghost<Map<Node, bool>>,
     disk_depends: Ghost<Map<Node, bool>>,
     update_depends: Ghost<Map<Term, bool>>,
@@ -179,10 +190,10 @@ impl State {
         Ok(())
     }
 
-    /// Logs the next entry of the node's term, so `matched` covers no gap and no old entry. An
-    /// equal entry cuts nothing off, since what follows may be committed. A different one does,
-    /// since what follows was executed on the old one. A learner takes updates only through its
-    /// tail, which keeps outdated terms from it.
+    /// Logs the next update of the node's current term, so `matched` never covers a gap or a stale
+    /// entry. If the log already has the same entry, the later entries stay, since they may be
+    /// committed. If it has a different entry, they are truncated, since they were executed on top
+    /// of it. A learner receives updates only through its tail, which filters out stale terms.
     pub fn take_update(&mut self, node: Node, index: Index, entry: Entry) -> Step {
         let term = self.term[node];
         let is_member = self.is_member(self.epoch[node], node);
@@ -208,8 +219,8 @@ impl State {
         Ok(())
     }
 
-    /// Reports that all disks before the receiver have the log up to `index`. A member knows that
-    /// only for its successor, or of what is committed.
+    /// Reports that all predecessors of `to` have the log on disk up to `index`. A member knows
+    /// this only if `to` is its successor, or if `index` is committed.
     pub fn send_durable(&mut self, node: Node, to: Node, index: Index) -> Step {
         let epoch = self.epoch[node];
         let term = self.term[node];
@@ -225,8 +236,9 @@ impl State {
         Ok(())
     }
 
-    /// Commits up to `index`. Only at the last replica does "durable" cover every disk. After a
-    /// handover that is the learner, which may already be a member.
+    /// Commits up to `index`. Only the last replica commits, since only it knows that every disk
+    /// has the entries. After a handover the last replica is the learner, which may already be a
+    /// member.
     pub fn commit(&mut self, node: Node, term: Term, index: Index) -> Step {
         let epoch = self.epoch[node];
         let is_last = self.is_tail(epoch, node)
@@ -240,7 +252,8 @@ impl State {
         Ok(())
     }
 
-    /// Reports what is committed, but to no removed node, whose log may hold other entries.
+    /// Sends the node's commit index to `to`, which must not be a removed node, because such a
+    /// node's log may hold different entries.
     pub fn send_ack(&mut self, node: Node, to: Node) -> Step {
         let epoch = self.epoch[node];
         let to_view = self.is_member(epoch, to) || self.learner[(epoch, to)];
@@ -250,7 +263,8 @@ impl State {
         Ok(())
     }
 
-    /// Applies what another replica has committed. A learner's log may not reach that far.
+    /// Applies the entries up to `index`, which another replica has committed. The second guard is
+    /// for a learner, whose log may end before the acknowledged index.
     pub fn take_ack(&mut self, node: Node, index: Index) -> Step {
         self.need("acknowledged", index <= self.ack[(self.epoch[node], node)])?;
         self.need("ack within the log", index <= self.last[node])?;
@@ -262,9 +276,9 @@ impl State {
 
 /// # Steps of a failure
 impl State {
-    /// Crashes and starts from the disk. A head needs a new term, since it may have forgotten
-    /// updates that it sent. A tail may have forgotten commits, so its whole log is in doubt.
-    /// The first head also gets its term by this step.
+    /// Crashes the node and restarts it from its disk. A head needs a new term, since it may have
+    /// forgotten updates that it sent. A tail may have forgotten commits, so it must assume that
+    /// any entry in its log may be committed. The first head also gets its term by this step.
     pub fn restart(&mut self, node: Node, term: Term) -> Step {
         let is_head = self.is_head(self.epoch[node], node);
         self.need("own term", implies(is_head, self.is_head_term(self.epoch[node], term)))?;
@@ -283,9 +297,10 @@ impl State {
         Ok(())
     }
 
-    /// Follows a newer term of the node's view, and drops what that term's head lacked, which
-    /// cannot be committed. Any other term might lack a committed entry. The remaining entries may
-    /// differ from the head's, so they are matched again.
+    /// Moves to a newer term of the node's view, and drops the entries beyond the log that the term
+    /// began with, which cannot be committed. An older term, or a term of another view, might lack
+    /// a committed entry. The remaining entries may differ from the head's, so they must be matched
+    /// again.
     pub fn enter_term(&mut self, node: Node, term: Term) -> Step {
         let committed = self.committed[node];
         self.need("term of another", self.begun[term] && !self.is_head(self.epoch[node], node))?;
@@ -299,7 +314,7 @@ impl State {
     }
 
     /// Decides the next view. It may remove and reorder members, which all have every committed
-    /// entry. The only other node that has them is a ready learner.
+    /// entry. The only other node that has those entries is a ready learner.
     ///
     /// Not local: the coordinators agree on `newest` by consensus.
     pub fn decide(&mut self, epoch: Epoch) -> Step {
@@ -315,9 +330,10 @@ impl State {
         Ok(())
     }
 
-    /// Installs any later decided view, which ends the node's part in older ones. A head begins a
-    /// term. A new learner drops its log, which may be outdated. A node doubts its log unless it
-    /// was and stays the one that commits.
+    /// Installs any later decided view, which ends the node's participation in older views. A head
+    /// begins a term. A new learner drops its log, which may be outdated. Unless the node is the
+    /// committing replica in both views, it assumes that any entry in its log may already be
+    /// committed.
     pub fn install(&mut self, node: Node, epoch: Epoch, term: Term) -> Step {
         let old = self.epoch[node];
         let is_head = self.is_head(epoch, node);
@@ -344,8 +360,8 @@ impl State {
 
 /// # Steps of a join
 impl State {
-    /// Sends the tail's committed data. Updates follow only after the handover, when the tail can
-    /// no longer commit other entries in their place.
+    /// Sends the tail's committed data to the learner. Updates are forwarded only after the tail
+    /// has handed over committing, when it can no longer commit other entries in their place.
     pub fn send_rows(&mut self, node: Node) -> Step {
         let transfer = self.transfer_of(node);
         let term = self.term[node];
@@ -376,7 +392,8 @@ impl State {
         Ok(())
     }
 
-    /// Stops the tail's commits. It syncs, so that it stays stopped after a crash.
+    /// Hands committing over from the tail to its learner. The tail syncs, so that it does not
+    /// resume committing after a crash.
     pub fn hand_over(&mut self, node: Node) -> Step {
         let epoch = self.epoch[node];
         self.need("tail hands over", self.is_tail(epoch, node))?;
@@ -385,8 +402,8 @@ impl State {
         Ok(())
     }
 
-    /// Lets the tail send its own log while the head is down. No other node begins a final term,
-    /// so that term too has one entry for each index.
+    /// Begins a *final* term, in which the tail sends its own log while the head is down. Only the
+    /// tail begins such a term, so it has one entry for each index, like any other term.
     pub fn give_up_on_head(&mut self, node: Node, term: Term) -> Step {
         let epoch = self.epoch[node];
         let is_final = self.is_final[term] && self.epoch_of[term] == epoch;
@@ -397,8 +414,8 @@ impl State {
         Ok(())
     }
 
-    /// Proposes the learner as a member. It has all that is or may be committed, and after the
-    /// handover nothing more is committed without it.
+    /// Proposes the learner as a member. The learner has every entry that is or may be committed,
+    /// and since the tail has handed over, nothing more is committed without the learner.
     pub fn send_ready(&mut self, node: Node) -> Step {
         let transfer = self.transfer_of(node);
         let has_log = self.doubt[node] <= self.caught[transfer];
@@ -415,7 +432,8 @@ impl State {
 impl State {
     /// Tells whether a node may answer a read from its committed data. A lease means that no view
     /// has removed the node, so every committed write has passed through its log. If a pending
-    /// entry writes the key, only the replica that commits knows that it is not yet committed.
+    /// entry writes the key, only the replica that commits knows that the entry is not yet
+    /// committed.
     pub fn may_read(&self, node: Node, key: Key) -> bool {
         let epoch = self.epoch[node];
         let has_lease = self.all(|later: Epoch| {
@@ -430,7 +448,8 @@ impl State {
         self.is_member(epoch, node) && self.rule("lease", has_lease) && implies(is_dirty, knows)
     }
 
-    /// Tells whether the disks from the head to this node have its term's log up to `index`.
+    /// Returns whether every node from the head to `node` has the current term's log on disk up to
+    /// `index`.
     fn is_durable(&self, node: Node, index: Index) -> bool {
         let term = self.term[node];
         let before = self.is_head(self.epoch[node], node) || index <= self.durable[(term, node)];
@@ -447,7 +466,7 @@ impl State {
         self.flush(node);
     }
 
-    /// Announces a term, and sends all pending entries again in it.
+    /// Announces a term, and resends all pending entries in that term.
     fn begin_term(&mut self, node: Node, term: Term) {
         self.term[node] = term;
         self.matched[node] = self.last[node];
@@ -510,7 +529,7 @@ impl State {
 
 /// # Axioms
 impl State {
-    /// Members have different positions. A view has at most one learner, which is no member.
+    /// Members have different positions. A view has at most one learner, which is not a member.
     pub fn views(&self) -> bool {
         self.all(|epoch: Epoch, node: Node, other: Node| {
             let collide = self.position[(epoch, node)] == self.position[(epoch, other)];
@@ -521,7 +540,7 @@ impl State {
         })
     }
 
-    /// A transfer keeps its tail and its learner.
+    /// All views of one state transfer have the same tail and the same learner.
     pub fn transfers(&self) -> bool {
         self.all(|old: Epoch, new: Epoch, node: Node| {
             let same_tail = self.is_tail(old, node) == self.is_tail(new, node);
@@ -532,7 +551,8 @@ impl State {
         })
     }
 
-    /// Terms are ordered by their epochs first. Zero is neither a final term nor an entry's index.
+    /// Terms are ordered by epoch first. Term zero is not final, and the `watched` index is not
+    /// zero.
     pub fn terms(&self) -> bool {
         let are_ordered = self.all(|old: Term, new: Term| {
             implies(old <= new, self.epoch_of[old] <= self.epoch_of[new])
@@ -543,7 +563,7 @@ impl State {
 
 /// # Definitions
 ///
-/// These only record the history that the claims speak of.
+/// These functions only record the ghost state that the safety properties refer to.
 impl State {
     fn note_applied(&mut self, node: Node, index: Index) {
         let entry = self.log[(node, self.watched)];

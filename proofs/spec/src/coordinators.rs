@@ -5,8 +5,8 @@
 //! overlap.
 //!
 //! A member has a lease while a majority has granted one of its heartbeats, and its own timer for
-//! that heartbeat runs. A coordinator that grants sets a longer timer, and until then votes for no
-//! view without that member. [`logic`](crate::logic) explains the notation.
+//! that heartbeat is running. A coordinator that grants a lease sets a longer timer, and does not
+//! vote to remove the member until that timer fires. [`logic`](crate::logic) explains the notation.
 
 pub(crate) mod proof;
 
@@ -19,7 +19,7 @@ impl State {
         implies(self.decided[(epoch, view)] && self.decided[(epoch, other)], view == other)
     }
 
-    /// The holder of a lease is in every decided view from its own on.
+    /// A lease holder is a member of its installed view and of every later decided view.
     pub fn leases_end_first(&self, beat: Heartbeat, epoch: Epoch, view: View) -> bool {
         let member = self.sender[beat];
         let is_later = self.decided[(epoch, view)] && self.member_epoch[member] <= epoch;
@@ -42,7 +42,7 @@ sorts! {
     Heartbeat: Eq,
     /// The number of a view.
     Epoch: Ord,
-    /// A ballot of Paxos, together with its epoch. Zero means none.
+    /// A Paxos ballot, which belongs to one epoch. Zero means no ballot.
     Ballot: Ord,
 }
 
@@ -57,52 +57,54 @@ pub struct State {
     pub contains: Given<Map<(Set, Node), bool>>,
     /// The sets that contain a majority of a group.
     pub majority: Given<Map<(Group, Set), bool>>,
-    /// The epoch whose successor a ballot is about.
+    /// The epoch in which each ballot runs. The ballot proposes the view of the next epoch.
     pub epoch_of: Given<Map<Ballot, Epoch>>,
     /// The proposer of each ballot.
     pub owns: Given<Map<(Node, Ballot), bool>>,
-    /// The member that a heartbeat names.
+    /// The member that sends each heartbeat.
     pub sender: Given<Map<Heartbeat, Member>>,
-    /// The epoch that a heartbeat names.
+    /// The epoch in which each heartbeat is sent.
     pub sent_in: Given<Map<Heartbeat, Epoch>>,
 
     /// A coordinator's installed epoch.
     pub epoch: Local<Map<Node, Epoch>>,
-    /// The view of that epoch.
+    /// A coordinator's installed view.
     pub view: Local<Map<Node, View>>,
     /// The highest ballot promised in this epoch.
     pub promised: Local<Map<Node, Ballot>>,
     /// The highest ballot accepted in this epoch.
     pub voted: Local<Map<Node, Ballot>>,
-    /// The view of that ballot.
+    /// The view proposed in the highest ballot that the coordinator has accepted.
     pub vote: Local<Map<Node, View>>,
     /// The ballot for which a proposer collects promises. A crash loses it.
     pub leading: Local<Map<Node, Ballot>>,
-    /// Whether the timer of a grant to this member runs. A crash loses it.
+    /// Whether the coordinator's timer for a lease granted to the member is running. A crash loses
+    /// the timer.
     pub waits: Local<Map<(Node, Member), bool>>,
 
     /// A member's installed epoch.
     pub member_epoch: Local<Map<Member, Epoch>>,
-    /// The view of that epoch.
+    /// A member's installed view.
     pub member_view: Local<Map<Member, View>>,
-    /// Whether the member's timer for a heartbeat runs.
+    /// Whether the lease timer that the member started with a heartbeat is still running.
     pub live: Local<Map<(Member, Heartbeat), bool>>,
     /// Whether the member has counted a majority of grants for a heartbeat.
     pub held: Local<Map<(Member, Heartbeat), bool>>,
-    /// Whether the coordinator's timer for the sender was set after this heartbeat's timer.
+    /// Whether the coordinator set its grant timer for the heartbeat's sender after the sender set
+    /// its lease timer for that heartbeat.
     pub outlasts: Clock<Map<(Node, Heartbeat), bool>>,
 
-    /// `Promise`: the ballot, the acceptor, and the ballot of its last vote.
+    /// The `Promise` messages sent: the ballot, the acceptor, and the ballot of its last vote.
     pub promise: Sent<Map<(Ballot, Node, Ballot), bool>>,
-    /// `Accept`.
+    /// The `Accept` messages sent (Paxos phase 2a).
     pub proposal: Sent<Map<(Ballot, View), bool>>,
-    /// `Accepted`.
+    /// The `Accepted` messages sent (Paxos phase 2b).
     pub accepted: Sent<Map<(Ballot, Node), bool>>,
-    /// `Install`.
+    /// The `Install` messages sent, each of which announces a decided view.
     pub decided: Sent<Map<(Epoch, View), bool>>,
-    /// `Heartbeat`.
+    /// The `Heartbeat` messages sent, each of which requests a lease.
     pub sent: Sent<Map<Heartbeat, bool>>,
-    /// `Grant`.
+    /// The `Grant` messages sent, each of which answers a heartbeat's lease request.
     pub granted: Sent<Map<(Node, Heartbeat), bool>>,
 
     newest: Auxiliary<Epoch>,
@@ -115,8 +117,9 @@ pub struct State {
 
 /// # Steps of Paxos
 impl State {
-    /// Promises a ballot, and reports the last vote, which the node knows only for its own epoch.
-    /// A proposer begins by promising its own ballot. Promises only rise, so it begins none twice.
+    /// Promises a ballot, and reports the last vote, which the node knows only for its own epoch. A
+    /// proposer begins by promising its own ballot. Promised ballots only increase, so it never
+    /// starts the same ballot twice.
     pub fn prepare(&mut self, node: Node, ballot: Ballot) -> Step {
         self.need("promise in the epoch", self.epoch_of[ballot] == self.epoch[node])?;
         self.need("higher ballot", self.promised[node] < ballot)?;
@@ -129,7 +132,8 @@ impl State {
     }
 
     /// Proposes one view for a ballot. A majority of promises reveals any view that a lower ballot
-    /// may have decided: it is that of the `highest` vote, and has to be proposed again.
+    /// may have decided. That is the view of the `highest` reported vote, and it has to be proposed
+    /// again.
     pub fn propose(
         &mut self,
         node: Node,
@@ -156,7 +160,7 @@ impl State {
         Ok(())
     }
 
-    /// Votes for a proposal of the node's epoch, unless a higher ballot relies on its promise. A
+    /// Votes for a proposal of the node's epoch, unless the node has promised a higher ballot. A
     /// member that may have a lease from this node's grant has to stay in the view.
     pub fn accept(&mut self, node: Node, ballot: Ballot, view: View) -> Step {
         let keeps_holders =
@@ -196,9 +200,10 @@ impl State {
         Ok(())
     }
 
-    /// Moves on to a later instance, never back to one whose votes it has forgotten. Leases outlive
-    /// views. If the group has changed, or may have in a skipped epoch, others have granted them,
-    /// so the node assumes a new grant to every member.
+    /// Installs a later view and moves to its Paxos instance. The node never goes back, since it
+    /// forgets its earlier votes. Leases outlive views. If the coordinator group has changed, or
+    /// may have changed in a skipped epoch, other coordinators may have granted leases, so the node
+    /// acts as if it had just granted a lease to every member.
     pub fn install(&mut self, node: Node, epoch: Epoch, view: View) -> Step {
         self.need("newer decided view", self.decided[(epoch, view)] && self.epoch[node] < epoch)?;
         let knows_grants = self.rule("inherit at a change", self.same_group(view, self.view[node]))
@@ -212,7 +217,8 @@ impl State {
         Ok(())
     }
 
-    /// Crashes and starts again. Grants are not on disk, so the node assumes one to every member.
+    /// Crashes and restarts a coordinator. Lease grants are not persisted, so it acts as if it had
+    /// just granted a lease to every member.
     pub fn restart(&mut self, node: Node) -> Step {
         self.leading[node] = Ballot::ZERO;
         self.update_timers(node, false, self.has_rule("grants assumed at a start"));
@@ -222,10 +228,12 @@ impl State {
 
 /// # Steps of a lease
 impl State {
-    /// Starts a timer and asks for a lease, in a view that has the member. The heartbeat is new,
-    /// so all its grants come after the timer's start.
+    /// Starts the member's lease timer and asks the coordinators for a lease, provided that the
+    /// member is in its installed view. The heartbeat is new, so all its grants are issued after
+    /// the timer starts.
     ///
-    /// Not local: the member knows what it has `sent`, since it numbers its starts and heartbeats.
+    /// Not local: the member knows what it has `sent`, since it numbers its restarts and
+    /// heartbeats.
     pub fn heartbeat(&mut self, member: Member, beat: Heartbeat, epoch: Epoch) -> Step {
         let is_own = self.sender[beat] == member && self.sent_in[beat] == epoch;
         let is_included = self.includes[(self.member_view[member], member)];
@@ -236,9 +244,10 @@ impl State {
         Ok(())
     }
 
-    /// Grants a heartbeat of the node's own epoch. It could forget a grant of a newer epoch while
-    /// catching up, and one of an older epoch may count for a replaced group. Its vote may already
-    /// be decided, so that vote must keep both the member and the group.
+    /// Grants a lease for a heartbeat of the node's own epoch. The node could forget a grant for a
+    /// newer epoch while catching up, and a grant for an older epoch could count towards a replaced
+    /// coordinator group. Any view that the node has voted for may already be decided, so that view
+    /// must keep both the member and the group.
     pub fn grant(&mut self, node: Node, beat: Heartbeat) -> Step {
         let member = self.sender[beat];
         let has_voted = self.voted[node] != Ballot::ZERO;
@@ -255,8 +264,8 @@ impl State {
         Ok(())
     }
 
-    /// Takes the lease. A majority has granted it, which meets any majority that could vote the
-    /// member out.
+    /// Takes the lease. A majority has granted it, which intersects any majority that could vote
+    /// the member out.
     pub fn take_lease(&mut self, member: Member, beat: Heartbeat, quorum: Set) -> Step {
         let all_granted =
             self.all(|node: Node| !self.contains[(quorum, node)] || self.granted[(node, beat)]);
@@ -266,15 +275,17 @@ impl State {
         Ok(())
     }
 
-    /// Ends a heartbeat and its lease: the timer fires, or the member gives it up or crashes.
+    /// Ends the lease requested by a heartbeat, because the timer fires, the member gives the lease
+    /// up, or the member crashes.
     pub fn end_lease(&mut self, member: Member, beat: Heartbeat) -> Step {
         self.live[(member, beat)] = false;
         Ok(())
     }
 
-    /// Ends a grant. The guard is the one assumption about clocks.
+    /// Expires a coordinator's lease grant. The guard is the only assumption about clocks.
     ///
-    /// Not local: a coordinator's longer timer `outlasts` those that were `live` when it was set.
+    /// Not local: a coordinator's longer timer `outlasts` the members' timers that were `live` when
+    /// it was set.
     pub fn end_grant(&mut self, node: Node, member: Member) -> Step {
         let is_early = self.any(|beat: Heartbeat| {
             self.sender[beat] == member && self.is_live(beat) && self.outlasts[(node, beat)]
@@ -284,8 +295,9 @@ impl State {
         Ok(())
     }
 
-    /// Installs a later decided view at a member, which keeps its lease. If the group changes, it
-    /// drops the waiting heartbeats, whose grants it would count against the wrong group.
+    /// Installs a later decided view at a member, which keeps its lease. If the coordinator group
+    /// changes, the member abandons the heartbeats that still lack a majority, whose grants it
+    /// would count against the wrong group.
     pub fn follow(&mut self, member: Member, epoch: Epoch, view: View) -> Step {
         let is_newer = self.member_epoch[member] < epoch;
         self.need("follow a newer view", self.decided[(epoch, view)] && is_newer)?;
@@ -301,7 +313,8 @@ impl State {
 
 /// # Definitions
 impl State {
-    /// Keeps or sets the timers for the members of the node's view, and cancels all others.
+    /// Keeps or restarts the lease grant timers for the members of the node's view, and cancels the
+    /// other grant timers.
     fn update_timers(&mut self, node: Node, keep: bool, set: bool) {
         for member in self.each::<Member>() {
             let runs = set || keep && self.waits[(node, member)];

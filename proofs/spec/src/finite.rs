@@ -51,7 +51,7 @@ pub fn find(
     Ok(None)
 }
 
-/// Reads the answer to `get-value`. Elements that the solver has made equal become one.
+/// Decodes the solver's reply to `get-value`, merging elements that are equal in its model.
 fn decode(
     theory: &Theory,
     query: &Query,
@@ -62,7 +62,7 @@ fn decode(
     let value = |term: &Term| {
         values.items().iter().find(|pair| pair.items().first() == Some(term))?.args().first()
     };
-    // For each sort, the first element with each value.
+    // For each sort, one representative element (the first) for each distinct value.
     let mut distinct: Vec<Vec<u8>> = Vec::new();
     let rank = |sort: usize, among: &[u8], term: &Term| {
         let wanted = Some(value(term)?);
@@ -92,7 +92,8 @@ fn decode(
     Some((Snapshot { schema, scope, cells }, constants))
 }
 
-/// Names the elements of each sort in order. Unless `exact`, a sort may have fewer.
+/// Declares the elements of each sort in SMT-LIB, in order. Unless `exact` is set, elements may
+/// coincide, so a sort may be smaller than `scope` says.
 fn domains(schema: &Schema, scope: &Scope, exact: bool) -> String {
     let mut script = String::new();
     for (sort, (name, is_ordered)) in schema.sorts.iter().enumerate().skip(1) {

@@ -4,7 +4,7 @@
 //! and the build script translates the same file to SMT-LIB. A [`Specification`] proves it, or
 //! makes it a stateright model. **The actors are not yet checked against the specifications.**
 //!
-//! A step is a plain method, and each state has its own sizes:
+//! A step is a plain method, and each state carries the sizes of its sorts:
 //!
 //! ```
 //! use chainring_spec::chain::{Entry, Index, Node, State, Term};
@@ -21,7 +21,8 @@
 //! # Ok::<(), &str>(())
 //! ```
 //!
-//! These modules change whenever the protocols do, so they are hidden here, and are no stable API.
+//! The specification modules change whenever the protocols do, so they are hidden here, and are not
+//! a stable API.
 
 #[doc(hidden)]
 pub mod chain;
@@ -51,14 +52,14 @@ pub use prove::{Mutant, Proof};
 pub use snapshot::Snapshot;
 pub use solver::Solver;
 
-/// A specification with its proof and its recorded runs.
+/// A specification with its proof and its recorded example traces.
 #[derive(Clone, Copy)]
 pub struct Specification {
     name: &'static str,
     schema: &'static schema::Schema,
     runs: &'static str,
     system: fn(&str) -> Snapshot,
-    /// The system of the stateright model, and the situations that it has to reach.
+    /// The configuration that stateright searches. `reached` lists the search's reachability goals.
     searched: &'static str,
     reached: &'static str,
 }
@@ -104,22 +105,22 @@ impl Specification {
         &ALL
     }
 
-    /// Returns the name of its module.
+    /// Returns the name of the specification's module.
     pub fn name(&self) -> &'static str {
         self.name
     }
 
-    /// Describes the tiny system of its [model](Self::model).
+    /// Describes the small configuration that the specification's [model](Self::model) explores.
     pub fn configuration(&self) -> &'static str {
         self.searched
     }
 
-    /// Lists the names of its claims.
+    /// Lists the names of the specification's safety properties.
     pub fn claims(&self) -> Vec<&'static str> {
         self.schema.all(schema::Kind::Claim).iter().map(|claim| claim.name).collect()
     }
 
-    /// Lists the names of its rules.
+    /// Lists the names of the specification's rules, the conditions that a mutant can drop.
     pub fn rules(&self) -> &'static [&'static str] {
         self.schema.rules
     }

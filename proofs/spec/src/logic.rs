@@ -1,4 +1,4 @@
-//! The subset of Rust in which specifications are written, and what it means when it runs.
+//! The subset of Rust in which specifications are written, and the types that make them executable.
 //!
 //! A specification declares *sorts*, such as nodes or epochs, whose elements can only be compared.
 //! Its `State` holds elements and [`Map`]s. The alias around a field's type says who may use it.
@@ -11,15 +11,15 @@
 //! | Axioms | are assumed of the constants, for all arguments |
 //! | Definitions | are called by the others; those named `note_…` record history |
 //! | Invariants | are in the proof: every step keeps them, and they imply the claims |
-//! | Situations | are in the proof: a recorded run reaches each, for some arguments |
+//! | Situations | are in the proof: reachability goals, each met by a recorded trace |
 //!
-//! An expression has `!`, `&&`, `||`, comparisons, `if`, `let`, [`min`], [`max`], [`implies`],
+//! An expression may use `!`, `&&`, `||`, comparisons, `if`, `let`, [`min`], [`max`], [`implies`],
 //! [`is_next`] and the methods of [`Logic`]. There is no arithmetic and no recursion. A step has
 //! its [guards](Logic::need) first. Then come `=`, `|=`, `&=`, `if` and [loops](Logic::each).
 //!
-//! A step is *local*: it touches only the [`Local`] fields of its first parameter, and never
-//! depends on the absence of a message. The build fails unless the step's comment names every
-//! exception after the words "Not local:".
+//! A step is *local*: it touches only the [`Local`] fields of the actor given as its first
+//! parameter, and never depends on the absence of a message. The build fails unless the step's
+//! comment names every exception after the words "Not local:".
 
 pub use std::cmp::{max, min};
 use std::marker::PhantomData;
@@ -27,28 +27,31 @@ use std::ops;
 
 /// A constant. The proof covers every value that the axioms allow.
 pub type Given<T> = T;
-/// A constant that no step can see, so a claim about it holds for every value.
+/// A constant that no step can see, so a property proved about it holds for every value.
 pub type Arbitrary<T> = T;
-/// The state of an actor, which is the first key.
+/// Per-actor state: a map whose first key is the actor that owns the entry.
 pub type Local<T> = T;
-/// The messages ever sent, or the highest one. A step may receive one late, twice or never.
+/// The set of messages ever sent, or the highest value sent. A step may receive a message late,
+/// twice or never.
 pub type Sent<T> = T;
-/// The content of a message, whose guard is another field.
+/// The content of a message. A separate `Sent` field records whether the message was sent.
 pub type Payload<T> = T;
-/// The order of timers. Only notes write it, and a step that reads it is not local.
+/// The order in which timers were set. Only `note_…` functions write it, and a step that reads it
+/// is not local to one actor.
 pub type Clock<T> = T;
-/// History that claims refer to. Only notes write it, and no step can see it.
+/// Ghost state that the safety properties refer to. Only `note_…` functions write it, and no step
+/// can read it.
 pub type Ghost<T> = T;
-/// History that only the proof can read and write.
+/// Ghost state that only the proof can read and write.
 pub type Auxiliary<T> = T;
 
-/// The result of a step. An error names the rule that forbids it, and nothing was written.
+/// The result of a step. An error names the guard that failed, and leaves the state unchanged.
 pub type Step = Result<(), &'static str>;
 
-/// The most parameters that a function, a quantifier or a map can have.
+/// The maximum number of parameters of a function, a quantifier or a map.
 const MAX_ARITY: usize = 6;
 
-/// The sizes of the sorts in one state, and the rule that it lacks, if any.
+/// The size of each sort in a state and, for a mutant, the protocol rule that is disabled.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Scope {
     pub(crate) sizes: [u8; 12],
@@ -63,13 +66,14 @@ impl Scope {
         self
     }
 
-    /// Counts the tuples of these sorts.
+    /// Returns the size of the Cartesian product of `sorts`.
     #[inline(never)]
     pub(crate) fn count(&self, sorts: &[usize]) -> usize {
         sorts.iter().map(|sort| usize::from(self.sizes[*sort])).product()
     }
 
-    /// Tests the tuples of these sorts in order, until one fails.
+    /// Returns whether `test` holds for every tuple in the Cartesian product of `sorts`. Stops at
+    /// the first failure.
     #[inline(never)] // This and the others keep the build short.
     pub(crate) fn every(&self, sorts: &[usize], test: &mut dyn FnMut(&[u8]) -> bool) -> bool {
         let ranks = &mut [0; MAX_ARITY][..sorts.len()];
@@ -86,7 +90,7 @@ impl Scope {
         false
     }
 
-    /// Lists the tuples of these sorts.
+    /// Lists the tuples in the Cartesian product of `sorts`.
     pub(crate) fn tuples(&self, sorts: &[usize]) -> Vec<Vec<u8>> {
         let mut tuples = Vec::new();
         self.every(sorts, &mut |ranks| {
@@ -105,7 +109,7 @@ impl Default for Scope {
 
 /// Quantifiers and rules. A *rule* is a named condition that a mutant lacks.
 pub trait Logic {
-    /// Returns the sizes of this state.
+    /// Returns the sizes of this state's sorts.
     fn scope(&self) -> &Scope;
 
     /// Tells whether `test` holds for all arguments.
@@ -124,7 +128,8 @@ pub trait Logic {
         !self.scope().every(P::SORTS, &mut |ranks| !test.holds(ranks))
     }
 
-    /// Lists a sort, for a loop with one assignment whose iterations are independent.
+    /// Iterates over the elements of a sort. The loop body must be a single assignment, and the
+    /// iterations must be independent.
     fn each<S: Sort>(&self) -> std::iter::Map<ops::Range<u8>, fn(u8) -> S>
     where
         Self: Sized,
@@ -143,7 +148,7 @@ pub trait Logic {
         holds || !self.has_rule(name)
     }
 
-    /// Guards a step with a rule.
+    /// Guards a step: fails with `name` unless `holds` is true or a mutant has dropped this rule.
     fn need(&self, name: &'static str, holds: bool) -> Step {
         if self.rule(name, holds) { Ok(()) } else { Err(name) }
     }
@@ -186,7 +191,7 @@ pub struct Map<K, V> {
     key: PhantomData<K>,
 }
 
-/// The part of a map that is compiled once for all types of keys.
+/// A map's storage. It is not generic over the key type, so it is compiled once for all key types.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) struct Values<V> {
     pub(crate) values: Vec<V>,
@@ -236,7 +241,7 @@ impl<K: MapKey, V: Sort> ops::IndexMut<K> for Map<K, V> {
     }
 }
 
-/// A sort, a pair or a triple.
+/// The key type of a `Map`: a sort, or a pair or triple of sorts.
 #[doc(hidden)]
 pub trait MapKey {
     const SORTS: &[usize];
@@ -264,7 +269,7 @@ impl<A: Sort, B: Sort, C: Sort> MapKey for (A, B, C) {
     }
 }
 
-/// A closure from up to four sorts to `bool`.
+/// A closure that takes up to four arguments, each of some sort, and returns `bool`.
 #[doc(hidden)]
 pub trait Predicate<K> {
     const SORTS: &[usize];

@@ -7,10 +7,11 @@ use stateright::{Checker, Expectation, Model, Property};
 use std::fmt;
 use std::net::SocketAddr;
 
-/// A specification at a tiny size. Its claims and invariants are `always` properties.
+/// A stateright model of a small instance of a specification. The safety properties and inductive
+/// invariants become `always` properties.
 pub struct SpecModel {
     pub(crate) start: Snapshot,
-    /// The claims, and the situations that the search has to reach.
+    /// The safety properties, followed by the reachability goals.
     predicates: Vec<&'static Function>,
 }
 
@@ -78,7 +79,7 @@ impl Model for SpecModel {
         vec![self.start.clone()]
     }
 
-    /// Lists one action for each other state that a kind of step can lead to.
+    /// Lists, for each step function, one action per distinct successor state, omitting self-loops.
     fn actions(&self, state: &Snapshot, actions: &mut Vec<Action>) {
         let mut machine = state.machine();
         for step in state.schema.all(Kind::Step) {
@@ -108,7 +109,8 @@ impl Model for SpecModel {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        // A property is a plain function, so it can know its predicate only by position.
+        // A stateright property is a function pointer and captures nothing, so a const parameter
+        // gives it the index of its predicate.
         let conditions = [
             Self::holds::<0>,
             Self::holds::<1>,

@@ -11,23 +11,25 @@ use std::fmt;
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Proof {
-    /// The claims hold at any size, by this many queries, and the axioms have a model.
+    /// The safety properties hold at any size, and the axioms are satisfiable. Contains the number
+    /// of solver queries.
     Proved(usize),
-    /// The first query that failed, with a small state if the solver found one.
+    /// The first query that failed, with a small counterexample if the solver found one.
     Failed(String),
 }
 
-/// The result of dropping one rule. Each variant has a sentence for the user.
+/// The result of checking a specification with one rule dropped. Each variant carries an
+/// explanation for the user.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Mutant {
-    /// A recorded run breaks a claim, and the solver refutes a query.
+    /// A recorded trace violates a safety property, and the solver refutes a proof obligation.
     Unsafe(String),
-    /// The solver refutes a query, but no run is known that breaks a claim.
+    /// The solver refutes a proof obligation, but no known trace violates a safety property.
     Unproved(String),
-    /// The rule is listed as not needed, and the proof passes without it.
+    /// The rule is listed in `runs.txt` as not needed, and the proof passes without it.
     NotNeeded(String),
-    /// The rule is not listed, or what is listed could not be confirmed.
+    /// The rule has no entry in `runs.txt`, or the outcome stated there could not be confirmed.
     Failed(String),
 }
 
@@ -51,7 +53,8 @@ impl fmt::Display for Mutant {
 }
 
 impl Specification {
-    /// Proves the claims, perhaps `without` one rule. An error means that there is no verdict.
+    /// Proves the safety properties, with the rule `without` dropped if given. An error means that
+    /// there is no verdict.
     pub fn prove(&self, solver: Solver, without: Option<&str>) -> Result<Proof, String> {
         let theory = Theory::new(self.schema, without.map(|rule| self.rule(rule)).transpose()?);
         if !finite::satisfies(solver, &theory, &theory.axioms(), &(self.system)(self.searched))? {
@@ -76,7 +79,7 @@ impl Specification {
         Ok(Proof::Proved(queries))
     }
 
-    /// Drops a rule, and confirms what the recorded runs say about it.
+    /// Drops a rule, and checks that the outcome is the one that `runs.txt` records for that rule.
     pub fn mutant(&self, solver: Solver, rule: &str) -> Result<Mutant, String> {
         let theory = Theory::new(self.schema, Some(self.rule(rule)?));
         let is_its = |it: &Record| it.get("without").as_deref() == Some(rule);
@@ -102,8 +105,8 @@ impl Specification {
         })
     }
 
-    /// Finds where a run first leaves the invariants. That state has to satisfy the query of that
-    /// step, or else the query assumes something false.
+    /// Finds the first step of a recorded trace that breaks an invariant. The state before that
+    /// step must satisfy the step's solver query, or else the query assumes something false.
     fn refute_by_run(
         &self,
         solver: Solver,
@@ -132,7 +135,8 @@ impl Specification {
     }
 }
 
-/// Describes a small state that satisfies a query, and runs the compiled step in it.
+/// Finds and describes a small counterexample to a proof obligation, including the result of
+/// running the compiled Rust step on it.
 pub fn explain(
     solver: Solver,
     theory: &Theory,

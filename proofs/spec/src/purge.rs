@@ -1,9 +1,9 @@
 //! One key of the [ring](crate::ring) in one stable view, with deletes.
 //!
 //! A delete writes a *tombstone*. Once all replicas hold it, a node may *purge* it, and so forget
-//! the key's register with its promise. All that remains is the node's *floor*: one ballot for all
-//! keys, which a missing register counts as promised. [`logic`](crate::logic) explains the
-//! notation.
+//! the key's register with its promise. All that remains is the node's *floor*: a single ballot
+//! that the node treats as promised for every key without a register. [`logic`](crate::logic)
+//! explains the notation.
 
 pub(crate) mod proof;
 
@@ -11,9 +11,10 @@ use crate::logic::*;
 
 /// # Claims
 ///
-/// The `watched` ballot stands for every ballot.
+/// The safety properties. The ballot `watched` is arbitrary, so they hold for every ballot.
 impl State {
-    /// If a ballot is chosen, no replica stores a higher one that was built on a lower one.
+    /// If a ballot is chosen, no replica stores a later value that was computed from a value older
+    /// than the chosen value.
     pub fn one_lineage(&self, voters: Quorum, ballot: Ballot) -> bool {
         !(self.is_chosen(self.watched, voters) && self.stored[ballot] && self.skips[ballot])
     }
@@ -23,7 +24,8 @@ impl State {
         self.accepted[node] == Ballot::ZERO || self.accepted[node] >= self.purged
     }
 
-    /// No ballot above the highest purged tombstone is built on a value below it.
+    /// No value newer than the highest purged tombstone is computed from a value older than that
+    /// tombstone.
     pub fn nothing_is_revived(&self) -> bool {
         !(self.revives && self.purged == self.watched)
     }
@@ -56,37 +58,37 @@ pub struct State {
     pub promised: Local<Map<Node, Ballot>>,
     /// The ballot of the stored value.
     pub accepted: Local<Map<Node, Ballot>>,
-    /// Whether the node has only copied that value, so that it is no vote.
+    /// Whether the stored value was copied from another replica, and so does not count as a vote.
     pub is_copy: Local<Map<Node, bool>>,
-    /// The highest tombstone of any key that the node has purged.
+    /// The highest ballot of any tombstone that the node has purged, across all keys.
     pub floor: Local<Map<Node, Ballot>>,
 
-    /// `Promise`: the ballot, the replica, and the ballot of its value.
+    /// The `Promise` messages sent: the ballot, the replica, and the ballot of its stored value.
     pub promise: Sent<Map<(Ballot, Node, Ballot), bool>>,
-    /// `Accept`.
+    /// The `Accept` messages sent (Paxos phase 2a).
     pub proposed: Sent<Map<Ballot, bool>>,
-    /// `Accepted`.
+    /// The `Accepted` messages sent (Paxos phase 2b).
     pub vote: Sent<Map<(Ballot, Node), bool>>,
-    /// `Copies` and `Sweep`: some replica has stored this value.
+    /// `Copies` and `Sweep` messages: whether some replica has stored the ballot's value.
     pub stored: Sent<Map<Ballot, bool>>,
-    /// `Held`: this replica agrees to the purge.
+    /// `Held` messages: whether the replica has agreed that the ballot's tombstone may be purged.
     pub held: Sent<Map<(Ballot, Node), bool>>,
 
-    /// The ballot that the claims are about.
+    /// The arbitrary ballot for which the safety properties are stated.
     pub watched: Arbitrary<Ballot>,
     /// The highest tombstone that any replica has purged.
     purged: Ghost<Ballot>,
-    /// The ballots above `watched` that were built on one below it.
+    /// The ballots above `watched` whose value was computed from that of a ballot below `watched`.
     skips: Ghost<Map<Ballot, bool>>,
-    /// Whether one of those was built on a stored value, and not on the absent key.
+    /// Whether a ballot in `skips` was computed from a stored value rather than from an absent key.
     revives: Ghost<bool>,
     scope: Scope,
 }
 
 /// # Steps
 impl State {
-    /// Promises a ballot and shows the stored value. A register that began below the floor would
-    /// let old proposals in again.
+    /// Promises a ballot and reports the stored value. A new register must start above `floor`, the
+    /// highest purged ballot, or it would accept old proposals again.
     pub fn prepare(&mut self, node: Node, ballot: Ballot) -> Step {
         self.need("promise above the floor", self.clears_floor(node, ballot))?;
         self.promised[node] = max(self.promised[node], ballot);
@@ -94,8 +96,9 @@ impl State {
         Ok(())
     }
 
-    /// Proposes a value computed from that of `base`, the highest that a quorum has shown, so no
-    /// ballot between the two can be chosen. A ballot stands for one value, so it is used once.
+    /// Proposes a value computed from the value of `base`, the highest ballot reported in a quorum
+    /// of promises, so no ballot between `base` and `ballot` can be chosen. A ballot identifies one
+    /// value, so it is proposed only once.
     ///
     /// Not local: a gateway knows which of its own ballots it has `proposed`.
     pub fn propose(&mut self, ballot: Ballot, base: Ballot, quorum: Quorum) -> Step {
@@ -111,7 +114,8 @@ impl State {
         Ok(())
     }
 
-    /// Votes for a proposal, unless that breaks a promise, or one that a purge may have erased.
+    /// Votes for a proposal, unless that breaks a promise, including a promise that a purge may
+    /// have erased.
     pub fn accept(&mut self, node: Node, ballot: Ballot) -> Step {
         self.need("promise kept", self.proposed[ballot] && self.promised[node] <= ballot)?;
         self.need("accept above the floor", self.clears_floor(node, ballot))?;
@@ -121,8 +125,9 @@ impl State {
         Ok(())
     }
 
-    /// Copies a newer value or tombstone. A node without a value may have purged a later one, so
-    /// the copy has to be above its floor, or at least as high as its register's promise.
+    /// Copies a newer value or tombstone. A node without a value may have purged a later tombstone,
+    /// so the copied ballot must be above the node's highest purged ballot (`floor`), or at least
+    /// as high as its register's promise.
     pub fn copy(&mut self, node: Node, ballot: Ballot) -> Step {
         let keeps_promise = !self.is_missing(node) && self.promised[node] <= ballot;
         let has_value = self.accepted[node] != Ballot::ZERO;
@@ -132,9 +137,9 @@ impl State {
         Ok(())
     }
 
-    /// Reports that the node will never have an older value: it has this one, or its floor covers
-    /// it. A copy under a higher promise does not count, as that promise may have shown the old
-    /// one.
+    /// Reports that the node will never hold a value older than `ballot`: it either stores that
+    /// ballot, or has no register and a `floor` at least as high. A copied value does not count if
+    /// the node has promised a higher ballot, since that promise may have reported the older value.
     pub fn send_held(&mut self, node: Node, ballot: Ballot) -> Step {
         let counts = !self.is_copy[node] || self.promised[node] == ballot;
         let has_it = self.accepted[node] == ballot && self.rule("no copy below a promise", counts);
@@ -145,7 +150,8 @@ impl State {
     }
 
     /// Forgets a tombstone that all replicas hold, so that none can bring an older value back. The
-    /// floor takes over the promise, which therefore must be no higher than the tombstone.
+    /// node-wide `floor` ballot replaces the register's promise, which therefore must be no higher
+    /// than the tombstone.
     pub fn purge(&mut self, node: Node) -> Step {
         let ballot = self.accepted[node];
         let all_hold = self.all(|other: Node| other == node || self.held[(ballot, other)]);
@@ -162,7 +168,7 @@ impl State {
         Ok(())
     }
 
-    /// Raises the floor, as the purge of any other key does.
+    /// Raises the node's highest purged ballot, to model the purge of some other key.
     pub fn purge_another_key(&mut self, node: Node, ballot: Ballot) -> Step {
         self.floor[node] = max(self.floor[node], ballot);
         Ok(())
@@ -190,7 +196,8 @@ impl State {
         self.is_copy[node] = is_copy;
     }
 
-    /// Records what a ballot is built on. The absent key counts as the highest purged tombstone.
+    /// Records which ballot's value `ballot` was computed from. An absent key counts as the highest
+    /// purged tombstone.
     fn note_base(&mut self, ballot: Ballot, base: Ballot) {
         let parent = if base == Ballot::ZERO && self.purged < ballot { self.purged } else { base };
         self.skips[ballot] |= parent < self.watched && self.watched < ballot;

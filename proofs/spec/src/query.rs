@@ -7,10 +7,11 @@ use crate::schema::{Function, Kind, Schema, name, split};
 use crate::term::Term;
 use std::fmt;
 
-/// One part of a proof.
+/// A proof obligation: one goal for the solver to prove.
 #[derive(Clone, Copy)]
 pub struct Obligation {
-    /// Without a step, an invariant has to hold at the start, and a claim to follow from them all.
+    /// The step that must preserve `goal`. If `None`, an invariant must hold in the initial state,
+    /// and a safety property must follow from the invariants.
     pub step: Option<&'static Function>,
     pub goal: &'static Function,
 }
@@ -45,7 +46,7 @@ impl fmt::Display for Obligation {
     }
 }
 
-/// The parsed formulas of a specification or of a mutant, by the number of their function.
+/// The parsed formulas of a specification or of a mutant, indexed by function number.
 pub struct Theory {
     pub schema: &'static Schema,
     pub without: Option<&'static str>,
@@ -55,7 +56,7 @@ pub struct Theory {
 
 #[derive(Default, PartialEq)]
 pub struct Query {
-    /// The goal's arguments, then the step's, then witnesses.
+    /// The SMT constants: the goal's arguments, then the step's arguments, then Skolem constants.
     pub constants: Vec<Term>,
     pub facts: Vec<Term>,
 }
@@ -74,7 +75,8 @@ impl Theory {
         theory
     }
 
-    /// Returns `None` if the step writes nothing that the goal reads.
+    /// Builds the solver query for an obligation, or returns `None` if the step writes nothing that
+    /// the goal reads.
     pub fn query(&self, obligation: Obligation) -> Option<Query> {
         let Obligation { step, goal } = obligation;
         let mut query = Query { constants: params(goal), facts: Vec::new() };
@@ -98,8 +100,8 @@ impl Theory {
             self.assume_hint(&mut query, hint);
         }
         if is_witness {
-            // Trying only the constants as the goal's witness weakens the query, and keeps it
-            // decidable.
+            // Try only the known constants as witnesses for the goal's existential quantifier. This
+            // weakens the query, which is sound, and keeps it decidable.
             query.facts[0] =
                 replace_outer(&query.facts[0], false, &mut |quantifier, bound, body| {
                     let body = Term::quantify(quantifier, &bound[1..], body.clone());
@@ -125,7 +127,7 @@ impl Theory {
         query
     }
 
-    /// Prints a query in SMT-LIB, without a command.
+    /// Formats a query's declarations and assertions as SMT-LIB, without `check-sat`.
     pub fn script(&self, query: &Query) -> String {
         let mut script = String::from("(set-option :produce-models true)\n(set-logic UF)\n");
         for (sort, is_ordered) in &self.schema.sorts[1..] {
@@ -150,7 +152,7 @@ impl Theory {
         script
     }
 
-    /// Defines the fields as they are at the start.
+    /// Returns the initial value, zero or false, of each non-constant field.
     fn zeros(&self) -> Vec<(&'static str, Term)> {
         let mut zeros = Vec::new();
         for field in self.schema.fields.iter().filter(|field| !field.is_constant) {
@@ -160,7 +162,8 @@ impl Theory {
         zeros
     }
 
-    /// Lists the facts to assume, first those that add constants.
+    /// Lists the axioms and invariants to assume for an obligation. Those that introduce Skolem
+    /// constants come first.
     fn hints(&self, obligation: Obligation) -> Vec<&'static str> {
         if obligation.is_start() {
             return self.schema.all(Kind::Axiom).iter().map(|axiom| axiom.name).collect();
@@ -202,7 +205,7 @@ impl Theory {
         }
     }
 
-    /// Lists the query's constants of a sort, and the fields of that sort that have no keys.
+    /// Lists the query's constants of a sort, and the scalar state fields of that sort.
     fn constants(&self, query: &Query, sort: &str) -> Vec<Term> {
         let mut constants = query.constants.clone();
         for field in self.schema.fields.iter().filter(|field| field.keys.is_empty()) {
@@ -240,10 +243,12 @@ impl Query {
     }
 }
 
-/// Takes a quantifier, its variables and its body.
+/// A callback that builds the replacement for a quantified term from its quantifier, variables and
+/// body.
 type Replacement<'a> = dyn FnMut(&str, &[Term], &Term) -> Term + 'a;
 
-/// Replaces the outermost quantifiers that are in effect `existential`, or else the universal ones.
+/// Replaces the outermost existential quantifiers, or the universal ones if `existential` is false.
+/// A negated quantifier counts as its dual.
 fn replace_outer(term: &Term, existential: bool, replace: &mut Replacement) -> Term {
     match (term.head(), term.quantified()) {
         (head, Some((bound, body))) if term.is("exists") == existential => {

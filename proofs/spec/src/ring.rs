@@ -1,12 +1,13 @@
 //! One key of the ring: CASPaxos through joint views, with fetched and repaired copies.
 //!
-//! A gateway collects promises from a quorum, computes a value from the highest one that they have
-//! accepted, and proposes it. The value is *chosen* when a quorum votes for it in one view. A
+//! A gateway collects promises from a quorum, computes a value from the accepted value with the
+//! highest ballot, and proposes it. The value is *chosen* when a quorum votes for it in one view. A
 //! ballot stands for the value that was proposed with it.
 //!
 //! The key moves through a *joint view*, in which a quorum needs a majority of the old replicas and
-//! one of the new. Every message waits for its sender's disk, so a crash changes nothing here.
-//! Deletes are in [`purge`](crate::purge). [`logic`](crate::logic) explains the notation.
+//! a majority of the new replicas. A node syncs its disk before it sends any message, so a crash
+//! changes nothing here. Deletes are in [`purge`](crate::purge). [`logic`](crate::logic) explains
+//! the notation.
 
 pub(crate) mod proof;
 
@@ -14,16 +15,18 @@ use crate::logic::*;
 
 /// # Claims
 ///
-/// Each is about the `watched` ballot, which stands for every ballot.
+/// The safety properties. Each is stated for the arbitrary ballot `watched`, and so holds for every
+/// ballot.
 impl State {
-    /// If a ballot is chosen, no higher one is built on a lower one. So every later value descends
-    /// from the chosen value.
+    /// If a ballot is chosen, no higher ballot computes its value from a ballot below the chosen
+    /// one. So every later value descends from the chosen value.
     pub fn one_lineage(&self, epoch: Epoch, voters: Set) -> bool {
         implies(self.is_chosen(self.watched, epoch, voters), !self.is_skipped)
     }
 
-    /// If a ballot is chosen, each quorum of `any_epoch` has a node that holds it or a higher one,
-    /// or that no longer answers in that epoch. So no operation that begins now can miss it.
+    /// If a ballot is chosen, each quorum of `any_epoch` has a node that stores that ballot or a
+    /// higher ballot, or that no longer answers in that epoch. So no operation that begins now can
+    /// miss the chosen value.
     pub fn no_quorum_misses(
         &self,
         epoch: Epoch,
@@ -60,7 +63,7 @@ sorts! {
 pub struct State {
     /// The replicas that the key moves from.
     pub old: Given<Map<Epoch, Group>>,
-    /// The replicas that the key moves to. In a stable view they are the old ones.
+    /// The replicas that the key moves to. In a stable view this equals `old`.
     pub new: Given<Map<Epoch, Group>>,
     /// The nodes of each replica set.
     pub includes: Given<Map<(Group, Node), bool>>,
@@ -73,33 +76,33 @@ pub struct State {
     /// The epoch of each ballot.
     pub epoch_of: Given<Map<Ballot, Epoch>>,
 
-    /// The installed view.
+    /// The epoch of each node's installed view.
     pub epoch: Local<Map<Node, Epoch>>,
     /// The highest promised ballot.
     pub promised: Local<Map<Node, Ballot>>,
     /// The ballot of the stored value.
     pub accepted: Local<Map<Node, Ballot>>,
-    /// Whether the node has only copied that value, so that it is no vote.
+    /// Whether the stored value was copied from another replica, and so does not count as a vote.
     pub is_copy: Local<Map<Node, bool>>,
     /// Whether the node has yet to fetch the key in this view.
     pub fetching: Local<Map<Node, bool>>,
-    /// The nodes from which it has fetched in this view.
+    /// The replicas from which each node has fetched the key in its current view.
     pub source: Local<Map<(Node, Node), bool>>,
 
-    /// `Install`: the newest decided view.
+    /// `Install` messages: the epoch of the newest decided view.
     pub newest: Sent<Epoch>,
-    /// `Stabilized`: the node has finished fetching.
+    /// `Stabilized` messages: whether the node has finished fetching the key in that epoch.
     pub stabilized: Sent<Map<(Epoch, Node), bool>>,
-    /// `Promise`: the ballot, the replica, and the ballot of its value.
+    /// The `Promise` messages sent: the ballot, the replica, and the ballot of its stored value.
     pub promise: Sent<Map<(Ballot, Node, Ballot), bool>>,
-    /// `Accept`.
+    /// The `Accept` messages sent (Paxos phase 2a).
     pub proposed: Sent<Map<Ballot, bool>>,
-    /// `Accepted`, or another message that shows a value as a vote.
+    /// The votes sent, in `Accepted` or in any other message that reports a value as accepted.
     pub vote: Sent<Map<(Epoch, Node, Ballot), bool>>,
-    /// `Rows`: an old replica's value, for a new replica.
+    /// The `Rows` messages sent, which carry an old replica's value to a new replica.
     pub rows: Sent<Map<(Epoch, Node, Ballot), bool>>,
 
-    /// The ballot that the claims are about.
+    /// The arbitrary ballot for which the safety properties are stated.
     pub watched: Arbitrary<Ballot>,
     is_skipped: Ghost<bool>, // a higher ballot was built on a lower one
     low: Auxiliary<Map<(Epoch, Node), bool>>,
@@ -108,8 +111,9 @@ pub struct State {
 
 /// # Steps of an operation
 impl State {
-    /// Promises a ballot and shows the stored value. The epochs must agree, because the gateway
-    /// counts by its own view. A replica that is still fetching may lack the chosen value.
+    /// Promises a ballot and reports the stored value. The ballot must be of the node's epoch,
+    /// because the gateway counts quorums in its own view. A replica that is still fetching may
+    /// lack the chosen value.
     pub fn prepare(&mut self, node: Node, ballot: Ballot) -> Step {
         self.need("promise in the epoch", self.epoch_of[ballot] == self.epoch[node])?;
         self.need("fetch, then promise", self.serves(node))?;
@@ -119,8 +123,8 @@ impl State {
         Ok(())
     }
 
-    /// Proposes a value that a gateway has computed from that of `base`. No promise of a quorum
-    /// shows a higher one, so no ballot between the two can be chosen.
+    /// Proposes a value that a gateway has computed from the value of ballot `base`. No promise in
+    /// the quorum reports a higher ballot, so no ballot between `base` and `ballot` can be chosen.
     pub fn propose(&mut self, epoch: Epoch, ballot: Ballot, base: Ballot, quorum: Set) -> Step {
         let is_quorum = epoch == self.epoch_of[ballot] && self.is_quorum(epoch, quorum);
         let all_promised = self.all(|node: Node| {
@@ -136,8 +140,8 @@ impl State {
         Ok(())
     }
 
-    /// Accepts a proposal, unless a higher ballot relies on the node's promise. A proposal of an
-    /// older epoch comes too late: new replicas may have fetched from this node already.
+    /// Accepts a proposal, unless the node has promised a higher ballot. A proposal of an older
+    /// epoch comes too late: new replicas may have fetched from this node already.
     pub fn accept(&mut self, node: Node, ballot: Ballot) -> Step {
         let is_current = self.epoch_of[ballot] == self.epoch[node];
         self.need("accept in the epoch", self.proposed[ballot] && is_current)?;
@@ -146,7 +150,8 @@ impl State {
         Ok(())
     }
 
-    /// Answers a write or a read with the node's vote. The claims do not need the guard.
+    /// Answers a write or a read with the node's vote. The safety properties hold even without this
+    /// step's guard.
     pub fn answer(&mut self, node: Node) -> Step {
         self.need("replica answers", self.serves(node))?;
         self.show_vote(node);
@@ -166,8 +171,8 @@ impl State {
 
 /// # Steps of a view change
 impl State {
-    /// Decides the next view. A move may begin or be abandoned at any time. The old replicas are
-    /// released only when all new ones have the value.
+    /// Decides the next view. Moving the key to new replicas may begin or be abandoned at any time.
+    /// The old replicas are released only when all new ones have the value.
     ///
     /// Not local: the coordinators agree on `newest` by consensus.
     pub fn decide(&mut self, epoch: Epoch) -> Step {
@@ -181,8 +186,9 @@ impl State {
         Ok(())
     }
 
-    /// Installs any later decided view, which ends the node's part in older ones. A fetch starts
-    /// over, since values may have been chosen without this node in between.
+    /// Installs any later decided view, which ends the node's participation in older views.
+    /// Fetching the key starts over, since values may have been chosen without this node in
+    /// between.
     pub fn install(&mut self, node: Node, epoch: Epoch) -> Step {
         self.need("newer view", self.epoch[node] < epoch)?;
         self.need("decided view", epoch <= self.newest)?;
@@ -208,9 +214,10 @@ impl State {
         Ok(())
     }
 
-    /// Keeps the higher of a fetched value and the stored one. The source is in this epoch, so it
-    /// accepts nothing older afterwards. The result is a vote only if every source voted for it,
-    /// or else a minority's vote could multiply into a majority.
+    /// Keeps whichever of the fetched and the stored value has the higher ballot. The source
+    /// replica is in this epoch, so it no longer accepts proposals of older epochs. The result
+    /// counts as a vote only if every source voted for it; otherwise copying could turn a minority
+    /// of votes into a majority.
     pub fn take_rows(&mut self, node: Node, from: Node, ballot: Ballot, voted: bool) -> Step {
         let epoch = self.epoch[node];
         let stored = self.accepted[node];
@@ -225,7 +232,8 @@ impl State {
         Ok(())
     }
 
-    /// Ends a fetch from a majority of the old replicas, one of which has any chosen value.
+    /// Finishes fetching the key once a majority of the old replicas has replied. At least one of
+    /// them has the chosen value, if there is one.
     pub fn finish_fetch(&mut self, node: Node, sources: Set) -> Step {
         let epoch = self.epoch[node];
         let is_complete = self.majority[(self.old[epoch], sources)]
@@ -247,15 +255,17 @@ impl State {
             })
     }
 
-    /// Tells whether `set` has both majorities, since either replica set may be the one that stays.
+    /// Returns whether `set` has a majority of both the old and the new replicas. Both are needed,
+    /// since the move may either complete or be abandoned.
     fn is_quorum(&self, epoch: Epoch, set: Set) -> bool {
         self.rule("old majority", self.majority[(self.old[epoch], set)])
             && self.rule("new majority", self.majority[(self.new[epoch], set)])
             && self.all(|node: Node| !self.contains[(set, node)] || self.is_replica(epoch, node))
     }
 
-    /// Tells whether a node has to fetch. If the sizes differ, those that stay fetch too: they
-    /// could be a majority of the new replicas without being one of the old.
+    /// Returns whether a node has to fetch the key. If the old and new replica sets differ in size,
+    /// nodes in both sets fetch too: they could be a majority of the new set but not of the old
+    /// set.
     fn must_fetch(&self, epoch: Epoch, node: Node) -> bool {
         let is_exempt = self.rule("unequal sets fetch", self.keeps_size(epoch));
         self.includes[(self.new[epoch], node)] && !(self.is_old(epoch, node) && is_exempt)
@@ -314,7 +324,8 @@ impl State {
         self.meet(self.old[epoch], one, other) && self.meet(self.new[epoch], one, other)
     }
 
-    /// With equal sizes, old replicas that are a majority of the new set are one of the old set.
+    /// If both replica sets have the same size, old replicas that form a majority of the new set
+    /// also form a majority of the old set.
     pub fn equal_sizes(&self, epoch: Epoch) -> bool {
         !self.keeps_size(epoch)
             || self.all(|set: Set| {
@@ -325,7 +336,8 @@ impl State {
             })
     }
 
-    /// A majority of the old replicas is still one without its other nodes.
+    /// A set that contains a majority of the old replicas still does after all other nodes are
+    /// removed.
     pub fn outsiders_do_not_count(&self, epoch: Epoch, set: Set) -> bool {
         !self.majority[(self.old[epoch], set)]
             || self.any(|subset: Set| {

@@ -1,13 +1,15 @@
-//! Recorded runs, which show that each rule matters and that hard situations can arise.
+//! Recorded traces, which show that each protocol rule is needed and that corner cases are
+//! reachable.
 //!
-//! A paragraph of `runs.txt` has lines of `key: value`. An indented line continues the last one.
+//! A paragraph of `runs.txt` has lines of `key: value`. An indented line continues the previous
+//! line.
 //!
 //! | key | value |
 //! |---|---|
 //! | `without` | the rule that is dropped |
-//! | `system` | the first state, as the module `systems` describes it |
+//! | `system` | the initial state, as the module `systems` describes it |
 //! | `steps` | the names of steps, each with its arguments |
-//! | `breaks`, `reaches` | the claim that fails at the end, or the situation that holds there |
+//! | `breaks`, `reaches` | the property violated, or the goal reached, in the final state |
 //! | `refutes` | in place of a run: a step, and the invariant that it no longer keeps |
 //! | `not needed` | in place of a run: why the proof passes without the rule |
 
@@ -16,7 +18,7 @@ use crate::schema::{Function, Kind, split};
 use crate::snapshot::Snapshot;
 use crate::systems;
 
-/// One paragraph.
+/// One paragraph of `runs.txt`.
 #[derive(Clone, Copy)]
 pub struct Record(pub &'static str);
 
@@ -35,7 +37,8 @@ impl Record {
         lines.iter().find_map(|it| it.strip_prefix(key)?.strip_prefix(": ")).map(String::from)
     }
 
-    /// Takes the steps in the compiled specification, checks the last state, and returns both.
+    /// Replays the recorded steps on the compiled specification, and checks the final state.
+    /// Returns the transitions and the final state.
     pub fn replay(self, of: &Specification) -> Result<(Vec<Transition>, Snapshot), String> {
         let get = |key| self.get(key).ok_or_else(|| format!("the run lacks `{key}`"));
         let mut state = (of.system)(&get("system")?);

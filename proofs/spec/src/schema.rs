@@ -14,12 +14,14 @@ pub struct Schema {
     pub new: fn(Scope) -> Box<dyn Machine>,
 }
 
-/// Steps, goals, and the axioms and invariants that their queries may assume.
+/// A proof hint `(steps, goals, facts)`: the queries for these steps and goals may assume these
+/// axioms and invariants.
 ///
-/// Each is a list of names. `*` means all, and the step `claim` means the queries of claims. A fact
-/// with parameters is assumed of the query's constants: `fact(a,b|c)` narrows these by name.
-/// `+fact` adds the variables of the fact's `any` to the constants. A wrong hint can only fail a
-/// proof.
+/// Each part is a list of names. `*` means all, and the pseudo-step `claim` selects the queries for
+/// safety properties. A fact with parameters is instantiated with the query's constants:
+/// `fact(a,b|c)` allows only `a` as the first argument, and `b` or `c` as the second. `+fact` adds
+/// the fact's existential variables to the constants. A wrong hint can make a proof fail, but
+/// cannot make it unsound.
 pub type Hint = (&'static str, &'static str, &'static str);
 
 pub struct Field {
@@ -37,7 +39,7 @@ pub struct Function {
     pub sorts: &'static [usize],
     /// The value of a predicate, or the guard of a step.
     pub formula: &'static str,
-    /// The number and the new definition of each field that a step writes.
+    /// The index and the new definition of each field that a step writes.
     pub updates: &'static [(usize, &'static str)],
 }
 
@@ -50,7 +52,8 @@ pub enum Kind {
     Situation,
 }
 
-/// A compiled specification in some state. Arguments are the numbers of elements.
+/// A specification's state, with its compiled steps and predicates. Each argument is passed as an
+/// element's index in its sort.
 pub trait Machine: crate::logic::Logic {
     fn visit_fields(&mut self, visit: &mut dyn FnMut(&mut dyn Cells));
     fn take(&mut self, step: &Function, args: &[u8]) -> Step;
@@ -58,7 +61,8 @@ pub trait Machine: crate::logic::Logic {
 }
 
 impl dyn Machine {
-    /// Evaluates a situation for some arguments, and any other predicate for all.
+    /// Returns whether a predicate holds: for some arguments if it is a reachability goal,
+    /// otherwise for all arguments.
     pub fn holds(&self, predicate: &Function) -> bool {
         let for_all = predicate.kind != Kind::Situation;
         let mut test = |args: &[u8]| self.evaluate(predicate, args) == for_all;
@@ -76,10 +80,10 @@ impl dyn Machine {
     }
 }
 
-/// A field as bytes, one for each tuple of keys.
+/// Serializes a state field as bytes, one byte for each map entry.
 pub trait Cells {
     fn save(&self, cells: &mut Vec<u8>);
-    /// Reads the first cells, and returns their number.
+    /// Loads the field from the start of `cells`, and returns the number of bytes read.
     fn load(&mut self, cells: &[u8]) -> usize;
 }
 
@@ -116,13 +120,13 @@ impl Schema {
         self.functions.iter().filter(|it| it.kind == kind).collect()
     }
 
-    /// Finds a function that a hint or a run names. The tests cover all such names.
+    /// Finds a function named in a proof hint or a recorded trace. The tests cover all such names.
     pub fn function(&self, name: &str) -> &'static Function {
         let found = self.functions.iter().find(|it| it.name == name);
         found.unwrap_or_else(|| panic!("the specification has no function `{name}`"))
     }
 
-    /// Lists the cells of a state in the order in which they are saved.
+    /// Lists every location in a state, as a field and its map keys, in serialization order.
     pub fn cells(&self, scope: &Scope) -> Vec<(&'static Field, Vec<u8>)> {
         let mut cells = Vec::new();
         for field in self.fields {
@@ -133,7 +137,7 @@ impl Schema {
         cells
     }
 
-    /// Parses a formula, with all rules in force but `without`.
+    /// Parses a formula, with all rules enabled except `without`.
     pub fn formula(&self, text: &str, without: Option<&str>) -> Term {
         let term = text.parse().expect("the build script has printed a term");
         self.resolve_rules(&term, without)
@@ -170,7 +174,7 @@ pub fn name(symbol: &str) -> &str {
     symbol.split_once('.').map_or(symbol, |(name, _)| name)
 }
 
-/// Splits a list, and trims its items. One copy of this loop keeps the build short.
+/// Splits a list, and trims its items. Not inlined, to reduce compile time.
 #[inline(never)]
 pub fn split<'a>(list: &'a str, separator: &str) -> Vec<&'a str> {
     list.split(separator).map(str::trim).filter(|item| !item.is_empty()).collect()

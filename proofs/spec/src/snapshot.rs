@@ -5,7 +5,7 @@ use crate::schema::{Function, Kind, Machine, Schema, name};
 use std::fmt;
 use std::hash::{Hash, Hasher};
 
-/// A state of a specification. It prints the cells that are not zero or false.
+/// A state of a specification. Its `Debug` output shows only the values that are not zero or false.
 #[derive(Clone)]
 pub struct Snapshot {
     pub(crate) schema: &'static Schema,
@@ -30,7 +30,8 @@ impl Snapshot {
         self.schema.functions.iter().find(|it| it.kind == kind && !machine.holds(it))
     }
 
-    /// Prints a line for each field with cells that differ from `before`, or else from zero.
+    /// Formats a line for each field whose values differ from `before`. An empty `before` counts as
+    /// all zeros.
     pub(crate) fn changes(&self, before: &[u8]) -> String {
         let (mut text, mut previous) = (String::new(), "");
         for (n, (field, keys)) in self.schema.cells(&self.scope).iter().enumerate() {

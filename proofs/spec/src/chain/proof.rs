@@ -1,9 +1,11 @@
-//! Why the chain's claims hold. Nothing in this file has to be trusted.
+//! The inductive invariants that prove the chain's safety properties. The solver checks them, so
+//! nothing in this file has to be trusted.
 //!
-//! A replica *wins* in a term if it commits index `watched` there and no commit of that epoch or an
-//! earlier one came before. A removed tail can win long after its view has ended. So the invariants
-//! are about every term in which a replica has won or still can. `first` is the oldest term
-//! with a `winner`. A node has `passed` in a term if it reported the index durable before that.
+//! A replica *wins* in a term if it commits index `watched` in that term, and the index was not yet
+//! committed in the term's epoch or an earlier epoch. A removed tail can win long after its view
+//! has ended. So the invariants are about every term in which a replica has won or still can.
+//! `first` is the oldest term with a `winner`. A node has `passed` in a term if it reported the
+//! index durable before such a commit.
 //!
 //! `n`, `m` and `c` are nodes, `t` and `u` terms, `e` and `f` epochs, `x` and `y` entries, `i` is
 //! an index and `s` a transfer.
@@ -32,7 +34,7 @@ impl State {
         }
     }
 
-    /// Index `watched` was committed in this epoch or before.
+    /// Returns whether index `watched` was committed in epoch `e` or earlier.
     fn is_committed(&self, e: Epoch) -> bool {
         self.won[(self.first, self.winner)] && self.epoch_of[self.first] <= e
     }
@@ -45,7 +47,7 @@ impl State {
         self.epoch_of[t] < self.epoch[n] || t <= own
     }
 
-    /// No member has left the term without reporting `watched` durable.
+    /// Returns whether every member that has left term `t` first reported index `watched` durable.
     fn is_open(&self, t: Term) -> bool {
         t != Term::ZERO
             && self.all(|m: Node| {
@@ -63,13 +65,15 @@ impl State {
         self.won[(t, c)] || !self.has_left(c, t) && (is_last || self.learner[(e, c)])
     }
 
-    /// Tells whether it can win without the learner of this transfer.
+    /// Returns whether `c` was or can be the first to commit index `watched`, in term `t`, without
+    /// the learner of transfer `s`.
     fn can_win_before(&self, c: Node, t: Term, s: Transfer) -> bool {
         let e = self.epoch_of[t];
         self.can_win(c, t) && (self.transfer[e] < s || self.transfer[e] == s && self.is_tail(e, c))
     }
 
-    /// Up to `watched`, its log has only updates of this term.
+    /// Returns whether all of `n`'s uncommitted entries up to index `watched` were sent in term
+    /// `t`.
     fn agrees(&self, n: Node, t: Term) -> bool {
         self.all(|i: Index| {
             let on_disk = self.disk_committed[n] < i && i <= self.disk_last[n];
@@ -96,7 +100,8 @@ impl State {
         self.is_final[t] && self.is_tail(e, n) || !self.is_final[t] && self.is_head(e, n)
     }
 
-    /// Tells whether a log that holds the `later` index has `assumed` before it.
+    /// Returns whether a log, if index `later` is pending in it, has the entry `assumed` at the
+    /// earlier index `watched`. `x` is the log's entry at `watched`.
     fn has_assumed(&self, committed: Index, last: Index, x: Entry) -> bool {
         !(committed < self.later && self.later <= last)
             || self.watched < self.later
@@ -276,7 +281,8 @@ impl State {
         })
     }
 
-    /// Every later term repeats the log of a term that can win. This and the next are the core.
+    /// If `c` can be the first to commit index `watched`, in term `t`, every later term has the
+    /// same entries up to that index. This invariant and `members_hold` are the core of the proof.
     fn later_terms_repeat(&self, t: Term, c: Node) -> bool {
         !self.is_open(t)
             || self.all(|u: Term| {

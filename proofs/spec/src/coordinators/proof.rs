@@ -1,7 +1,9 @@
-//! Why the coordinators' claims hold. Nothing in this file has to be trusted.
+//! The inductive invariants that prove the coordinators' safety properties. The solver checks them,
+//! so nothing in this file has to be trusted.
 //!
-//! `history` is the view of each epoch, `outcome` the view that it decided, and `deciding` the
-//! majority that did so. A ballot is `overruled` once one of its voters has voted for another view.
+//! `history` is the view of each epoch, `outcome` the next view, decided in that epoch, and
+//! `deciding` the majority that voted for it. A ballot is `overruled` once one of its voters has
+//! voted for another view.
 //!
 //! `c` and `n` are coordinators, `a`, `b` and `s` ballots, `e`, `f` and `g` epochs, `u` and `v`
 //! views, `m` is a member, `h` a heartbeat and `q` a set.
@@ -54,7 +56,7 @@ impl State {
             })
     }
 
-    /// It will never again grant this member a heartbeat of this epoch.
+    /// Returns whether coordinator `n` will never again grant member `m` a lease in epoch `e`.
     fn is_barred(&self, n: Node, e: Epoch, m: Member) -> bool {
         let v = self.outcome[e];
         e < self.epoch[n]
@@ -73,7 +75,8 @@ impl State {
             })
     }
 
-    /// The coordinator has granted it, or has inherited it on its way to `e`.
+    /// Returns whether coordinator `n` must honour the lease of heartbeat `h` in epoch `e`, because
+    /// it granted the lease, or inherited it when the group changed in epoch `change`.
     fn owes(&self, n: Node, h: Heartbeat, change: Epoch, e: Epoch) -> bool {
         let s = self.sent_in[h];
         s <= change
@@ -141,7 +144,8 @@ impl State {
         })
     }
 
-    /// The heart of Paxos.
+    /// The central Paxos invariant: if quorum `q` could choose ballot `b`, all higher ballots of
+    /// the epoch propose the same view.
     fn higher_ballots_repeat(&self, b: Ballot, q: Set) -> bool {
         !self.could_choose(b, q)
             || !self.overruled[b]
@@ -200,8 +204,8 @@ impl State {
             })
     }
 
-    /// After a view without the member, or with other coordinators, no older heartbeat gets a
-    /// lease.
+    /// Once a decided view removes a member or changes the coordinators, no majority will grant
+    /// that member a new lease in an older epoch.
     fn old_epochs_are_barred(&self, e: Epoch, q: Set) -> bool {
         !self.is_majority(e, q)
             || self.all(|m: Member| {

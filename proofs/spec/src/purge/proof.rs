@@ -1,4 +1,5 @@
-//! Why the claims about purges hold. Nothing in this file has to be trusted.
+//! The inductive invariants that prove tombstone purging safe. The solver checks them, so nothing
+//! in this file has to be trusted.
 //!
 //! `a`, `b` and `t` are ballots, `n` is a node and `q` a quorum.
 
@@ -8,7 +9,7 @@ include!(concat!(env!("OUT_DIR"), "/purge.rs"));
 
 /// # Definitions
 impl State {
-    /// It will never again accept a ballot below `b`.
+    /// Returns whether node `n` will never again accept a ballot below `b`.
     fn is_past(&self, n: Node, b: Ballot) -> bool {
         b <= self.promised[n] || b <= self.purged
     }

@@ -1,7 +1,9 @@
-//! Why the ring's claims hold. Nothing in this file has to be trusted.
+//! The inductive invariants that prove the ring's safety properties. The solver checks them, so
+//! nothing in this file has to be trusted.
 //!
-//! A node is *low* in an epoch if it has shown less than `watched` there, and could no longer vote
-//! for it. No quorum of one epoch can vote for `watched` while a quorum of any other is low.
+//! A node is *low* in an epoch if it has reported a ballot below `watched` in that epoch, when it
+//! could no longer vote for `watched`. No quorum of one epoch can vote for `watched` while a quorum
+//! of any other epoch is low.
 //!
 //! `n` and `m` are nodes, `a` and `b` ballots, `e`, `f` and `g` epochs, and `q` and `r` sets.
 
@@ -44,7 +46,8 @@ impl State {
         self.low[(e, n)] || self.epoch[n] <= e && self.accepted[n] < self.watched
     }
 
-    /// New replicas matter only in the ballot's own epoch.
+    /// Returns whether the proof counts `n` towards quorums of epoch `e`. New replicas count only
+    /// in the epoch of the ballot `watched`.
     fn matters(&self, e: Epoch, n: Node) -> bool {
         self.is_old(e, n) || e == self.origin() && self.includes[(self.new[e], n)]
     }
@@ -55,7 +58,8 @@ impl State {
             && self.all(|n: Node| !self.contains[(q, n)] || self.matters(e, n))
     }
 
-    /// It forgets nothing between the two epochs.
+    /// Returns whether `n` remains an old replica, and so keeps its register, between epochs `e`
+    /// and `f`.
     fn stays(&self, n: Node, e: Epoch, f: Epoch) -> bool {
         self.all(|g: Epoch| implies(e < g && g <= f || f < g && g <= e, self.is_old(g, n)))
     }
@@ -171,7 +175,8 @@ impl State {
             })
     }
 
-    /// The heart of the proof.
+    /// The central invariant: a quorum that can vote for `watched` and a quorum that can report a
+    /// lower ballot share a node that keeps its register between their epochs.
     fn quorums_conflict(&self, e: Epoch, f: Epoch, q: Set, r: Set) -> bool {
         let are_since = self.is_since(e) && self.is_since(f);
         let suffice = self.suffices(e, q) && self.suffices(f, r);
