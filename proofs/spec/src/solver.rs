@@ -3,10 +3,10 @@
 use std::io::{self, Read, Write};
 use std::process::{Command, Stdio};
 
-/// The longest answer that is read.
+/// The maximum number of bytes read from a solver's output.
 const MAX_ANSWER_BYTES: u64 = 16 << 20;
 
-/// A program on the `PATH` that reads SMT-LIB.
+/// An SMT solver, which is run as a program found on the `PATH`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Solver {
@@ -19,12 +19,12 @@ pub enum Solver {
 #[derive(Debug, PartialEq)]
 pub enum Answer {
     Unsat,
-    /// With the output of the commands after `check-sat`.
+    /// The query is satisfiable. Contains the output of the commands that follow `check-sat`.
     Sat(String),
     Unknown,
 }
 
-/// The answer that a solver is tuned to find.
+/// Whether to tune the solver for finding a proof (`unsat`) or a model (`sat`).
 #[derive(Clone, Copy)]
 pub enum Seek {
     Proof,
@@ -47,8 +47,8 @@ impl Solver {
         Ok(version.unwrap_or("of an unknown version").to_string())
     }
 
-    /// Checks a script. The limit counts the solver's own operations and not seconds, so a busy
-    /// machine gives the same answer.
+    /// Runs `script`, `check-sat` and the commands in `then`. The solver's resource limit counts
+    /// operations rather than seconds, so the result does not depend on system load.
     pub(crate) fn check(self, script: &str, then: &str, seek: Seek) -> Result<Answer, String> {
         let args: &[&str] = match (self, seek) {
             (Solver::Z3, Seek::Proof) => &["-in", "rlimit=50000000"],
@@ -63,7 +63,8 @@ impl Solver {
         self.answer(&self.run(args, &format!("{script}(check-sat)\n{then}\n"))?)
     }
 
-    /// Reads the first line. A solver may go on after an error, so no later verdict counts.
+    /// Parses the verdict from the first line of the solver's output. A solver may continue after
+    /// printing an error, so a verdict on a later line cannot be trusted.
     pub(crate) fn answer(self, output: &str) -> Result<Answer, String> {
         match output.split_once('\n').unwrap_or((output, "")) {
             ("unsat", _) => Ok(Answer::Unsat),
@@ -90,7 +91,7 @@ impl Solver {
 fn pipe(command: &mut Command, input: String) -> io::Result<String> {
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
     let (mut stdin, stdout) = child.stdin.take().zip(child.stdout.take()).expect("both are piped");
-    // A solver that stops reading says why in its output.
+    // Ignore write errors: a solver that stops reading its input gives the reason in its output.
     std::thread::spawn(move || _ = stdin.write_all(input.as_bytes()));
     let mut output = String::new();
     let read = stdout.take(MAX_ANSWER_BYTES).read_to_string(&mut output);

@@ -1,13 +1,15 @@
-//! Builds first states of finite systems, for searches and recorded runs.
+//! Builds the initial states of finite systems, for model checking and for recorded traces.
 //!
-//! A description has sections of `key=numbers`, separated by `;`. The first gives sizes, and each
-//! other one a view or a group. The number of a set of nodes is its bit mask.
+//! A system is described by sections of `key=numbers` pairs, separated by `;`. The first section
+//! gives the sizes, and each further section a view or a coordinator group. A set of nodes is
+//! represented by its bit mask.
 
 use crate::logic::Scope;
 use crate::schema::split;
 use crate::snapshot::Snapshot;
 
-/// Builds a chain. `terms` counts those of one epoch; the third is the final one.
+/// Builds a chain's initial state. In the description, `terms` is the number of terms per epoch. An
+/// epoch's third term is its final term, which the tail begins in place of a dead head.
 pub fn chain(description: &str) -> Snapshot {
     use crate::chain::*;
     let (sizes, views) = sections(description);
@@ -42,8 +44,9 @@ pub fn chain(description: &str) -> Snapshot {
     Snapshot::of(&proof::SCHEMA, &mut state)
 }
 
-/// Builds coordinators with one member. Group G has view 2G with the member, and 2G + 1 without.
-/// `ballots` counts those of one epoch, and `heartbeats` lists the epoch of each.
+/// Builds the initial state of the coordinators and one member. Coordinator group G has two views:
+/// 2G includes the member, and 2G + 1 does not. In the description, `ballots` is the number of
+/// ballots per epoch, and `heartbeats` lists each heartbeat's epoch.
 pub fn coordinators(description: &str) -> Snapshot {
     use crate::coordinators::*;
     let (sizes, groups) = sections(description);
@@ -81,7 +84,8 @@ pub fn coordinators(description: &str) -> Snapshot {
     Snapshot::of(&proof::SCHEMA, &mut state)
 }
 
-/// Builds a ring. `ballots` counts those of one epoch, and `max-ballot` may end them early.
+/// Builds a ring's initial state. In the description, `ballots` is the number of ballots per epoch,
+/// and the optional `max-ballot` caps their total.
 pub fn ring(description: &str) -> Snapshot {
     use crate::ring::*;
     let (sizes, views) = sections(description);
@@ -117,7 +121,8 @@ pub fn ring(description: &str) -> Snapshot {
     Snapshot::of(&proof::SCHEMA, &mut state)
 }
 
-/// Builds a key with deletes. From three nodes on, quorum N lacks node N.
+/// Builds the initial state of the purge specification. With three or more nodes, quorum N consists
+/// of all nodes except node N.
 pub fn purge(sizes: &str) -> Snapshot {
     use crate::purge::*;
     let nodes = number(sizes, "nodes");
@@ -145,7 +150,8 @@ fn numbers(section: &str, key: &str) -> Vec<u8> {
     parse(&split(list.unwrap_or_default(), ","))
 }
 
-/// Parses numbers from this crate's own text, all of which the tests read.
+/// Parses numbers, and panics on bad input. All input is text built into this crate, and the tests
+/// cover it.
 pub fn parse(numbers: &[&str]) -> Vec<u8> {
     numbers.iter().map(|it| it.parse().expect(it)).collect()
 }

@@ -1,7 +1,8 @@
 //! Terms of SMT-LIB. The build script compiles this file too.
 //!
 //! A symbol ends with its sort: `last.Index` is a field, and `node.7.Node` a variable. Each
-//! quantifier of the source binds variables with new numbers, so substitution captures none.
+//! quantifier of the source binds variables with new numbers, so substitution never captures a
+//! variable.
 
 use std::fmt;
 use std::rc::Rc;

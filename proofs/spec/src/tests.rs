@@ -52,7 +52,7 @@ fn hints_name_steps_and_goals_that_exist() {
     }
 }
 
-/// `chainring check spec` searches larger ones.
+/// Searches only minimal systems; `chainring check spec` searches larger systems.
 #[test]
 fn the_smallest_systems_hold_with_the_pinned_state_counts() {
     let systems = [

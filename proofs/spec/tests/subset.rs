@@ -20,7 +20,7 @@ const STATE: &str = "
         seen: Ghost<bool>, extra: Auxiliary<bool>,
     }";
 
-/// Returns the translator's complaint, or an empty string.
+/// Returns the translator's error message, or an empty string if it accepts the code.
 fn complaint(code: &str, proof: &str) -> String {
     let source = source::Source::parse(&format!("{STATE}\n{code}"), proof);
     source.and_then(|source| translate::translate(&source).map(drop)).err().unwrap_or_default()

@@ -13,22 +13,22 @@
 //! | [`held`] | every acknowledged update is in table or log of every member | an update is acknowledged |
 //! | [`copies`] | every acknowledged update is on the required number of disks | one member is removed, and another is kept to preserve the copies |
 //! | [`at_most_once`] | no operation is twice in a history | a duplicate was refused or answered |
-//! | [`incarnations_grow`] | a gateway's starts are numbered upwards | a start gave up an operation |
+//! | [`incarnations_grow`] | a gateway's incarnation numbers increase | a restart abandoned an operation |
 //! | [`refused`] | a refused operation never takes effect | an update was denied |
 //! | [`bounded`] | no log outgrows its window | a window is full |
 //! | [`one_view`] | an epoch has one view | a view change, of head, middle and tail |
 //! | [`passable`] | a coordinator votes only for views that keep enough copies for a majority | |
-//! | [`leases_end`] | a member that has a lease is in every decided view from its own on | a vote is against a lease |
+//! | [`leases_end`] | a member that has a lease is in its view and all later decided views | a vote is against a lease |
 //! | [`nothing_given_up`] | no re-bootstrap while a majority of coordinators reach the only member | a vote waits |
 //! | [`epochs_advance`] | no actor goes back to an older view | |
 //! | [`durable`] | a running actor's memory matches its newest save | an actor has recovered and served |
-//! | strictly serializable | of batches: [`linearizable`], with both keys as one object and a run's commands in the order sent | a read sees what a batch wrote |
-//! | executed on its prefix | each entry of a log is what the machine gives for the rows before it | a batch is executed behind an uncommitted entry |
+//! | strictly serializable | of batches: [`linearizable`], with both keys as one object and each connection's commands in order | a read sees what a batch wrote |
+//! | executed on its prefix | each log entry is the result of executing its batch on the preceding state | a batch is executed after an uncommitted entry |
 //! | committed entries are told in order | a listener hears of committed entries only, by ascending index | a listener is told of two entries |
 //! | a whole learner holds one moment | a complete learner's rows match its commit index | a learner's rows are inconsistent; they become consistent again |
-//! | a change is no larger than its entry | a learner gets no more values for a batch than that has written | a change leaves a row to a later entry |
+//! | a change is no larger than its entry | a learner gets no more values for a batch than the batch wrote | a change leaves a row to a later entry |
 //! | persist, then send | only the messages that `persist_then_send.rs` lists leave before a sync | |
-//! | [`finish`] | a state in which nothing can happen has every script finished (no dead end) | |
+//! | [`finish`] | every client has finished in each terminal state (no dead end) | |
 //!
 //! "Members" are those of the newest decided view, whichever view each has installed. Invariants
 //! read *saved* state, so they also cover actors that are down; [`durable`] checks that memory
@@ -36,10 +36,10 @@
 //!
 //! On a lossy network a retransmission is always possible, so no state is a dead end. Such models
 //! are checked by [`graph`](crate::checker::graph) for *can always finish*: from every state there
-//! is a way to one in which every script is finished.
+//! is a path to a state in which every client has finished.
 //!
-//! Both checks find traps. [`liveness`](crate::checker::liveness) checks that work finishes on
-//! every fair infinite run.
+//! *No dead end* and *can always finish* only find states from which the clients cannot finish.
+//! [`liveness`](crate::checker::liveness) checks that work finishes on every fair infinite run.
 
 mod agreement;
 mod at_most_once;

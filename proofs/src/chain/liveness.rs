@@ -1,25 +1,25 @@
-//! The chain's liveness claims and fairness assumptions: see
+//! The chain's liveness properties and fairness assumptions: see
 //! [`liveness`](crate::checker::liveness).
 //!
-//! | claim | open while |
+//! | property | pending while |
 //! |---|---|
 //! | every operation ends | a client has an unfinished operation |
 //! | every learner becomes a member | a running replica is outside the chain |
 //! | every suspicion is refuted or decided | a coordinator suspects a member of the view that it follows |
-//! | every view is known | a member of the newest view that is up, or a gateway, follows an older |
+//! | every view is known | a running member or gateway has an outdated view |
 //! | every older copy is found out | a member that started with an older disk still runs |
 //!
 //! Besides crashes, these models bound:
 //!
 //! - *false suspicions*, by the number of views. Suspicions of crashed members are not bounded;
-//! - *heartbeats of members*, which are numbered. Where announcements are certain, one heartbeat of
-//!   each start is enough. Where they [may be lost](PermanentFaults::announcements), there are a
-//!   few heartbeats, each of which may be lost with its answer, and a last one. The last one is
-//!   sent when no false suspicion can come any more. It stands for all later ones, and arrives
-//!   again and again;
-//! - *ballots*: a coordinator waits for its own proposal, whose view another ballot would not
-//!   change. (There is one coordinator here. How several decide is asked of coordinators by
-//!   themselves.)
+//! - *members' heartbeats*, which are numbered. If view announcements always arrive, one heartbeat
+//!   per replica start is enough. If they [may be lost](PermanentFaults::announcements), a member
+//!   sends a few heartbeats, which may be lost along with their replies, and then a final heartbeat
+//!   once no further false suspicion is possible. The final heartbeat represents all later
+//!   heartbeats, and is delivered infinitely often;
+//! - *ballots*: a coordinator starts no ballot while its own proposal is pending, since it would
+//!   propose the same view. (These models have one coordinator. The coordinators' own models cover
+//!   consensus among several.)
 
 use super::reductions::{awaits_end, measured};
 use super::setup::{Client, CrashTargets, Fault, PermanentFaults, Retention, Setup, Stored};
@@ -41,7 +41,7 @@ use std::sync::Arc;
 type State = CheckedState<ProofActor, History>;
 
 impl Setup {
-    /// Builds the liveness model, with its fairness assumptions and claims.
+    /// Builds the liveness model, with its fairness assumptions and properties.
     pub fn fair(&self, mechanisms: Without) -> (ChainModel, Fair<ProofActor, History>) {
         let mut model = self.model(mechanisms, Pruning::Senders);
         if self.coordinators > 0 {
@@ -50,7 +50,8 @@ impl Setup {
             model = model.measured(measured);
         }
         if self.absent.announcements {
-            // Unlike in other models, heartbeats may be lost. Grants still arrive immediately.
+            // Unlike in other models, heartbeats may be lost. Lease grants still arrive
+            // immediately.
             model = model.local(|envelope| {
                 let is_a_grant = matches!(envelope.msg, Msg::Views(coordinator::Msg::Lease(_)));
                 is_a_grant
@@ -119,7 +120,7 @@ impl Setup {
                         state.view.chain.contains(id) || state.view.learner() == Some(*id);
                     let is_settled =
                         || newest(system).is_some_and(|view| !self.allows_false_suspicion(&view));
-                    // The last heartbeat is reserved until no false suspicion can follow.
+                    // Hold back the last allowed heartbeat until no false suspicion can follow it.
                     let (n, last) = (state.lease.n, self.heartbeats);
                     !is_numbered || n < last || n == last && is_settled()
                 }
@@ -144,7 +145,8 @@ impl Setup {
                 },
                 _ => true,
             },
-            // The member that cannot be removed crashes in the first view, and for good.
+            // The member that `min-copies` makes irremovable may crash only in the first view, and
+            // never recovers.
             ActorModelAction::Crash(_) if self.decoded().like_a_node => {
                 newest(system).is_some_and(|view| view.epoch == FIRST_EPOCH)
             }
@@ -185,10 +187,11 @@ impl Setup {
             Deed::Fires(_, Timer::Views(Suspect(member))) => system.crashed[usize::from(*member)],
             Deed::Fires(..) => true,
             Deed::Recovers(id) => !self.absent.crashed || usize::from(*id) >= self.all_replicas(),
-            // The first rollback probe and its reply represent the retries before later heartbeats.
+            // Messages always arrive here: the first probe for a rolled-back disk, and its reply,
+            // stand in for the retries that would precede later heartbeats.
             Deed::Arrives(_) if self.decoded().faulty_disk.is_some() => true,
-            // The last heartbeat stands for all that would come after it, and so arrives again and
-            // again.
+            // The last allowed heartbeat represents all later heartbeats, so it is delivered
+            // infinitely often.
             Deed::Arrives(envelope) => {
                 if let Msg::Views(Heartbeat(heartbeat)) = &*envelope.msg {
                     return heartbeat.n > self.heartbeats;
@@ -240,7 +243,8 @@ pub fn models() -> Vec<Entry<Setup>> {
     [of_sound_chains(), of_outages()].concat()
 }
 
-/// Returns the models in which an irremovable member is down, or a disk was rolled back.
+/// Returns the models in which a member is down but needed for `min-copies`, or a disk was rolled
+/// back.
 fn of_outages() -> Vec<Entry<Setup>> {
     let absent = PermanentFaults { announcements: false, crashed: true };
     let two = Setup { absent, ..Setup::new(2, [Client::new([Op::Increment(1)])]) };

@@ -116,13 +116,14 @@ impl Setup {
         finished(world, state) && (!self.grows || joiners.any(is_known))
     }
 
-    /// Checks this configuration. `lacks` selects a mutant.
+    /// Model-checks this configuration, with the protocol mechanism `lacks` disabled if given.
     pub fn check(&self, lacks: Option<Mechanism>, pruning: Pruning, options: &Options) -> Report {
         run(|| self.model(Without(lacks), pruning), options)
     }
 }
 
-/// Whether a save changed the decided or installed view. Other steps need no recording.
+/// Memoizes whether a store write changed the decided or installed view. Only such steps are
+/// recorded in the history.
 static CHANGES_VIEW: Remembered<Saves<ProofStore>, bool> = Remembered::new(|saves| {
     let [before, after] = saves.map(|store| store.map(Interned::get));
     before.and_then(decided) != after.and_then(decided)

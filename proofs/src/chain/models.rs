@@ -15,9 +15,9 @@ use chainring_model::kv::{Op, Value};
 /// A model of the chain.
 type Named = Entry<Setup>;
 
-/// Every model of the chain.
+/// Returns every model of the chain.
 pub fn all() -> Vec<Named> {
-    // Called through pointers: inlined into one function, these take long to optimize.
+    // Use function pointers, because inlining all these functions here makes compilation slow.
     let families: &[fn() -> Vec<Named>] = &[
         reads,
         writers,
@@ -68,12 +68,12 @@ fn swap(expected: &str, new: &str) -> Op {
     Op::CompareAndSwap { expected: expected.into(), new: Value::from(new) }
 }
 
-/// Two clients that put and get.
+/// Returns a setup with four operations: two clients each do a put and a get.
 fn four() -> Setup {
     Setup::new(3, [Client::new([put("a"), Op::Get]).near(0), Client::new([put("b"), Op::Get])])
 }
 
-/// Two clients that put, of which one then gets.
+/// Returns a setup with three operations: two clients each do a put, and one then does a get.
 fn three() -> Setup {
     Setup::new(3, [Client::new([put("a"), Op::Get]).near(0), Client::new([put("b")])])
 }
@@ -91,7 +91,7 @@ fn twice(name: &'static str, suspects: [usize; 2], lost: [Reached; 2]) -> Named 
     entry(name, "two who put, of which one then gets, and two view changes", setup).partial()
 }
 
-/// Returns the models of read policies and listings.
+/// Returns the models of read policies and key listings.
 fn reads() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -201,7 +201,7 @@ fn writers() -> Vec<Named> {
     ]
 }
 
-/// Returns the models in which a crash loses saves that are not yet synced.
+/// Returns the models in which a crash loses disk writes that are not yet synced.
 fn syncs() -> Vec<Named> {
     use Reached::*;
     let two = || Setup::new(2, [Client::new([put("a"), Op::Get]), Client::new([put("b")])]);
@@ -250,7 +250,7 @@ fn syncs() -> Vec<Named> {
     ]
 }
 
-/// Returns the models of unsynced saves during a view change.
+/// Returns the models that combine unsynced disk writes with a view change.
 fn syncs_with_views() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -317,7 +317,7 @@ fn syncs_with_views() -> Vec<Named> {
     ]
 }
 
-/// Returns the models of coordinators' unsynced saves.
+/// Returns the models in which a crash loses a coordinator's unsynced disk writes.
 fn syncs_of_coordinators() -> Vec<Named> {
     use Reached::*;
     vec![entry(
@@ -428,7 +428,7 @@ fn outcomes() -> Vec<Named> {
     ]
 }
 
-/// Lost messages, full windows; crashes between the commands of a step.
+/// Returns the models with message loss, full log windows, or crashes in the middle of a step.
 fn lossy() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -480,7 +480,7 @@ fn lossy() -> Vec<Named> {
     ]
 }
 
-/// One view change, decided by a coordinator.
+/// Returns the models with one view change, decided by a single coordinator.
 fn views() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -531,7 +531,7 @@ fn views() -> Vec<Named> {
     ]
 }
 
-/// Three coordinators, leases, and a crash.
+/// Builds a model with three coordinators, leases, and one crash among the `mortal` actors.
 fn council_crash(name: &'static str, about: &'static str, mortal: Mortal) -> Named {
     use Reached::*;
     let setup = Setup::new(2, [Client::new([put("a"), Op::Get]).near(1)])
@@ -543,7 +543,7 @@ fn council_crash(name: &'static str, about: &'static str, mortal: Mortal) -> Nam
     entry(name, about, Setup { ends_early: true, ..setup }).partial()
 }
 
-/// A client that reads what it wrote at a tail that is paused.
+/// Returns a setup in which a client writes, and then reads from a tail that may be paused.
 fn paused() -> Setup {
     use Reached::*;
     Setup::new(2, [Client::new([put("a"), Op::Get]).near(1)])
@@ -552,7 +552,7 @@ fn paused() -> Setup {
         .reached([ReadFound, TailLost, RemovedUnaware, LeaseLapsed, VoteWaits])
 }
 
-/// Leases that lapse.
+/// Returns the models in which a member's lease expires.
 fn leases() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -826,7 +826,8 @@ fn copies() -> Vec<Named> {
     ]
 }
 
-/// A chain of two that keeps two copies appends its learner without the help of one member.
+/// Returns the models in which a two-member chain with `min-copies = 2` adds its learner while one
+/// member is unavailable.
 fn outages() -> Vec<Named> {
     use Reached::*;
     let two =
@@ -928,7 +929,8 @@ fn begins_anew() -> Vec<Named> {
     ]
 }
 
-/// Returns the models of writes that wait for `min-copies`, and of returning or cut-off members.
+/// Returns the models of writes that wait for `min-copies`, and of rejoining or partitioned
+/// members.
 fn waits() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -998,7 +1000,7 @@ fn waits() -> Vec<Named> {
     ]
 }
 
-/// Transfers whose messages are lost; two view changes.
+/// Returns the models with message loss during a state transfer, or with two view changes.
 fn losses() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -1028,7 +1030,7 @@ fn losses() -> Vec<Named> {
     ]
 }
 
-/// A chain of one that grows by a learner.
+/// Returns the models in which a learner joins a single-member chain.
 fn grows() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -1278,7 +1280,8 @@ fn returns() -> Vec<Named> {
     ]
 }
 
-/// Learners that are dropped, and chains of two.
+/// Returns the models in which a dropped learner tries again, or a member rejoins a two-member
+/// chain.
 fn learned() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -1306,7 +1309,7 @@ fn learned() -> Vec<Named> {
     ]
 }
 
-/// Members that are removed, and return.
+/// Returns the models in which a member is removed and then rejoins.
 fn removed() -> Vec<Named> {
     use Reached::*;
     vec![

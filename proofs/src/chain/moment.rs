@@ -6,7 +6,7 @@
 //! operation on the key written last.
 //!
 //! The model executes none of the real clients' batches. A logged batch counts as a write that may
-//! take effect at any time; any other counts as lost.
+//! take effect at any time; any other batch counts as lost.
 
 use super::reductions::measured;
 use super::setup::{Client, CrashTargets, Setup};
@@ -31,7 +31,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};
 use std::time::Duration;
 
-// Names of earlier releases.
+// Aliases kept for backward compatibility.
 pub use self::{ClusterSnapshot as Moment, SearchBounds as Future};
 
 /// A snapshot of a traced cluster at one instant.
@@ -39,9 +39,9 @@ pub use self::{ClusterSnapshot as Moment, SearchBounds as Future};
 pub struct ClusterSnapshot {
     /// Each actor's state, or its last state if its node was killed.
     states: BTreeMap<Id, ChainState<ProofStore>>,
-    /// The actors whose nodes do not run.
+    /// The actors whose nodes are down.
     down: BTreeSet<Id>,
-    /// The timers that are set, in the order in which that was done.
+    /// The pending timers, in the order in which they were set.
     timers: Vec<(Id, Timer, Range<Duration>)>,
     /// The messages in flight.
     under_way: Vec<Envelope<Msg>>,
@@ -50,21 +50,22 @@ pub struct ClusterSnapshot {
 /// The bounds of a search from a snapshot.
 #[derive(Clone, Copy, Debug)]
 pub struct SearchBounds {
-    /// How many replicas crash, and come back.
+    /// The maximum number of replica crashes, each followed by a recovery.
     pub crashes: u8,
-    /// The number of view changes that suspicions may cause.
+    /// The maximum number of view changes that suspicions may cause.
     pub views: u64,
-    /// How many copies the chain keeps.
+    /// The chain's `min-copies` setting.
     pub copies: usize,
     /// The time limit of the search.
     pub most: Duration,
 }
 
-/// The most rows that an actor's store may have.
+/// The maximum number of rows in an actor's store.
 const MAX_ROWS: usize = 10_000;
 
 impl ClusterSnapshot {
-    /// Adds an actor's state to the snapshot. If it no longer `runs`, this is its last state.
+    /// Adds an actor's state to the snapshot. If `runs` is false, the actor is down and `state` is
+    /// its last state.
     ///
     /// # Errors
     /// When the actor's store has too many rows to explore.
@@ -91,8 +92,8 @@ impl ClusterSnapshot {
         self.under_way.push(Envelope { src, dst, msg });
     }
 
-    /// Searches from the snapshot, and draws a counterexample if there is one. `lacks` selects a
-    /// mutant.
+    /// Searches from the snapshot, and draws a counterexample if there is one. `lacks` is the
+    /// protocol mechanism to disable, if any.
     ///
     /// # Errors
     /// When the snapshot does not contain every actor of a cluster with one chain.
@@ -109,7 +110,7 @@ impl ClusterSnapshot {
             // A paused process may not have noticed yet that its lease expired.
             model.not_claiming(Claim::LeasesEnd)
         };
-        // One thread finds the shortest run.
+        // A single-threaded breadth-first search finds the shortest counterexample.
         let (search, threads, most) = (Search::Breadth, 1, Some(future.most));
         let options = Options { search, threads, most, ..options.clone() };
         let report = run(model, &options);
@@ -196,7 +197,8 @@ impl ClusterSnapshot {
             let known = self.states.get(&Id::from(id));
             let state = match (actor, known) {
                 (ProofActor::Script(script), _) => {
-                    // The client waits in its last slot, and starts on its gateway's `Opened`.
+                    // The client uses its last request slot, and starts when its gateway sends
+                    // `Opened`.
                     let mut state = ScriptState { incarnation: 0, lanes: Vec::new() };
                     state.lanes.resize_with(script.lanes.len(), Default::default);
                     state.lanes.last_mut().into_iter().for_each(|lane| lane.waiting = true);
@@ -250,8 +252,8 @@ impl ClusterSnapshot {
         Ok(system)
     }
 
-    /// Adds the logged batches' writes to the newest key to a history, as operations that never
-    /// return.
+    /// Adds to `history` each uncommitted batch's write to the most recently written key, as an
+    /// operation that never returns.
     fn with_logged_batches(&self, mut history: History) -> History {
         let replicas = self.states.values().filter_map(|state| {
             let ChainState::Replica(state) = state else { return None };

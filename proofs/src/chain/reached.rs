@@ -12,68 +12,68 @@ use stateright::Property;
 use stateright::actor::Id;
 use std::rc::Rc;
 
-/// A situation that some run of a model must reach.
+/// A reachability goal: a condition that some execution of a model must reach.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Reached {
-    /// Every script finished, and every outcome is known.
+    /// Every client finished, and every outcome is known.
     AllReturned,
     /// A read found a value.
     ReadFound,
     /// A successor lacks an update that its predecessor has.
     SuccessorLags,
-    /// Updates are on their way at two links at once.
+    /// Updates are in flight on two links of the chain at once.
     TwoLinksBusy,
-    /// A member's stable store lags behind its successor's.
+    /// A member's commit index is lower than its successor's.
     StableLags,
     /// All members hold the same non-empty data.
     AllAgree,
     /// An update is acknowledged.
     Acknowledged,
-    /// The head answered a duplicate with the recorded outcome.
+    /// The head answered a duplicate request with the recorded outcome.
     DuplicateAnswered,
-    /// A replica forwarded a read of a dirty key.
+    /// A replica forwarded a read of a key that has an uncommitted write.
     DirtyForwarded,
     /// A replica forwarded a listing of a key range with an uncommitted write.
     ListingForwarded,
-    /// A listing showed a key.
+    /// A key listing returned at least one key.
     Listed,
-    /// An actor crashed, everything is up again, and every script finished.
+    /// An actor crashed, everything is up again, and every client finished.
     RecoveredAndServed,
     /// A gateway restarted and abandoned an operation that was in flight.
     GivenUp,
-    /// A gateway followed a redirect, and every script finished.
+    /// A gateway followed a redirect, and every client finished.
     Redirected,
-    /// A replica's log has reached its window size.
+    /// A replica's log holds the maximum number of uncommitted entries.
     WindowFull,
     /// An operation's outcome is unknown to its client, and yet it took effect.
     UnknownTookEffect,
-    /// The head was removed, and every script finished.
+    /// The head was removed, and every client finished.
     HeadLost,
-    /// A member that was neither head nor tail was removed, and every script finished.
+    /// A member that was neither head nor tail was removed, and every client finished.
     MiddleLost,
-    /// The tail was removed, and every script finished.
+    /// The tail was removed, and every client finished.
     TailLost,
-    /// Every script finished, and a member that is removed does not know it.
+    /// Every client finished, and a member that is removed does not know it.
     RemovedUnaware,
     /// A replica has no lease, but is in the view.
     LeaseLapsed,
-    /// A replica has installed a view with entries in its log.
+    /// A replica has installed a new view and has uncommitted log entries.
     InstalledBusy,
-    /// A coordinator waits for a grant to end before it votes.
+    /// A coordinator delays its vote until a lease that it granted expires.
     VoteWaits,
     /// A restarted coordinator delays its vote for a lease that it granted before the crash.
     ForgottenGrantAwaited,
-    /// A coordinator has voted for a view without a replica that has a lease.
+    /// A coordinator has voted to remove a replica that holds a lease.
     VoteAgainstLease,
     /// Two coordinators have voted, for different views.
     VotesDiffer,
-    /// A learner became the tail, and every script finished.
+    /// A learner became the tail, and every client finished.
     Appended,
-    /// A removed member has rejoined, and every script finished.
+    /// A removed member has rejoined, and every client finished.
     Returned,
-    /// A learner was dropped, and every script finished.
+    /// A learner was dropped, and every client finished.
     LearnerDropped,
-    /// After a handover, the learner has committed further than the old tail.
+    /// The tail has handed committing over to its learner, which now has the higher commit index.
     HandedOver,
     /// A learner lacks entries that its tail committed during the state transfer.
     LearnerLags,
@@ -81,17 +81,17 @@ pub enum Reached {
     GoesOn,
     /// A tail makes a returning learner resync from scratch.
     BeginsAnew,
-    /// A learner has a tombstone for a key that its scan has not reached.
+    /// A learner has a tombstone for a key that the state transfer has not reached.
     Buried,
     /// A tail sends its learner the changes of several entries in one message.
     ChangesTogether,
-    /// An update was denied, since it was never sent.
+    /// An update failed with a definite error, since the gateway never sent it to a replica.
     Denied,
     /// A suspected member is kept, because removing it would leave too few copies.
     KeptForCopies,
-    /// The chain was re-bootstrapped, and every script finished.
+    /// The chain was re-bootstrapped, and every client finished.
     BegunAnew,
-    /// All force-removed members have rejoined, and every script finished.
+    /// All force-removed members have rejoined, and every client finished.
     LostReturned,
 }
 
@@ -108,7 +108,7 @@ fn is_member(system: &impl SystemAccess, id: Id) -> bool {
     newest(system).is_some_and(|newest| newest.chain.contains(&id))
 }
 
-/// Returns whether every script finished and an initial member that matches `which` was removed.
+/// Returns whether every client finished and an initial member that matches `which` was removed.
 fn lost<W: World>(world: &W, state: &W::State, which: fn(&View, Id) -> bool) -> bool {
     finished(world, state)
         && first_view(world).is_some_and(|first| {
@@ -163,7 +163,7 @@ impl Reached {
         }
     }
 
-    /// Builds the `sometimes` property for this situation.
+    /// Builds the `sometimes` property for this reachability goal.
     pub fn property<W: World>(self) -> Property<W> {
         let holds: fn(&W, &W::State) -> bool = match self {
             Reached::AllReturned => all_returned,
@@ -439,8 +439,8 @@ fn vote_waits<W: World>(_: &W, state: &W::State) -> bool {
     })
 }
 
-/// [`Reached::ForgottenGrantAwaited`]: the replica still counts the grant, and the coordinator has
-/// received nothing from the replica since its own restart.
+/// Returns whether a restarted coordinator delays its vote for a lease granted before its crash:
+/// the replica still counts the grant, and the coordinator has not heard from it since restarting.
 fn forgotten_grant_awaited<W: World>(_: &W, state: &W::State) -> bool {
     let system = W::system(state);
     coordinators(system).any(|(id, coordinator)| {

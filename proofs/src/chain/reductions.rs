@@ -66,8 +66,9 @@ pub fn is_in_order(system: &System, action: &ActionOf<ProofActor>) -> bool {
 }
 
 impl Setup {
-    /// Returns whether a message is delivered immediately. In-process messages are, and so are
-    /// heartbeats and grants, except those of possible suspects when leases are slow.
+    /// Returns whether a message is delivered immediately. This holds for in-process messages,
+    /// heartbeats and lease grants. If `swift_leases` is off, the heartbeats and grants of members
+    /// that may be suspected can be delayed.
     pub(super) fn is_local(&self, Envelope { src, dst, msg }: Envelope<&Msg>) -> bool {
         use coordinator::Msg::{Heartbeat, Lease};
         let is_slow =
@@ -85,11 +86,12 @@ impl Setup {
     /// - suspicions and heartbeats beyond their limits, ballots beyond those that a crash or an
     ///   impatient proposer needs, and other reports while [a re-bootstrap is
     ///   disputed](Self::is_rebootstrap_disputed). These are the model's bounds;
-    /// - in the last view, a handover by a tail that `min-copies` keeps and that does not know its
-    ///   commit index. Writes would then need one more view, so this is a bound too;
+    /// - in the last allowed view, a handover to the learner by a tail that cannot be removed
+    ///   because of `min-copies` and is unsure of its commit index. Writes would then need one more
+    ///   view, so this is a bound too;
     /// - suspecting every member, since the coordinator would only wait for one to respond;
-    /// - suspicions and ballots while a coordinator's own proposal is pending, unless it is
-    ///   impatient. They would not change the proposal, and can follow it;
+    /// - suspicions and ballots while a coordinator's own proposal is pending, unless `impatient`
+    ///   is set. They would not change the proposal, and can follow it;
     /// - gateways polling for views, since no announcement is lost permanently;
     /// - the expiry of a lease or grant that no actor waits for. It would have the same effect as
     ///   delaying a read.
@@ -175,8 +177,8 @@ impl Setup {
         view.epoch < FIRST_EPOCH + self.views + self.skipped(view)
     }
 
-    /// Returns whether the view limit and a coordinator's pending proposal allow it another
-    /// suspicion or ballot.
+    /// Returns whether a coordinator may suspect another member or start another ballot, given the
+    /// limit on view changes and any proposal that it has pending.
     fn may_begin(&self, state: &ChainCoordinatorState) -> bool {
         self.is_open(&state.decided) && (self.impatient || state.proposal.is_none())
     }
@@ -187,7 +189,8 @@ fn coordinator_index(id: Id, state: &ChainCoordinatorState) -> usize {
     state.decided.coordinators.iter().take_while(|other| **other != id).count()
 }
 
-/// Returns whether only an unexpired grant keeps the coordinator from voting to remove the member.
+/// Returns whether only an unexpired lease grant keeps the coordinator from voting to remove the
+/// member.
 pub(super) fn awaits_end(system: &System, coordinator: Id, member: Id) -> bool {
     let ChainState::Coordinator(state) = &*system.actor_states[usize::from(coordinator)] else {
         return false;

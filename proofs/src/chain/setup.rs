@@ -19,13 +19,13 @@ use chainring_model::coordinator::{self, Ballot};
 use chainring_model::kv::{Key, Op, OpId};
 use stateright::actor::{Envelope, Id};
 
-// Names of earlier releases.
+// Aliases kept for backward compatibility.
 pub use self::{CrashTargets as Mortal, PermanentFaults as Absent, Retention as Since};
 
 /// A client's operations and read settings.
 #[derive(Clone, Debug)]
 pub struct Client {
-    /// The index of the replica that its gateway reads from, or `None` for the tail.
+    /// The index of the replica that the client's gateway reads from, or `None` for the tail.
     pub nearest: Option<usize>,
     /// The replicas that may answer the client's reads.
     pub reads: Reads,
@@ -35,8 +35,8 @@ pub struct Client {
     pub lists: Option<u32>,
 }
 
-/// A system to check: replicas `0..n` in a chain, then a gateway for each client, then the clients,
-/// then the coordinators.
+/// The configuration of a chain model. Actor ids go to the replicas first, then to one gateway per
+/// client, then to the clients, and last to the coordinators.
 #[derive(Clone, Debug)]
 pub struct Setup {
     /// How many replicas are in the first view's chain.
@@ -59,9 +59,9 @@ pub struct Setup {
     pub crashes: u8,
     /// The actors that may crash.
     pub mortal: CrashTargets,
-    /// Whether an actor that crashes loses its store. Without crashes, the one
-    /// [`CrashTargets::Replica`] starts with a faulty disk: it lacks a [`Stored::Value`], or
-    /// differs in [`Stored::Values`].
+    /// Whether a crashed actor loses its store. If `crashes` is 0, it instead means that the
+    /// replica named by [`CrashTargets::Replica`] starts with a faulty disk: rolled back with
+    /// [`Stored::Value`], or holding a wrong value with [`Stored::Values`].
     pub disks_lost: bool,
     /// Whether an update of an earlier epoch is in flight at the start; see [`Setup::late`].
     pub late: bool,
@@ -69,7 +69,7 @@ pub struct Setup {
     pub lossy: bool,
     /// Whether an operation may time out at any moment.
     pub deadlines: bool,
-    /// Whether gateways begin with an older view, of the reversed chain.
+    /// Whether gateways start with an outdated view, in which the chain's order is reversed.
     pub stale_gateways: bool,
     /// Whether gateways require one more copy than `copies`, as if their cluster files differed.
     pub wary_gateways: bool,
@@ -88,16 +88,17 @@ pub struct Setup {
     pub impatient: bool,
     /// The members that may be suspected. Empty means all.
     pub suspects: Vec<usize>,
-    /// The maximum number of heartbeats after the first, per start of a replica.
+    /// The maximum number of extra heartbeats that a replica sends after the one at each startup.
     pub heartbeats: u64,
-    /// Whether heartbeats and grants arrive at once.
+    /// Whether heartbeats and lease grants are delivered immediately.
     pub swift_leases: bool,
     /// Whether messages between a client and its gateway may be delayed.
     pub slow_clients: bool,
     /// Whether a replica may learn of its own completed sync with a delay.
     pub hears_late: bool,
-    /// Whether coordinators have slow disks, as replicas do. If no coordinator can crash on its
-    /// own, this makes all disks slow for the whole run.
+    /// Whether coordinators have slow disks (a crash can lose unsynced writes), as replicas do. If
+    /// `mortal` lets no coordinator crash on its own, this instead makes every disk slow
+    /// throughout.
     pub slow_council: bool,
     /// The maximum number of uncommitted entries, or `None` for the production value.
     pub window: Option<usize>,
@@ -105,30 +106,31 @@ pub struct Setup {
     pub copies: usize,
     /// Whether the first coordinator has `min-copies = 1`, regardless of `copies`.
     pub lax: bool,
-    /// Whether the last coordinator is behind; see [`Setup::behind`].
+    /// Whether the last coordinator starts two views behind; see [`Setup::behind`].
     pub behind: bool,
     /// Whether the second coordinator has voted already; see [`Setup::voted`].
     pub voted: bool,
-    /// Whether the second coordinator has granted a later heartbeat; see [`Setup::granted`].
+    /// Whether the second coordinator starts out dead, with a lease grant still in flight; see
+    /// [`Setup::granted`].
     pub granted: bool,
-    /// Whether the second coordinator has also started a ballot; see [`Setup::overtaken`].
+    /// Whether a `Prepare` from the dead second coordinator is in flight; see [`Setup::overtaken`].
     pub overtaken: bool,
     /// The members that an operator force-removes at any time in the first view. A number of 65,536
-    /// or more instead selects one of the catalogue's plans for changing the coordinators.
+    /// or more instead selects a predefined scenario for changing the coordinators.
     pub given_up: Vec<usize>,
     /// Whether an operator, at any time, declares the only member lost and re-bootstraps the chain
     /// from the joiner.
     pub anew: bool,
-    /// Whether replicas report silent neighbours, and tails silent learners.
+    /// Whether replicas report unresponsive neighbours and learners to the coordinators.
     pub complaints: bool,
     /// Whether the link between the first two replicas drops all updates and their replies.
     pub cut: bool,
-    /// Whether runs may end early, so that *no dead end* is not claimed: a crash can use up the
-    /// ballots and heartbeats that the model has.
+    /// Whether to skip the deadlock check (*no dead end*), because a crash can exhaust the model's
+    /// bounded ballots and heartbeats before the clients finish.
     pub ends_early: bool,
-    /// Whether a run has finished only when a joiner has become a member.
+    /// Whether an execution counts as finished only once a joining replica has become a member.
     pub grows: bool,
-    /// The situations that some run must reach.
+    /// The reachability goals, each of which some execution must reach.
     pub reached: Vec<Reached>,
     /// The faults that may be permanent in a liveness check.
     pub absent: PermanentFaults,
@@ -142,11 +144,12 @@ pub enum Stored {
     Nothing,
     /// The chain holds a value at `x`.
     Value,
-    /// The tail's log has one entry, which the head forwarded and then lost. Its client is gone.
+    /// The tail's log has one entry, which the head forwarded and then lost. No client waits for
+    /// its reply.
     Lost,
     /// The chain holds a value at `x` and one at `y`, and both clients have written.
     Values,
-    /// No values remain, but the operation table records earlier writes of both clients.
+    /// No values remain, but the deduplication table records earlier writes of both clients.
     Lanes,
     /// Like `Values`, and the joiner is a former head with its old store: stale values, a key that
     /// has been deleted since, and an entry that no other replica has.
@@ -165,7 +168,8 @@ pub enum Retention {
     All,
     /// The first missed entry, a delete, is not retained.
     Some,
-    /// All are retained, but the joiner's log and one of its keys come from a different history.
+    /// All missed entries are retained, but the joiner's log and one of its keys come from a
+    /// different history.
     AllOfAnother,
 }
 
@@ -174,7 +178,7 @@ pub enum Retention {
 pub struct PermanentFaults {
     /// Whether any view announcement may be lost.
     pub announcements: bool,
-    /// Whether crashed replicas may stay down. If so, only they are suspected.
+    /// Whether crashed replicas may stay down. If so, only crashed replicas are suspected.
     pub crashed: bool,
 }
 
@@ -299,16 +303,16 @@ impl Setup {
         self
     }
 
-    /// Lets the second coordinator suspect this one member, so that two views may be proposed for
-    /// one epoch. This member's heartbeats and grants arrive immediately.
+    /// Lets the second coordinator suspect only the member `suspect`, so that two views may be
+    /// proposed for one epoch. That member's heartbeats and lease grants arrive immediately.
     pub fn rival(mut self, suspect: usize) -> Self {
         (self.proposers, self.rival) = (2, Some(suspect));
         self
     }
 
-    /// Limits the ballot rounds per epoch, and lets only suspecting coordinators start them. By
-    /// default any coordinator that has voted may start a ballot to complete its vote, in a second
-    /// round if the model has crashes or impatient coordinators.
+    /// Limits the ballot rounds per epoch, and lets only suspecting coordinators start ballots. By
+    /// default any coordinator that has voted may start a ballot to get its vote decided, and the
+    /// limit is one round, or two if the model has crashes or sets `impatient`.
     pub fn rounds(mut self, rounds: u32) -> Self {
         self.rounds = Some(rounds);
         self
@@ -326,8 +330,8 @@ impl Setup {
         self
     }
 
-    /// Lets the heartbeats and grants of possible suspects be delayed, and allows `heartbeats`
-    /// extra heartbeats.
+    /// Allows delays to the heartbeats and lease grants of members that may be suspected, and
+    /// allows `heartbeats` extra heartbeats.
     pub fn slow_leases(mut self, heartbeats: u64) -> Self {
         (self.swift_leases, self.heartbeats) = (false, heartbeats);
         self
@@ -384,31 +388,32 @@ impl Setup {
         self
     }
 
-    /// Starts in mid-ballot. The first coordinator proposed removing the head, the second accepted,
-    /// and both granted the last member's lease. The first then promised the third's ballot and was
-    /// lost, and the second restarted. Only the third suspects members; the second starts no ballot
-    /// to complete its vote.
+    /// Starts the model in the middle of a Paxos ballot. Coordinator 0 proposed removing the head,
+    /// coordinator 1 accepted, and both granted the tail a lease. Coordinator 0 then promised a
+    /// ballot of coordinator 2 and died, and coordinator 1 restarted. Only coordinator 2 suspects
+    /// members; coordinator 1 starts no ballot to get its vote decided.
     pub fn voted(mut self) -> Self {
         (self.voted, self.ends_early) = (true, true);
         self
     }
 
-    /// Starts with the second coordinator lost, and its grant for the last member's second
-    /// heartbeat still in flight.
+    /// Starts with the second coordinator permanently down, and its lease grant for the tail's
+    /// second heartbeat still in flight.
     pub fn granted(mut self) -> Self {
         self.granted = true;
         self
     }
 
-    /// Extends [`Setup::granted`] with a `Prepare` from the lost coordinator, in flight to the
-    /// third.
+    /// Extends [`Setup::granted`] with a `Prepare` from the dead second coordinator, in flight to
+    /// the third coordinator.
     pub fn overtaken(mut self) -> Self {
         self.overtaken = true;
         self.granted()
     }
 
     /// Returns whether a majority of coordinators still reach the member that an operator declares
-    /// lost. The model is then bounded by delivering no other report.
+    /// lost. To stay small, such a model delivers no reports to coordinators except the
+    /// re-bootstrap request.
     pub(super) fn is_rebootstrap_disputed(&self) -> bool {
         self.anew && self.proposers * 2 <= self.coordinators
     }
@@ -478,8 +483,8 @@ impl Setup {
         Envelope { src, dst, msg }
     }
 
-    /// Returns the messages in flight for [`Setup::voted`]: two grants to the last member, and a
-    /// promise to the third coordinator.
+    /// Returns the messages in flight for [`Setup::voted`]: two lease grants to the last member,
+    /// and a promise to the third coordinator.
     pub(super) fn late_grants_and_promise(&self) -> [Envelope<Msg>; 3] {
         let [first, second, third] = [0, 1, 2].map(|place| self.view().coordinators[place]);
         let grant = coordinator::Msg::Lease(coordinator::msg::Lease { boot: 1, n: 1 });
@@ -494,7 +499,7 @@ impl Setup {
         .map(|(src, dst, msg)| Envelope { src, dst, msg: Msg::Views(msg) })
     }
 
-    /// Returns the delayed grant for [`Setup::granted`].
+    /// Returns the delayed lease grant for [`Setup::granted`].
     pub(super) fn late_grant(&self) -> Envelope<Msg> {
         let grant = coordinator::Msg::Lease(coordinator::msg::Lease { boot: 1, n: 2 });
         let (src, dst) = (self.view().coordinators[1], Id::from(self.replicas - 1));
@@ -545,13 +550,13 @@ impl Setup {
         self
     }
 
-    /// Adds situations that some run must reach.
+    /// Adds reachability goals, each of which some execution must reach.
     pub fn reached(mut self, reached: impl IntoIterator<Item = Reached>) -> Self {
         self.reached.extend(reached);
         self
     }
 
-    /// Returns how many replicas there are in all.
+    /// Returns the total number of replicas, including those that are yet to join.
     pub(super) fn all_replicas(&self) -> usize {
         self.replicas + self.joiners
     }

@@ -98,8 +98,8 @@ impl Simulated {
     }
 }
 
-/// Draws timeouts: production values, possibly with rarer heartbeats, faster suspicion or other
-/// deadlines. Without a deadline, every write must complete.
+/// Picks random timeouts: production values, possibly with rarer heartbeats, faster failure
+/// detection or a different operation deadline. Without a deadline, every write must complete.
 fn timeouts(rng: &mut SeededRng) -> Timeouts {
     let ms = Duration::from_millis;
     let mut timeouts = Timeouts::default();
@@ -127,7 +127,7 @@ impl Model for Simulated {
     never_explored!();
 
     fn properties(&self) -> Vec<Property<Self>> {
-        // As in the models, a disk that is lost takes its copies with it.
+        // A lost disk destroys copies, so skip the `copies` check after a loss, as the models do.
         let copies = Claim::Copies.always(|world: &Self, scene: &ChainSimState| {
             !scene.lost.is_empty() || (copies::<Self>().condition)(world, scene)
         });

@@ -1,4 +1,5 @@
-//! Tests of the checker on a chain: comparisons with stateright, and schedules.
+//! Tests of the checker on a chain: comparisons with stateright, and scripted executions
+//! (schedules).
 
 use super::world::{ChainModel, ProofActor};
 use super::{Client, CrashTargets, Setup, models};
@@ -30,7 +31,7 @@ fn small() -> Vec<Setup> {
 }
 
 /// Our transitions equal stateright's for every state and action, apart from the deliberate
-/// differences. Disks are fast here, as in stateright.
+/// differences. Disk writes are durable immediately here, as in stateright.
 #[test]
 fn steps_are_those_of_stateright() {
     for setup in small() {
@@ -65,7 +66,8 @@ fn steps_are_those_of_stateright() {
     }
 }
 
-/// Our actions equal stateright's, in order, if no message is local and crashes remain.
+/// Our checker lists the same actions as stateright, in the same order, provided that no message is
+/// delivered immediately and the crash limit has not been reached.
 #[test]
 fn actions_are_those_of_stateright() {
     let setup = &small()[0];
@@ -104,8 +106,8 @@ fn is_ahead(system: &System<ProofActor, History>) -> bool {
     })
 }
 
-/// *Eager sending* loses nothing. Each state that is reached with single steps is covered by a
-/// visited one, which differs from it only in having more messages under way. See
+/// The *eager sending* reduction is sound: for each state reachable without it, the reduced search
+/// visits a state that differs only in having more messages in flight. See
 /// [`reduce`](crate::checker::reduce). (A `Durable` ahead of its `Update` is left out on purpose:
 /// see [`is_in_order`](super::reductions::is_in_order).)
 #[test]
@@ -158,7 +160,8 @@ fn what_is_sent_at_once_covers_what_is_sent_later() {
     }
 }
 
-/// A read at the middle replica, which has not yet committed an acknowledged write.
+/// A scripted execution that reads at the middle replica, which has not yet committed an
+/// acknowledged write.
 const STALE: &str = "
     g0 > r0: Request                           // the put
     r0 > r1 > r2: Update; r0 > r1 > r2: Durable
@@ -180,8 +183,9 @@ fn a_schedule_shows_what_a_mutant_does_and_gets_stuck_where_the_protocol_does_no
 }
 
 /// With two required copies, the head dies with an unsynced update, and can be removed only after
-/// another replica joins. So the tail must transfer its state, although only the head could settle
-/// that update. (Too many states for a search.)
+/// another replica joins. So the tail must transfer its state, although only the head could
+/// determine whether that update commits. The test is scripted, because an exhaustive search would
+/// have too many states.
 #[test]
 fn a_dead_head_is_replaced_though_the_tail_cannot_ask_it() {
     let setup = Setup::new(2, [Client::new([Op::Increment(1)])])

@@ -1,4 +1,4 @@
-//! Random chain configurations for walks, with every feature of a node.
+//! Generates chain configurations for random walks, with every production feature enabled.
 
 use super::invariants::{leases_end, of_chain};
 use super::model::note_views;
@@ -17,7 +17,7 @@ use stateright::actor::{Envelope, Id};
 use stateright::{Expectation, Model};
 use std::rc::Rc;
 
-/// The possible limits on a run's moves; each run picks one.
+/// The choices for the maximum number of steps in a random walk.
 const LENGTHS: [usize; 2] = [500, 2_000];
 
 /// Draws a random configuration.
@@ -85,7 +85,8 @@ fn draw_batch(rng: &mut SeededRng) -> (Key, Op) {
     ];
     let is_read = rng.below(3) == 0;
     if !is_read && rng.below(12) == 0 {
-        // A watch does not notice a put of the current value, so each put has a distinct one.
+        // Give each put a distinct value, since a watch does not detect a put that leaves the value
+        // unchanged.
         return ("x".into(), Op::Put((100 * rng.within(1..1_000_000)).to_string().as_str().into()));
     }
     let command = |rng: &mut SeededRng| match is_read || rng.below(4) == 0 {

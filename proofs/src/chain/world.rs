@@ -1,4 +1,5 @@
-//! The view of a chain system that invariants inspect, shared by searches, walks and simulations.
+//! Read access to a chain system's state for invariants, shared by exhaustive searches, random
+//! walks and simulations.
 
 use crate::checker::intern::{Interned, QuickMap};
 use crate::checker::model::Checked;
@@ -21,7 +22,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-// Names of earlier releases.
+// Aliases kept for backward compatibility.
 pub use self::{
     ChainCoordinatorState as CouncilState, SystemAccess as Sight, TransferPair as Teaching,
 };
@@ -29,10 +30,11 @@ pub use self::{
 /// The epoch of the view that every model begins with.
 pub const FIRST_EPOCH: u64 = 2;
 
-/// The in-memory store of checked actors.
+/// The in-memory store that actors use during model checking.
 pub type ProofStore = MapStore<Key, Row>;
 
-/// A chain actor with an in-memory store and switches for mutants.
+/// A chain actor with an in-memory store, whose protocol mechanisms can be disabled for mutation
+/// testing.
 pub type ProofActor = ChainActor<ProofStore, Without>;
 
 /// The state of a chain's coordinator.
@@ -59,8 +61,8 @@ pub trait World: Model {
     /// Returns how many crashes there were.
     fn crashes(state: &Self::State) -> u8;
 
-    /// Returns whether the actor is between two of its commands, so that its store is ahead of the
-    /// saved one.
+    /// Returns whether the actor has performed only some of a step's output commands, so that its
+    /// in-memory store may be ahead of what it has saved.
     fn is_mid_step(state: &Self::State, id: Id) -> bool;
 }
 
@@ -75,7 +77,7 @@ pub trait SystemAccess {
     /// Returns each actor's synced store, by id.
     fn stores(&self) -> impl Iterator<Item = Option<&ProofStore>>;
 
-    /// Returns each actor's newest save, synced or not, by id.
+    /// Returns the store that each actor last saved, synced or not, by id.
     fn newest_stores(&self) -> impl Iterator<Item = Option<&ProofStore>>;
 
     /// Returns the system if its parts are interned, which allows memoization.
@@ -158,15 +160,16 @@ pub struct Member {
     pub retained: BTreeMap<u64, OpId>,
     /// The newest term that the replica has entered.
     pub term: Term,
-    /// The number of the replica's latest start.
+    /// The replica's incarnation number, which grows with each restart.
     pub started: u32,
     /// The progress of a state transfer, if any.
     pub transfer: Option<Transfer>,
-    /// The keys deleted ahead of a learner's scan, each with the index of the delete.
+    /// The keys deleted before a learner's state transfer reached them, each with the log index of
+    /// the delete.
     pub tombstones: BTreeMap<kv::Key, u64>,
     /// Each key's value, with the index of its last write.
     pub data: BTreeMap<kv::Key, (u64, Value)>,
-    /// The operation table: the newest incarnation, sequence number and outcome per gateway and
+    /// The deduplication table: the newest incarnation, sequence number and outcome per gateway and
     /// request slot.
     pub lanes: BTreeMap<(Id, u32), (u32, u64, Outcome)>,
 }
@@ -236,7 +239,8 @@ impl Member {
         self.log.last_key_value().map_or(self.committed, |(index, _)| *index)
     }
 
-    /// Returns whether the operation table has this operation or a later one from its request slot.
+    /// Returns whether the replica has applied this operation or a later one from the same request
+    /// slot.
     pub fn has_applied(&self, id: &OpId) -> bool {
         let newest = self.lanes.get(&(id.gateway, id.lane));
         newest.is_some_and(|(incarnation, seq, _)| (*incarnation, *seq) >= (id.incarnation, id.seq))
@@ -253,7 +257,8 @@ impl Member {
         self.transfer == Some(Transfer::HandedOver)
     }
 
-    /// Returns the epoch that made this replica a learner, and its scan position, if it is one.
+    /// If this replica is a learner, returns the epoch in which it became one and its position in
+    /// the state transfer.
     pub fn learns(&self) -> Option<(u64, &Cursor)> {
         match &self.transfer {
             Some(Transfer::Learning { since, place })
@@ -297,7 +302,7 @@ pub fn teachings(system: &impl SystemAccess) -> Rc<[TransferPair]> {
     saved(system).teachings.clone()
 }
 
-/// Evaluates a claim that depends only on the stores, and caches the result for all systems with
+/// Evaluates a property that depends only on the stores, and caches the result for all systems with
 /// the same stores.
 pub fn holds(system: &impl SystemAccess, claim: Claim, judge: impl FnOnce() -> bool) -> bool {
     let saved = saved(system);

@@ -1,16 +1,16 @@
-//! The coordinators' liveness claims and fairness assumptions: see
+//! The coordinators' liveness properties and fairness assumptions: see
 //! [`liveness`](crate::checker::liveness).
 //!
-//! *Every suspicion is decided* is open while a running coordinator suspects a member of its view.
-//! These models have no heartbeats, so no suspicion is refuted. *Every vote is decided* is open
-//! while a running coordinator has voted in an epoch that it has not seen decided. Fairness does
-//! not require a suspicion to arise, or to recur after a crash.
+//! The property *every suspicion is decided* is pending while a running coordinator suspects a
+//! member of its view. These models have no heartbeats, so no suspicion is refuted. *Every vote is
+//! decided* is pending while a running coordinator has voted in an epoch that it has not seen
+//! decided. Fairness does not require a suspicion to arise, or to recur after a crash.
 //!
 //! A ballot is retried by starting a new one, so a model bounds the rounds. Messages of the last
-//! round always arrive, and no crash follows its start; other messages may be lost. Two
-//! coordinators could preempt each other forever under any fairness. In a cluster random backoff
-//! lets one win, and the last round represents that. Several coordinators may start ballots in it,
-//! but the highest cannot be preempted.
+//! round always arrive, and nothing crashes once that round has started; other messages may be
+//! lost. Two coordinators could preempt each other forever under any fairness. In a cluster random
+//! backoff lets one win, and the last round represents that. Several coordinators may start ballots
+//! in the last round, but the highest ballot cannot be preempted.
 
 use super::setup::Setup;
 use super::world::{CoordinatorsModel, ProofActor, State, states};
@@ -25,7 +25,7 @@ use chainring_model::coordinator::{Msg, Timer};
 use stateright::actor::ActorModelAction;
 
 impl Setup {
-    /// Builds the liveness model, with its fairness assumptions and claims.
+    /// Builds the liveness model, with its fairness assumptions and properties.
     pub fn fair(&self, mechanisms: Without) -> (CoordinatorsModel, Fair<ProofActor, Decisions>) {
         if self.returns {
             return self.fair_return(mechanisms);

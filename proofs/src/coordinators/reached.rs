@@ -58,8 +58,8 @@ fn is_overtaken(_: &CoordinatorsModel, state: &State) -> bool {
     })
 }
 
-/// Returns whether a proposer holds a promise with one vote, while the promise that completes its
-/// majority is in flight with a different vote.
+/// Returns whether a proposer is about to see two different accepted views: one in a promise that
+/// it holds, and another in the in-flight promise that completes its majority.
 fn shows_two_votes(model: &CoordinatorsModel, state: &State) -> bool {
     let majority = model.actors().len() / 2 + 1;
     let actors = state.system.actor_states.iter();

@@ -1,10 +1,10 @@
 //! Checks that a removed member [waits to rejoin](chainring_model::coordinator#coming-back) while
 //! one coordinator cannot reach it, but not forever.
 //!
-//! The node's repeated join requests reach two of three coordinators. The third has not yet learned
-//! of the removal. It reports the member as silent at most twice, and may crash permanently at any
-//! moment. The first may suspect the member on the third's node, and learns through the second that
-//! this node is alive.
+//! The removed node's repeated join requests reach coordinators 0 and 1. Coordinator 2 has not yet
+//! learned of the removal. It reports the member as unresponsive at most twice, and may crash
+//! permanently at any moment. Coordinator 0 may suspect the member that shares a node with
+//! coordinator 2, and learns through coordinator 1 that this node is alive.
 
 use super::invariants::of_coordinators;
 use super::setup::Setup;
@@ -84,7 +84,7 @@ impl Setup {
     }
 
     /// Builds the liveness model in which the join request must eventually be accepted. Ballots are
-    /// blocked, since other models check what follows.
+    /// blocked, since other models check the view change that follows.
     pub(super) fn fair_return(
         &self,
         mechanisms: Without,

@@ -1,6 +1,6 @@
 //! The configuration of a model with only coordinators.
 //!
-//! The views' members are not actors and send no heartbeats. Each proposer may suspect its own
+//! The views' members are not actors and send no heartbeats. Each proposer may suspect a different
 //! member at any time, so the proposers compete for every epoch.
 
 use super::invariants::of_coordinators;
@@ -24,7 +24,8 @@ pub struct Setup {
     pub coordinators: usize,
     /// The number of coordinators that propose. Each tries to remove a different member.
     pub proposers: usize,
-    /// Whether only the first proposer acts in the first epoch, and only the others later.
+    /// Whether the proposers take turns: proposer 0 acts only in the first epoch, and the other
+    /// proposers act only in later epochs.
     pub in_turn: bool,
     /// The maximum number of epochs to decide. At most `proposers`.
     pub epochs: u64,
@@ -44,7 +45,8 @@ impl Setup {
         Setup { coordinators, proposers, in_turn, epochs: 1, rounds: 1, crashes: 0, returns }
     }
 
-    /// Returns whether the coordinator with this index suspects its member and proposes in `epoch`.
+    /// Returns whether the coordinator with this index suspects its assigned member and proposes in
+    /// `epoch`.
     fn proposes(&self, place: usize, epoch: u64) -> bool {
         let is_its_turn = !self.in_turn || (place == 0) == (epoch == FIRST_EPOCH);
         place < self.proposers && is_its_turn

@@ -17,7 +17,8 @@ pub(super) const FIRST_EPOCH: u64 = 1;
 /// A coordinator's in-memory store.
 pub type ProofStore = MapStore<Key, Row<View>>;
 
-/// A coordinator with an in-memory store and switches for mutants.
+/// A coordinator with an in-memory store, whose protocol mechanisms can be disabled for mutation
+/// testing.
 pub type ProofActor = Coordinator<View, ProofStore, Without>;
 
 /// A model with only coordinators.
@@ -31,9 +32,10 @@ pub fn states(state: &State) -> impl Iterator<Item = &StateOf<View, ProofStore>>
     state.system.up().map(|(_, state)| state)
 }
 
-/// Returns whether a vote waits for the coordinator's grants to `member` to expire: for its own
-/// proposal or a view that it is `asked` to accept. Expiry affects only votes, so a model can
-/// postpone it until then. Views beyond the next epoch count too, to check that they get no vote.
+/// Returns whether the coordinator must wait for its lease grant to `member` to expire before it
+/// can vote for its own proposal or for a view in `asked`. Expiry affects only votes, so a model
+/// can postpone it until a vote needs it. Views beyond the next epoch count too, to check that they
+/// get no vote.
 pub fn awaits_end<'a, S>(
     state: &StateOf<View, S>,
     member: Id,
@@ -44,7 +46,7 @@ pub fn awaits_end<'a, S>(
     proposed.is_some_and(waits) || asked.any(waits)
 }
 
-/// Returns the newest view that a coordinator has saved to be decided.
+/// Returns the newest decided view in a coordinator's saved store.
 fn decided(saved: &Option<Interned<ProofStore>>) -> Option<&View> {
     match saved.as_ref()?.row(&Key::Decided) {
         Some(Row::Decided(view)) => Some(view),
@@ -52,7 +54,8 @@ fn decided(saved: &Option<Interned<ProofStore>>) -> Option<&View> {
     }
 }
 
-/// Whether a save changed the decided view. Other steps need no recording.
+/// Memoizes whether a store write changed the decided view. Only such steps are recorded in the
+/// history.
 static CHANGES_VIEW: Remembered<Saves<ProofStore>, bool> =
     Remembered::new(|[before, after]| decided(&before) != decided(&after));
 

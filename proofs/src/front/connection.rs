@@ -1,8 +1,9 @@
-//! The models `connection-*`: what happens to a command between a node's socket and a batch.
+//! The `connection-*` models, which follow a command from a client's socket into a batch for the
+//! chain.
 //!
 //! They run the state machines of [`chainring_model::front`] and the chain's gateway, as a node
-//! does. The chain behind them is reduced to what its own models show. They are plain stateright
-//! models and not systems of actors, so they are not in the catalogue.
+//! does. The chain behind them is abstracted to the guarantees that its own models verify. These
+//! are plain stateright models and not systems of actors, so they are not in the catalogue.
 
 mod commands;
 mod events;
@@ -15,33 +16,33 @@ use commands::Kind::{Delete, DueGet, EventualGet, Get, HugeSet, LargeGet, Pop, P
 use events::Event;
 use search::Searched;
 
-/// A named system.
+/// A named `connection-*` model.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct System {
     /// The name for `chainring check`.
     pub name: &'static str,
-    /// The system and its bounds, in words.
+    /// A human-readable description of the model and its bounds.
     pub configuration: &'static str,
-    /// The commands of each client. The system without any is the one of subscribers.
+    /// The commands that each client pipelines. An empty list selects the pub/sub model.
     clients: &'static [&'static [commands::Kind]],
-    /// The events that some run must reach.
+    /// The events that must each occur in some execution.
     reaches: &'static [Event],
 }
 
-/// A system without one rule, and the property that it violates.
+/// A model with one protocol rule disabled, and the property that it must then violate.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Mutant {
     /// The name for `chainring check --mutant`.
     pub name: &'static str,
-    /// The system that catches it.
+    /// The model in which the checker catches this mutant.
     pub system: &'static System,
     rule: Rule,
     violation: Event,
 }
 
-/// All systems.
+/// All `connection-*` models.
 pub const SYSTEMS: [&System; 4] = [&ORDER, &RESEND, &POP, &SUBSCRIBE];
 
 const ORDER: System = System {
@@ -104,7 +105,7 @@ pub const MUTANTS: [Mutant; 17] = {
 };
 
 impl System {
-    /// Visits every state.
+    /// Explores every reachable state of the model, and reports the result.
     pub fn search(&self) -> Report {
         self.search_with(Rules::default(), None)
     }
@@ -117,7 +118,7 @@ impl System {
 }
 
 impl Mutant {
-    /// Returns the name of the property that it must violate.
+    /// Returns the name of the property that this mutant must violate.
     pub fn property(&self) -> &'static str {
         self.violation.property::<Searched>().name
     }

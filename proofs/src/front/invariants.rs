@@ -2,9 +2,9 @@
 //!
 //! | property | says |
 //! |---|---|
-//! | linearizable | some order of the commands explains what every client saw; an exchange is one |
-//! | in the order sent | the commands of a connection on one key take effect in the order in which they were sent, but for those answered as unknown |
-//! | no dead end | where nothing can happen any more, every command is answered |
+//! | linearizable | some order of the commands explains all replies; `SET … GET` is atomic |
+//! | in the order sent | a connection's commands on one key take effect in order, except those with an unknown outcome |
+//! | no dead end | in a terminal state, every command is answered |
 
 use super::world::{FrontModel, State, finished};
 use crate::claim::Claim;

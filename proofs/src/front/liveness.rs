@@ -1,8 +1,10 @@
-//! Liveness of `SET … GET` as single operations: see [`liveness`](crate::checker::liveness).
+//! Liveness of `SET … GET` when it is implemented as a read and a conditional write: see
+//! [`liveness`](crate::checker::liveness).
 //!
-//! *Every operation ends*: it is open while a client waits for an answer. Other models show that a
-//! cluster answers, so here all that is said to it arrives, and so do its answers. An exchange that
-//! loses begins again. But it loses only to a write that takes effect, and there are finitely many.
+//! The property *every operation ends* is pending while a client waits for a reply. Other models
+//! show that a cluster replies, so here all requests and replies are delivered. A `SET … GET` that
+//! loses a race retries. It can lose only to a write that takes effect, and there are finitely many
+//! writes.
 
 use super::models::exchanges;
 use super::setup::Setup;
@@ -24,7 +26,7 @@ impl Setup {
     }
 }
 
-/// Returns the liveness models of this family.
+/// Returns the liveness models of the client front end.
 pub fn models() -> Vec<Entry<Setup>> {
     let update = |value: &str| exchanges([Op::Put(value.into())]);
     let clients = vec![update("a"), update("b"), update("c")];

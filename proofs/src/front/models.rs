@@ -1,4 +1,5 @@
-//! The `front-*` models, of servers that send single operations. For nodes, see `connection`.
+//! The `front-*` models, of servers that send the cluster one key-value operation per request.
+//! Chainring nodes send batches instead, which the `connection` module models.
 
 use super::{Reached, Setup};
 use crate::checker::entry::Entry;
@@ -15,7 +16,7 @@ fn on<C: Into<Command>>(key: &str, commands: impl IntoIterator<Item = C>) -> Vec
     commands.into_iter().map(|command| (key.into(), command.into())).collect()
 }
 
-/// Makes a `SET … GET` on the key `x` of each update.
+/// Turns each update into a `SET … GET` command on the key `x`.
 pub(super) fn exchanges(updates: impl IntoIterator<Item = Op>) -> Vec<(Key, Command)> {
     on("x", updates.into_iter().map(Exchange).map(Command::Exchange))
 }

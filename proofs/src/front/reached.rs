@@ -5,14 +5,14 @@ use chainring_model::front::Exchange;
 use chainring_model::kv::Outcome;
 use stateright::Property;
 
-/// A situation that a model must reach.
+/// A reachability goal: a condition that some execution of a model must reach.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Reached {
     /// Every command is answered.
     Answered,
     /// Two commands of one connection are carried out at the same time.
     SideBySide,
-    /// An exchange begins again.
+    /// A `SET … GET` retries after losing a race with another write.
     Repeated,
     /// A client is told that the outcome of its command is unknown.
     Unknown,
@@ -29,7 +29,7 @@ impl Reached {
         }
     }
 
-    /// Returns the `sometimes` property for this situation.
+    /// Returns the `sometimes` property for this reachability goal.
     pub fn property(self) -> Property<FrontModel> {
         let holds: fn(&FrontModel, &State) -> bool = match self {
             Reached::Answered => |_, state| finished(state),

@@ -16,14 +16,14 @@ use std::fmt::{self, Display, Formatter};
 /// A system to check: a cluster, and a connection for each client.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// The commands that each client sends at once, in order.
+    /// The commands that each client pipelines, in order.
     pub clients: Vec<Vec<(Key, Command)>>,
     /// Whether the deadline of a write may pass at any moment.
     pub deadlines: bool,
-    /// How many commands of a client are let in at a time, where that is bounded. Then a read that
-    /// waits may be withdrawn at any moment, which makes room for another command.
+    /// The maximum number of a client's commands admitted at a time, or `None` for no limit. With a
+    /// limit, a queued read may be cancelled at any moment, which makes room for another command.
     pub room: Option<usize>,
-    /// The situations that the model must reach.
+    /// The model's reachability goals.
     pub reached: Vec<Reached>,
 }
 

@@ -1,18 +1,18 @@
-//! The actors of the `front-*` models: connections that send single operations, and a cluster.
+//! The actors of the `front-*` models: connections that send unbatched operations, and a cluster.
 //!
-//! A connection has the commands of its client from the start, as if all had been sent at once.
-//! [`Queues`] decides which of them begins, and [`Exchange`] what a `SET … GET` sends next. Nodes
-//! use neither: `connection` has their models. If a connection has no room for all commands, the
-//! others wait outside the queues until one has ended or is withdrawn.
+//! A connection starts with all its client's commands, as if they were pipelined. [`Queues`]
+//! decides which command starts next, and [`Exchange`] decides which operation a `SET … GET` sends
+//! next. Chainring nodes use neither type; the `connection` module models nodes. Commands beyond a
+//! connection's limit wait outside the queues until an admitted command finishes or is cancelled.
 //!
-//! The cluster is a map. It carries an operation out, once, at the instant at which it hears of it,
-//! and says how that ended. A client may be told earlier that the outcome is unknown. So the map
-//! does what the models of both protocols show of clusters: they are linearizable, and what is
-//! unknown happens later, once, or never. Clients cannot tell a linearizable object from one whose
-//! operations are instants (Filipović, O'Hearn, Rinetzky & Yang, "Abstraction for Concurrent
-//! Objects", TCS 2010). So what holds here holds in front of either protocol, as long as that
-//! answers. The map never refuses an operation as unavailable, and leaves no read unanswered. An
-//! exchange ends then without having written, as the unit tests of [`Exchange`] say.
+//! The cluster is modelled as a map that executes each operation once, atomically on receipt, and
+//! replies with the outcome. A client may be told before then that the outcome is unknown. This
+//! matches what the chain and ring models verify: a cluster is linearizable, and an operation with
+//! an unknown outcome takes effect at most once, possibly later. Clients cannot distinguish a
+//! linearizable object from an atomic one (Filipović, O'Hearn, Rinetzky & Yang, "Abstraction for
+//! Concurrent Objects", TCS 2010). So the results apply to either protocol, as long as the cluster
+//! replies. The map never rejects an operation as unavailable, and answers every read. The unit
+//! tests of [`Exchange`] cover those two failures, after which a `SET … GET` ends without writing.
 
 use crate::checker::intern::Interned;
 use crate::checker::model::Checked;
@@ -29,7 +29,7 @@ use stateright::actor::{Actor, ActorModelAction, Envelope, Id, Out, model_timeou
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// An actor of these models.
+/// An actor of the `front-*` models.
 #[derive(Clone, Debug)]
 pub enum ProofActor {
     /// The cluster, which is actor 0.
@@ -45,7 +45,7 @@ pub struct Connection {
     pub commands: Vec<(Key, Command)>,
     /// Whether the deadline of a write may pass at any moment.
     pub deadlines: bool,
-    /// How many commands are let in at a time, where that is bounded.
+    /// The maximum number of commands admitted at a time, or `None` for no limit.
     pub room: Option<usize>,
     /// The mechanism that a mutant lacks, if any.
     pub mechanisms: Without,
@@ -64,7 +64,7 @@ pub enum ActorState {
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct ClusterState {
     values: BTreeMap<Key, Value>,
-    /// The operations that it has carried out.
+    /// The operations that the cluster has executed.
     done: BTreeSet<OpId>,
 }
 
@@ -72,15 +72,17 @@ pub struct ClusterState {
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct ConnectionState {
     queues: Queues<u32>,
-    /// How many commands were let in.
+    /// The number of commands admitted to the queues so far.
     entered: u32,
-    /// For each running command, the number of its operations so far, and the last one.
+    /// For each running command, how many operations it has sent to the cluster, and the latest
+    /// operation.
     pub running: BTreeMap<u32, (u64, Op)>,
     /// The key and the outcome of each answered command.
     pub answers: BTreeMap<u32, (Key, Outcome)>,
 }
 
-/// A message. An operation's id has its connection as gateway, and its command's index as lane.
+/// A message between a connection and the cluster. In an `OpId`, the `gateway` field holds the
+/// connection's id, and the `lane` field holds the command's index in the pipeline.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Msg {
     /// A connection's request to execute an operation.
@@ -101,7 +103,7 @@ pub enum Msg {
     },
 }
 
-/// The timer of a command: a write's deadline, or the moment when a queued read is withdrawn.
+/// The timer of a command: a write's deadline, or the moment when a queued read is cancelled.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Deadline(u32);
 
@@ -138,7 +140,7 @@ impl Connection {
         state
     }
 
-    /// Lets commands in while there is room for them.
+    /// Admits commands to the queues until the connection's limit is reached.
     fn admit(&self, this: Id, state: &mut ConnectionState, out: &mut Out<ProofActor>) {
         while let Some((key, command)) = self.commands.get(state.entered as usize) {
             let inside = state.entered as usize - state.answers.len();
@@ -158,7 +160,7 @@ impl Connection {
         }
     }
 
-    /// Withdraws a queued command.
+    /// Cancels a queued command, and records its outcome as unknown.
     fn withdraw(
         &self,
         this: Id,
@@ -172,7 +174,7 @@ impl Connection {
         self.admit(this, state, out);
     }
 
-    /// Begins a command, or begins it again.
+    /// Starts or retries a command.
     fn begin(&self, this: Id, state: &mut ConnectionState, place: u32, out: &mut Out<ProofActor>) {
         if self.room.is_some() {
             out.cancel_timer(Deadline(place)); // it is not withdrawn any more
@@ -184,7 +186,7 @@ impl Connection {
         self.ask(this, state, place, op, out);
     }
 
-    /// Asks for the next operation of a command.
+    /// Sends a command's next operation to the cluster.
     fn ask(
         &self,
         this: Id,
@@ -243,7 +245,7 @@ impl ActorState {
             (ActorState::Connection(state), Msg::Tell { id, .. }) => {
                 state.running.get(&id.lane).is_none_or(|(seq, _)| *seq != id.seq)
             }
-            // Not for this actor.
+            // This kind of actor never handles this kind of message.
             (ActorState::Cluster(_), Msg::Tell { .. })
             | (ActorState::Connection(_), Msg::Ask { .. }) => true,
         }
@@ -348,12 +350,13 @@ impl Depict for ProofActor {
 /// The clients' history, and the order in which their commands took effect.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Seen {
-    /// The commands of which the cluster has not heard.
+    /// The commands that clients have sent, but that the cluster has not yet received.
     called: BTreeMap<OpId, (Key, Command)>,
     keys: BTreeMap<Key, Linearizations>,
     /// For each connection and key, the highest index of a command that the cluster has received.
     last: BTreeMap<(Id, Key), u32>,
-    /// Whether the cluster has received a command after a later one.
+    /// Whether the cluster has received two commands of one connection on the same key out of
+    /// order.
     pub is_overtaken: bool,
 }
 
@@ -375,15 +378,15 @@ impl Seen {
         self.keys.values().all(Linearizations::is_possible)
     }
 
-    /// Records the start of a command, unless it has started.
+    /// Records a command's invocation in the history, unless it is already recorded.
     fn begin(&mut self, id: OpId) {
         if let Some((key, command)) = self.called.remove(&id) {
             self.keys.entry(key).or_default().invoke(id, command);
         }
     }
 
-    /// Records that the cluster executes an operation. A command that is already answered was
-    /// answered as unknown, and may take effect out of order.
+    /// Records that the cluster executes an operation. If the client already has a reply, that
+    /// reply was "outcome unknown", so the command is allowed to take effect out of order.
     fn hear(&mut self, id: &OpId, key: &Key, is_answered: bool) {
         self.begin(OpId { seq: 0, ..*id });
         let last = self.last.entry((id.gateway, key.clone())).or_insert(id.lane);
@@ -391,7 +394,7 @@ impl Seen {
         *last = id.lane.max(*last);
     }
 
-    /// Records a client's answer.
+    /// Records the reply that a client received.
     fn end(&mut self, id: OpId, key: &Key, outcome: &Outcome) {
         self.begin(id);
         let possible = self.keys.entry(key.clone()).or_default();
@@ -403,7 +406,8 @@ impl Seen {
     }
 }
 
-/// Returns a command's id. Its operations have the same id, with `seq` from 1.
+/// Returns a command's id. The ids of the command's operations differ from it only in `seq`, which
+/// counts from 1.
 fn id_of(connection: Id, place: u32) -> OpId {
     OpId { gateway: connection, incarnation: 1, lane: place, seq: 0 }
 }
@@ -430,7 +434,8 @@ fn new_answers<'a>(
     after.answers.iter().filter(move |(place, _)| !before.answers.contains_key(place))
 }
 
-/// Notes what the cluster carries out, and what clients are answered.
+/// Records in the history the operation that the cluster executes in a step, and the replies that
+/// clients receive.
 pub(super) fn witness(
     before: &System,
     action: Option<&ActorModelAction<Interned<Msg>, Deadline, ()>>,

@@ -1,7 +1,8 @@
 //! Checks that each query is in a decidable fragment of first-order logic.
 //!
 //! A function of a universal variable, or an `exists` under a `forall`, makes terms of one sort
-//! from those of another. If these edges have no cycle, a solver needs only finitely many terms.
+//! from those of another. Each such dependency is an edge in a graph of sorts. If the graph is
+//! acyclic, a solver needs only finitely many terms.
 
 use crate::ALL;
 use crate::query::{Obligation, Theory};
@@ -13,7 +14,8 @@ type Edges = BTreeSet<(String, String)>;
 /// The universal variables that each bound variable depends on.
 type Bound = BTreeMap<String, BTreeSet<String>>;
 
-/// Adds the edges of a term with these polarities, and returns its free universal variables.
+/// Adds the dependencies between sorts in `term` to `edges`, and returns the term's free universal
+/// variables. `signs` lists the polarities in which the term occurs.
 fn visit(term: &Term, signs: &[bool], bound: &Bound, edges: &mut Edges) -> BTreeSet<String> {
     let edge = |from: &String, to: &Term| (Term::atom(from).sort().into(), to.sort().into());
     let mut free = bound.get(term.head()).cloned().unwrap_or_default();
@@ -48,7 +50,7 @@ fn visit(term: &Term, signs: &[bool], bound: &Bound, edges: &mut Edges) -> BTree
     free
 }
 
-/// Returns the edges that lead to a cycle.
+/// Returns the edges of the sort dependency graph from which a cycle is reachable.
 fn cycles(facts: &[Term]) -> Edges {
     let mut edges = Edges::new();
     for fact in facts {

@@ -7,13 +7,13 @@ use std::io::Write;
 
 static PURGE: &Specification = &ALL[3];
 
-/// Lists the installed solvers. Where `CHAINRING_ALL_TOOLS` is set, both have to be.
+/// Lists the installed solvers. If `CHAINRING_ALL_TOOLS` is set, a missing solver fails the test.
 fn solvers() -> Vec<Solver> {
     let is_installed = |solver: &Solver| {
         let Err(why) = solver.version() else { return true };
         let is_needed = std::env::var_os("CHAINRING_ALL_TOOLS").is_some();
         assert!(!is_needed, "{why}: CHAINRING_ALL_TOOLS asks for it");
-        // This bypasses the capture of a passing test's output.
+        // Write to stderr directly, so that the warning is shown even if the test passes.
         writeln!(std::io::stderr(), "NOT TESTED: {why}").unwrap();
         false
     };

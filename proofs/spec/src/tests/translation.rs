@@ -1,7 +1,7 @@
 //! Compares the translated formulas with the compiled specifications.
 //!
 //! In a wholly random state nearly every guard and invariant is false. So the states here come from
-//! recorded runs, with anything from none to all of their cells set at random.
+//! recorded traces, with a varying fraction of their values randomized.
 
 use crate::query::{Theory, rewrite};
 use crate::schema::{Function, Kind};
@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Evaluates terms in one state, as SMT-LIB defines them.
 struct Evaluator<'a> {
     state: &'a Snapshot,
-    /// The first cell of each field, and the sorts of its keys.
+    /// Each field's offset in `state.cells`, and the sorts of its keys.
     fields: BTreeMap<&'static str, (usize, &'static [usize])>,
     variables: Vec<(Term, u8)>,
 }
@@ -80,7 +80,7 @@ impl<'a> Evaluator<'a> {
 
 struct Comparison {
     rng: Rng,
-    /// Each function with the results that it has given.
+    /// The (function name, result) pairs seen so far, to check that both results are covered.
     seen: BTreeSet<(&'static str, bool)>,
 }
 
@@ -102,7 +102,8 @@ impl Comparison {
         state
     }
 
-    /// Compares the guard, each cell of the next state, and one invariant in that state.
+    /// Checks that a step's formulas and its compiled code agree on the guard, on the next state,
+    /// and on one random invariant in that state.
     fn step(&mut self, theory: &Theory, step: &Function, args: &[u8], state: &Snapshot) {
         let (mut machine, mut evaluator) = (state.machine(), Evaluator::new(state));
         evaluator.bind(step, args);
@@ -127,7 +128,8 @@ impl Comparison {
         assert_eq!(machine.evaluate(goal, &args), holds, "{} after {}", goal.name, step.name);
     }
 
-    /// Compares a predicate, with arguments that give its rarer result if some are found.
+    /// Checks that a predicate's formula agrees with its compiled code. Prefers arguments that give
+    /// the rarer result: true for a reachability goal, otherwise false.
     fn predicate(&mut self, theory: &Theory, predicate: &Function, state: &Snapshot) {
         let (machine, mut evaluator) = (state.machine(), Evaluator::new(state));
         let mut args = self.random_args(predicate, state);

@@ -7,8 +7,8 @@ use chainring_model::chain::Cursor;
 use chainring_model::kv::Table;
 use stateright::Property;
 
-/// Checks that members with the same commit index have equal data and operation tables. Also
-/// compares a tail with its learner, once the learner's scan is done.
+/// Checks that members with the same commit index have equal data and deduplication tables. Also
+/// compares a tail with its learner, once the learner has copied all rows.
 pub fn agreement<W: World>() -> Property<W> {
     Claim::Agreement.always(|_, state| {
         let system = W::system(state);

@@ -1,11 +1,11 @@
-//! Memory and disk are finite.
+//! A replica's uncommitted log must stay bounded, because memory and disk are finite.
 
 use crate::chain::world::{World, members};
 use crate::claim::Claim;
 use chainring_model::chain::ChainActor;
 use stateright::Property;
 
-/// Checks that no log exceeds its replica's window size.
+/// Checks that no replica has more uncommitted log entries than its configured maximum.
 pub fn bounded<W: World>() -> Property<W> {
     Claim::Bounded.always(|world, state| {
         members(W::system(state)).iter().all(|member| {

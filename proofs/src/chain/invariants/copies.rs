@@ -9,9 +9,9 @@ use crate::claim::Claim;
 use chainring_model::chain::ChainActor;
 use stateright::Property;
 
-/// Checks that enough members of the newest chain have each acknowledged update in their operation
-/// table or log: the configured number of copies, or fewer if an operator allowed that in the view.
-/// That this allowance ends when the chain regrows is tracked independently, by
+/// Checks that enough members of the newest chain have applied or logged each acknowledged update.
+/// "Enough" is the configured number of copies, or fewer if an operator allowed that in the view.
+/// The operator's exception ends when the chain grows again, which is tracked independently by
 /// [`Decisions::regrow`](crate::history::Decisions::regrow).
 pub fn copies<W: World>() -> Property<W> {
     Claim::Copies.always(|world, state| {

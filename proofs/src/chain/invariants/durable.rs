@@ -10,8 +10,8 @@ use chainring_model::store::Store;
 use stateright::Property;
 use stateright::actor::Id;
 
-/// Checks that a running actor's store equals its newest save, synced or not, and that its
-/// in-memory copies match the store.
+/// Checks that a running actor's store equals the version that it last saved, synced or not, and
+/// that the fields it caches in memory match the store.
 pub fn durable<W: World>() -> Property<W> {
     Claim::Durable.always(|_, state| {
         let system = W::system(state);

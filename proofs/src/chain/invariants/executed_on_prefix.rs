@@ -27,8 +27,9 @@ fn is_valid(world: &impl World, member: &Member) -> bool {
     })
 }
 
-/// Returns whether an entry has the effects of a batch from its request slot. A gateway restart
-/// renumbers the batches, so the id identifies the exact batch only in the first incarnation.
+/// Returns whether an entry's effects result from executing, on `rows`, a batch that the client
+/// sends in the entry's request slot. A gateway restart renumbers the batches, so after a restart
+/// any batch of that slot may match.
 fn is_executed(world: &impl World, index: u64, entry: &Entry, rows: &Snapshot) -> bool {
     let id = entry.id;
     world.actors().iter().any(|actor| {

@@ -1,4 +1,4 @@
-//! No dead end.
+//! Deadlock freedom: the system never gets stuck while a client still has work to do.
 
 use crate::chain::world::{World, finished};
 use crate::claim::Claim;
@@ -6,9 +6,9 @@ use stateright::Property;
 
 /// Checks that every client has finished in each state without successors.
 ///
-/// stateright judges `eventually` only at states without steps, so it is unsound on cycles as a
-/// claim of liveness. Here it is exact: once every script has finished, that stays true, and no
-/// more is claimed than what holds at states without steps.
+/// stateright evaluates `eventually` only in terminal states, so it is unsound for liveness when
+/// there are cycles. Here it is exact: a finished client stays finished, and the property is only
+/// about terminal states.
 pub fn finish<W: World>() -> Property<W> {
     Claim::NoDeadEnd.eventually(|world, state| finished(world, state))
 }

@@ -1,4 +1,5 @@
-//! Chain extension: after the handover the learner decides what is committed, so it needs all data.
+//! Chain extension: once the tail has handed over to a learner (a joining replica), the learner
+//! decides what is committed, so it needs all data.
 
 use crate::chain::world::{World, teachings};
 use crate::claim::Claim;
@@ -6,8 +7,8 @@ use chainring_model::chain::Cursor;
 use stateright::Property;
 
 /// Checks that a tail hands over only to a learner with every row, and that until then the learner
-/// commits nothing ahead of the tail. A former tail that asks to resume may be ahead, but only by
-/// entries in the tail's log.
+/// commits nothing ahead of the tail. A former tail that asks to rejoin with its old data may be
+/// ahead, but only by entries in the tail's log.
 pub fn handover<W: World>() -> Property<W> {
     Claim::Handover.always(|_, state| {
         teachings(W::system(state)).iter().all(|(tail, learner)| {

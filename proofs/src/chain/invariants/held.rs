@@ -5,8 +5,7 @@ use crate::chain::world::{SystemAccess, World, chain};
 use crate::claim::Claim;
 use stateright::Property;
 
-/// Checks that every acknowledged update is in the operation table or the log of every member of
-/// the newest chain.
+/// Checks that every member of the newest chain has applied or logged every acknowledged update.
 pub fn held<W: World>() -> Property<W> {
     Claim::Held.always(|_, state| {
         let system = W::system(state);

@@ -4,8 +4,8 @@ use crate::chain::world::{SystemAccess, World};
 use crate::claim::Claim;
 use stateright::Property;
 
-/// Checks that each start of a gateway is announced with a greater number than any start before, so
-/// that no two operations ever share an identity.
+/// Checks that a gateway announces a higher incarnation number each time it starts, so that no two
+/// operations share an id.
 pub fn incarnations_grow<W: World>() -> Property<W> {
     Claim::IncarnationsGrow.always(|_, state| W::system(state).history().starts_grow())
 }

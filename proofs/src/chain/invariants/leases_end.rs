@@ -5,10 +5,10 @@ use crate::claim::Claim;
 use stateright::Property;
 
 /// Checks that a lease holder is in every decided view that any actor has saved, from its own
-/// installed view onwards. This is all that reads need of leases.
+/// installed view onwards. Reads rely on no other property of leases.
 ///
-/// Applies only to models that begin by starting their actors. In a state taken from a real run, a
-/// paused process may not have noticed yet that its lease expired.
+/// Applies only to models that begin by starting their actors. In a state taken from a real
+/// cluster, a paused process may not have noticed yet that its lease expired.
 pub fn leases_end<W: World>() -> Property<W> {
     Claim::LeasesEnd.always(|_, state| {
         let system = W::system(state);

@@ -1,5 +1,5 @@
-//! A complete learner may be used to re-bootstrap a chain, and its store may be exported. So it
-//! must not hold half of a batch.
+//! A learner that has a complete copy of the data may be used to re-bootstrap a chain, and its
+//! store may be exported. So it must not hold a partly applied batch.
 
 use crate::chain::world::{ProofStore, SystemAccess, World, replicas};
 use crate::claim::of_batches::ONE_MOMENT;
@@ -8,17 +8,17 @@ use chainring_model::chain::encoding::consistent_at;
 use chainring_model::chain::{Cursor, Key, ReplicaState, Row, Transfer};
 use stateright::Property;
 
-/// Checks that a complete learner has exactly the rows produced by the entries up to its commit
-/// index. Applies whenever some replica retains all of those entries.
+/// Checks that a learner whose copy is complete has exactly the rows produced by the entries up to
+/// its commit index. Applies whenever some replica retains all of those entries.
 pub fn one_moment<W: World>() -> Property<W> {
     Property::always(ONE_MOMENT, |_, state| {
         scanned_learners(W::system(state)).all(|it| !it.is_whole || it.is_consistent)
     })
 }
 
-/// A learner whose scan is done.
+/// The status of a learner that has finished copying the tail's rows.
 pub struct Scanned {
-    /// Whether the learner counts as complete, or would if a new view named it now.
+    /// Whether the learner's copy counts as complete, or would if a new view made it a learner now.
     pub is_whole: bool,
     /// Whether the learner's rows match its commit index.
     pub is_consistent: bool,
@@ -26,7 +26,8 @@ pub struct Scanned {
     pub has_waited: bool,
 }
 
-/// Returns the learners whose scan is done and whose expected rows can be computed.
+/// Returns the learners that have finished copying rows, and whose expected rows can be computed by
+/// replaying some replica's log.
 pub fn scanned_learners(system: &impl SystemAccess) -> impl Iterator<Item = Scanned> {
     replicas(system).filter_map(|(_, learner)| {
         let Some(Transfer::Learning { since, place: Cursor::Done | Cursor::Resuming }) =

@@ -7,9 +7,9 @@ use chainring_model::coordinator::View as _;
 use stateright::Property;
 
 /// Checks that each accepted view keeps enough copies to satisfy a majority of coordinators. A vote
-/// cannot be withdrawn within its epoch, so one that all others refuse blocks decisions whenever
-/// its voter is needed for a majority. Assumes that at most one coordinator is configured with
-/// fewer copies.
+/// cannot be withdrawn within its epoch, so a vote for a view that all other coordinators reject
+/// blocks decisions whenever its voter is needed for a majority. Assumes that at most one
+/// coordinator is configured with fewer copies.
 pub fn passable<W: World>() -> Property<W> {
     Claim::Passable.always(|world, state| {
         let copies = || {

@@ -1,15 +1,15 @@
 //! Lamport, "Paxos Made Simple", section 2.5: an actor answers from stable storage.
 //!
-//! The exceptions are listed here a second time, apart from the protocol's own list, so that a
-//! change of that one fails in the first model that sends the message.
+//! The messages that may be sent before a sync are deliberately listed here as well as in the
+//! protocol. Adding a message to the protocol's list alone then fails every model that sends it.
 
 use crate::chain::world::ProofActor;
 use chainring_model::chain::Msg;
 use chainring_model::chain::encoding::is_synced;
 use stateright::actor::Envelope;
 
-/// Returns whether a message may be sent before its sender's sync. Only a replica's may: the models
-/// in which a replica's disk is slow check that these do no harm.
+/// Returns whether a message may be sent before its sender has synced its disk. Only replicas send
+/// such messages; the models with slow replica disks check that this is safe.
 pub fn may_leave_early(actor: &ProofActor, Envelope { src, dst, msg }: Envelope<&Msg>) -> bool {
     let is_of_an_update =
         matches!(msg, Msg::Update(_) | Msg::Missing(_) | Msg::Unsure(_) | Msg::Ack(_))

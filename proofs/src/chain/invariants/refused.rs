@@ -1,11 +1,11 @@
-//! A definite answer is definite (jepsen-io/maelstrom, `doc/protocol.md`: definite and indefinite
-//! errors).
+//! An operation that fails with a definite error never takes effect (jepsen-io/maelstrom,
+//! `doc/protocol.md`: definite and indefinite errors).
 
 use crate::chain::world::{SystemAccess, World, members};
 use crate::claim::Claim;
 use stateright::Property;
 
-/// Checks that an operation refused to its client never appears in a log or operation table.
+/// Checks that no replica logs or applies an operation whose client was told that it was refused.
 pub fn refused<W: World>() -> Property<W> {
     Claim::RefusedIsRefused.always(|_, state| {
         let system = W::system(state);

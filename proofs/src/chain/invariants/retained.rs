@@ -1,4 +1,5 @@
-//! A learner acts as the tail before a view makes it one, so the old tail must keep what it lacks.
+//! A learner acts as the tail before a view makes it the tail, so the old tail must keep the
+//! entries that the learner lacks.
 
 use crate::chain::world::{World, teachings};
 use crate::claim::Claim;

@@ -18,7 +18,8 @@ pub fn small_changes<W: World>() -> Property<W> {
     })
 }
 
-/// Returns each in-flight change with the effects of its batch, if the sender still retains them.
+/// Returns the changed rows of each log entry in flight to a learner, paired with the effects of
+/// the entry's batch. Skips entries that the sender no longer retains.
 pub fn changes_of_batches(
     system: &impl SystemAccess,
 ) -> impl Iterator<Item = (&Effects, &[(Key, Row)])> {

@@ -1,11 +1,12 @@
-//! A commit notice cannot be retracted, so it must be true.
+//! A commit notification cannot be retracted, so listeners must be notified only of committed
+//! entries.
 
 use crate::chain::world::{SystemAccess, World, chain};
 use crate::claim::of_batches::TOLD_COMMITTED;
 use stateright::Property;
 
-/// Checks that each entry announced to a commit listener is on every member's disk, in its table or
-/// log. All listeners must get the same entry for an index, in ascending order.
+/// Checks that each entry announced to a commit listener is on every member's disk, applied or in
+/// the log. All listeners must get the same entry for an index, in ascending order.
 pub fn told_committed<W: World>() -> Property<W> {
     Property::always(TOLD_COMMITTED, |_, state| {
         let system = W::system(state);

@@ -9,11 +9,11 @@ use stateright::Property;
 use stateright::actor::Id;
 use std::rc::Rc;
 
-/// Checks each `Durable` in flight: the sender and its predecessors must have synced the log up to
-/// that index, in that term or a later one, or have installed a later view. An entry that some
-/// replica has committed counts in any term, since *agreement* and *held* check that such entries
-/// are equal. A message to oneself or to the head covers only the sender's disk. Lost disks are
-/// exempt.
+/// Checks each `Durable` message in flight: the sender and its predecessors must have synced the
+/// log up to that index, in that term or a later one, or have installed a later view. An entry that
+/// some replica has committed counts in any term, since *agreement* and *held* check that such
+/// entries are equal. A message that a replica sends to itself or to the head covers only the
+/// sender's disk. Lost disks are exempt.
 pub fn vouched<W: World>() -> Property<W> {
     Claim::Vouched.always(|_, state| {
         let system = W::system(state);

@@ -1,4 +1,5 @@
-//! Chains whose clients send batches, as nodes do. They execute the small machine.
+//! Chain models whose clients send batches of commands, as real nodes do. The replicas execute them
+//! with the simplified state machine in `crate::machine`.
 
 use crate::chain::{Client, Mortal, Reached, Setup, Since, Stored};
 use crate::checker::crash_points::Order;
@@ -6,17 +7,17 @@ use crate::checker::entry::{Entry, Steps};
 use crate::machine::{reading, writing};
 use chainring_model::kv::Op;
 
-/// A client that sends one batch.
+/// Creates a client that sends one write batch.
 fn writer(runs: &str) -> Client {
     Client::sending([writing(runs)])
 }
 
-/// A client that sends one batch, and then reads both keys.
+/// Creates a client that sends one write batch, and then reads the keys `x` and `y`.
 fn reader(runs: &str) -> Client {
     Client::sending([writing(runs), reading("get x, get y")])
 }
 
-/// Reads, crashes, syncs, views and leases.
+/// Returns the batch models that cover reads, crashes, disk syncs, view changes and leases.
 pub(super) fn failures() -> Vec<Entry<Setup>> {
     use Reached::*;
     let both = "incr x, incr y";
@@ -114,7 +115,7 @@ pub(super) fn failures() -> Vec<Entry<Setup>> {
     ]
 }
 
-/// Learners, and members that return.
+/// Returns the batch models with a state transfer to a learner or a rejoining member.
 pub(super) fn transfers() -> Vec<Entry<Setup>> {
     use Reached::*;
     let twice = || Client::sending([writing("incr x, incr y"), writing("set x 100 | incr y")]);
@@ -162,7 +163,7 @@ pub(super) fn transfers() -> Vec<Entry<Setup>> {
     ]
 }
 
-/// Deadlines, watches, pops and messages.
+/// Returns the batch models that cover key expiry, `WATCH`, pops and `PUBLISH`.
 pub(super) fn commands() -> Vec<Entry<Setup>> {
     use Reached::*;
     let expiring = || writing("set y 1, expire y");

@@ -1,4 +1,4 @@
-//! Chains whose coordinators change.
+//! Chain models in which the set of coordinators changes.
 
 use crate::chain::setup::Change;
 use crate::chain::{Client, Mortal, Setup};

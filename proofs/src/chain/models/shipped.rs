@@ -1,5 +1,5 @@
-//! Chains as a node runs them. A search cannot have all features and three coordinators at once:
-//! the walks have that.
+//! Chain models with production settings. Enabling all features with three coordinators gives too
+//! many states for an exhaustive search, so only random walks cover that combination.
 
 use crate::chain::{Client, Reached, Setup};
 use crate::checker::entry::Entry;

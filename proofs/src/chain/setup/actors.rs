@@ -1,4 +1,5 @@
-//! The actors of a configuration: those of a node, with smaller sizes and some features off.
+//! Builds a model's actors. They are the production actors, with smaller limits and some features
+//! disabled.
 
 use super::Setup;
 use crate::chain::world::{ProofActor, ProofStore};
@@ -12,13 +13,13 @@ use stateright::actor::{Id, model_timeout};
 use std::time::Duration;
 
 impl Setup {
-    /// Enables every feature of a node, and sets the numbers of coordinators and view changes.
+    /// Enables every production feature, and sets the numbers of coordinators and view changes.
     pub(crate) fn shipped(self, coordinators: usize, views: u64) -> Self {
         Setup { complaints: true, deadlines: true, ..self.like_a_node().views(coordinators, views) }
     }
 
-    /// Returns whether this configuration disables a feature. `min-copies` and retention are plain
-    /// settings.
+    /// Returns whether this configuration disables a feature. `min-copies` and log retention are
+    /// set by their own fields instead.
     fn switches_off(&self, feature: Feature) -> bool {
         let off = [
             (Feature::Deadlines, !self.deadlines),
@@ -55,7 +56,7 @@ impl Setup {
         off.fold(actors, ChainActors::without)
     }
 
-    /// Returns the features of a node that are off here.
+    /// Returns the production features that this configuration disables.
     pub(crate) fn switched_off(&self) -> Vec<Feature> {
         self.builder(Without(None), self.copies, None).switched_off()
     }

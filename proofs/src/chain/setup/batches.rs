@@ -1,7 +1,7 @@
 //! The invariants and reachability checks of models whose clients send batches.
 //!
-//! Replicas run the [small machine](crate::machine) if any client sends a batch, and notify a
-//! commit listener if any batch publishes.
+//! Replicas run the [simplified state machine](crate::machine) if any client sends a batch, and
+//! notify a commit listener if any batch publishes a message.
 
 use super::{Client, Setup, Stored};
 use crate::chain::invariants::{
@@ -71,8 +71,8 @@ impl Setup {
         claims
     }
 
-    /// Returns whether the model can have a learner, and retains a log from which to compute its
-    /// expected rows.
+    /// Returns whether the model can have a learner, and retains a log from which to compute the
+    /// learner's expected rows.
     fn replays_for_learners(&self) -> bool {
         (self.joiners > 0 || self.views > 1) && self.retained > 0 && self.stored == Stored::Nothing
     }
@@ -133,8 +133,8 @@ fn has_executed(system: &impl SystemAccess, batches: usize) -> bool {
     })
 }
 
-/// Returns whether a write batch is in flight to a head whose uncommitted entries are all single
-/// operations.
+/// Returns whether a write batch is in flight to a head whose uncommitted entries are all
+/// single-key operations rather than batches.
 fn waits(system: &impl SystemAccess) -> bool {
     replicas(system).any(|(id, head)| {
         let mut to_it = messages(system).filter(|envelope| envelope.dst == id);

@@ -1,4 +1,4 @@
-//! Systems whose coordinators change.
+//! Scenarios in which a chain model's set of coordinators changes.
 
 use super::Setup;
 use crate::chain::world::{ChainModel, FIRST_EPOCH, ProofActor, System, replicas, views};
@@ -17,7 +17,7 @@ type State = CheckedState<ProofActor, History>;
 /// A set of coordinators, by index.
 type Indices = &'static [usize];
 
-/// Identifies a plan for changing the coordinators, by its index in [`PLANS`].
+/// Identifies a scenario for changing the coordinators, by its index in [`PLANS`].
 #[derive(Clone, Copy)]
 pub(in crate::chain) enum Change {
     Only,
@@ -30,7 +30,8 @@ pub(in crate::chain) enum Change {
     Walk,
 }
 
-/// How the coordinators of a model change. Views are numbered from 0.
+/// A scenario that scripts how a model's set of coordinators changes. Its views are numbered from
+/// 0.
 pub(in crate::chain) struct Plan {
     /// The coordinators of each view. After the last change, a member may be removed.
     sets: &'static [Indices],
@@ -45,13 +46,14 @@ pub(in crate::chain) struct Plan {
     pub known_to_members: usize,
     /// The coordinators that receive nothing but heartbeats.
     cut_off: Indices,
-    /// The coordinators that receive no heartbeat of the tail.
+    /// The coordinators that receive no heartbeat from the tail.
     miss_heartbeats: Indices,
     /// The members that receive view announcements.
     informed: Indices,
-    /// The coordinators whose disks are lost. An operator then imposes the second set.
+    /// The coordinators whose disks are lost. An operator then forces the change to the
+    /// coordinators in `sets[1]`.
     lost: Indices,
-    /// The plan's description in reports.
+    /// The scenario's description, as printed in reports.
     pub description: &'static str,
 }
 
@@ -155,7 +157,7 @@ impl Plan {
 }
 
 impl Setup {
-    /// Makes the coordinators change according to a plan.
+    /// Makes the set of coordinators change as in the scenario `change`.
     pub(in crate::chain) fn changing(mut self, change: Change) -> Self {
         let plan = &PLANS[change as usize];
         let places = plan.sets.iter().flat_map(|set| set.iter());
@@ -168,23 +170,24 @@ impl Setup {
         Setup { views: plan.sets.len() as u64, ends_early: true, ..self.rounds(1) }
     }
 
-    /// Returns the plan for changing the coordinators, if any.
+    /// Returns the scenario for changing the coordinators, if any.
     pub(in crate::chain) fn plan(&self) -> Option<&'static Plan> {
         PLANS.get(self.decoded().coordinator_plan?)
     }
 
-    /// Returns whether a member receives views that change the coordinators. It then trusts only
-    /// some senders, so they are not interchangeable.
+    /// Returns whether a member receives views that change the coordinators. Such a member trusts
+    /// only some coordinators, so the checker must not treat them as interchangeable senders.
     pub(in crate::chain) fn is_informed(&self, id: Id) -> bool {
         self.plan().is_some_and(|plan| plan.informed.contains(&usize::from(id)))
     }
 
-    /// Returns how many epochs before this view were skipped by a recovery.
+    /// Returns how many epochs before `view` were skipped when an operator replaced lost
+    /// coordinators.
     pub(in crate::chain) fn skipped(&self, view: &View) -> u64 {
         if self.plan().is_some() && view.epoch > RECOVERY_GAP { RECOVERY_GAP - 1 } else { 0 }
     }
 
-    /// Returns whether the coordinator with this index has lost its disk in the plan.
+    /// Returns whether the coordinator with this index has lost its disk in this model's scenario.
     pub(super) fn is_lost(&self, place: usize) -> bool {
         self.plan().is_some_and(|plan| plan.lost.contains(&place))
     }
@@ -197,7 +200,7 @@ impl Setup {
         places.iter().map(|place| self.coordinator_at(*place)).collect()
     }
 
-    /// Returns the plan's view with this number.
+    /// Returns view `number` of the coordinator-change scenario.
     pub(super) fn planned_view(&self, number: usize) -> View {
         let set = self.plan().map_or(&[][..], |plan| plan.sets[number]);
         let chain = (0..self.replicas).map(Id::from).collect();
@@ -205,7 +208,8 @@ impl Setup {
             .decided_by(self.coordinators_at(set).into_iter().collect())
     }
 
-    /// Returns the operator's requests. Each change has its own sender id, outside the model.
+    /// Returns the operator's requests to change the coordinators. Each change has its own sender
+    /// id, which belongs to no actor in the model.
     fn requests(&self, plan: &Plan) -> Vec<Envelope<Msg>> {
         let mut requests = Vec::new();
         for (number, set) in plan.sets[1..].iter().enumerate() {
@@ -232,7 +236,7 @@ impl Setup {
         requests
     }
 
-    /// Adds the plan's operator requests and reachability checks to a model.
+    /// Adds the coordinator-change scenario's operator requests and reachability checks to a model.
     pub(in crate::chain) fn with_plan(&self, model: ChainModel) -> ChainModel {
         let Some(plan) = self.plan() else { return model };
         let model = model.in_flight(self.requests(plan));
@@ -250,7 +254,7 @@ impl Setup {
             .property(Property::sometimes("the tail has a lease", is_leased))
     }
 
-    /// Returns whether the plan, if any, allows an action.
+    /// Returns whether the coordinator-change scenario, if any, allows an action.
     pub(in crate::chain) fn is_planned(
         &self,
         system: &System,

@@ -1,14 +1,15 @@
-//! Translates between the released fields of [`Setup`] and what their values mean.
+//! Encodes extra options as sentinel values in the public fields of [`Setup`], and decodes them.
 //!
-//! `Setup` cannot take a new field, so some values of its fields stand for later options. The
-//! builders here write those values, and [`Setup::decoded`] alone reads them.
+//! Adding a field to `Setup` would break its public API. The builders here write the sentinel
+//! values, and only [`Setup::decoded`] reads them.
 
 use super::{CrashTargets, Fault, Setup, Stored};
 
-/// The number of `crashes` of a random walk.
+/// The sentinel value of `Setup::crashes` that selects a random walk with unlimited crashes.
 const UNBOUNDED: u8 = u8::MAX;
 
-/// The number in `given_up` that names the first plan for changing the coordinators.
+/// The base of the sentinel values in `Setup::given_up`: `FIRST_PLAN + n` selects
+/// coordinator-change scenario `n`.
 const FIRST_PLAN: usize = 1 << 16;
 
 /// The sole entry of `suspects` if no member may be suspected. An empty list means any member.
@@ -16,9 +17,9 @@ const NO_MEMBER: usize = 9;
 
 /// The options that a [`Setup`] encodes.
 pub(in crate::chain) struct Decoded<'a> {
-    /// Neither crashes nor timers are bounded: the system is for random walks.
+    /// Whether the setup is for random walks, with no bound on crashes or timers.
     pub is_walk: bool,
-    /// The number of the plan by which the coordinators change.
+    /// The index of the coordinator-change scenario, if any.
     pub coordinator_plan: Option<usize>,
     /// The members that an operator force-removes.
     pub force_removed: &'a [usize],
@@ -26,17 +27,17 @@ pub(in crate::chain) struct Decoded<'a> {
     pub faulty_disk: Option<(usize, Fault)>,
     /// The members that may be suspected, or `None` for all.
     pub suspects: Option<&'a [usize]>,
-    /// Every disk is slow for the whole run.
+    /// Whether every actor's disk syncs may be delayed, throughout the execution.
     pub all_disks_slow: bool,
-    /// Replicas have the settings of [`Setup::like_a_node`].
+    /// Whether replicas have the production settings that [`Setup::like_a_node`] applies.
     pub like_a_node: bool,
-    /// Every feature is on, including those that have no field.
+    /// Whether every production feature is enabled, including those with no field in `Setup`.
     pub all_features: bool,
 }
 
 impl Setup {
-    /// Returns the encoded options. Inlined, because a search calls it at each step and needs only
-    /// some.
+    /// Decodes the options stored as sentinel values. Inlined, because the checker calls this at
+    /// every step and uses only a few of the fields.
     #[inline(always)]
     pub(in crate::chain) fn decoded(&self) -> Decoded<'_> {
         let is_walk = self.crashes == UNBOUNDED;
@@ -74,7 +75,7 @@ impl Setup {
         self.crashes(UNBOUNDED, targets)
     }
 
-    /// Lets coordinators suspect no member.
+    /// Prevents the coordinators from suspecting any member.
     #[doc(hidden)]
     pub fn without_suspects(self) -> Self {
         self.suspects([NO_MEMBER])
@@ -90,9 +91,10 @@ impl Setup {
         Setup { disks_lost: true, ..self.stored(stored).crashes(0, CrashTargets::Replica(member)) }
     }
 
-    /// Applies a node's settings: two copies, and entries retained for returning members. With
-    /// both, a lone replica needs a lease, and replicas probe each other for rollbacks unless there
-    /// is a joiner. Only joiners report silent peers, since no member could be removed.
+    /// Applies the production settings: `min-copies = 2`, and log entries retained for returning
+    /// members. With both, a lone replica needs a lease, and replicas probe each other for
+    /// rolled-back disks unless there is a joiner. Only joiners report unresponsive peers, since no
+    /// member could be removed.
     pub(in crate::chain) fn like_a_node(self) -> Self {
         self.copies(2).retaining(8)
     }

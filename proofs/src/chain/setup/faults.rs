@@ -21,7 +21,8 @@ type State = CheckedState<ProofActor, History>;
 pub(in crate::chain) enum Fault {
     /// The disk was rolled back, and lacks the one write that the others have committed.
     WentBack,
-    /// The disk has a wrong value for `y`, which the member's auditor reports at any time.
+    /// The disk has a wrong value for key `y`, which the member's consistency audit may report at
+    /// any time.
     Differs,
 }
 
@@ -36,7 +37,8 @@ impl Setup {
         }
     }
 
-    /// Returns the auditor's message that tells a member that its data has diverged.
+    /// Returns the message with which the consistency audit tells a member that its data has
+    /// diverged.
     pub(in crate::chain) fn finding(&self) -> Option<Envelope<Msg>> {
         let (place, _) =
             self.decoded().faulty_disk.filter(|(_, fault)| *fault == Fault::Differs)?;

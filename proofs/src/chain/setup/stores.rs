@@ -10,7 +10,7 @@ use chainring_model::store::Store;
 use stateright::actor::Id;
 
 impl Setup {
-    /// Returns the initial history, which knows the stored values.
+    /// Returns the initial client history, seeded with the values that the stores start with.
     pub(in crate::chain) fn history(&self) -> History {
         let mut history = History::default();
         if self.anew {

@@ -1,8 +1,10 @@
-//! Pipelining clients of one node, with its queues, its rule for resending, and its gateway.
+//! Models clients that pipeline commands to one node, using the node's real command queues, retry
+//! logic and gateway. A *run* is a group of one connection's commands that are sent together.
 //!
-//! The chain is reduced to what its models show: it executes a batch at most once, in one step, at
-//! any time after it was sent, and also after its deadline. An entry may be full after any command,
-//! and a member may find the first of several runs of reads dirty.
+//! The chain is abstracted to the guarantees that its own models verify: it executes a batch at
+//! most once, atomically, at any time after the batch was sent, even after its deadline. A log
+//! entry may fill up after any command. In a read batch with several runs, the first run may hit an
+//! uncommitted write and have to be retried at the tail.
 
 use super::events::Event;
 use crate::chain::world::ProofStore;
@@ -31,10 +33,10 @@ pub(super) const FORBIDDEN: &[Event] = &[
 /// The ids of the replica, the gateway and its client.
 const IDS: [usize; 3] = [0, 1, 2];
 
-/// The first persistent lane.
+/// The first of the gateway's request slots whose operations have no deadline.
 const PERSISTENT: u32 = 100;
 
-/// The answers, by their number in an encoded reply.
+/// The `Answer` variants, indexed by the byte that encodes them in a reply.
 const ANSWERS: [Answer; 4] = [Answer::Reply, Answer::NeedsWrite, Answer::Blocked, Answer::TooLarge];
 
 pub(super) type Pipelines = &'static [&'static [Kind]];
@@ -45,18 +47,19 @@ pub(super) enum Kind {
     EventualGet,
     /// A read that finds an expired key, and has to delete it.
     DueGet,
-    /// A read whose reply fits no entry.
+    /// A read whose reply is too large for a log entry.
     LargeGet,
     Set,
-    /// A write that makes its whole batch too large for an entry.
+    /// A write that makes its whole batch too large for a log entry.
     HugeSet,
-    /// A write that is too large, and is split into two.
+    /// A delete that is too large for one log entry, and is split into two commands.
     Delete,
     Push,
     Pop,
 }
 
-/// A command. Numbers are even and grow along a pipeline; a second part has the next odd one.
+/// A command's sequence number and kind. A pipeline uses ascending even numbers, so that the second
+/// part of a split command can take the next odd number.
 #[derive(Clone, Copy, Debug, Hash, PartialEq)]
 struct Command(u8, Kind);
 
@@ -87,11 +90,11 @@ pub(super) struct Setup {
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub(super) struct World {
     clients: Vec<Client>,
-    /// The runs that wait for a batch.
+    /// The groups of commands that connections have submitted, but that are not yet in a batch.
     waiting: Vec<Run>,
     batches: Vec<Sent>,
     has_missed_deadline: bool,
-    /// The length of the list.
+    /// The length of the Redis list that the clients push to and pop from.
     jobs: u8,
     events: Vec<Event>,
 }
@@ -100,7 +103,7 @@ pub(super) struct World {
 struct Client {
     queue: Queue<Command>,
     was_woken: bool,
-    /// The commands that the chain has executed, in that order.
+    /// The commands that the chain has executed, in execution order.
     executed: Vec<Command>,
     /// The commands that ended without the chain's reply. A timeout counts as a refusal.
     failed: Vec<(Command, Failure)>,
@@ -114,8 +117,8 @@ struct Run {
     is_persistent: bool,
 }
 
-/// A batch that was sent. Lanes do not affect each other, so each batch has its own copy of the
-/// gateway's state, and states that differ only in identities are the same.
+/// A batch that was sent to the chain. A gateway's request slots are independent, so each batch has
+/// its own copy of the gateway's state. This merges states that would differ only in operation ids.
 #[derive(Clone, Debug, Hash, PartialEq)]
 struct Sent {
     runs: Vec<Run>,
@@ -175,7 +178,8 @@ impl Setup {
         Setup { pipelines, rules, gateway }
     }
 
-    /// Returns the first state. All commands are queued, but a run may end after any of them.
+    /// Returns the initial state. All commands are already queued, but a connection may send any
+    /// prefix of its queue at a time.
     pub(super) fn start(&self) -> World {
         let client = |kinds: &&[Kind]| {
             let mut queue = Queue::new(self.rules);
@@ -187,7 +191,7 @@ impl Setup {
         World { clients, waiting, batches, has_missed_deadline: false, jobs: 0, events }
     }
 
-    /// Passes runs to the gateway as a batch.
+    /// Submits the connections' command groups (`runs`) to the gateway as one batch.
     fn invoke(&self, runs: Vec<Run>) -> Sent {
         let ([_, gateway, client], mut store) = (IDS.map(Id::from), ProofStore::default());
         Gateway::init(&mut store);
@@ -202,7 +206,8 @@ impl Setup {
         Sent { runs, id, gateway: state.into_owned(), is_late: false, outcome: None }
     }
 
-    /// Gives the gateway a reply, or else the deadline. Returns the outcome that it reports.
+    /// Delivers `reply` to the gateway, or fires the batch's deadline timer if `reply` is `None`.
+    /// Returns the outcome that the gateway reports to its client, if any.
     fn end(&self, sent: &mut Sent, reply: Option<Outcome>) -> Option<Outcome> {
         let ([replica, gateway, _], id, mut out) = (IDS.map(Id::from), sent.id, Out::new());
         let mut state = Cow::Borrowed(&sent.gateway);
@@ -298,9 +303,11 @@ impl World {
         std::mem::take(&mut self.events)
     }
 
-    /// Executes up to `limit` commands. A reply has the number and the answer of each.
+    /// Executes up to `limit` commands, and returns a reply for each of `runs`. A reply encodes
+    /// each command's sequence number and `Answer`.
     fn execute(&mut self, runs: &[Run], mut limit: usize, is_dirty: bool) -> Vec<Option<Value>> {
-        // An entry is full long before it is too large, so only its first command can make it so.
+        // A log entry stops taking commands far below its size limit, so only its first command can
+        // make it too large.
         if runs[0].commands[0].1 == Kind::HugeSet {
             return Vec::new();
         }

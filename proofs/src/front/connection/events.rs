@@ -1,10 +1,11 @@
-//! The properties, each as an event that must never or sometimes happen.
+//! The properties of the connection models, each expressed as an event that must never occur or
+//! must be reachable.
 
 use stateright::{Model, Property};
 
 macro_rules! events {
     (always: $($bad:ident $always:literal,)+ ; sometimes: $($good:ident $sometimes:literal,)+) => {
-        /// A result of one step that a property forbids or demands.
+        /// An event produced by a step. It is either a safety violation or a reachability goal.
         #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
         pub(super) enum Event { $($bad,)+ $($good,)+ }
 

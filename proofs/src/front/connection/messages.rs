@@ -1,4 +1,5 @@
-//! A subscriber at one member of a chain, in which each entry is a message.
+//! Models a pub/sub subscriber connected to one chain member. Each log entry is a published
+//! message.
 //!
 //! The chain is reduced to counters. It keeps two properties of the chain's models: a member has
 //! received every acknowledged entry, and no member is removed while it has a lease.
@@ -19,12 +20,14 @@ pub(super) struct World {
     replica: Member,
     view: View,
     was_removed: bool,
-    /// The commit whose notice has not reached `delivery`, and whether a poll has seen it.
+    /// The index of a committed entry that `delivery` has not yet been notified of, and whether the
+    /// node has polled the replica since that commit.
     notice: Option<(u64, bool)>,
-    /// The commit index at the last poll.
+    /// The replica's commit index when the node last polled it.
     polled: u64,
     delivery: Delivery,
-    /// The client's waiting command: its barrier, and `acknowledged` when it was sent.
+    /// The client's pending `SUBSCRIBE` or `UNSUBSCRIBE`: the log barrier that it waits for, and
+    /// the value of `acknowledged` when it was sent.
     command: Option<(Barrier, u64)>,
     subscription: Option<Subscription>,
 }
@@ -40,7 +43,7 @@ enum View {
 struct Subscription {
     /// The last entry that was acknowledged before `SUBSCRIBE` was sent.
     before: u64,
-    /// The first entry that the client must get and has not.
+    /// The index of the next log entry that the subscriber must receive.
     next: u64,
     has_messages: bool,
     start: Barrier,
@@ -210,7 +213,8 @@ impl World {
         Some(if self.was_removed { Event::Closed } else { Event::ClosedInVain })
     }
 
-    /// Confirms the waiting command, lets it wait on, or refuses it outside the chain.
+    /// Confirms the pending `SUBSCRIBE` or `UNSUBSCRIBE` if its log barrier has passed, and
+    /// otherwise leaves it pending. Rejects the command if the replica has left the chain.
     fn try_barrier(&mut self) -> Option<Event> {
         let (mut barrier, before) = self.command.take()?;
         if !self.delivery.has_passed(&mut barrier, self.member()?) {

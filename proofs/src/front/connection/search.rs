@@ -1,4 +1,5 @@
-//! Both kinds of system as one stateright model, so that the checker is compiled once.
+//! Wraps the pipelining and pub/sub models in one stateright model type, so that the generic
+//! checker is compiled only once.
 
 use super::events::Event;
 use super::{commands, messages};
