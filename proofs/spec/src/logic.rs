@@ -74,7 +74,7 @@ impl Scope {
 
     /// Returns whether `test` holds for every tuple in the Cartesian product of `sorts`. Stops at
     /// the first failure.
-    #[inline(never)] // This and the others keep the build short.
+    #[inline(never)] // Here and elsewhere in this file, to reduce compile time.
     pub(crate) fn every(&self, sorts: &[usize], test: &mut dyn FnMut(&[u8]) -> bool) -> bool {
         let ranks = &mut [0; MAX_ARITY][..sorts.len()];
         'tuples: while test(ranks) {

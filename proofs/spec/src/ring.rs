@@ -104,7 +104,7 @@ pub struct State {
 
     /// The arbitrary ballot for which the safety properties are stated.
     pub watched: Arbitrary<Ballot>,
-    is_skipped: Ghost<bool>, // a higher ballot was built on a lower one
+    is_skipped: Ghost<bool>, // a ballot above `watched` was built on a ballot below it
     low: Auxiliary<Map<(Epoch, Node), bool>>,
     scope: Scope,
 }

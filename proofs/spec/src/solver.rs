@@ -95,7 +95,7 @@ fn pipe(command: &mut Command, input: String) -> io::Result<String> {
     std::thread::spawn(move || _ = stdin.write_all(input.as_bytes()));
     let mut output = String::new();
     let read = stdout.take(MAX_ANSWER_BYTES).read_to_string(&mut output);
-    let _ = child.kill(); // it has normally ended
+    let _ = child.kill(); // the solver has usually exited already
     child.wait()?;
     read.map(|_| output)
 }

@@ -122,8 +122,8 @@ impl Setup {
     }
 }
 
-/// Memoizes whether a store write changed the decided or installed view. Only such steps are
-/// recorded in the history.
+/// Memoizes whether a store write changed the decided or installed view. Other writes leave the
+/// history's views unchanged.
 static CHANGES_VIEW: Remembered<Saves<ProofStore>, bool> = Remembered::new(|saves| {
     let [before, after] = saves.map(|store| store.map(Interned::get));
     before.and_then(decided) != after.and_then(decided)

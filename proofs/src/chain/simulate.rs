@@ -110,7 +110,7 @@ fn timeouts(rng: &mut SeededRng) -> Timeouts {
         _ => {}
     }
     timeouts.views.pause = rng.pick(&[timeouts.views.pause, 2]);
-    timeouts.views.doublings = 0; // views are to change often
+    timeouts.views.doublings = 0; // no backoff, so that views change often
     timeouts
 }
 

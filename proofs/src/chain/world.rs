@@ -229,7 +229,7 @@ impl Member {
         member.log = member.log.split_off(&(member.committed + 1));
         member.retained.split_off(&(member.committed + 1));
         if matches!(member.transfer, Some(Transfer::Learning { place: Cursor::Emptying, .. })) {
-            member.log.clear(); // it is about to be removed
+            member.log.clear(); // the learner is about to delete its old log
         }
         Some(member)
     }

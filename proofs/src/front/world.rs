@@ -177,7 +177,7 @@ impl Connection {
     /// Starts or retries a command.
     fn begin(&self, this: Id, state: &mut ConnectionState, place: u32, out: &mut Out<ProofActor>) {
         if self.room.is_some() {
-            out.cancel_timer(Deadline(place)); // it is not withdrawn any more
+            out.cancel_timer(Deadline(place)); // a started command cannot be cancelled
         }
         let op = match &self.commands[place as usize].1 {
             Command::Operation(op) => op.clone(),

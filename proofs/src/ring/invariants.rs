@@ -1,28 +1,29 @@
-//! The safety properties of a ring, and no dead end.
+//! The ring's safety properties, and deadlock freedom (*no dead end*).
 //!
 //! | property | what it says |
 //! |---|---|
 //! | linearizable | some order of the operations explains what every client saw |
 //! | one value per ballot | all copies of a key's ballot have the same content |
-//! | one lineage | every higher ballot builds on a chosen content |
+//! | one lineage | once a value is chosen, the values of all higher ballots derive from it |
 //! | held | reading any quorum of the newest stable view finds every acknowledged write |
 //! | at most once | no register records an operation twice |
 //! | nothing given up | no node is force-removed against a majority of the coordinators |
 //! | gone for good | with repairs on, no node holds a value older than a purged tombstone |
 //! | purged is chosen | in walks of one key, every ballot above a purged tombstone builds on the delete |
 //! | listed is chosen | in walks, every higher ballot builds on a register that a quorum lists identically |
-//! | unknown when it must be | no outcome is unknown where the registers remember enough to tell |
+//! | unknown when it must be | no outcome is unknown if registers record enough operations |
 //! | listings are current | a listing shows what was there when it began, and not what was deleted before |
 //! | refused for good | no register contains a write that was refused as unavailable |
 //! | one view an epoch | each epoch has only one view that is decided, announced or installed |
-//! | epochs never go back | no actor goes back to an older view, also not by a crash |
-//! | incarnations grow | no start of a gateway has the number of an earlier one |
+//! | epochs never go back | no actor goes back to an older view, even after a crash |
+//! | incarnations grow | a gateway never reuses an incarnation number |
 //! | durable | a running actor's memory matches its saved store |
 //! | persist, then send | no message leaves before its sender's saves are synced |
-//! | no dead end | where nothing can happen any more, every script has finished or used its attempts up |
+//! | no dead end | in a terminal state, all clients have finished, or one has run out of attempts |
 //!
 //! [`liveness`](crate::checker::liveness) checks that work finishes. Proposers may preempt each
-//! other forever: models bound their attempts, and random backoff makes it unlikely in clusters.
+//! other forever: models bound their attempts, and random backoff makes such a livelock unlikely in
+//! real clusters.
 
 mod at_most_once;
 mod durable;
@@ -73,8 +74,8 @@ use std::cell::{Cell, RefCell};
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 
-/// Returns the properties of a ring whose registers remember `recent` operations. Panics unless
-/// `recent` is a value that models use: 1, 2, 3 or 8.
+/// Returns the properties of a ring whose registers record their last `recent` operations. Panics
+/// unless `recent` is a value that models use: 1, 2, 3 or 8.
 pub fn of_ring(recent: usize) -> Vec<Property<RingModel>> {
     match recent {
         1 => properties::<1>(),
@@ -85,7 +86,8 @@ pub fn of_ring(recent: usize) -> Vec<Property<RingModel>> {
     }
 }
 
-/// Returns the purge property for a one-key walk whose registers remember `recent` operations.
+/// Returns the *purged is chosen* property, for a single-key random walk whose registers record
+/// their last `recent` operations.
 pub(super) fn of_purges(recent: usize) -> Property<RingModel> {
     match recent {
         1 => purged_is_chosen::<1>(),
@@ -172,8 +174,8 @@ fn judge(system: &System, recent: usize) -> ContentVerdicts {
     content_verdicts
 }
 
-/// Returns whether `judge` holds for every content that a node has accepted or that is proposed in
-/// flight.
+/// Returns whether `judge` holds for every register content that a node has accepted or that is
+/// proposed in flight.
 fn contents(
     system: &impl SystemAccess,
     nodes: &[Rc<StoredNode>],

@@ -1,21 +1,22 @@
-//! The ring's liveness claims and fairness assumptions: see [`liveness`](crate::checker::liveness).
+//! The ring's liveness properties and fairness assumptions: see
+//! [`liveness`](crate::checker::liveness).
 //!
-//! | claim | open while |
+//! | property | pending while |
 //! |---|---|
 //! | every operation ends | a client has an unfinished operation (under contention: with attempts left) |
 //! | every joint view becomes stable | the newest view is joint |
-//! | every view is known | a node or gateway that is up follows an older view than the newest |
+//! | every view is known | a running node or gateway has an outdated view |
 //! | every learner becomes a member | a running node is outside the ring |
 //! | every wish is known | a coordinator is wrong about whether a running node wants to join or leave |
 //!
 //! Retries of view queries and register fetches are identical messages, so any message may be lost,
 //! announcements included. Besides crashes, these models bound failure reports by the number of
-//! views, and the attempts of competing gateways. An oracle need not start a joint view, but must
-//! complete one.
+//! views, and the attempts of competing gateways. The oracle, which decides views in place of
+//! coordinators, need not start a joint view, but must complete any that it starts.
 //!
 //! An operator may alternate `leave` and `stay` forever, and following each request would create
-//! endless views. These requests are therefore checked in a ring of minimum size, which executes
-//! none. One coordinator suffices, since coordinators do not forward them.
+//! endless views. These requests are therefore checked in a ring of minimum size, where no node can
+//! actually leave. One coordinator suffices, since coordinators do not forward the requests.
 
 use super::setup::{Client, CrashTargets, InitialRegister, Setup};
 use super::world::{Action, EPOCH, ProofActor, RingModel, State, System, decided, installed};
@@ -32,7 +33,7 @@ use stateright::actor::{ActorModelAction, Id};
 use std::sync::Arc;
 
 impl Setup {
-    /// Builds the liveness model, with its fairness assumptions and claims.
+    /// Builds the liveness model, with its fairness assumptions and properties.
     pub fn fair(&self, mechanisms: Without) -> (RingModel, Fair<ProofActor, History>) {
         let this = self.clone();
         let model = self
@@ -104,8 +105,8 @@ impl Setup {
     }
 }
 
-/// Returns whether a client has an unfinished operation. With competing gateways, one that has run
-/// out of attempts does not count.
+/// Returns whether a client has an unfinished operation. With competing gateways, an operation that
+/// has run out of attempts does not count.
 fn is_waiting(actors: &[ProofActor], state: &State) -> bool {
     let states = &state.system.actor_states;
     let gateways = actors.iter().filter(|actor| matches!(actor, RingActor::Gateway(_)));

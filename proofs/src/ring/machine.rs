@@ -1,10 +1,11 @@
-//! The [small machine](crate::machine) on one register, which holds its key `y`.
+//! Runs the models' [simplified state machine](crate::machine) on a single ring register, which
+//! holds the key `y`.
 
 use crate::machine::{INTACT, Snapshot};
 use chainring_model::kv::{Batch, Key, Table, Value};
 use chainring_model::ring::{Executed, Machine};
 
-/// The machine of the gateways of a model.
+/// The state machine with which a model's gateways execute batches on a register.
 #[derive(Debug)]
 pub(super) struct OfRegister;
 
@@ -29,7 +30,8 @@ fn y() -> Key {
     Key::of(Table::Keys, b"y".as_slice().into())
 }
 
-/// Returns the rows that stand for a register. In a row, `!` marks a deadline.
+/// Converts a register to the state machine's rows. A trailing `!` marks a value that has an expiry
+/// time.
 fn rows(version: u64, value: Option<&Value>) -> Snapshot {
     let row = |value: &Value| {
         let mark: &[u8] = if value.deadline().is_some() { b"!" } else { b"" };

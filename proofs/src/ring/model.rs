@@ -87,27 +87,27 @@ impl Setup {
         reached.fold(model.persisting_before_sending(|_, _| false), Checked::property)
     }
 
-    /// Returns whether only the main key can raise a ballot floor, and no node keeps a register of
-    /// it from an earlier view. Bounded models are built that way.
+    /// Returns whether `self.key` is the only key that can be purged, and no node keeps a stale
+    /// register for it from an earlier view. All bounded models are built to satisfy this.
     pub(super) fn purges_one_key_in_place(&self) -> bool {
         let mut ops = self.clients.iter().flat_map(|client| &client.ops);
         !self.is_unbounded()
             || self.deciders().is_empty() && ops.all(|(key, _)| **key == *self.key.as_bytes())
     }
 
-    /// Returns the claims that do not apply to this configuration.
+    /// Returns the properties that do not apply to this configuration.
     fn not_claimed(&self) -> Vec<Claim> {
         let mut not_claimed = Vec::new();
         // A force-removal that loses a write breaks linearizability and the invariants on chosen
-        // contents.
+        // values.
         if self.reached.contains(&Reached::WriteLost) {
             not_claimed.extend([Claim::Linearizable, Claim::OneLineage, Claim::Held]);
         }
-        // A history cannot tell which of the acknowledged batches have written.
+        // The history does not record which acknowledged batches wrote anything.
         if self.has_batches() {
             not_claimed.push(Claim::Held);
         }
-        // A gateway that may not begin a ballot beyond the last round is at a dead end.
+        // A gateway that reaches the model's limit on ballot rounds would look like a deadlock.
         if self.rounds.is_some() {
             not_claimed.push(Claim::NoDeadEnd);
         }
@@ -116,12 +116,13 @@ impl Setup {
 
     /// Builds the state-space reductions for this configuration.
     fn reductions(&self, actors: Arc<[ProofActor]>, mechanisms: Without) -> Reductions {
-        // A joining replica saves each fetch reply, and a crash, sweep or further part may come in
-        // between. Its store then names the replying node, which breaks the symmetry.
+        // A joining replica saves each fetch reply, and a crash, a tombstone sweep or another chunk
+        // of rows may come between two replies. Its store then records which node has replied,
+        // which breaks the symmetry between nodes.
         let moves = !self.plan.is_empty() || self.coordinators > 0;
         let crashes = self.crashes > 0 && self.mortal != CrashTargets::Gateways;
         let is_torn = moves && (crashes || self.sweeps || self.parts);
-        // With slow disks the crashing node is chosen in advance, which also breaks the symmetry.
+        // With slow disks the crashing node is chosen in advance, which breaks node symmetry.
         let is_even = !is_torn && !self.syncs;
         let symmetric = if is_even { self.symmetric_nodes() } else { Vec::new() };
         Reductions::of(actors, mechanisms, self.lossy, self.sweeps || is_torn, symmetric)
@@ -138,8 +139,9 @@ impl Setup {
         reductions.orders().iter().map(image).collect()
     }
 
-    /// Returns whether every outcome must be known: registers remember an operation and all that
-    /// can follow it, no gateway crashes, no deadline passes, and nothing is purged.
+    /// Returns whether clients must learn the outcome of every operation. This holds if a
+    /// register's list of recent operations cannot overflow before a retry, no gateway crashes, no
+    /// operation times out, and nothing is purged.
     fn are_outcomes_known(&self) -> bool {
         let updates = |client: &Client| client.ops.iter().filter(|(_, op)| !op.is_read()).count();
         let all: usize = self.clients.iter().map(updates).sum();
@@ -148,8 +150,8 @@ impl Setup {
         immortal && !self.deadlines && !self.sweeps && others.max() < Some(self.recent)
     }
 
-    /// Checks this configuration; `lacks` selects a mutant. Under [`Pruning::Audit`] it also checks
-    /// [`Checked::audit`], as the property `audit`.
+    /// Model-checks this configuration, with the protocol mechanism `lacks` disabled if given.
+    /// Under [`Pruning::Audit`] it also checks [`Checked::audit`], as the property `audit`.
     pub fn check(&self, lacks: Option<Mechanism>, pruning: Pruning, options: &Options) -> Report {
         let model = || {
             let model = self.model(Without(lacks), pruning);
@@ -163,14 +165,15 @@ impl Setup {
     }
 }
 
-/// Whether a save changed the decided or installed view. Other steps need no recording.
+/// Memoizes whether a store write changed the decided or installed view. Other writes leave the
+/// history's views unchanged.
 static CHANGES_VIEW: Remembered<Saves<ProofStore>, bool> = Remembered::new(|saves| {
     let [before, after] = saves.map(|store| store.map(Interned::get));
     before.and_then(decided) != after.and_then(decided)
         || before.and_then(installed) != after.and_then(installed)
 });
 
-/// Records a step's view changes and completed listing in the history.
+/// Records in the history a step's view changes, and any key listing that the step completed.
 fn witness(before: &System, _: Option<&Action>, after: &System) -> Option<History> {
     let listed = listed(before, after);
     if !after.saved_since(before).any(|saves| CHANGES_VIEW.of(saves)) {
@@ -192,14 +195,14 @@ fn witness(before: &System, _: Option<&Action>, after: &System) -> Option<Histor
     decided.or(listed)
 }
 
-/// Returns the updated history if a step completed a client's listing.
+/// Returns the updated history if a step completed a client's key listing.
 fn listed(before: &System, after: &System) -> Option<History> {
     let states = before.actor_states.iter().zip(&after.actor_states).enumerate();
     let mut changed = states.filter(|(_, (before, after))| before != after);
     changed.find_map(|(id, (before, now))| note_listing(&after.history, id.into(), before, now))
 }
 
-/// Returns the updated history if this change of an actor's state completed a listing.
+/// Returns the updated history if this change of an actor's state completed a key listing.
 pub(super) fn note_listing(
     history: &History,
     id: Id,

@@ -21,9 +21,10 @@ fn swap(expected: &str, new: &str) -> Op {
     Op::CompareAndSwap { expected: expected.into(), new: Value::from(new) }
 }
 
-/// Every model of the ring. `chainring check --list` marks those that are explored only in part.
+/// Returns every model of the ring. `chainring check --list` marks those that are explored only in
+/// part.
 pub fn all() -> Vec<Named> {
-    // Called through pointers: inlined into one function, these take long to optimize.
+    // Use function pointers, because inlining all these functions here makes compilation slow.
     let families: &[fn() -> Vec<Named>] = &[
         reads,
         reads_deep,
@@ -60,12 +61,13 @@ fn entry(name: &'static str, about: &'static str, setup: Setup) -> Named {
     Entry::new(name, about, setup)
 }
 
-/// Two gateways that write, and then read.
+/// Returns a setup in which two clients, on separate gateways, each write and then read.
 fn write_and_read() -> Setup {
     Setup::new([Client::new(0, [put("a"), Op::Get]), Client::new(1, [put("b"), Op::Get])])
 }
 
-/// Returns a system in which two clients increment a key, and the second then deletes it.
+/// Returns a setup in which one client increments a key, while another does a compare-and-swap on
+/// the key and then deletes it.
 fn count_and_delete() -> Setup {
     Setup::new([Client::new(0, [Op::Increment(1)]), Client::new(1, [swap("2", "5"), Op::Delete])])
 }
@@ -73,7 +75,7 @@ fn count_and_delete() -> Setup {
 /// Returns the models of reads and writes on three nodes in one view.
 fn reads() -> Vec<Named> {
     use Reached::*;
-    // The proposal of a read that found the key absent.
+    // The `Accept` with which a read writes back its finding that the key is absent.
     let nothing = Planted { how: How::Proposed, ..Planted::tombstone(1) };
     vec![
         entry(
@@ -189,7 +191,7 @@ fn reads_deep() -> Vec<Named> {
     ]
 }
 
-/// Registers that remember few operations.
+/// Returns the models in which registers record only a few recent operations for deduplication.
 fn recent() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -238,25 +240,28 @@ fn recent() -> Vec<Named> {
     ]
 }
 
-/// Returns a system of two gateways that piggyback prepares, with one client each.
+/// Returns a setup with two gateways, one client each, that piggyback the next `Prepare` on an
+/// `Accept`.
 fn riding(first: impl IntoIterator<Item = Op>, second: impl IntoIterator<Item = Op>) -> Setup {
     Setup::new([Client::new(0, first), Client::new(1, second)]).riders()
 }
 
-/// One gateway counts up twice, the second time in one round. Another one counts up once.
+/// Returns a setup in which one gateway increments a key twice, the second time in a single round
+/// trip, while another gateway increments it once.
 fn twice_and_once() -> Setup {
     let count = || Op::Increment(1);
     riding([count(), count()], [count()]).reached([Reached::OneRound])
 }
 
-/// Limits `setup` to one attempt for each operation. A first ballot never outbids a piggybacked
-/// prepare, so the second client writes another key first, which raises its gateway's ballot.
+/// Limits `setup` to one attempt for each operation. A gateway's first ballot is too low to preempt
+/// a piggybacked `Prepare`, so the second client writes another key first, which raises its
+/// gateway's ballot.
 fn rival_ahead(mut setup: Setup) -> Setup {
     setup.clients[1].ops.insert(0, ("y".into(), put("z")));
     setup.attempts(1).reached([Reached::RiderOutbid])
 }
 
-/// Returns the models of one-round writes with competing writers.
+/// Returns the models of single-round-trip writes with competing writers.
 fn riders() -> Vec<Named> {
     use Reached::*;
     let count = || Op::Increment(1);
@@ -308,7 +313,7 @@ fn riders() -> Vec<Named> {
     ]
 }
 
-/// Writes in one round beside crashes and deadlines.
+/// Returns the models that combine single-round-trip writes with crashes and timeouts.
 fn riders_faults() -> Vec<Named> {
     use Reached::*;
     let crash = |setup: Setup| setup.crashes(1, Mortal::All).reached([RecoveredAndServed, GivenUp]);
@@ -334,7 +339,7 @@ fn riders_faults() -> Vec<Named> {
     ]
 }
 
-/// Writes in one round beside deletes, repairs and moves.
+/// Returns the models that combine single-round-trip writes with deletes, repairs and ring changes.
 fn riders_beside() -> Vec<Named> {
     use Reached::*;
     let count = || Op::Increment(1);
@@ -473,7 +478,7 @@ fn faults() -> Vec<Named> {
     ]
 }
 
-/// Returns the models of slow disks, and of a gateway with an outdated view.
+/// Returns the models of slow disks, and of a gateway with an outdated ballot.
 fn faults_alone() -> Vec<Named> {
     use Reached::*;
     vec![
@@ -500,7 +505,7 @@ fn faults_alone() -> Vec<Named> {
     ]
 }
 
-/// Three nodes, one view, and tombstones that are purged.
+/// Returns the models of tombstone purging without view changes.
 fn purges() -> Vec<Named> {
     use Reached::*;
     let value = Planted::value(1, "1");
@@ -569,8 +574,9 @@ fn purges() -> Vec<Named> {
     ]
 }
 
-/// A tombstone that is swept before it is chosen. The history takes its delete for a count from 1
-/// down to 0: a client that counts up cannot tell 0 from an absent key.
+/// Returns a model in which a node starts to purge a tombstone before the delete is chosen. The
+/// history records the delete as a decrement from 1 to 0, since a client that increments cannot
+/// tell 0 from an absent key.
 fn purges_early() -> Vec<Named> {
     use Reached::*;
     let (tombstone, value) = (Planted::tombstone(1), Planted::value(0, "1"));
@@ -588,7 +594,8 @@ fn purges_early() -> Vec<Named> {
     )]
 }
 
-/// Returns the models in which a copy, or a minority's value, could be mistaken for a chosen one.
+/// Returns the models in which a value that was only copied, or only accepted by a minority, could
+/// be mistaken for a chosen value.
 fn copies_as_votes() -> Vec<Named> {
     use Reached::*;
     let (old, new): (&[usize], &[usize]) = (&[0, 1, 2], &[1, 2, 3]);
@@ -652,7 +659,7 @@ fn copies_as_votes() -> Vec<Named> {
     ]
 }
 
-/// Several tombstones, and few replicas.
+/// Returns the purge models with tombstones of several keys, or with a single replica.
 fn purges_in_turn() -> Vec<Named> {
     use Reached::*;
     let sweeps = |clients: Vec<Client>| Setup::new(clients).of_two().attempts(1).sweeps();
@@ -791,7 +798,7 @@ fn repairs() -> Vec<Named> {
     ]
 }
 
-/// Repairs beside crashes, purges and moves.
+/// Returns the models that combine replica repair with crashes, purges and ring changes.
 fn repairs_beside() -> Vec<Named> {
     use Reached::*;
     let value = Planted::value(1, "1");
@@ -843,7 +850,7 @@ fn repairs_beside() -> Vec<Named> {
     ]
 }
 
-/// Four nodes, and views that change.
+/// Returns the basic models in which a view change moves a key to other replicas.
 fn moves() -> Vec<Named> {
     use Reached::*;
     let (old, new): (&[usize], &[usize]) = (&[0, 1, 2], &[1, 2, 3]);
@@ -905,7 +912,7 @@ fn moves() -> Vec<Named> {
     ]
 }
 
-/// Moves with several clients, or several changes.
+/// Returns the models in which a key moves to other replicas while two clients use it.
 fn moves_two() -> Vec<Named> {
     use Reached::*;
     let (old, new, other): (&[usize], &[usize], &[usize]) = (&[0, 1, 2], &[1, 2, 3], &[0, 2, 3]);
@@ -958,7 +965,8 @@ fn moves_two() -> Vec<Named> {
     ]
 }
 
-/// Moves while writes are half done, or purged.
+/// Returns the models in which a key moves to other replicas during unfinished writes or tombstone
+/// purges.
 fn moves_late() -> Vec<Named> {
     use Reached::*;
     let (old, other): (&[usize], &[usize]) = (&[0, 1, 2], &[0, 2, 3]);
@@ -1042,7 +1050,8 @@ fn moves_late() -> Vec<Named> {
     ]
 }
 
-/// A newcomer that gets parts from several nodes by turns; newcomers that get many keys.
+/// Returns the models in which a joining replica fetches interleaved chunks from several nodes, or
+/// fetches many keys.
 fn moves_in_parts() -> Vec<Named> {
     use Reached::*;
     let (old, other): (&[usize], &[usize]) = (&[0, 1, 2], &[0, 2, 3]);
@@ -1076,7 +1085,8 @@ fn moves_in_parts() -> Vec<Named> {
     ]
 }
 
-/// Returns the models of two nodes, which are small enough for views, writes and crashes at once.
+/// Returns the models of two nodes, which are small enough to combine view changes, writes and
+/// crashes.
 fn pairs() -> Vec<Named> {
     use Reached::*;
     let (old, new, other): (&[usize], &[usize], &[usize]) = (&[0, 1], &[1, 2], &[0, 2]);
@@ -1148,7 +1158,7 @@ fn pairs() -> Vec<Named> {
     ]
 }
 
-/// Rings of two whose views coordinators decide.
+/// Returns the models of two-node rings whose views are decided by a coordinator.
 fn pairs_coordinated() -> Vec<Named> {
     use Reached::*;
     let value = Planted::value(1, "1");
@@ -1301,7 +1311,7 @@ fn coordinated() -> Vec<Named> {
     ]
 }
 
-/// Returns the models of forced removal.
+/// Returns the models in which failed nodes are force-removed.
 fn reforms() -> Vec<Named> {
     use Reached::*;
     let value = Planted::value(1, "1");

@@ -1,7 +1,7 @@
 //! Scripted counterexamples for ring mutants whose search would take too long.
 //!
-//! The other ring mutants are found by search, with the ring's usual reductions. Every schedule is
-//! also run on the real protocol, where it must get stuck or violate nothing.
+//! The other ring mutants are found by search, with the ring's usual reductions. Every script is
+//! also replayed on the unmodified protocol, where it must get stuck or violate nothing.
 
 /// Duplicates of a put arrive after a later delete has been purged.
 pub const BALLOT_FLOOR: &str = "
@@ -27,7 +27,8 @@ pub const FLOORS_FETCHED: &str = "
     g0 > n3, n4: Prepare; n3, n4 > g0: Promise; g0 > n3, n4: Accept; n3, n4 > g0: Accepted
 ";
 
-/// g1's second write is half done in epoch 1; g0's write in epoch 3 has a lower ballot number.
+/// Gateway g1 leaves its second write unfinished in epoch 1. Gateway g0 then writes in epoch 3,
+/// with a lower ballot number.
 pub const BALLOT_EPOCH: &str = "
     g1 > n0, n1: Prepare; n0, n1 > g1: Promise; g1 > n0, n1: Accept; n0, n1 > g1: Accepted
     g1 > n0, n1: Prepare; n0, n1 > g1: Promise; g1 > n0: Accept
@@ -48,8 +49,9 @@ pub const EPOCH_CHECK: &str = "
     g1 > n0, n1: Prepare; n0, n1 > g1: Promise; g1 > n0, n1: Accept; n0, n1 > g1: Accepted
 ";
 
-/// A delete reaches only n0. The others copy it below their promises to g1, and n0 purges it. So g2
-/// reads the key as absent, and then reads g1's write, which builds on the deleted value.
+/// A delete reaches only node n0. The other nodes copy the tombstone after promising a higher
+/// ballot to gateway g1, and n0 purges it. So g2 reads the key as absent, and then reads g1's
+/// write, which builds on the deleted value.
 pub(crate) const HELD_AS_VOTE: &str = "
     g0 > n0, n1: Prepare; n0, n1 > g0: Promise; g0 > n0: Accept
     g1 > n1, n2: Prepare; n1, n2 > g1: Promise
@@ -62,8 +64,8 @@ pub(crate) const HELD_AS_VOTE: &str = "
     g2 > n1, n2: Read #2; n1, n2 > g2: Vote #2
 ";
 
-/// A write reaches n0 and n1 after the new replica n3 has fetched. A listing shows it, and then n2
-/// and n3 continue without it.
+/// A write reaches n0 and n1 after the new replica n3 has fetched. A key listing shows the write,
+/// and then n2 and n3 form a quorum that lacks it.
 pub(crate) const LISTED_JOINTLY: &str = "
     o0: Decide(0); o0 > n0, n1, n2, n3, g0: Install; n3 > n1, n2: Fetch; n1, n2 > n3: Rows
     g0 > n0, n1, n2: Prepare; n0, n1, n2 > g0: Promise; g0 > n0, n1: Accept

@@ -11,16 +11,16 @@ use stateright::Property;
 use stateright::actor::Id;
 use std::collections::BTreeSet;
 
-/// A situation that some run of a model must reach.
+/// A reachability goal: a condition that some execution of a model must reach.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Reached {
-    /// Every script finished, and every outcome is known.
+    /// Every client finished, and every outcome is known.
     AllReturned,
     /// A read found a value.
     ReadFound,
-    /// A read found replicas that disagree, and writes back the newest content.
+    /// A read found replicas that disagree, and writes back the newest value.
     ReadCompletes,
-    /// A listing showed a key.
+    /// A key listing returned at least one key.
     Listed,
     /// Replicas disagree about a listed key, so it has to be read.
     ListedInDoubt,
@@ -28,20 +28,22 @@ pub enum Reached {
     Contended,
     /// An operation is in its third attempt.
     ContendedTwice,
-    /// A retry found its operation already applied, with later ones on top.
+    /// A retry found its operation already applied, with later operations applied after it.
     FoundBuiltUpon,
-    /// A gateway has a quorum accept the content on which it refuses an operation, before it
-    /// replies.
+    /// Before it refuses a conditional write, a gateway asks a quorum to accept the value that the
+    /// refusal is based on.
     RefusalProposed,
-    /// A retry cannot tell from the versions whether it was applied, so its outcome is unknown.
+    /// A retry cannot tell from the register's version whether an earlier attempt took effect, so
+    /// the outcome is unknown.
     UnknownByVersion,
     /// A quorum has accepted a write that began without a `Prepare`.
     OneRound,
-    /// A node refused a one-round write, and the gateway retries with both phases.
+    /// A node refused a write that skipped the `Prepare` phase, and the gateway retries with both
+    /// phases.
     OneRoundRefused,
     /// A node tells a gateway that its piggybacked `Prepare` was superseded.
     RiderOutbid,
-    /// An actor crashed, everything is up again, and every script finished.
+    /// An actor crashed, everything is up again, and every client finished.
     RecoveredAndServed,
     /// A gateway restarted and abandoned an operation that was in flight.
     GivenUp,
@@ -49,7 +51,7 @@ pub enum Reached {
     UnknownTookEffect,
     /// A node has purged a tombstone.
     Purged,
-    /// Every node has purged a tombstone, and every script finished.
+    /// Every node has purged a tombstone, and every client finished.
     PurgedByAll,
     /// A node holds a register that it copied and did not vote for.
     CopyHeld,
@@ -59,13 +61,14 @@ pub enum Reached {
     GivenUpByVote,
     /// A gateway tells a node that the node's register is out of date.
     BehindTold,
-    /// A node has fetched everything in a joint view.
+    /// A joining replica has fetched all its token ranges in a joint view.
     Fetched,
-    /// The newest view is the new ring, everyone in it has installed it, and every script finished.
+    /// A move to a new ring is complete, all its members have installed the view, and every client
+    /// finished.
     NewRingServes,
-    /// An acknowledged write is lost: what clients saw cannot be explained.
+    /// An acknowledged write is lost, so the history is not linearizable.
     WriteLost,
-    /// A joint view was aborted in favour of the old ring, and every script finished.
+    /// A joint view was aborted in favour of the old ring, and every client finished.
     OldRingServes,
     /// A member withdrew its request to leave in time, and stays in the next ring.
     WishTakenBack,
@@ -111,7 +114,7 @@ impl Reached {
         }
     }
 
-    /// Builds the `sometimes` property for this situation.
+    /// Builds the `sometimes` property for this reachability goal.
     pub fn property(self) -> Property<RingModel> {
         let holds: fn(&RingModel, &State) -> bool = match self {
             Reached::AllReturned => all_returned,

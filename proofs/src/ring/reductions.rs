@@ -3,11 +3,12 @@
 //! [`reduce`](crate::checker::reduce) justifies them, in the sections *Equivalent senders*, *Spent
 //! messages*, *Counted quorums*, *Refused operations* and *Symmetric nodes*.
 //!
-//! The assumptions here are checked against the handlers. A spent message is asserted to have no
-//! effect when it is dropped ([`Checked::spent`](crate::checker::model::Checked::spent)), and a
-//! reply is postponed only if its receiver merely counts it. So the same reductions apply to
-//! mutants and to buggy code. A fact that is permanent only because of some mechanism is not
-//! assumed without it (`Permanence`).
+//! The assumptions here are checked against the handlers. When a message is dropped as spent
+//! (unable to have any further effect), an assertion confirms this
+//! ([`Checked::spent`](crate::checker::model::Checked::spent)), and a reply is postponed only if
+//! its receiver merely counts it. So the same reductions apply to mutants and to buggy code. If a
+//! mutant disables the mechanism that makes a fact permanent, the reductions do not rely on that
+//! fact (`Permanence`).
 
 pub(super) mod scope;
 
@@ -41,13 +42,13 @@ pub struct Reductions {
     actors: Arc<[ProofActor]>,
     /// The ids of all actors.
     ids: Interned<Vec<Id>>,
-    /// The actors that count replies: nodes and gateways.
+    /// The actors that count replies towards a quorum: nodes and gateways.
     counting: Vec<Id>,
     /// Whether promises and epoch changes are permanent in this variant of the protocol.
     permanence: Permanence,
     is_lossy: bool,
-    /// Whether each fetch reply must be a separate step, because it raises purge floors or a crash
-    /// may follow it.
+    /// Whether each fetch reply must be a separate step, because it may raise the receiver's
+    /// highest purged ballot, or a crash may come between two replies.
     one_by_one: bool,
     /// Groups of interchangeable nodes.
     symmetric: Vec<Vec<usize>>,
@@ -63,7 +64,7 @@ pub struct Reductions {
     renamed: Memo<(usize, Places), Interned<RingState<ProofStore>>>,
 }
 
-/// The facts that stay true once they hold. A mutant may break either.
+/// The monotonicity guarantees that the reductions may rely on. A mutant may break either of them.
 #[derive(Clone, Copy)]
 struct Permanence {
     /// A node never forgets a promise.
@@ -143,7 +144,8 @@ impl Reductions {
         matches!(self.actors.get(usize::from(id)), Some(RingActor::Coordinator(_)))
     }
 
-    /// Returns one reply that represents all replies, if the message can never change its receiver.
+    /// If `msg` is a request that can never change its receiver's state, returns one reply that
+    /// represents all possible replies.
     pub fn answer(&self, state: &RingState<ProofStore>, msg: &Msg) -> Option<Msg> {
         is_request(msg).then(|| answer(state, msg, self.permanence))?
     }
@@ -196,15 +198,15 @@ impl Reductions {
                 self.counts(system, *src, *dst, *msg) != Some(false)
                     || !self.only_counts(system, *src, *dst, *msg)
             }
-            // Only spent messages are ever dropped, so only a read that already has its quorum
-            // needs this timer.
+            // Messages that still matter are never lost here, so the resend timer is needed only by
+            // a read with a quorum of conflicting replies, which is handled above.
             (None, ActorModelAction::Timeout(_, Timer::Resend(_))) => false,
             (None, _) => true,
         }
     }
 
-    /// Returns whether the receiver only counts a message: it sends nothing, and saves only fetched
-    /// rows.
+    /// Returns whether the receiver only counts a message towards a quorum: it sends nothing, and
+    /// saves only fetched rows.
     fn only_counts(&self, system: &System, src: Id, dst: Id, msg: Interned<Msg>) -> bool {
         let index = usize::from(dst);
         let state = system.actor_states[index];
@@ -405,10 +407,11 @@ impl Reductions {
         Some(last <= Some(src) && (is_enough(&later) || others.iter().any(with)))
     }
 
-    /// Returns whether a reply is next in sender order and the rest of its quorum is in flight.
-    /// Returns `None` if the receiver does not count it.
+    /// Returns whether to deliver a reply now: it completes a quorum, or it is next in order of
+    /// sender id and the rest of the quorum is in flight. Returns `None` if the receiver does not
+    /// count the reply towards a quorum.
     fn counts(&self, system: &System, src: Id, dst: Id, msg: Interned<Msg>) -> Option<bool> {
-        // No other kind of message is counted.
+        // Only these kinds of reply count towards a quorum.
         if !matches!(
             *msg,
             Msg::Vote(_) | Msg::Promise(_) | Msg::Accepted(_) | Msg::Held(_) | Msg::Rows(_)
@@ -491,12 +494,12 @@ enum Activity {
 }
 
 impl Count<'_> {
-    /// Returns the senders of the messages that belong to this count.
+    /// Returns the senders of the `replies` that count towards this quorum.
     fn senders(&self, replies: &Replies) -> BTreeSet<Id> {
         replies.iter().filter(|(_, msg)| self.is_one(msg)).map(|(src, _)| *src).collect()
     }
 
-    /// Returns whether a message belongs to this count.
+    /// Returns whether a message counts towards this quorum.
     fn is_one(&self, msg: &Msg) -> bool {
         match self {
             Count::Rows(epoch, span) => match msg {
@@ -580,7 +583,7 @@ fn is_request(msg: &Msg) -> bool {
 }
 
 /// Returns a representative reply, if the request can never change its receiver, even after a
-/// crash. If that reply is obsolete at the requester, so is every other.
+/// crash. If that reply is obsolete at the requester, so is every other possible reply.
 fn answer(state: &RingState<ProofStore>, msg: &Msg, permanence: Permanence) -> Option<Msg> {
     let install = |view: &chainring_model::ring::View| {
         Msg::Views(coordinator::Msg::Install(Install { view: view.clone() }))
@@ -601,8 +604,8 @@ fn answer(state: &RingState<ProofStore>, msg: &Msg, permanence: Permanence) -> O
 }
 
 /// Implements [`answer`] for a node. A request from an older epoch, or with a ballot up to the
-/// promised one, never changes it. A refusal represents all replies, since a proposer that ignores
-/// it has abandoned the ballot.
+/// promised one, never changes the node's state. A refusal represents all possible replies, since a
+/// proposer that would ignore the refusal has abandoned the ballot.
 fn answer_of(
     node: &NodeState<ProofStore>,
     msg: &Msg,

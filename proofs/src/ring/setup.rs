@@ -16,7 +16,7 @@ use chainring_model::ring::{Ballot, Content, Copied, Floors, Msg, Register, Repo
 use stateright::actor::{Envelope, Id};
 use std::collections::BTreeMap;
 
-// Names of earlier releases.
+// Aliases kept for backward compatibility.
 pub use self::{CrashTargets as Mortal, InitialRegister as Planted, WriteProgress as How};
 
 /// A key that immediately precedes `x` on the hash ring.
@@ -39,21 +39,22 @@ pub struct Client {
     pub lists: bool,
 }
 
-/// A system to check: nodes `0..n`, then the gateways, then the clients, and last the actors that
-/// decide views, if any. These are an oracle that follows a plan, or coordinators that react to
-/// reports.
+/// The configuration of a ring model. Actor ids go to the nodes first, then to the gateways, then
+/// to the clients, and last to any actors that decide views. Views are decided either by an oracle
+/// that follows a fixed list, or by coordinators that react to reports.
 #[derive(Clone, Debug)]
 pub struct Setup {
     /// The number of nodes.
     pub nodes: usize,
     /// The nodes in the initial ring.
     pub ring: Vec<usize>,
-    /// The views that the oracle may decide, each as an old and a new ring.
+    /// The views that the oracle (a scripted stand-in for the coordinators) may decide, each as an
+    /// old and a new ring.
     pub plan: Vec<(Vec<usize>, Vec<usize>)>,
-    /// How many coordinators decide views, instead of an oracle.
+    /// The number of coordinators. They decide the views if there is no scripted `plan`.
     pub coordinators: usize,
-    /// The maximum number of view changes by coordinators. With a plan, this is instead the planned
-    /// view in which clients list keys, where 0 is the initial view.
+    /// The maximum number of view changes by coordinators. If `plan` is not empty, this is instead
+    /// the number of the view in which clients list keys, where 0 is the initial view.
     pub views: u64,
     /// Failure reports that may arrive at any time, each a set of nodes.
     pub gone: Vec<Vec<usize>>,
@@ -69,7 +70,7 @@ pub struct Setup {
     pub gives_up: Vec<usize>,
     /// The clients.
     pub clients: Vec<Client>,
-    /// How many operations a register remembers.
+    /// The number of recent operations that a register records, to deduplicate retries.
     pub recent: usize,
     /// The maximum number of attempts per operation.
     pub attempts: u32,
@@ -80,8 +81,8 @@ pub struct Setup {
     pub crashes: u8,
     /// The actors that may crash.
     pub mortal: CrashTargets,
-    /// Whether actors that may crash have slow disks, so that a crash loses unsynced saves. With
-    /// [`CrashTargets::All`] or [`CrashTargets::Whole`], all disks are slow for the whole run.
+    /// Whether actors that may crash have slow disks, so that a crash loses unsynced writes. With
+    /// [`CrashTargets::All`] or [`CrashTargets::Whole`], all disks are slow throughout.
     pub syncs: bool,
     /// The main key of the model. Its hash decides which token range is exercised.
     pub key: &'static str,
@@ -92,29 +93,32 @@ pub struct Setup {
     /// Whether joining replicas fetch one register at a time. The ring then holds a second key,
     /// before the main key or [after it](Setup::first_of_parts).
     pub parts: bool,
-    /// The second key's register, if it is not a plain value; see [`Setup::behind`].
+    /// The initial register of the extra key that `parts` adds, or `None` for a default value; see
+    /// [`Setup::behind`].
     pub before: Option<InitialRegister>,
     /// Whether every node holds many other keys before the main key; see [`Setup::crowded`].
     pub crowded: bool,
     /// The initial registers of the main key, by node.
     pub planted: Vec<(usize, InitialRegister)>,
-    /// The node whose version floor was raised by purging another key.
+    /// The node that has already purged another key, so that its missing registers start at a
+    /// higher version.
     pub floored: Option<usize>,
-    /// Whether tombstones are swept, at any moment.
+    /// Whether nodes may start purging a tombstone, at any moment.
     pub sweeps: bool,
     /// If set, enables read repair, and lists the nodes that may also compare registers with others
     /// at any moment.
     pub repairs: Option<Vec<usize>>,
-    /// A register in flight at the start, with its sender and receiver.
+    /// A delayed message that is in flight at the start: its sender, its receiver, and the register
+    /// that it carries.
     pub late: Option<(usize, usize, InitialRegister)>,
-    /// Whether gateways piggyback the next `Prepare` on an `Accept`. They may forget it at any
-    /// moment.
+    /// Whether gateways piggyback the next `Prepare` on an `Accept`. They may forget the prepared
+    /// ballot at any moment.
     pub riders: bool,
     /// Whether an operation may time out at any moment.
     pub deadlines: bool,
     /// Whether the network may drop messages permanently.
     pub lossy: bool,
-    /// The situations that some run must reach.
+    /// The reachability goals, each of which some execution must reach.
     pub reached: Vec<Reached>,
 }
 
@@ -131,14 +135,14 @@ pub struct InitialRegister {
     pub voted: bool,
     /// The number of the highest ballot that the node has promised.
     pub promised: u64,
-    /// How far the write got.
+    /// How far the write that produced this register has progressed.
     pub how: WriteProgress,
 }
 
 /// The progress of the write in an initial register.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum WriteProgress {
-    /// The write was chosen, whichever nodes hold it.
+    /// The write counts as chosen, regardless of which nodes hold it.
     Chosen,
     /// The write increments the chosen value, and its gateway has died. It may or may not become
     /// chosen.
@@ -170,7 +174,7 @@ impl Client {
     }
 
     /// Turns each read into a listing of all keys, sent to every node at once. The field `views` of
-    /// a [`Setup`] selects the view.
+    /// a [`Setup`] selects the view in which the keys are listed.
     pub fn listing(self) -> Self {
         Client { lists: true, ..self }
     }
@@ -285,7 +289,7 @@ impl Setup {
         self
     }
 
-    /// Sets the number of operations that a register remembers.
+    /// Sets the number of recent operations that a register records, to deduplicate retries.
     pub fn recent(mut self, recent: usize) -> Self {
         self.recent = recent;
         self
@@ -297,7 +301,7 @@ impl Setup {
         self
     }
 
-    /// Gives slow disks to the actors that may crash.
+    /// Delays the disk syncs of the actors that may crash, so that a crash can lose writes.
     pub fn syncs(mut self) -> Self {
         self.syncs = true;
         self
@@ -328,15 +332,15 @@ impl Setup {
         self
     }
 
-    /// Works like [`Setup::parts`], with the main key first: a node that lacks it reveals that
-    /// while it still has the second key to send.
+    /// Works like [`Setup::parts`], but the main key is fetched first. A source node that lacks the
+    /// main key then reveals its absence before the fetch is complete.
     pub fn first_of_parts(mut self) -> Self {
         self.key = KEY_FIRST;
         self.parts()
     }
 
-    /// Puts a tombstone before the main key on every ring member. A node sweeps one tombstone at a
-    /// time.
+    /// Gives every ring member a tombstone for a second key, which precedes the main key on the
+    /// ring. A node then purges one tombstone at a time.
     pub fn behind(mut self, tombstone: InitialRegister) -> Self {
         self.before = Some(tombstone);
         self.parts()
@@ -348,7 +352,7 @@ impl Setup {
     }
 
     /// Gives every node, including joining ones, more keys than it reads in one scan. Each client's
-    /// last operation targets the last of them.
+    /// last operation targets the last of these keys.
     pub fn crowded(mut self) -> Self {
         self.crowded = true;
         if let Some(last) = self.crowd().pop() {
@@ -369,7 +373,7 @@ impl Setup {
         crowd
     }
 
-    /// Enables piggybacked `Prepare` messages, so that a write can take one round.
+    /// Enables piggybacked `Prepare` messages, so that a write can take one round trip.
     pub fn riders(mut self) -> Self {
         self.riders = true;
         self
@@ -387,14 +391,15 @@ impl Setup {
         self
     }
 
-    /// Puts a register's copy or `Accept` in flight between two nodes.
+    /// Starts with a delayed `Copies` or `Accept` message that carries `planted` from node `from`
+    /// to node `to`.
     pub fn late(mut self, from: usize, to: usize, planted: InitialRegister) -> Self {
         self.late = Some((from, to, planted));
         self
     }
 
-    /// Lets an oracle decide these views at any moment, each a pair of rings. Adds the nodes that
-    /// they name.
+    /// Lets an oracle (a scripted stand-in for the coordinators) decide these views at any moment,
+    /// each an old and a new ring. Adds the nodes that the views name.
     pub fn plan(mut self, plan: &[(&[usize], &[usize])]) -> Self {
         self.plan = plan.iter().map(|(old, new)| (old.to_vec(), new.to_vec())).collect();
         let most = self.plan.iter().flat_map(|(old, new)| old.iter().chain(new)).max();
@@ -449,7 +454,7 @@ impl Setup {
         self
     }
 
-    /// Adds situations that some run must reach.
+    /// Adds reachability goals, each of which some execution must reach.
     pub fn reached(mut self, reached: impl IntoIterator<Item = Reached>) -> Self {
         self.reached.extend(reached);
         self

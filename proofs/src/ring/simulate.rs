@@ -1,5 +1,5 @@
-//! A ring to simulate: three coordinators, five or six nodes of which four begin in the ring, three
-//! gateways with some clients each; and watchers of the nodes, and an operator.
+//! A simulated ring: three coordinators, five or six nodes (four initially in the ring), three
+//! gateways with a few clients each, failure detectors, and an operator.
 //!
 //! Gossip is not simulated; *watchers* replace it as the failure detector. Each periodically
 //! reports failed nodes to every coordinator, usually correctly, but in some runs often falsely. An
@@ -57,7 +57,7 @@ const REPLICAS: u8 = 3;
 /// The mean time between failure reports.
 const WATCH: Micros = 300 * MS;
 
-/// How many operations the clients of a gateway have between them.
+/// The total number of operations of one gateway's clients.
 const OPERATIONS: usize = 60;
 
 /// The clients' mix of keys and operations.
@@ -75,7 +75,7 @@ pub struct Simulated {
     gateways: Range<usize>,
     coordinators: Range<usize>,
     watchers: Range<usize>,
-    /// How many operations a register remembers.
+    /// The number of recent operations that a register records, to deduplicate retries.
     recent: usize,
     /// The probability of a false failure report, in parts per million.
     false_report_rate: u64,
@@ -139,7 +139,7 @@ impl Simulated {
             cast.push((RingActor::Coordinator(coordinator), Some(store.0)));
         }
         for gateway in watchers.clone().map(Id::from) {
-            // A watcher is an empty script; `say` injects its messages.
+            // A failure detector is a client with no operations; `say` injects its reports.
             let script = Script { gateway, lane: 0, ops: Vec::new(), lists: None };
             cast.push((RingActor::Script(script), None));
         }
@@ -162,8 +162,8 @@ impl Simulated {
     }
 }
 
-/// Draws timeouts: production values, possibly with other deadlines, faster sweeps and a shorter
-/// rejoin delay.
+/// Picks random timeouts: production values, possibly with a different operation deadline, faster
+/// tombstone sweeps and a shorter rejoin delay.
 fn timeouts(rng: &mut SeededRng) -> Timeouts {
     let ms = Duration::from_millis;
     let mut timeouts = Timeouts::default();
@@ -176,7 +176,8 @@ fn timeouts(rng: &mut SeededRng) -> Timeouts {
 }
 
 /// Returns whether every quorum of the newest stable view reflects all acknowledged updates. Each
-/// must have raised the version, and the latest must be recorded unless a purge erased them.
+/// update must have raised the register's version, and must be among its recent operations unless
+/// that list is full or a purge erased it.
 fn held(scene: &RingSimState, recent: usize) -> bool {
     let nodes = scene.nodes();
     let Some(view) = newest_view(&nodes).filter(View::is_stable) else { return true };
@@ -237,7 +238,8 @@ impl SystemAccess for RingSimState {
         self.under_way()
     }
 
-    /// Decodes the nodes' stores. Caches the last result per node, since a step changes only one.
+    /// Decodes the nodes' stores. Caches the last result per node, since a step changes only one
+    /// store.
     fn nodes(&self) -> Vec<Rc<StoredNode>> {
         type Cache = BTreeMap<usize, (ProofStore, Option<Rc<StoredNode>>)>;
         thread_local! {
@@ -467,7 +469,7 @@ fn is_settled(this: &Simulated, scene: &RingSimState) -> bool {
     })
 }
 
-/// Returns a node's purge floors, which define how a missing register reads.
+/// Returns the ballot and version that a node assumes for a missing register. Purges raise both.
 fn floors(store: &ProofStore) -> Option<Row> {
     store.get(&ring::Key::Floors)
 }

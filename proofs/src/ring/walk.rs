@@ -1,4 +1,4 @@
-//! Random ring configurations for walks, with every feature of a node.
+//! Generates ring configurations for random walks, with every production feature enabled.
 
 use super::invariants::{
     LISTED_IS_CHOSEN, PURGED_IS_CHOSEN, is_at_most_once, is_durable, is_gone_for_good, is_held,
@@ -19,10 +19,11 @@ use stateright::actor::{Envelope, Id};
 use std::cell::RefCell;
 use std::rc::Rc;
 
-/// The possible limits on a run's moves; each run picks one.
+/// The choices for the maximum number of steps in a random walk. Repeating a value makes it more
+/// likely.
 const LENGTHS: [usize; 4] = [250, 250, 250, 1_000];
 
-/// An attempt limit that no run is long enough to reach.
+/// A limit on attempts per operation, so high that no random walk reaches it.
 const ATTEMPTS: u32 = 1_000;
 
 /// Draws a random configuration.
@@ -33,7 +34,7 @@ pub fn draw(rng: &mut SeededRng) -> Setup {
         .map(|number| Client {
             gateway: number % gateways,
             ops: workload.ops(rng, 3),
-            // A script treats the first page as the whole listing.
+            // A modelled client reads only the first page of a key listing.
             lists: rng.below(4) == 0 && workload.fits_one_page(),
         })
         .collect();
@@ -54,8 +55,8 @@ pub fn draw(rng: &mut SeededRng) -> Setup {
     Setup { reached: Vec::new(), ..setup.unbounded(mortal, has_standby) }
 }
 
-/// Adds an oracle that replaces a node once or twice. Its views are known beforehand, so clients
-/// can list keys in any of them.
+/// Adds an oracle (a scripted stand-in for the coordinators) that replaces a node once or twice.
+/// Its views are known beforehand, so clients can list keys in any of them.
 fn planned(setup: Setup, rng: &mut SeededRng) -> Setup {
     let mut rings = vec![vec![0, 1, 2], vec![1, 2, 3]];
     rings.extend(rng.pick(&[None, None, Some(vec![0, 2, 3]), Some(vec![2, 3, 4])]));
@@ -128,7 +129,8 @@ impl SystemAccess for System {
         Live::messages(self)
     }
 
-    /// Decodes the nodes' stores. Caches the last result per node, since a step changes only one.
+    /// Decodes the nodes' stores. Caches the last result per node, since a step changes only one
+    /// store.
     fn nodes(&self) -> Vec<Rc<StoredNode>> {
         type Cache = QuickMap<usize, (u64, Option<Rc<StoredNode>>)>;
         thread_local! {

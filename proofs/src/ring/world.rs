@@ -1,4 +1,4 @@
-//! The view of a ring system that properties inspect.
+//! Types and accessors through which properties inspect a ring system's state.
 
 use crate::checker::intern::{Interned, QuickMap};
 use crate::checker::model::Checked;
@@ -16,20 +16,21 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-// Names of earlier releases.
+// Aliases kept for backward compatibility.
 pub use self::{DEFAULT_RECENT as PLENTY, StoredNode as Held, SystemAccess as Sight};
 
 /// The epoch that models begin in.
 pub const EPOCH: u64 = 1;
 
-/// The default number of operations that a register remembers, enough for all operations of a
-/// model.
+/// The default number of recent operations that a register records for deduplication. It is enough
+/// for all operations of a model.
 pub const DEFAULT_RECENT: usize = 8;
 
-/// The in-memory store of checked actors.
+/// The in-memory store that actors use during model checking.
 pub type ProofStore = MapStore<Key, Row>;
 
-/// A ring actor with an in-memory store and switches for mutants.
+/// A ring actor with an in-memory store, whose protocol mechanisms can be disabled for mutation
+/// testing.
 pub type ProofActor = RingActor<ProofStore, Without>;
 
 /// A system of ring actors.
@@ -91,7 +92,7 @@ pub struct StoredNode {
     pub id: Id,
     /// The newest installed view.
     pub view: View,
-    /// The ballot and version floors, which define how a missing register reads.
+    /// The ballot and version that the node assumes for a missing register. Purges raise both.
     pub floors: Floors,
     /// The stored registers, by key.
     pub registers: BTreeMap<ClientKey, Register>,
@@ -124,7 +125,8 @@ impl StoredNode {
         Some(held)
     }
 
-    /// Returns a key's register, or the one that the floors imply if it is missing.
+    /// Returns a key's register. If it is missing, returns an empty register with the ballot and
+    /// version in `self.floors`.
     pub fn register(&self, key: &ClientKey) -> Register {
         let register = self.registers.get(key).cloned();
         register.unwrap_or_else(|| Register::missing(&self.floors))
@@ -183,8 +185,8 @@ pub fn messages(system: &System) -> impl Iterator<Item = Envelope<&Msg>> {
     system.network.iter_deliverable()
 }
 
-/// Returns the keys of each client's last listing, each with whether its replicas agreed that it
-/// exists.
+/// Returns the keys in each client's last key listing. The flag says whether the key's replicas
+/// agreed that it exists.
 pub fn found(system: &System) -> impl Iterator<Item = &(ClientKey, bool)> {
     let found = system.actor_states.iter().filter_map(|state| match &**state {
         RingState::Script(script) => script.found.as_ref(),

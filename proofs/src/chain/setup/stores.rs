@@ -101,9 +101,9 @@ impl Setup {
             (Stored::Values | Stored::OldDisk, false) => {
                 write(4, "x", "1");
                 write(3, "y", "2");
-                (5, 2) // and z was deleted
+                (5, 2) // entry 5 deleted key z
             }
-            (Stored::Lanes, false) => (4, 0), // values came and went
+            (Stored::Lanes, false) => (4, 0), // keys were written and then deleted
             (Stored::OldDisk, true) => {
                 write(1, "y", "7");
                 write(2, "z", "8");

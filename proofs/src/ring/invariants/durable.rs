@@ -25,8 +25,8 @@ static IS_SAVED: Remembered<Mind<ProofActor>, bool> = Remembered::new(|(id, acto
     is_saved(&actor, saved.as_deref(), held.as_ref())
 });
 
-/// Returns whether each running actor's store equals its saved one, and its in-memory copies match
-/// the store. Skips actors in mid-step.
+/// Returns whether each running actor's store equals the version that it saved, and the fields it
+/// caches in memory match the store. Skips actors that are partway through a step.
 pub fn is_durable(system: &impl SystemAccess, is_mid_step: impl Fn(Id) -> bool) -> bool {
     let nodes = system.nodes();
     let actors = system.states().zip(system.stores()).enumerate();

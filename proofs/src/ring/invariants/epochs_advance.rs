@@ -1,5 +1,5 @@
-//! van Renesse & Guerraoui, "Replication Techniques for Availability" (2010), section 5:
-//! configurations are wedged for good.
+//! van Renesse & Guerraoui, "Replication Techniques for Availability" (2010), section 5: a
+//! superseded configuration never becomes active again.
 
 use crate::claim::Claim;
 use crate::ring::world::{RingModel, State};

@@ -11,7 +11,7 @@ pub fn gone_for_good() -> Property<RingModel> {
     Claim::GoneForGood.always(|_, state: &State| is_gone_for_good(&state.system))
 }
 
-/// Returns whether every accepted ballot is at least the highest purged one.
+/// Returns whether every accepted ballot is at least the highest ballot of any purged tombstone.
 pub fn is_gone_for_good(system: &impl SystemAccess) -> bool {
     let nodes = system.nodes();
     let floor = nodes.iter().map(|node| node.floors.ballot).max().unwrap_or_default();

@@ -13,8 +13,9 @@ pub fn held<const RECENT: usize>() -> Property<RingModel> {
     Claim::Held.always(|_, state: &State| content_verdicts(&state.system, RECENT).held)
 }
 
-/// Returns whether, for every quorum of the newest stable view, the highest register records each
-/// acknowledged write or may have forgotten it.
+/// Returns whether, for every quorum of the newest stable view, the register with the highest
+/// ballot lists each acknowledged write among its recent operations, unless the record may have
+/// been evicted or purged.
 pub fn is_held(system: &impl SystemAccess, recent: usize) -> bool {
     let nodes = system.nodes();
     let Some(view) = newest_view(&nodes) else { return true };

@@ -5,8 +5,8 @@ use crate::claim::Claim;
 use crate::ring::world::{RingModel, State};
 use stateright::Property;
 
-/// Checks that no client gets an unknown outcome. Applies to models whose registers remember enough
-/// operations.
+/// Checks that no client gets an unknown outcome. Applies to models whose registers record enough
+/// recent operations to recognize every retry.
 pub fn known() -> Property<RingModel> {
     Claim::UnknownWhenItMustBe.always(|_, state: &State| state.system.history.unknown().is_empty())
 }

@@ -1,4 +1,5 @@
-//! A listing trusts a register on which a quorum agrees, so that register must be chosen.
+//! A key listing trusts a register value on which a quorum agrees, so that value must be chosen in
+//! the Paxos sense.
 
 use super::{contents, newest_view};
 use crate::ring::world::{ProofActor, RingModel, State, SystemAccess};
@@ -12,8 +13,9 @@ use std::borrow::Cow;
 /// The property's name.
 pub const LISTED_IS_CHOSEN: &str = "listed is chosen";
 
-/// Checks that every higher ballot builds on a register that a quorum would list identically. It
-/// queries the nodes in every state, so it needs no client that lists at the right moment.
+/// Checks that if a quorum would report the same register in a key listing, the values of all
+/// higher ballots derive from that register. The check queries the nodes directly in every state,
+/// so it does not depend on a client listing keys at the right moment.
 pub fn listed_is_chosen() -> Property<RingModel> {
     Property::always(LISTED_IS_CHOSEN, |model: &RingModel, state: &State| {
         let system = &state.system;

@@ -4,8 +4,9 @@ use crate::claim::Claim;
 use crate::ring::world::{RingModel, State};
 use stateright::Property;
 
-/// Checks that a listing acts as a separate existence check of each key, and reflects all writes
-/// acknowledged before it began. *Linearizable* checks that later replies are consistent with it.
+/// Checks that a key listing acts as a separate existence check of each key, and reflects all
+/// writes acknowledged before it began. *Linearizable* checks that later replies are consistent
+/// with it.
 pub fn listings_current() -> Property<RingModel> {
     Claim::ListingsCurrent.always(|_, state: &State| state.system.history.are_listings_current())
 }

@@ -7,7 +7,7 @@ use crate::ring::world::{decided, nodes};
 use stateright::Property;
 
 /// Checks that no saved view force-removes a node, in models where only a minority of coordinators
-/// would.
+/// are configured to force-remove nodes.
 pub fn nothing_given_up() -> Property<RingModel> {
     Claim::NothingGivenUp.always(|_, state: &State| {
         let mut stores = state.system.actor_storages.iter().flatten();

@@ -1,5 +1,5 @@
-//! Rystsov, "CASPaxos", arXiv 1802.07000, appendix A: of two chosen contents, one is made from the
-//! other.
+//! Rystsov, "CASPaxos", arXiv 1802.07000, appendix A: of any two chosen values, one derives from
+//! the other.
 
 use super::{content_verdicts, contents, newest_view};
 use crate::claim::Claim;
@@ -10,13 +10,13 @@ use chainring_model::ring::place::position;
 use stateright::Property;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Checks that every higher ballot builds on a chosen content.
+/// Checks that once a register value is chosen, the values of all higher ballots derive from it.
 pub fn one_lineage<const RECENT: usize>() -> Property<RingModel> {
     Claim::OneLineage.always(|_, state: &State| content_verdicts(&state.system, RECENT).one_lineage)
 }
 
-/// Returns whether each content that a quorum has voted for is equal to, or an ancestor of, every
-/// content with a higher ballot.
+/// Returns whether each register value that a quorum has voted for is equal to, or an ancestor of,
+/// every value with a higher ballot.
 pub fn is_one_lineage(system: &impl SystemAccess, recent: usize) -> bool {
     let nodes = system.nodes();
     let Some(view) = newest_view(&nodes) else { return true };

@@ -14,7 +14,7 @@ pub fn one_value_per_ballot<const RECENT: usize>() -> Property<RingModel> {
         .always(|_, state: &State| content_verdicts(&state.system, RECENT).one_value_per_ballot)
 }
 
-/// Returns whether each ballot of a key has only one content.
+/// Returns whether each ballot of a key has only one register value.
 pub fn is_one_value_per_ballot(system: &impl SystemAccess) -> bool {
     let mut known = BTreeMap::new();
     contents(system, &system.nodes(), |key, ballot, content| {

@@ -1,4 +1,5 @@
-//! A purge turns a tombstone into a vote that the key is absent, so the delete must be chosen.
+//! After purging a tombstone, a node in effect votes that the key is absent. So the delete must be
+//! chosen, in the Paxos sense, before the purge.
 
 use super::contents;
 use crate::ring::world::{RingModel, State, SystemAccess};
@@ -8,12 +9,13 @@ use stateright::Property;
 pub const PURGED_IS_CHOSEN: &str = "purged is chosen";
 
 /// Checks that every ballot above a purged tombstone builds on the delete. Applies to one-key
-/// systems, since only there do a node's floors identify the purged tombstone.
+/// systems, since a node records only the highest ballot and version purged across all keys.
 pub fn purged_is_chosen<const RECENT: usize>() -> Property<RingModel> {
     Property::always(PURGED_IS_CHOSEN, |_, state: &State| is_purged_chosen(&state.system, RECENT))
 }
 
-/// Returns whether every content above a node's ballot floor is the tombstone or a later version.
+/// Returns whether every value with a ballot above a node's highest purged ballot is the purged
+/// tombstone or a later version.
 pub fn is_purged_chosen(system: &impl SystemAccess, recent: usize) -> bool {
     let nodes = system.nodes();
     nodes.iter().all(|node| {

@@ -1,5 +1,5 @@
-//! A definite answer is definite (jepsen-io/maelstrom, `doc/protocol.md`: definite and indefinite
-//! errors).
+//! An operation that fails with a definite error never takes effect (jepsen-io/maelstrom,
+//! `doc/protocol.md`: definite and indefinite errors).
 
 use super::{content_verdicts, contents};
 use crate::claim::Claim;

@@ -1,11 +1,12 @@
-//! Rings whose gateways execute batches of the [small machine](crate::machine) on one key.
+//! Ring models whose gateways execute command batches on one key, using the [simplified state
+//! machine](crate::machine).
 
 use crate::checker::entry::Entry;
 use crate::machine::{reading, writing};
 use crate::ring::{Client, Mortal, Reached, Setup};
 use chainring_model::kv::Op;
 
-/// Each list of batches is a client with a gateway of its own.
+/// Builds a setup with one client, on its own gateway, for each list of batches in `clients`.
 fn setup(clients: &[&[Op]]) -> Setup {
     let client = |(gateway, ops): (usize, &&[Op])| {
         let ops = ops.iter().map(|op| ("y".into(), op.clone())).collect();

@@ -1,4 +1,4 @@
-//! Rings whose disks are slow, and rings with two crashes.
+//! Ring models with delayed disk syncs, or with two crashes.
 
 use crate::checker::entry::Entry;
 use crate::ring::{Client, Mortal, Planted, Reached, Setup};

@@ -1,4 +1,5 @@
-//! Rings as a node runs them. A search has room for one client: the walks have more.
+//! Ring models with every production feature enabled. An exhaustive search is feasible only with
+//! one client; random walks cover more clients.
 
 use crate::checker::entry::Entry;
 use crate::ring::{Client, Planted, Reached, Setup};

@@ -1,4 +1,5 @@
-//! A ring model's bounds, local messages and symmetric nodes.
+//! Defines a ring model's bounds, which messages it delivers immediately, and which nodes are
+//! symmetric.
 
 use crate::checker::intern::Interned;
 use crate::ring::setup::{CrashTargets, Setup};
@@ -9,8 +10,9 @@ use stateright::actor::{ActorModelAction, Id};
 use std::collections::BTreeMap;
 
 impl Setup {
-    /// Returns the groups of interchangeable nodes: those that are in the same rings and never join
-    /// one, if every ring stores the key on all its members.
+    /// Returns the groups of interchangeable nodes, for symmetry reduction. Nodes are
+    /// interchangeable if they belong to the same rings and never join a ring. There are no groups
+    /// unless every ring stores the key on all its members.
     pub(in crate::ring) fn symmetric_nodes(&self) -> Vec<Vec<usize>> {
         let rings: Vec<&Vec<usize>> = [&self.ring]
             .into_iter()
@@ -18,7 +20,7 @@ impl Setup {
             .collect();
         let is_everywhere = self.ring.len() <= usize::from(self.replicas);
         let is_even = rings.iter().all(|ring| ring.len() == self.ring.len());
-        // Repairs, initial messages, listings and shared processes all distinguish nodes.
+        // Repairs, initial messages, key listings and whole-node crashes all break node symmetry.
         let is_repaired = self.repairs.is_some() || self.late.is_some();
         let is_told = is_repaired || self.clients.iter().any(|client| client.lists);
         let is_whole = self.mortal == CrashTargets::Whole;
@@ -27,7 +29,7 @@ impl Setup {
         }
         let mut groups: BTreeMap<Vec<bool>, Vec<usize>> = BTreeMap::new();
         for node in self.ring.iter().filter(|_| self.ring.len() <= 3) {
-            // A node of the first ring joins a ring only if it was removed in between.
+            // Exclude a node that leaves the ring and later rejoins.
             let signature = rings.iter().map(|ring| ring.contains(node)).collect::<Vec<_>>();
             let returns = signature.windows(2).any(|pair| pair == [false, true]);
             if !returns || self.plan.is_empty() {

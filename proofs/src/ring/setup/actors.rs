@@ -1,4 +1,5 @@
-//! The actors of a configuration: those of a node, with smaller sizes and some features off.
+//! Builds a model's actors. They are the production actors, with smaller limits and some features
+//! disabled.
 
 use super::{InitialRegister, KEY_BEFORE, Setup};
 use crate::ring::machine::OfRegister;
@@ -14,13 +15,14 @@ use stateright::actor::{Id, model_timeout};
 use std::time::Duration;
 
 impl Setup {
-    /// Enables every feature of a node. The nodes in `repairing` compare their registers with
+    /// Enables every production feature. The nodes in `repairing` compare their registers with
     /// others.
     pub(crate) fn shipped(self, repairing: impl IntoIterator<Item = usize>) -> Self {
         Setup { deadlines: true, ..self.riders().sweeps().repairs(repairing) }
     }
 
-    /// Returns the actor builder. Features without a field are enabled only if all others are.
+    /// Returns the actor builder. Features that have no field in `Setup` are enabled only if all
+    /// other features are.
     fn builder(&self, mechanisms: Without) -> RingActors<Without> {
         let timeouts = Timeouts {
             deadline: Some(Duration::ZERO),
@@ -44,7 +46,7 @@ impl Setup {
         off.fold(all, |builder, (feature, _)| builder.without(feature))
     }
 
-    /// Returns the features of a node that are off here.
+    /// Returns the production features that this configuration disables.
     pub(crate) fn switched_off(&self) -> Vec<Feature> {
         self.builder(Without(None)).switched_off()
     }
@@ -76,8 +78,8 @@ impl Setup {
             let repairs = self.repairs.as_ref().is_some_and(|nodes| nodes.contains(&number));
             let own = builder.clone();
             let own = if repairs { own } else { own.without(Feature::Repairs) };
-            // A script ignores the node's rewrite request. A real client responds with an ordinary
-            // compare-and-swap, which the scripts of a walk issue at random.
+            // Modelled clients ignore a node's request to rewrite a key. A real client responds
+            // with an ordinary compare-and-swap, which clients in random walks issue anyway.
             let mut node = own.node(self.clients.first().map(|_| script(0)));
             if let Some(spans) = self.fetching {
                 node = node.fetching(spans);

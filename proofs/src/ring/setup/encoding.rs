@@ -1,27 +1,30 @@
-//! Translates between the released fields of [`Setup`] and what their values mean.
+//! Encodes extra options as sentinel values in the public fields of [`Setup`], and decodes them.
 //!
-//! `Setup` cannot take a new field, so some values of its fields stand for later options.
+//! Sentinel values are needed because adding a field to `Setup` would break its public API.
 
 use super::{Mortal, Reached, Setup};
 
-/// The number of `crashes` of a random walk.
+/// The sentinel value of `Setup::crashes` that selects a random walk with unlimited crashes.
 const UNBOUNDED: u8 = u8::MAX;
 
-/// The number of `coordinators` of a walk with three coordinators and a standby.
+/// The value of `Setup::coordinators` that, in a random walk, means three coordinators and a
+/// standby.
 const WITH_STANDBY: usize = 4;
 
 /// The options that a [`Setup`] encodes.
 pub(in crate::ring) struct Decoded {
-    /// Neither crashes nor timers are bounded: the system is for random walks.
+    /// Whether the setup is for random walks, with no bound on crashes or timers.
     pub is_walk: bool,
-    /// Every disk is slow for the whole run.
+    /// Whether every actor's disk syncs may be delayed, throughout the execution.
     pub all_disks_slow: bool,
-    /// The last coordinator begins as a standby. An operator asks to replace one coordinator in
-    /// each of the first epochs.
+    /// Whether the last coordinator starts as a standby. If so, an operator asks to replace one
+    /// coordinator in each of the first four epochs.
     pub has_standby: bool,
-    /// The view of the plan in which clients list keys, counted from 1; 0 is the view before them.
+    /// The view in which clients list keys: 0 for the initial view, or `n` for the `n`th view in
+    /// `Setup::plan`.
     pub listed_view: u64,
-    /// The operator force-removes nodes in the second view, once a newcomer has fetched.
+    /// Whether the operator force-removes nodes in the second view, after a joining replica has
+    /// fetched data.
     pub removes_during_move: bool,
 }
 
