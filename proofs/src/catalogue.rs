@@ -1,4 +1,4 @@
-//! The models by name: what `chainring check` runs.
+//! The catalogue of named models that `chainring check` runs.
 
 mod lack;
 mod question;
@@ -56,7 +56,7 @@ impl Subject {
     }
 }
 
-/// Asks for a depth-first search.
+/// The operation that runs a depth-first search on a model.
 struct DepthFirst<'a>(&'a Options);
 
 impl Question for DepthFirst<'_> {
@@ -76,12 +76,13 @@ impl Question for DepthFirst<'_> {
 }
 
 impl Entry {
-    /// Checks the model. `lacks` selects a mutant.
+    /// Checks the model, or its mutant without the mechanism `lacks`.
     pub fn run(&self, lacks: Option<Mechanism>, options: &Options) -> Report {
         self.run_lacking(lacks.into(), options)
     }
 
-    /// Checks the model like [`Self::run`], for either kind of mutant.
+    /// Checks the model like [`Self::run`], but the mutant may lack either a `Mechanism` or a
+    /// `Rule`.
     pub(crate) fn run_lacking(&self, lacks: Lack, options: &Options) -> Report {
         if self.steps == Steps::Fair {
             return self.endings_lacking(lacks, options).as_checked();
@@ -97,8 +98,8 @@ impl Entry {
         Report { name: self.name.to_string(), configuration: self.configuration(), ..report }
     }
 
-    /// Explores this configuration with stateright's own checker, breadth first. That checker
-    /// keeps no graph, so it does not ask whether the system can always finish.
+    /// Explores this configuration with stateright's own checker, breadth first. That checker keeps
+    /// no graph, so it does not check that every state can reach a state with no work left.
     ///
     /// # Errors
     /// When the model has only liveness properties.
@@ -129,7 +130,7 @@ impl Entry {
         Some(absent.into_iter().chain(off.into_iter().map(Feature::name)).collect())
     }
 
-    /// Checks the model's liveness properties. `lacks` selects a mutant.
+    /// Checks the liveness properties of the model, or of its mutant without the mechanism `lacks`.
     pub fn endings(&self, lacks: Option<Mechanism>, options: &Options) -> liveness::Report {
         self.endings_lacking(lacks.into(), options)
     }
@@ -188,7 +189,7 @@ impl Entry {
         }
     }
 
-    /// Returns the names of the model's properties, including those for reachability.
+    /// Returns the names of the model's properties, including its reachability goals.
     pub fn claims(&self) -> Vec<&'static str> {
         fn names<W: Model>(model: &W) -> Vec<&'static str> {
             model.properties().iter().map(|property| property.name).collect()
@@ -300,7 +301,7 @@ pub fn unknown(name: &str) -> String {
     }
     let all = all();
     let families = all.iter().filter_map(|entry| Some(entry.name.split_once('-')?.0));
-    // A set, because a family may have the same name as one of its models.
+    // A set removes duplicates: a family of models may have the same name as one of its models.
     let names: BTreeSet<_> = families.chain(all.iter().map(|entry| entry.name)).collect();
     format!(
         "there is no model `{name}`. Similar names are {}; `chainring check --list` shows all {}",
@@ -319,7 +320,7 @@ pub fn nearest<'a>(mistyped: &str, names: impl IntoIterator<Item = &'a str>) -> 
 }
 
 /// Finds a model by name. Also accepts the unlisted models of [walks](crate::walk): `walk-ring-7`
-/// is the one for seed 7.
+/// is the ring model generated from seed 7.
 pub fn find(name: &str) -> Option<Entry> {
     if let Some((protocol, seed)) = name.strip_prefix("walk-").and_then(|it| it.split_once('-')) {
         let subject = drawn(protocol, seed.parse().ok()?)?;
@@ -329,7 +330,7 @@ pub fn find(name: &str) -> Option<Entry> {
     all().into_iter().chain(endings()).find(|entry| entry.name == name)
 }
 
-/// Generates the random configuration of a walk from a protocol's name and a seed.
+/// Generates the configuration for a random walk from a protocol's name and a seed.
 pub(crate) fn drawn(protocol: &str, seed: u64) -> Option<Subject> {
     let dice = &mut Dice::new(seed);
     match protocol {

@@ -4,15 +4,16 @@
 //! parent, and the index of the action that leads to it. Verification replays the tree with this
 //! program's handlers, and confirms that
 //!
-//! 1. every record leads to a state, and no two to the same one;
+//! 1. every record leads to a state, and no two records lead to the same state;
 //! 2. every *always* property holds in every state;
 //! 3. the certificate contains every initial state, and every successor of each of its states;
 //! 4. there are as many states as the certificate says, and every *sometimes* property holds in the
 //!    state that is named as its example;
 //! 5. on a lossy network, each state has a stated distance to a finished state, and a successor
-//!    with a smaller one (*can always finish*).
+//!    with a smaller distance (*can always finish*).
 //!
-//! By 3 no reachable state is missing, whatever program has written the certificate, and how.
+//! Point 3 guarantees that no reachable state is missing, no matter how the certificate was
+//! produced.
 //!
 //! # Why depth first
 //!
@@ -24,15 +25,16 @@
 //! # What is trusted
 //!
 //! - The model: its actors' handlers, its `actions` and `next_state`, and the reductions that are
-//!   part of it ([`reduce`](crate::checker::reduce)). The search uses the same ones. Nothing is
-//!   trusted of the search: its threads, its order, its set of states, its verdicts.
-//! - Fingerprints. A state that is missing goes unnoticed if it has the fingerprint of another one.
-//!   Here they have 128 bits, with keys that are drawn anew in each run: for a million states the
-//!   probability is 10⁻²⁷. But they are made of digests of 64 bits of a state's parts, as those of
-//!   the search are. For parts that are [stored once](crate::checker::intern) the program checks
-//!   that no two have the same digest. For clients' histories it does not: for a million different
-//!   ones the probability is 3 · 10⁻⁸.
-//! - The compiler, and the machine.
+//!   part of it ([`reduce`](crate::checker::reduce)). The search uses the same code. The search
+//!   itself is not trusted: neither its threads, its order, its set of visited states nor its
+//!   verdicts.
+//! - Fingerprints. A missing state goes unnoticed if its fingerprint collides with another state's.
+//!   The verifier's fingerprints have 128 bits and fresh random keys in each run, so the
+//!   probability of a collision among a million states is 10⁻²⁷. However, like the search's
+//!   fingerprints, they are computed from 64-bit digests of a state's parts. The program checks for
+//!   digest collisions among [interned](crate::checker::intern) parts, but not among client
+//!   histories: for a million distinct histories the probability is 3 · 10⁻⁸.
+//! - The compiler and the hardware.
 //!
 //! # What it costs
 //!
@@ -70,7 +72,7 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Debug, Display, Formatter};
 use std::hash::{BuildHasher, Hash, RandomState};
 
-// Names of earlier releases.
+// Aliases for compatibility with earlier releases.
 pub use self::{FileHeader as Opening, ModelHeader as Heading};
 
 /// The version of the file format.
@@ -96,11 +98,13 @@ pub struct ModelHeader {
     pub configuration: String,
     /// The number of states.
     pub states: usize,
-    /// For each *sometimes* property, the index in tree order of a state that satisfies it.
+    /// For each *sometimes* property, the depth-first index of a state that satisfies the property.
     pub examples: BTreeMap<String, usize>,
-    /// The radix of the tree's records: each is encoded as `up * width + place`.
+    /// The radix with which each `Record` of the state tree is packed into one number:
+    /// `up * width + place`.
     width: usize,
-    /// How many bytes of tree, marks and distances follow.
+    /// The byte lengths of the three sections after this header: the state tree, the hash filter,
+    /// and each state's distance to a finished state.
     bytes: [usize; 3],
 }
 
@@ -114,12 +118,13 @@ pub struct Certificate {
     distances: Vec<u8>,
 }
 
-/// A tree node: how to get from the previous state in tree order to this one.
+/// A node of the state tree: how to reach its state from the previous state in depth-first order.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 struct Record {
-    /// The number of levels to backtrack first.
+    /// The number of tree levels to backtrack from the previous state.
     up: usize,
-    /// The index of the action to take then or, for an initial state, its index among those.
+    /// The index of the action to take after backtracking. For an initial state, this is its index
+    /// among the initial states.
     place: usize,
 }
 
@@ -148,13 +153,15 @@ pub struct Sample {
 pub struct Fault {
     /// The index of the state at which verification failed.
     pub state: usize,
-    /// The Explorer path to the offending state, if the error concerns one.
+    /// The action indices that lead to the offending state, such as `0/3/1`. `None` if the error
+    /// concerns no particular state.
     pub path: Option<String>,
     /// A description of the error.
     pub what: String,
 }
 
-/// The test for finished states, if the model claims that it can always reach one.
+/// A predicate for states with no work left. `None` unless the model checks that such a state is
+/// always reachable.
 type Finished<'a, W> = Option<&'a dyn Fn(&W, &<W as Model>::State) -> bool>;
 
 impl Certificate {
@@ -169,7 +176,8 @@ impl Certificate {
         Ok(write::write(&model, finished(entry), (entry.name, entry.configuration())))
     }
 
-    /// Verifies the whole certificate, or audits a `sample` of it. `lacks` selects a mutant.
+    /// Verifies the whole certificate, or audits a `sample` of it. If `lacks` is set, verifies
+    /// against the mutant without that mechanism.
     ///
     /// # Errors
     /// Returns the first mismatch between the certificate and the model.
@@ -179,7 +187,8 @@ impl Certificate {
         sample: Option<Sample>,
     ) -> Result<Confirmed, Fault> {
         let ModelHeader { model, configuration, .. } = &self.heading;
-        // One mutant changes the order of commands instead of a handler, so it needs its own entry.
+        // The mutant that sends before it saves changes no handler. Its defect is in its own
+        // catalogue entry, so prefer the mutant's entry.
         let mutant = lacks.map(|lacks| mutants::of(lacks).entry);
         let entry = mutant.filter(|it| it.name == *model).or_else(|| catalogue::find(model));
         let entry = entry.ok_or_else(|| Fault::new("this program has no such model"))?;
@@ -246,7 +255,8 @@ pub fn read(mut file: &[u8]) -> Result<(FileHeader, Vec<Certificate>), String> {
     while !file.is_empty() {
         let certificate = (|| {
             let heading: ModelHeader = line(&mut file)?;
-            // Names are printed, and a terminal obeys control characters.
+            // Reject control characters: these names are printed, and a terminal would interpret
+            // them.
             let names = [&heading.model, &heading.configuration];
             if names.iter().any(|name| name.contains(char::is_control)) {
                 return None;
@@ -297,7 +307,8 @@ impl Display for Fault {
     }
 }
 
-/// Returns the test for finished states, if the model claims that it can always reach one.
+/// Returns the predicate for states with no work left, if the model checks that such a state is
+/// always reachable.
 fn finished(entry: &Entry) -> Finished<'static, Erased> {
     (entry.steps == Steps::Graph).then_some(&Erased::is_finished)
 }

@@ -22,7 +22,8 @@ pub(crate) struct Lack {
     rule: Option<Rule>,
 }
 
-/// Makes a model of one protocol break a rule, if the rule is one of that protocol.
+/// A function that turns a model into the mutant that breaks a rule. It ignores the rules of other
+/// protocols.
 type Break<A, H> = fn(Checked<A, H>, Rule) -> Checked<A, H>;
 
 impl Lack {
@@ -36,7 +37,8 @@ impl Lack {
         self.apply(setup.model(self.mechanisms, pruning), break_in_ring)
     }
 
-    /// Makes the actors of a model break the rule, if there is one.
+    /// Makes a model's actors break the rule that this mutant lacks. Returns the model unchanged if
+    /// no rule is selected.
     pub fn apply<A, H>(self, model: Checked<A, H>, break_in: Break<A, H>) -> Checked<A, H>
     where
         A: Prune + Internable,
@@ -61,7 +63,7 @@ impl From<Rule> for Lack {
     }
 }
 
-/// Makes a chain break a rule.
+/// Turns a chain model into the mutant that breaks `rule`.
 pub(super) fn break_in_chain(model: ChainModel, rule: Rule) -> ChainModel {
     if rule == Rule::VoteSynced {
         return model.sending_early(|_, it| matches!(it.msg, ChainMsg::Views(Accepted(_))));
@@ -77,7 +79,7 @@ pub(super) fn break_in_chain(model: ChainModel, rule: Rule) -> ChainModel {
     })
 }
 
-/// Makes the rollback detectors break a rule.
+/// Turns a model of the rollback detectors into the mutant that breaks `rule`.
 pub(super) fn break_in_witness<H: Recorder<<Node as Actor>::Msg>>(
     model: Checked<Node, H>,
     rule: Rule,
@@ -85,7 +87,7 @@ pub(super) fn break_in_witness<H: Recorder<<Node as Actor>::Msg>>(
     model.each_actor(|node| node.witness = node.witness.clone().breaking(rule))
 }
 
-/// Makes a ring break a rule.
+/// Turns a ring model into the mutant that breaks `rule`.
 pub(super) fn break_in_ring(model: RingModel, rule: Rule) -> RingModel {
     if rule == Rule::PromiseSynced {
         return model.sending_early(|_, it| matches!(it.msg, RingMsg::Promise(_)));
@@ -97,7 +99,8 @@ pub(super) fn break_in_ring(model: RingModel, rule: Rule) -> RingModel {
         if let RingActor::Gateway(gateway) = actor {
             *gateway = gateway.clone().breaking(rule);
         }
-        // The client merges the pages of a listing, and uses this mechanism only for that.
+        // The client uses `QuorumJoint` only to merge the pages of a key listing, so removing that
+        // mechanism from the client breaks only `ListedJointly`.
         if let RingActor::Script(Script { lists: Some(lists), .. }) = actor
             && rule == Rule::ListedJointly
         {

@@ -28,7 +28,7 @@ pub(crate) trait Question {
         H: Recorder<A::Msg> + Send + Sync + 'static;
 }
 
-/// Asks for the model with its types hidden.
+/// The operation that converts a model to the type-erased `Erased`.
 struct Erase;
 
 impl Question for Erase {
@@ -48,12 +48,13 @@ impl Question for Erase {
 }
 
 impl Entry {
-    /// Builds the model with these reductions, and hides its types.
+    /// Builds the model with the reductions `pruning`, and erases its actor and history types.
     pub(crate) fn erased(&self, lacks: Lack, pruning: Pruning) -> Erased {
         self.ask_of(lacks, pruning, Erase)
     }
 
-    /// Runs `question` on the model with the reductions of a check. `lacks` selects a mutant.
+    /// Runs `question` on the model with its default state-space reductions. `lacks` is the defect
+    /// to inject, if any.
     pub(crate) fn ask<Q: Question>(&self, lacks: impl Into<Lack>, question: Q) -> Q::Answer {
         self.ask_of(lacks, self.reductions(), question)
     }
@@ -107,7 +108,7 @@ impl Entry {
         }
     }
 
-    /// Returns the reductions that a check applies.
+    /// Returns the state-space reductions that apply by default when this model is checked.
     pub(crate) fn reductions(&self) -> Pruning {
         match self.steps {
             Steps::Whole if self.subject.is_unbounded() => Pruning::Off,

@@ -13,7 +13,8 @@ struct Path<S> {
     states: Vec<S>,
 }
 
-/// Checks a random sample of states, and the example of every `sometimes` property.
+/// Checks a random sample of states, and the example state that the certificate gives for every
+/// `sometimes` property.
 pub(super) fn audit<W: Model<State: Hash, Action: Debug>>(
     model: &W,
     sample: Sample,
@@ -56,7 +57,7 @@ impl<S: Hash> Path<S> {
     }
 
     /// Checks that the certificate has each successor. On failure, extends the path to the missing
-    /// one.
+    /// successor.
     fn confirm_steps<W>(
         &mut self,
         claims: &Claims<'_, W>,

@@ -68,7 +68,8 @@ impl Marks {
         marks
     }
 
-    /// Decodes the filter for this many states. Fails if it sets more bits than that.
+    /// Decodes a filter that holds `states` states. Returns `None` if a bit is out of range, or if
+    /// more than `states` bits are set.
     pub(super) fn read(states: usize, bytes: &[u8]) -> Option<Self> {
         let mut marks = Marks(vec![0; states]);
         let mut at: usize = 0;

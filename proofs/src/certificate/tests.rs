@@ -1,5 +1,5 @@
-//! Certificate tests on a toy model. Those on the protocols are in `proofs/tests/proofs/`, to avoid
-//! compiling every model again.
+//! Certificate tests on a toy model. The tests on the real protocols are in `proofs/tests/proofs/`,
+//! to avoid compiling every model again.
 
 use super::*;
 use stateright::Property;
@@ -7,7 +7,7 @@ use stateright::Property;
 /// An audit sample that includes every state.
 const ALL: Sample = Sample { in_a_million: 1_000_000, seed: 0 };
 
-/// A model that moves right or up on a board with this many columns.
+/// A toy model in which a piece moves right or up on a grid. The field is the number of columns.
 struct Board(u8);
 
 impl Model for Board {

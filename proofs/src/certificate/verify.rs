@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::fmt::Debug;
 use std::hash::{BuildHasherDefault, Hash};
 
-/// The checks that apply to each single state.
+/// The checks that verification applies to each individual state.
 pub(super) struct Claims<'a, W: Model> {
     model: &'a W,
     always: Vec<Property<W>>,
@@ -48,7 +48,8 @@ impl<'a, W: Model<State: Hash>> Claims<'a, W> {
         Ok(Claims { model, always, terminal, sometimes, marks })
     }
 
-    /// Returns whether a state is the example of a property.
+    /// Returns whether the certificate names state `number` as the example of a `sometimes`
+    /// property.
     pub(super) fn is_example(&self, number: usize) -> bool {
         self.sometimes.iter().any(|(example, _)| *example == number)
     }
@@ -82,7 +83,7 @@ impl<'a, W: Model<State: Hash>> Claims<'a, W> {
         }
     }
 
-    /// Summarizes a successful check of this many states.
+    /// Summarizes a successful verification that covered `states` states.
     pub(super) fn confirmed(&self, states: usize) -> Confirmed {
         let always = self.always.len() + self.terminal.len();
         Confirmed { states, always, sometimes: self.sometimes.len() }
@@ -95,7 +96,8 @@ struct Level<S> {
     steps: Vec<Option<(Fingerprint, S)>>,
     /// The index of the action being followed.
     taken: usize,
-    /// The claimed distance to a finished state, or 0 if that is not checked.
+    /// The number of steps from this state to a finished state, according to the certificate. It is
+    /// 0 if the model does not check distances.
     distance: usize,
 }
 
@@ -103,7 +105,7 @@ struct Walk<'a, W: Model> {
     model: &'a W,
     finished: Finished<'a, W>,
     fingerprints: Fingerprints,
-    /// The states that were reached, with their distances.
+    /// The states visited so far, each with its stated distance to a finished state.
     reached: HashMap<Fingerprint, usize, BuildHasherDefault<Mix>>,
     levels: Vec<Level<W::State>>,
 }
@@ -143,7 +145,7 @@ pub(super) fn verify<W: Model<State: Clone + Hash, Action: Debug>>(
 }
 
 impl<W: Model<State: Clone + Hash, Action: Debug>> Walk<'_, W> {
-    /// Takes a step, which has to lead to a state that was not reached before.
+    /// Takes the action with index `place`. Fails unless it leads to an unvisited state.
     fn step(&mut self, place: usize, distance: usize) -> Result<W::State, String> {
         let level = self.levels.last_mut().ok_or("the tree is damaged")?;
         level.taken = place;

@@ -71,7 +71,8 @@ where
     Certificate { heading, tree, marks, distances }
 }
 
-/// Encodes the tree's records. Returns their radix and the bytes.
+/// Encodes the records of the state tree. Returns the radix used to pack each record into one
+/// number, and the encoded bytes.
 pub(super) fn tree(records: &[Record]) -> (usize, Vec<u8>) {
     let width = records.iter().map(|record| record.place + 1).max().unwrap_or(1);
     (width, to_bytes(records.iter().map(|record| record.up * width + record.place)))

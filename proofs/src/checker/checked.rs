@@ -35,12 +35,14 @@ where
     pub(super) processes: Vec<Vec<Id>>,
     pub(super) crashes: u8,
     pub(super) slow: Vec<Id>,
-    /// Whether each save is synced in a separate step, even if no crash could observe that.
+    /// Whether each save is synced in a separate step, even if no crash could reveal when the sync
+    /// happens.
     pub(super) stays_slow: bool,
     pub(super) hears_late: bool,
-    /// Selects the messages that the property "persist, then send" allows before a sync.
+    /// Selects the messages that may be sent before the sender's disk syncs without violating the
+    /// property "persist, then send".
     pub(super) may_leave_early: Option<Early<A>>,
-    /// Selects the messages that a mutant sends before a sync.
+    /// Selects the messages that a mutant wrongly sends before its disk has synced.
     pub(super) leaves_early: Option<Early<A>>,
     pub(super) order: Option<Order>,
     pub(super) after_crash: DiskAfterCrash,
@@ -75,7 +77,8 @@ pub(super) struct Known<A: Internable, H> {
     pub(super) lost_timers: Memo<(Id, usize), Time<A>>,
     pub(super) crashed: Memo<(Id, usize, bool), Interned<Vec<bool>>>,
     pub(super) disks: Memo<(usize, ChangeOf<A>), Interned<DisksOf<A>>>,
-    /// Messages found to leave before a sync although they must wait for it.
+    /// The messages that an actor was seen to send before its disk synced, in violation of
+    /// "persist, then send".
     pub(super) premature: OnceLock<Mutex<Vec<Sent<A>>>>,
 }
 
@@ -118,7 +121,8 @@ pub(super) struct Spent<A: Internable, H> {
     pub(super) is_useless: Useless<A, H>,
 }
 
-/// Returns one reply that represents all replies of an actor in this state to a message.
+/// Given an actor's state and a request, returns one reply that represents all of the actor's
+/// possible replies.
 type Answer<A> = Arc<
     dyn Fn(&<A as Actor>::State, &<A as Actor>::Msg) -> Option<<A as Actor>::Msg> + Send + Sync,
 >;
@@ -147,7 +151,8 @@ type OrderOf<A, H> = Arc<dyn Fn(&System<A, H>) -> Option<Places> + Send + Sync>;
 /// Applies a permutation to the actors of a system.
 type Reorder<A, H> = Arc<dyn Fn(&mut System<A, H>, &[usize]) + Send + Sync>;
 
-/// Returns the member whose lease a timer measures, or `None` if the timer may fire at any moment.
+/// Returns the cluster member whose lease or grant a timer tracks, or `None` if the timer is
+/// unconstrained and may fire at any moment.
 pub(super) type Measured<A> = fn(Id, &<A as Actor>::Timer) -> Option<Id>;
 
 /// Returns whether an actor sends a message before its saves are synced.
@@ -164,22 +169,23 @@ pub(super) type Persistent<A, H> = Arc<dyn Fn(&System<A, H>, &mut Vec<ActionIn<A
 /// Returns whether a state satisfies a model's assumptions about its environment.
 pub(super) type Assumption<A, H> = Arc<dyn Fn(&System<A, H>) -> bool + Send + Sync>;
 
-/// Returns the updated history, if any, given the state before a step, its action, and the state
-/// after it.
+/// A callback that observes a step: it takes the old state, the action and the new state, and
+/// returns the new history if the step changes it.
 pub(super) type Witness<A, H> = fn(&System<A, H>, Option<&ActionOf<A>>, &System<A, H>) -> Option<H>;
 
-/// An action of a model: a step of its system, or, where steps have crash points, one command of a
-/// step.
+/// An action of a model: a whole step of an actor or, in a model that allows crashes in mid-step, a
+/// single command of a step.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action<Step> {
     /// An actor handles an event, crashes or recovers; or a message is lost.
     Step(Step),
-    /// An actor carries out the next of its commands.
+    /// An actor executes the next pending command (a send or a save) of its current step.
     Perform(Id),
     /// An actor's disk syncs up to the oldest save that a message waits for: see
     /// [`disks`](super::disks).
     Sync(Id),
-    /// An actor crashes after syncing this many more saves, none of which a message waits for.
+    /// An actor syncs the given number of its pending saves and then crashes. No outgoing message
+    /// is waiting for those saves.
     CrashAfter(Id, usize),
 }
 
@@ -274,7 +280,8 @@ where
         self
     }
 
-    /// Lets the actors in `mortal` crash and recover, one at a time and `crashes` times in total.
+    /// Lets the actors in `mortal` crash and recover, one at a time, with at most `crashes` crashes
+    /// in total.
     pub fn crashes(mut self, crashes: u8, mortal: impl IntoIterator<Item = Id>) -> Self {
         self.crashes = crashes;
         self.mortal = mortal.into_iter().collect();
@@ -282,7 +289,7 @@ where
     }
 
     /// Groups actors into processes, which crash and recover as a unit. The first actor of a group
-    /// identifies it. An unlisted actor is a process of its own.
+    /// identifies the process. An unlisted actor is a process of its own.
     pub fn processes(mut self, processes: impl IntoIterator<Item = Vec<Id>>) -> Self {
         self.processes = processes.into_iter().collect();
         self
@@ -295,7 +302,7 @@ where
     }
 
     /// Lets the network drop non-local messages permanently. By default it can only delay them
-    /// forever, which differs only in the check for dead ends.
+    /// forever, which is equivalent except when checking for dead ends.
     pub fn lossy(mut self) -> Self {
         self.inner.lossy_network = LossyNetwork::Yes;
         self
@@ -356,8 +363,9 @@ where
         self
     }
 
-    /// Selects the timers that the [clock](super::clock) orders, and assigns each to a member.
-    /// Among one member's timers, one that was armed earlier for a shorter time fires first.
+    /// Selects the timers that the [clock](super::clock) orders, and assigns each to the cluster
+    /// member whose lease it tracks. Among one member's timers, one that was armed earlier for a
+    /// shorter time fires first.
     pub fn measured(mut self, measured: Measured<A>) -> Self {
         self.measured = measured;
         self.anew()
@@ -429,7 +437,8 @@ where
         self.anew()
     }
 
-    /// Starts this actor after all others, so that its timers may have to wait for theirs.
+    /// Starts actor `id` after all other actors. Its timers are then armed last, so the clock may
+    /// order them after the other actors' timers.
     pub fn last_to_start(mut self, id: Id) -> Self {
         self.last_to_start = Some(id);
         self
@@ -441,8 +450,8 @@ where
         self
     }
 
-    /// Makes each crash destroy the disk. The actor recovers without a store or, if the loss is
-    /// `mistaken` for a first start, with its initial store.
+    /// Makes each crash destroy the disk. The actor recovers without a store. If `mistaken` is set,
+    /// it instead recovers with its initial store, as if it were starting for the first time.
     pub fn losing_disks(mut self, mistaken: bool) -> Self {
         self.after_crash = if mistaken { DiskAfterCrash::Renewed } else { DiskAfterCrash::Lost };
         self
@@ -460,7 +469,7 @@ where
         self
     }
 
-    /// Removes the property for `claim`.
+    /// Removes the property `claim` from the properties to check.
     pub fn not_claiming(mut self, claim: Claim) -> Self {
         self.properties.retain(|property| property.name != claim.name());
         self
@@ -507,16 +516,16 @@ pub enum Order {
 /// Which reductions are applied: see the [table](super::reduce).
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Pruning {
-    /// All reductions. Paths omit steps that only send, and show one sender for all equivalent
-    /// ones.
+    /// Applies all reductions. Traces omit steps that only send messages, and show one
+    /// representative for interchangeable senders.
     On,
     /// Drops only obsolete messages, and keeps each transition a separate step.
     Steps,
     /// Like `Steps`, and also merges equivalent senders. Preserves [`liveness`](super::liveness).
     Senders,
-    /// No message is dropped.
+    /// No message is pruned from the network.
     Off,
-    /// No message is dropped, and every message that was ever classed as obsolete or spent is
-    /// checked again in each later state: see [`Checked::audit`].
+    /// No message is pruned. Instead, every message that a reduction would have pruned is checked
+    /// to have no effect in each later state: see [`Checked::audit`].
     Audit,
 }

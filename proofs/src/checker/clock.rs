@@ -29,9 +29,11 @@ type Armed<Timer> = (Id, Timer);
 /// The constraints on the order in which pending timers fire.
 #[derive(Clone, Debug, Hash, PartialEq)]
 pub struct Clock<Timer: Ord> {
-    /// For each measured pending timer: its member, and its minimum and maximum duration.
+    /// For each pending timer that the clock orders: the cluster member whose lease it tracks, and
+    /// its minimum and maximum duration.
     lasts: VecMap<Armed<Timer>, (Id, Duration, Duration)>,
-    /// Pairs of a timer and another that must fire before it. Invariant: both are in `lasts`.
+    /// Pairs `(a, b)` in which timer `a` cannot fire while timer `b` is pending. Invariant: both
+    /// timers are in `lasts`.
     waits: VecSet<(Armed<Timer>, Armed<Timer>)>,
 }
 
@@ -49,7 +51,8 @@ impl<Timer: Ord> Default for Clock<Timer> {
 }
 
 impl<Timer: Clone + Ord> Clock<Timer> {
-    /// Arms or re-arms a timer, and orders it after the shorter pending timers of member `whose`.
+    /// Arms or re-arms a timer, and orders it after the shorter pending timers that track the lease
+    /// of the same cluster member, `whose`.
     pub fn arm(&mut self, id: Id, timer: &Timer, whose: Id, lasts: &Range<Duration>) {
         self.end(id, timer);
         let armed = (id, timer.clone());
@@ -75,7 +78,7 @@ impl<Timer: Clone + Ord> Clock<Timer> {
         self.waits.retain(|((waiting, _), (other, _))| *waiting != id && *other != id);
     }
 
-    /// Returns whether a timer may fire now: it waits for no other one.
+    /// Returns whether a timer may fire now, because no other pending timer must fire first.
     pub fn may_fire(&self, id: Id, timer: &Timer) -> bool {
         self.waits.is_empty()
             || !self.waits.iter().any(|((waiting, this), _)| (*waiting, this) == (id, timer))

@@ -8,7 +8,7 @@
 //!
 //! The message reductions of [`reduce`](super::reduce) are off, and local messages can be delayed.
 //! Obsolescence is defined by a receiver's *saved* state, and in mid-step its memory is ahead of
-//! that. These models must therefore be small.
+//! its saved state. These models must therefore be small.
 
 use super::checked::{Action, ActionIn, ActionOf, Checked};
 use super::intern::Interned;
@@ -170,8 +170,8 @@ where
         system.actor_states[usize::from(id)] = state;
     }
 
-    /// Queues the commands of a step in the order of this interpreter, or carries them out at once
-    /// for actors that do not crash.
+    /// Queues a step's commands in the given `order`, or executes them immediately if the actor
+    /// cannot crash.
     fn decide(&self, state: &mut CheckedState<A, H>, id: Id, out: Out<A>, order: Order) {
         let mut effects = effects(&self.inner.actors[usize::from(id)], id, out);
         let is_save = |effect: &EffectOf<A>| matches!(effect, Effect::Save(_));
@@ -195,7 +195,7 @@ where
         }
     }
 
-    /// Carries out a command, and records what is sent.
+    /// Executes one command. A sent message is also recorded in the history.
     fn carry_out(&self, state: &mut CheckedState<A, H>, id: Id, effect: &EffectOf<A>) {
         let system = &mut state.system;
         if let Effect::Send(envelope) = effect {

@@ -12,8 +12,8 @@
 //!
 //! The checker varies the time of a sync only if a crash could observe it: see
 //! [`reduce`](super::reduce), section "Slow disks". A save stays in the queue even if no message
-//! waits for it, because a crash may lose it together with a later save whose messages have left.
-//! Two mutants escape a model that forgets such saves.
+//! waits for it, because a crash may lose it together with a later save whose messages have been
+//! sent. A model that ignored such saves would miss two mutants.
 
 use super::intern::Interned;
 use crate::sorted::{VecMap, VecSet};
@@ -29,7 +29,7 @@ pub struct Disks<Msg: 'static, Storage: 'static> {
     queues: VecMap<Id, Vec<Unsynced<Msg, Storage>>>,
 }
 
-/// A save, and the messages that wait for it.
+/// An unsynced save, and the outgoing messages that are held back until it is synced.
 #[derive(Clone, Debug, Hash, PartialEq)]
 struct Unsynced<Msg: 'static, Storage: 'static> {
     saved: Interned<Storage>,
@@ -46,7 +46,7 @@ pub(super) enum Change<Saved, Sent> {
     Save(Id, Saved),
     /// A message is held back until its sender's saves so far are synced.
     Wait(Sent),
-    /// An actor's disk syncs this many saves.
+    /// An actor's disk syncs the given number of its oldest pending saves.
     Sync(Id, usize),
     /// An actor crashes and loses its unsynced saves.
     Lose(Id),
@@ -69,12 +69,13 @@ impl<Msg: Ord, Storage> Disks<Msg, Storage> {
         self.doomed.contains(&id)
     }
 
-    /// Returns the messages that wait for an actor's disk.
+    /// Returns the outgoing messages that are held back until an actor's disk syncs.
     pub(super) fn waiting(&self, id: Id) -> impl Iterator<Item = &Envelope<Interned<Msg>>> {
         self.queues.get(&id).into_iter().flatten().flat_map(|unsynced| &*unsynced.waiting)
     }
 
-    /// Returns the messages held back by an actor's oldest save that holds back any.
+    /// Returns the messages that the actor's next sync releases. They belong to its oldest save
+    /// that has waiting messages.
     pub(super) fn released(&self, id: Id) -> impl Iterator<Item = &Envelope<Interned<Msg>>> {
         let mut queue = self.queues.get(&id).into_iter().flatten();
         queue.find(|unsynced| unsynced.is_awaited()).into_iter().flat_map(|oldest| &*oldest.waiting)
@@ -91,7 +92,8 @@ impl<Msg: Ord, Storage> Disks<Msg, Storage> {
         self.queues.iter().filter(move |(_, queue)| is_awaited(queue)).map(|(id, _)| *id)
     }
 
-    /// Counts the saves at the front of an actor's queue that hold back no message.
+    /// Counts an actor's oldest unsynced saves, stopping at the first save that an outgoing message
+    /// is waiting for.
     pub(super) fn silent(&self, id: Id) -> usize {
         let queue = self.queues.get(&id).into_iter().flatten();
         queue.take_while(|unsynced| !unsynced.is_awaited()).count()

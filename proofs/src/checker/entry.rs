@@ -25,8 +25,8 @@ pub enum Effort {
     Default,
     /// Explored exhaustively on request, which takes minutes.
     Deep,
-    /// Too large to explore exhaustively, so it proves nothing. Used for the schedules of mutants,
-    /// and for partial searches by name.
+    /// Too large to explore exhaustively, so it proves nothing. Such a model is used for scripted
+    /// runs of mutants, and is searched only if the user names it.
     Partial,
 }
 
@@ -35,9 +35,10 @@ pub enum Effort {
 pub enum Steps {
     /// Atomic steps.
     Whole,
-    /// Command by command, with crashes in between.
+    /// A step's commands are executed one at a time, and an actor may crash between any two.
     CrashPoints(Order),
-    /// Atomic steps; keeps the state graph to check that every state can reach a finished one.
+    /// Atomic steps; keeps the state graph to check that every state can reach a state with no work
+    /// left.
     Graph,
     /// Atomic steps; keeps the state graph to check liveness under fairness.
     Fair,

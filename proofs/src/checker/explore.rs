@@ -1,4 +1,5 @@
-//! Looking at one state of a model: how it was reached, what holds there, and what can come next.
+//! Inspection of one model state: the path to it, the properties that hold in it, and its enabled
+//! steps.
 
 mod erased;
 mod served;
@@ -43,7 +44,7 @@ pub struct Next {
     pub place: usize,
     /// A short description of the step.
     pub label: String,
-    /// The full description of the step, as a schedule line.
+    /// The full description of the step, in the syntax of a schedule (a scripted run).
     pub line: String,
 }
 

@@ -5,8 +5,8 @@
 //! (AG EF in CTL)? On a lossy network this checks retransmission. It is weaker than liveness, since
 //! the path need not be taken.
 //!
-//! This module shares no code with stateright's checkers, so that its count of states checks
-//! theirs.
+//! This module shares no code with stateright's checkers, so that its state counts are an
+//! independent check of stateright's.
 
 use crate::checker::intern::{QuickMap, fingerprint};
 use crate::checker::run::{Report, Trace, Verdict};
@@ -38,7 +38,8 @@ where
     W::State: Clone + Debug + Hash + PartialEq,
     W::Action: Clone + Debug + PartialEq,
 {
-    /// Visits every state. States are told apart by 64 bits of hash, as stateright does.
+    /// Builds the graph of all reachable states. As in stateright, a 64-bit hash identifies a
+    /// state.
     pub fn of(model: &W) -> Self {
         let mut nodes: Vec<Node<W>> = Vec::new();
         let mut known: QuickMap<u64, usize> = QuickMap::default();

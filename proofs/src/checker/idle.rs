@@ -67,7 +67,8 @@ where
     }
 
     /// Returns whether [`Checked::tidy`] would leave a state unchanged. Always `false` while an
-    /// actor is down, since others may repeat messages that it has forgotten.
+    /// actor is down, since other actors may then resend messages that the crashed actor has
+    /// forgotten.
     fn is_settled(
         &self,
         state: &CheckedState<A, H>,
@@ -97,7 +98,8 @@ mod tests {
     use crate::checker::told::listen;
     use stateright::Model;
 
-    /// Executes each step predicted to be a self-loop, checks the prediction, and counts them.
+    /// Executes each step predicted to be a self-loop, checks the prediction, and counts these
+    /// steps.
     struct Take;
 
     impl Question for Take {

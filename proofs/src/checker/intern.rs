@@ -17,7 +17,7 @@ use std::hash::{BuildHasherDefault, DefaultHasher, Hash, Hasher};
 use std::ops::Deref;
 use std::sync::{Mutex, PoisonError};
 
-/// A value that is stored once. Two of them are equal exactly if their values are.
+/// A handle to an interned value. Two handles are equal if and only if their values are equal.
 pub struct Interned<T: 'static>(&'static Stored<T>);
 
 struct Stored<T> {
@@ -33,7 +33,8 @@ impl<T: Debug + Hash + PartialEq + Send + Sync + 'static> Intern for T {}
 /// A [`Stored`] value of any type.
 type AnyStored = &'static (dyn Any + Send + Sync);
 
-/// Number of locks that the table of values is split among: many more than there are threads.
+/// The number of separately locked shards in the intern table. It far exceeds the number of
+/// threads.
 const SHARDS: usize = 512;
 
 /// One shard of all interned values, by type and digest.
@@ -58,7 +59,8 @@ impl<T: Intern> Interned<T> {
         });
         let stored: &Stored<T> = stored.downcast_ref().expect("its type is part of the key");
         if let Some(value) = unstored {
-            // States are told apart by the digests of their parts.
+            // States are identified by the digests of their parts, so a collision would merge
+            // states.
             assert!(stored.value == value, "{value:?} has the digest of another value");
         }
         Interned(stored)
@@ -147,7 +149,7 @@ pub fn fingerprint(value: impl Hash) -> u64 {
 /// A map whose keys are addresses or digests.
 pub(crate) type QuickMap<K, V> = HashMap<K, V, BuildHasherDefault<Mix>>;
 
-/// A quick hash of a few numbers: multiply, fold, rotate.
+/// A fast hasher for keys that consist of a few integers. It multiplies, folds and rotates.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Mix(u64);
 

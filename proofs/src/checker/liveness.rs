@@ -15,9 +15,9 @@
 //! 3. **Failures and suspicions stop.** Crashes and false suspicions are never due, and the models
 //!    count them: so on every run there are finitely many.
 //!
-//! A claim has the form: *an open obligation is eventually met*. A counterexample is a **lasso**: a
-//! path to a state, and a fair cycle through that state on which the obligation stays open. The
-//! module `cycles` finds lassos, and `simulated` confirms each one in a
+//! A liveness property has the form: *an open obligation is eventually met*. A counterexample is a
+//! **lasso**: a path to a state, and a fair cycle through that state on which the obligation stays
+//! open. The module `cycles` finds lassos, and `simulated` confirms each one in a
 //! [simulation](crate::simulate).
 //!
 //! # A lost message is one that never arrives
@@ -28,7 +28,7 @@
 //! is already in flight is a self-loop; the graph keeps that edge, because it represents
 //! retransmission.
 //!
-//! # Bounds that must not make anything stall
+//! # Bounds must not cause or hide a stall
 //!
 //! Bounds keep the graph finite. A bound that forbids a repair would report a false stall, and one
 //! that forbids a failure would hide a real one:
@@ -38,13 +38,14 @@
 //! - **Crashes and false suspicions are bounded** in number; a suspicion is due only if its target
 //!   is down. Recovery from them (view changes, re-adding a removed member) is not bounded.
 //! - **Retries with a new number** (ballots, heartbeats, periods) would create a new state each
-//!   time. A model allows a fixed number of them. Any may be lost but the last, which is certain:
-//!   rule 2, applied to the kind of message. No crash happens after the last one has begun.
+//!   time. A model allows a fixed number of them. Any retry may be lost except the last, which is
+//!   sure to arrive: this is rule 2, applied to the kind of message. No crash happens after the
+//!   last retry has begun.
 //! - **Competing proposers** may preempt each other forever (Fischer, Lynch & Paterson, JACM '85),
 //!   even under these rules. Real nodes escape by randomized timers, which models lack. So models
 //!   with competing proposers bound the attempts, and claim only that each attempt ends.
 //!
-//! # Which reductions keep this
+//! # Which reductions preserve liveness
 //!
 //! - *Obsolete messages are dropped* ([`Pruning::Senders`]). Receiving one never has an effect, so
 //!   states that differ only in them have the same fair runs, apart from no-op deliveries.
@@ -58,7 +59,8 @@
 //!   sending (fairness depends on the sending steps), dropping spent messages, and partial-order
 //!   reduction.
 //!
-//! stateright's own `eventually` is not used: it misses cycles, and runs that join.
+//! stateright's own `eventually` is not used: it misses cycles, and runs that merge into an already
+//! visited state.
 
 mod cycles;
 mod report;
@@ -93,9 +95,9 @@ pub enum Deed<Message, Timer> {
     Arrives(Message),
     /// An actor's timer fires.
     Fires(Id, Timer),
-    /// An actor crashes after syncing this many more saves.
+    /// An actor syncs the given number of its pending saves and then crashes.
     Crashes(Id, usize),
-    /// A crashed actor comes back.
+    /// A crashed actor restarts.
     Recovers(Id),
     /// An actor's disk syncs up to the oldest save that a message waits for.
     Syncs(Id),
@@ -109,13 +111,14 @@ pub use self::{Deed as Event, DeedOf as EventOf};
 /// A predicate on states.
 type Asked<A, H> = Arc<dyn Fn(&CheckedState<A, H>) -> bool + Send + Sync>;
 
-/// Returns whether an event is due in a state: it must eventually happen if it stays enabled.
+/// Returns whether weak fairness applies to an event in a state: the event must eventually happen
+/// if it stays enabled.
 type Due<A, H> = Arc<dyn Fn(&CheckedState<A, H>, &DeedOf<A>) -> bool + Send + Sync>;
 
 /// The result of a step: the next state, and all commands issued.
 type Taken<A, H> = (CheckedState<A, H>, Vec<EffectOf<A>>);
 
-/// A model's fairness assumptions and liveness claims.
+/// A model's fairness assumptions and liveness properties.
 pub struct Fair<A: Internable, H> {
     due: Due<A, H>,
     instant: fn(&A::Msg) -> bool,
@@ -130,14 +133,15 @@ impl<A: Internable, H> Fair<A, H> {
         Fair { due: Arc::new(due), instant: |_| false, claims: Vec::new() }
     }
 
-    /// Selects read-only queries that arrive in the step that sends them, or never. A lost or late
-    /// query is equivalent to a lost or late reply.
+    /// Selects read-only queries that are delivered in the step that sends them, or dropped if the
+    /// receiver is down. This is sound because a lost or late query is equivalent to a lost or late
+    /// reply.
     pub fn instant(mut self, instant: fn(&A::Msg) -> bool) -> Self {
         self.instant = instant;
         self
     }
 
-    /// Claims that `is_open` does not stay true forever on any fair run.
+    /// Adds the liveness property that `is_open` does not stay true forever on any fair run.
     pub fn claim(
         mut self,
         claim: Claim,
@@ -147,7 +151,7 @@ impl<A: Internable, H> Fair<A, H> {
         self
     }
 
-    /// Returns the names of the claims.
+    /// Returns the names of the liveness properties.
     pub fn claims(&self) -> Vec<&'static str> {
         self.claims.iter().map(|(claim, _)| claim.name()).collect()
     }
@@ -159,9 +163,10 @@ struct Whole<A: Internable> {
     deeds: Vec<DeedOf<A>>,
     /// The number of initial states. They have the lowest indices.
     firsts: u32,
-    /// For each non-initial state, the state and the edge label that discovered it.
+    /// For each non-initial state, the predecessor and the edge label through which it was
+    /// discovered.
     parents: Vec<(u32, u32)>,
-    /// For each claim and state, whether the claim's obligation is open.
+    /// For each liveness property and each state, whether the property's goal is still pending.
     open: Vec<Vec<bool>>,
 }
 
@@ -220,7 +225,8 @@ where
         possible.then_some((next, effects))
     }
 
-    /// Delivers a step's `instant` queries, and replaces them in `effects` by their replies.
+    /// Immediately delivers the read-only queries in `effects` that `instant` selects, and replaces
+    /// them with their replies.
     fn ask(
         &self,
         system: &mut System<A, H>,
@@ -391,7 +397,8 @@ where
 }
 
 impl<A: Internable> Whole<A> {
-    /// Visits every state. States are told apart by 64 bits of hash, as stateright does.
+    /// Builds the graph of all reachable states. As in stateright, a 64-bit hash identifies a
+    /// state.
     fn of<H>(model: &Checked<A, H>, fair: &Fair<A, H>, progress: Option<&Watcher>) -> Self
     where
         A: Prune + Internable<Timer: Hash, Random = ()>,
@@ -429,7 +436,7 @@ impl<A: Internable> Whole<A> {
         whole
     }
 
-    /// Builds a counterexample that reaches `part` and then cycles in it.
+    /// Builds a counterexample that reaches the fair component `part` and then cycles in it.
     fn lasso<H>(
         &self,
         model: &Checked<A, H>,
@@ -471,8 +478,9 @@ impl<A: Internable> Whole<A> {
     }
 }
 
-/// Converts actions to a path of action indices. In a path each `instant` query is a separate step,
-/// so its delivery is inserted after the action that sent it.
+/// Converts actions to a path of action indices. The liveness search delivers the queries that
+/// `instant` selects within the sending step. A path needs a separate step for each such delivery,
+/// so these steps are inserted.
 fn places<A, H>(
     model: &Checked<A, H>,
     instant: fn(&A::Msg) -> bool,
@@ -508,7 +516,7 @@ where
     path
 }
 
-/// Searches a model for fair runs that violate a liveness claim.
+/// Searches a model for fair runs that violate a liveness property.
 pub fn run<A, H>(
     model: &Checked<A, H>,
     fair: &Fair<A, H>,

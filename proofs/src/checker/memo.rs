@@ -11,13 +11,14 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 
 /// A thread-safe cache of a function's results, for keys made of addresses or digests.
 pub struct Memo<K, V> {
-    /// Each table is twice as long as the one before, and begins with its entries. A table that
-    /// was outgrown stays, because a thread may still read it.
+    /// The hash tables, oldest first. Each is twice as large as its predecessor and starts with a
+    /// copy of the predecessor's entries. Old tables are kept because a thread may still be reading
+    /// them.
     tables: [OnceLock<Slots<K, V>>; TABLES],
     /// The index of the current table, which has all entries. Invariant: at least half of its slots
     /// are empty.
     newest: AtomicUsize,
-    /// How many entries there are. A thread that adds one holds this lock.
+    /// The number of entries. A thread must hold this lock to add an entry.
     count: Mutex<usize>,
 }
 
@@ -117,7 +118,7 @@ fn find<'a, K: Eq + Hash, V>(table: &'a Slots<K, V>, key: &K) -> Result<&'a V, u
     }
 }
 
-/// Adds an entry, unless another thread was first.
+/// Inserts an entry unless another thread has already inserted the key. Returns the stored value.
 fn put<K: Eq + Hash, V>(table: &Slots<K, V>, key: K, value: V) -> &V {
     find(table, &key).unwrap_or_else(|place| &table[place].get_or_init(|| (key, value)).1)
 }

@@ -3,8 +3,8 @@
 //!
 //! Its behaviour differs from stateright's as follows:
 //!
-//! - **A crashed actor has no volatile state.** stateright keeps the state of before the crash
-//!   until the recovery; here it becomes what the actor would be without its store.
+//! - **A crashed actor has no volatile state.** stateright keeps the pre-crash state until
+//!   recovery; here the actor is reset as if it had started without a store.
 //! - **Stores are initialised, and crashes are counted.** Actors start from initialised stores. A
 //!   model limits the total number of crashes, and which actors may crash. The actors of one
 //!   *process* crash and recover in one step.
@@ -52,7 +52,8 @@ where
         schedule::names(self.actors())
     }
 
-    /// Formats an action, and names its message by what it means to the receiver in `state`.
+    /// Formats an action. A message variant can have several meanings, so a message is printed with
+    /// the meaning that it has for its receiver in `state`.
     pub(super) fn format_in(&self, state: &CheckedState<A, H>, action: &ActionIn<A>) -> String {
         schedule::show_with(action, &self.names(), &|src, dst, msg| {
             let receiver = state.system.actor_states.get(usize::from(dst));
@@ -88,8 +89,9 @@ where
             self.start_whole(&mut state, order);
             return state;
         }
-        // Coordinators have the highest ids, and start first. So none of their timers waits for a
-        // timer of a member that has no grant yet. That allows more runs than the other order.
+        // Start in descending id order, so that the coordinators start first. The clock then does
+        // not order their timers after the timers of a member that has no lease grant yet, which
+        // allows more runs than ascending order.
         let starts_last = |id: &Id| self.last_to_start == Some(*id);
         let others = ids().rev().filter(|id| !starts_last(id));
         for id in others.chain(self.last_to_start) {
@@ -198,7 +200,8 @@ where
             let others = far().filter(|envelope| !self.is_to_itself(envelope));
             others.for_each(|envelope| step(ActorModelAction::Drop(*envelope)));
         }
-        // A barrier message is not delivered while its receiver holds messages back for a sync.
+        // A message that acts as a sync barrier is not delivered while its receiver has outgoing
+        // messages waiting for a disk sync.
         let awaited: SmallVec<[Id; 4]> = system.disks.awaited().collect();
         let waits = |envelope: &EnvelopeOf<A>| {
             let actor = &self.inner.actors[usize::from(envelope.dst)];

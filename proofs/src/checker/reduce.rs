@@ -5,8 +5,9 @@
 //! selects the reductions; it is a parameter of `Setup::model`, and `chainring check` has no switch
 //! for it.
 //!
-//! Each row has a section of its name below: the argument, what is not visited, and the test. The
-//! last column says whether the reduction also applies where the network loses messages for good.
+//! Each reduction has a section below that gives the soundness argument, what is not visited, and
+//! the test. The last column says whether the reduction also applies when the network drops
+//! messages permanently.
 //!
 //! | reduction | the field's name | `On` | `Senders` | `Steps` | `Off`, `Audit` | with loss |
 //! |---|---|---|---|---|---|---|
@@ -27,11 +28,11 @@
 //! counts as obsolete or spent only for reasons that do not rest on the missing mechanism. A model
 //! with [`crash_points`](super::crash_points) has the first two reductions only.
 //!
-//! Tests are in `proofs/tests/proofs/`, where no other folder is named. `reductions.rs` compares
-//! the verdicts of `On` and `Off`, for mutants too. Two tests compare `On` with
-//! `Steps`: `whatever_is_pruned_the_same_is_reached` (`views.rs`) for chains, and
-//! `whatever_is_left_out_the_same_is_reached` (`ring.rs`) for rings. Both ways must reach the same
-//! states of actors, disks and histories. (*Spent messages* names an exception.)
+//! Tests are in `proofs/tests/proofs/`, unless another folder is named. `reductions.rs` compares
+//! the verdicts of `On` and `Off`, for mutants too. Two tests compare `On` with `Steps`:
+//! `whatever_is_pruned_the_same_is_reached` (`views.rs`) for chains, and
+//! `whatever_is_left_out_the_same_is_reached` (`ring.rs`) for rings. Both settings must reach the
+//! same states of actors, disks and histories. (*Spent messages* names an exception.)
 //!
 //! # Last delivery
 //!
@@ -78,9 +79,9 @@
 //!   crash.)
 //! - If a step is a barrier, a crash during it equals a crash before it.
 //!
-//! *Not visited:* the other moments at which a disk gets a save. *Test:*
-//! `disks_that_sync_at_any_moment_show_nothing_more` (`reductions.rs`). The models `sync-all*` and
-//! `ring-sync-*` do without this reduction.
+//! *Not visited:* the other moments at which a save could be synced. *Test:*
+//! `disks_that_sync_at_any_moment_show_nothing_more` (`reductions.rs`). The models `sync-all*` and `ring-sync-*`
+//! do without this reduction.
 //!
 //! # Obsolete messages
 //!
@@ -89,14 +90,13 @@
 //! receiver ignores it now. Under `Audit` messages are kept, and each message that was ever called
 //! obsolete is tried again in each later state.
 //!
-//! One class is not exact. A coordinator ignores a `Prepare` or `Accept` of a lower ballot, but
-//! answers it with the view once the epoch is decided. That answer is left out; the coordinator
-//! that decided has sent the same view to all.
+//! One kind of message is classed as obsolete although it can cause a reply. A coordinator ignores
+//! a `Prepare` or `Accept` of a lower ballot, but answers it with the view once the epoch is
+//! decided. That answer is left out; the coordinator that decided has sent the same view to all.
 //!
 //! *Not visited:* states that differ in such messages only. *Tests:*
 //! `what_was_called_obsolete_stays_obsolete` and
-//! `pruned_and_unpruned_agree_on_verdicts_and_on_the_set_of_histories` (`agreement.rs`);
-//! `obsolete_messages_stay_obsolete` (`membership.rs`), and two whose names begin so (`views.rs`).
+//! `pruned_and_unpruned_agree_on_verdicts_and_on_the_set_of_histories` (`agreement.rs`); `obsolete_messages_stay_obsolete` (`membership.rs`), and two tests with that prefix (`views.rs`).
 //!
 //! # Equivalent senders
 //!
@@ -117,13 +117,13 @@
 //! that a spent message has no effect now; `Audit` retries it in each later state.
 //!
 //! Dropping a spent message changes the history only if its operation has not begun. An operation
-//! begins where its first message is received, and a crash of its gateway, its deadline or a new
+//! begins when its first message is received, and a crash of its gateway, its deadline or a new
 //! view may come first. The operation then begins later, with its next attempt, or never. That
-//! history allows less: the earlier a write begins, the more reads it can explain. So the history
+//! history is stricter: the earlier a write begins, the more reads it can explain. So the history
 //! that is left out is linearizable if the one that is visited is.
 //!
-//! This argument leaves out listings, which ask only about keys of which an operation has begun. No
-//! model of a ring with listings has crashes, deadlines or new views.
+//! This argument leaves out key listings, which are checked only for keys on which an operation has
+//! begun. No model of a ring with listings has crashes, deadlines or new views.
 //!
 //! *Not visited:* states that differ in such messages only, or in that such an operation has begun.
 //! *Tests:* `what_was_dropped_would_lead_to_nothing`,
@@ -135,10 +135,10 @@
 //! A chain's `Durable` tells a replica that all its predecessors have synced the log up to an
 //! index. This section applies to a `Durable` of the replica's current term.
 //!
-//! - *A replica that has a successor* only passes it on, as far as its own disk has the log. The
-//!   network may delay what it passes on, so no actor can tell when the `Durable` arrived: it
-//!   arrives at once ([`Checked::unseen`]). A crash, a new view or a new term makes the replica
-//!   forget it, as if it had not arrived.
+//! - *A replica that has a successor* only forwards the `Durable`, up to the index that its own
+//!   disk has synced. The network may delay the forwarded message, so no actor can tell when the
+//!   `Durable` arrived: it arrives at once ([`Checked::unseen`]). A crash, a new view or a new term
+//!   makes the replica forget it, as if it had not arrived.
 //! - *The last replica* commits what all disks have. A `Durable` that arrives before its `Update`
 //!   does nothing until the `Update` arrives, so it is delivered afterwards
 //!   ([`Checked::persistent_set`]).
@@ -155,8 +155,9 @@
 //! ([`Checked::persistent_set`]).
 //!
 //! This also applies to a node that counts the replicas holding a tombstone, and to a joining
-//! replica that counts the old replicas that have sent it a token range. (Not to a joining replica
-//! if tombstones are purged: each reply then raises its floors permanently.)
+//! replica that counts the old replicas that have sent it a token range. (It does not apply to a
+//! joining replica if tombstones are purged: each reply then raises its minimum acceptable ballots
+//! permanently.)
 //!
 //! *Not visited:* states in which some answers of a quorum are counted, with steps of other actors
 //! in between. *Test:* `whatever_is_left_out_the_same_is_reached` (`ring.rs`).
@@ -184,10 +185,11 @@
 //! # Bounds
 //!
 //! A bound is not a reduction: nothing is claimed about the runs that it excludes, and the model's
-//! description states it ([`Checked::scope`], [`Checked::assume`]). Some bounds of timers lose
-//! nothing all the same; the reasons are in the documentation of each `is_in_scope`. One of them
-//! has a test: `coordinators_that_wait_for_their_proposals_stand_for_those_that_do_not`
-//! (`views.rs`), by `Setup::impatient`, which switches that bound off.
+//! description states it ([`Checked::scope`], [`Checked::assume`]). Some bounds on timers
+//! nevertheless lose no behaviour; the reasons are in the documentation of each `is_in_scope`. One
+//! of them has a test:
+//! `coordinators_that_wait_for_their_proposals_stand_for_those_that_do_not` (`views.rs`), by `Setup::impatient`,
+//! which switches that bound off.
 //!
 //! # Eager sending
 //!
@@ -207,12 +209,12 @@
 //!   it, the covering state does too;
 //! - a dead end has nothing left to send, so nothing but itself covers it.
 //!
-//! Visited states are reachable because each of them is made by steps of the full model: those that
-//! are sent at once are timers that may fire there, and deliveries to actors that are up.
+//! Visited states are reachable because each of them is produced by steps of the full model: the
+//! eager steps are timeouts that are enabled, and deliveries to actors that are up.
 //!
 //! There is one exception. A model's bounds may exclude the delivery of a message. If the receiver
 //! would only reply to it, the checker sends the reply anyway. So a model with such a bound visits
-//! runs beyond it. They are runs of the protocol, and the *always* properties are asked of them,
+//! runs beyond it. They are runs of the protocol, and the *always* properties are checked on them,
 //! too: *members-stale* has 6,126 states, and 5,746 without these replies; *members-confirm* has
 //! 132, and 93 without.
 //!
@@ -227,12 +229,12 @@
 //!    erases an actor's timers and memory, which are equal in both states. Scopes and clocks read
 //!    only timers and the *presence* of messages.)
 //!
-//! A step *only sends* (`Checked::only_sends`) if no claim can see it change anything but the
-//! network: the actor's state and store are what they were; every timer that it sets
-//! is set and is not measured by the clock, and a timer that fired is set again; every timer that
-//! it cancels is not set; and neither the message that it handles nor one that it sends is recorded
-//! in the history (an operation begins where its first message is received: that step is visible).
-//! A local message is delivered in the step that sends it, and that delivery can be visible. So a
+//! A step *only sends* (`Checked::only_sends`) if no property can see it change anything but the
+//! network: the actor's state and store are what they were; every timer that it sets is already set
+//! and is not measured by the clock, and a timer that fired is set again; every timer that it
+//! cancels is not set; and neither the message that it handles nor one that it sends is recorded in
+//! the history (an operation begins when its first message is received: that step is visible). A
+//! local message is delivered in the step that sends it, and that delivery can be visible. So a
 //! step that sends a local message does not count as one that only sends.
 
 use super::checked::Checked;
@@ -295,7 +297,8 @@ where
 
     /// Delivers local messages until none has an effect.
     pub(super) fn deliver_local(&self, system: &mut System<A, H>, touched: &mut Touched) {
-        /// Guards against an endless exchange within one step, which no time limit could interrupt.
+        /// Maximum number of local deliveries in one step. Guards against an infinite message loop,
+        /// which the search's time limit could not interrupt.
         const MOST: usize = 100_000;
         let mut delivered = 0;
         while let Some((envelope, step)) = self.next_local(system, *touched) {
@@ -343,8 +346,8 @@ where
         })
     }
 
-    /// Normalizes a state: delivers local messages, drops obsolete ones and sends eagerly, until
-    /// nothing changes.
+    /// Normalizes a state: delivers local messages, drops obsolete messages, and executes the steps
+    /// that only send, until nothing changes.
     pub(super) fn tidy(&self, state: &mut CheckedState<A, H>, mut touched: Touched) {
         while touched != Touched(0) {
             self.deliver_local(&mut state.system, &mut touched);
@@ -371,7 +374,8 @@ where
         }
     }
 
-    /// Remembers the messages that have become obsolete or spent.
+    /// Records the messages that a reduction would now drop, so that the audit can recheck them in
+    /// later states.
     fn retire(&self, state: &mut CheckedState<A, H>, touched: Touched) {
         let system = &state.system;
         for envelope in system.network.iter().filter(|envelope| touched.has_either(envelope)) {
@@ -385,8 +389,8 @@ where
         }
     }
 
-    /// Drops obsolete and spent messages. Adds to `heard` each remaining message that a touched
-    /// actor reacts to without changing its state.
+    /// Drops the messages that can have no further effect. Adds to `heard` each remaining message
+    /// that an actor in `touched` reacts to without changing its state.
     fn drop_useless(&self, system: &mut System<A, H>, touched: Touched, heard: &mut Heard<A>) {
         let mut useless = SmallVec::<[usize; 16]>::new();
         let spends = self.pruning == Pruning::On && self.spent.is_some();
@@ -457,8 +461,8 @@ where
         (spent.is_useless)(system, &answer) && self.stays_spent(system, envelope)
     }
 
-    /// Returns whether a spent message stays spent if its sender or receiver crashes, and if so
-    /// asserts that it has no effect.
+    /// Returns whether a request that can have no further effect remains so if its sender or
+    /// receiver crashes. If it does, asserts that delivering it now has no effect.
     #[inline(never)]
     fn stays_spent(&self, system: &System<A, H>, envelope: &EnvelopeOf<A>) -> bool {
         let is_spent = [envelope.src, envelope.dst].iter().all(|id| system.disks.have_all_of(*id));
@@ -473,7 +477,7 @@ where
     }
 
     /// Describes the first effect of delivering a message now, ignoring replies that are obsolete,
-    /// spent or already in flight.
+    /// listed in `spent`, or already in flight.
     fn first_use(
         &self,
         system: &System<A, H>,
@@ -503,8 +507,8 @@ where
         self.pruning == Pruning::On && self.inner.lossy_network != LossyNetwork::Yes
     }
 
-    /// Executes every timeout and delivery of the touched actors that only sends messages. Returns
-    /// the receivers.
+    /// Executes the timeouts and deliveries whose only effect is to send messages, for each actor
+    /// in `touched`. Returns the receivers of those messages.
     fn saturate(&self, system: &mut System<A, H>, touched: Touched, heard: &Heard<A>) -> Touched {
         let mut receivers = Touched(0);
         if !self.sends_eagerly() {
@@ -521,7 +525,8 @@ where
             step.sent.iter().any(|it| self.is_news(system, it))
         };
         for (envelope, step) in heard {
-            // An operation begins where its first message is received: that is a step of its own.
+            // The history records an operation's invocation when its first message is received, so
+            // such a delivery must remain a separate step.
             if system.crashed.get(usize::from(envelope.dst)) == Some(&false)
                 && has_news(system, step)
                 && self.record(&system.history, envelope, true).is_none()
@@ -588,8 +593,8 @@ where
     }
 
     /// Checks the reductions under [`Pruning::Audit`], at the actors that are up. Every message
-    /// ever classed as obsolete must still be a no-op. Every spent one may cause only replies that
-    /// are obsolete, spent or already in flight.
+    /// ever classed as obsolete must still be a no-op. Every request ever classed as spent (see
+    /// `Checked::spent`) may cause only replies that are obsolete, spent or already in flight.
     pub fn audit(&self, state: &CheckedState<A, H>) -> bool {
         let CheckedState { system, retired, spent, .. } = state;
         let up = |envelope: &&EnvelopeOf<A>| {

@@ -83,7 +83,8 @@ where
             let (next, told) = listen(|| self.next_state(state, action.clone()));
             let first = teller.events.len();
             teller.take(told, false);
-            // With crash points, a history misses a message that leaves its receiver as it is.
+            // In a model with crash points, the history does not record a delivery that leaves the
+            // receiver unchanged. The diagram must not show an invocation there either.
             if next.is_some_and(|next| next.system.history == state.system.history) {
                 teller.stages.retain(|(of, it)| *of < first || !matches!(it, Stage::Begins(_)));
             }
@@ -108,7 +109,7 @@ where
     stages: Vec<(usize, Stage)>,
     /// Each actor's current in-memory state.
     states: Vec<Interned<A::State>>,
-    /// Each actor's original index, before the symmetry reduction permuted them.
+    /// Each actor's original index, before the symmetry reduction permuted the actors.
     called: Vec<usize>,
 }
 
@@ -134,7 +135,7 @@ where
         }
     }
 
-    /// Attributes progress of client operations to the last event.
+    /// Records that the most recent event advanced client operations to these `stages`.
     fn stage(&mut self, stages: Vec<Stage>) {
         let last = self.events.len().saturating_sub(1);
         self.stages.extend(stages.into_iter().map(|stage| (last, stage)));
@@ -173,8 +174,8 @@ where
                 Told::Syncs(id) => (id, Cause::Syncs),
                 Told::Performs(id) => (id, Cause::Performs),
             };
-            // Messages to oneself and steps that only send are shown only if they have a
-            // consequence.
+            // An actor's messages to itself, and steps that only send, are drawn only if a later
+            // event depends on them.
             let is_small = match &cause {
                 Cause::Hears(heard) => at_once && heard.from == id,
                 Cause::Starts
@@ -196,8 +197,8 @@ where
         }
     }
 
-    /// Appends an event. An eager step (`aside`) is logged once per message, so its repeats are
-    /// merged.
+    /// Appends an event. `aside` marks a step executed by the eager-sending reduction. Such a step
+    /// is logged once per sent message, so consecutive duplicates are merged.
     fn add(&mut self, cause: Cause, id: Id, (is_shown, is_step): (bool, bool), aside: bool) {
         let last = self.events.last();
         if aside && last.is_some_and(|last| (last.id, &last.cause) == (id, &cause)) {

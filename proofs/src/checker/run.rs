@@ -40,13 +40,14 @@ pub struct Spare<State>(Vec<Box<State>>);
 /// The settings of a search.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// In which order states are visited.
+    /// The order in which states are visited.
     pub search: Search,
     /// The number of worker threads.
     pub threads: usize,
-    /// Stop when this property has failed (or was reached), rather than when all is explored.
-    /// The search goes on past violations of other properties, where a broken protocol may have
-    /// states without end. Use [`Search::Breadth`] there: depth first may never turn back.
+    /// If set, the search stops once this property is violated (or reached, for a *sometimes*
+    /// property). It continues past violations of other properties, after which a broken protocol
+    /// may have infinitely many states. Use [`Search::Breadth`] in that case, since a depth-first
+    /// search may never backtrack.
     pub until: Option<&'static str>,
     /// A progress callback, called about once a second.
     pub progress: Option<Watcher>,
@@ -59,7 +60,7 @@ pub struct Options {
 #[derive(Clone)]
 pub struct Watcher(Arc<dyn Fn(&Progress) + Send + Sync>);
 
-/// In which order states are visited.
+/// The order in which a search visits states.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Search {
     /// Breadth first, by stateright: shortest traces, more memory.
@@ -75,7 +76,7 @@ pub struct Progress {
     pub unique_states: usize,
     /// The number of states generated, including duplicates.
     pub states: usize,
-    /// Steps of the longest path so far.
+    /// The length of the longest path so far, in steps.
     pub depth: usize,
     /// The time since the start.
     pub elapsed: Duration,
@@ -94,7 +95,7 @@ pub struct Report {
     pub unique_states: usize,
     /// The number of states generated, including duplicates.
     pub states: usize,
-    /// Steps of the longest path.
+    /// The length of the longest path, in steps.
     pub depth: usize,
     /// The duration of the search.
     pub seconds: f64,
@@ -124,7 +125,7 @@ pub enum Finding {
     /// Every state was visited, and none violates the property.
     #[serde(rename = "holds")]
     Holds,
-    /// A run reaches the property.
+    /// A reachable state satisfies the *sometimes* property.
     #[serde(rename = "reached")]
     Reached,
     /// A run violates the property.
@@ -136,7 +137,7 @@ pub enum Finding {
     /// The search stopped early, without finding a violation of this property.
     #[serde(rename = "not judged (stopped)")]
     NotJudged,
-    /// The search stopped early, without reaching this property.
+    /// The search stopped early, without finding a state that satisfies this *sometimes* property.
     #[serde(rename = "not reached (stopped)")]
     NotReached,
 }
@@ -244,8 +245,8 @@ impl Verdict {
     }
 }
 
-/// Explores a model. A property that fails depth first is looked for again breadth first, so that
-/// the trace is short.
+/// Explores a model. If a depth-first search finds a violation, a breadth-first search follows to
+/// find a shorter trace.
 pub fn run<W>(model: impl Fn() -> W, options: &Options) -> Report
 where
     W: Explorable + Send + Sync + 'static,
@@ -258,7 +259,8 @@ where
     }
 }
 
-/// Searches breadth first for each invariant that a report shows violated, and takes that trace.
+/// Replaces the trace of each violated invariant in `report` with a trace found by breadth-first
+/// search.
 pub(crate) fn shorten_traces<W>(
     mut report: Report,
     model: impl Fn() -> W,
@@ -334,7 +336,8 @@ struct Explored {
 }
 
 impl Explored {
-    /// Asks `trace` for the example or counterexample of each property, by name.
+    /// Collects a search's results. `trace` maps a property's name to its example or
+    /// counterexample.
     fn new(
         model: &impl Model,
         trace: &mut dyn FnMut(&str) -> Option<Trace>,
@@ -348,7 +351,7 @@ impl Explored {
     fn report(self, options: &Options) -> Report {
         let Progress { unique_states, states, depth, elapsed } = self.progress;
         let mut found = self.found.iter().filter(|(_, _, trace)| trace.is_some());
-        // stateright stops when there is nothing left to find.
+        // stateright stops early once every property has an example or a counterexample.
         let is_all_found =
             options.search == Search::Breadth && found.clone().count() == self.found.len();
         let exhaustive = !is_all_found
@@ -437,7 +440,7 @@ mod tests {
         assert_eq!(numbers.map(grouped), ["0", "999", "1,000", "141,276", "4,808,626"]);
     }
 
-    /// A number that grows for ever, a state a millisecond.
+    /// A model with an endless counter, which generates one state per millisecond.
     struct Endless;
 
     impl Explorable for Endless {}

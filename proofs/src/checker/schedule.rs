@@ -59,9 +59,9 @@ pub fn names<A: Depict>(actors: &[A]) -> Vec<String> {
 }
 
 /// Follows a schedule until the property `until` is violated (or reached), a step is not enabled,
-/// or the schedule ends. A property of dead ends is violated if the schedule ends in one. If the
-/// model has several initial states, one per choice of crashing actors, returns the run that gets
-/// furthest.
+/// or the schedule ends. An `eventually` property is violated if the schedule ends in a terminal
+/// state that does not satisfy it. If the model has several initial states, one per choice of
+/// crashing actors, returns the run that gets furthest.
 ///
 /// # Panics
 /// When the model has no property `until`.
@@ -129,7 +129,8 @@ where
     };
     let released = |action: &W::Action| show(action, names);
     let decoded = |action: &W::Action| show_decoded(model.format_action(action), released(action));
-    // This name depends on the receiver's view, which `format_action` cannot see.
+    // A `Durable` is printed as `Committed` if its receiver is the head. That depends on the
+    // receiver's view, which `format_action` cannot see, so try both names.
     let to_head = |action: &W::Action| decoded(action).replacen(": Durable ", ": Committed ", 1);
     for (line, pattern) in patterns {
         let steps = possible(&state);
@@ -255,8 +256,9 @@ fn ids(list: &str, names: &[String]) -> Result<Vec<Id>, String> {
     Ok(ids)
 }
 
-/// Expands one line into steps: one per actor if there is a single list, or else a message from
-/// each actor of a list to each of the next.
+/// Expands one schedule line into steps. `stations` holds the line's `>`-separated lists of actors.
+/// A single list yields one step per actor. Otherwise there is one step per message, from each
+/// actor in a list to each actor in the next list.
 fn patterns(stations: &[Vec<Id>], what: &str) -> Vec<Pattern> {
     if let [alone] = stations {
         let step = |id: &Id| match what {
@@ -295,12 +297,14 @@ pub fn show<Msg: Debug, Timer: Debug>(
     show_with(action, names, &|_, _, msg| format!("{msg:?}"))
 }
 
-/// Chooses the model's own line for a step, unless the caller has other names for the actors.
+/// Chooses between two descriptions of a step: `own`, which the model printed, and `released`,
+/// which uses the caller's actor names. Returns `own` unless the actor names differ.
 pub(crate) fn show_decoded(own: String, released: String) -> String {
     if own.split(": ").next() == released.split(": ").next() { own } else { released }
 }
 
-/// Prints an action, with a function that prints a message from its sender to its receiver.
+/// Formats an action as a schedule line. `message` formats a message, given its sender and
+/// receiver.
 pub(crate) fn show_with<Msg, Timer: Debug>(
     action: &Action<ActorModelAction<Msg, Timer, ()>>,
     names: &[String],

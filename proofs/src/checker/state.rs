@@ -37,7 +37,7 @@ impl<A> Internable for A where
 /// An interned message with its sender and receiver.
 pub type EnvelopeOf<A> = Envelope<Interned<<A as Actor>::Msg>>;
 
-/// An actor's id, in-memory state and newest save.
+/// An actor's id, in-memory state and most recently saved store.
 pub type Mind<A> = (Id, Interned<<A as Actor>::State>, Option<Interned<<A as Actor>::Storage>>);
 
 pub use self::Mind as ActorSnapshot;
@@ -68,7 +68,7 @@ pub struct System<A: Internable, H> {
 /// The sorted set of messages in flight. Each may be delivered any number of times.
 pub struct Envelopes<A: Internable> {
     all: Vec<UnderWay<A>>,
-    /// Invariant: the wrapping sum of the messages' fingerprints.
+    /// The wrapping sum of the fingerprints of the messages in `all`.
     sum: u64,
 }
 
@@ -78,8 +78,8 @@ pub(super) type Near = SmallVec<[usize; 16]>;
 /// A message in flight, with its receiver's cached reaction.
 struct UnderWay<A: Internable> {
     envelope: EnvelopeOf<A>,
-    /// A cache: the address of a receiver state, and the reaction in that state. Ignored by
-    /// equality and hashing.
+    /// The receiver's cached reaction to this message, with the address of the interned receiver
+    /// state for which it is valid. Ignored by equality and hashing.
     heard: Option<(usize, Reception<A>)>,
 }
 

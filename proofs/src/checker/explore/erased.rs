@@ -1,4 +1,5 @@
-//! Any model of actors as one type of stateright [`Model`].
+//! Type erasure: wraps a model of any actors in a single type that implements stateright's
+//! [`Model`].
 //!
 //! Only the depth-first search is compiled for each family of actors. Breadth-first search, state
 //! graphs and certificates run on [`Erased`], and are compiled once.
@@ -13,7 +14,7 @@ use std::fmt::{self, Debug, Formatter};
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-/// A model whose types are hidden.
+/// A model with its actor and history types erased.
 pub(crate) struct Erased {
     pub stepper: Arc<dyn Stepper>,
     is_finished: Box<dyn Fn(&State) -> bool + Send + Sync>,
@@ -69,12 +70,13 @@ impl Model for Erased {
     }
 }
 
-/// Returns a stepper's properties, for a model whose states wrap the stepper's.
+/// Returns a stepper's properties, adapted to a model `W` whose states wrap the stepper's states.
 pub(super) fn properties<W>(stepper: &dyn Stepper) -> Vec<Property<W>>
 where
     W: Model<State: AsRef<dyn Position>>,
 {
-    // A condition is a plain function, which cannot capture its index.
+    // A property's condition is a function pointer and cannot capture the property's index, so
+    // generate one function per index.
     macro_rules! conditions {
         ($($index:literal)+) => { [$(|_, state| state.as_ref().satisfies($index)),+] };
     }

@@ -1,4 +1,4 @@
-//! The one model that stateright's Explorer is given: any [`Stepper`] as a stateright [`Model`].
+//! Adapts any [`Stepper`] to the stateright [`Model`] that is served by stateright's Explorer.
 //!
 //! The Explorer's checker replays the whole path to each state that it visits. So a state keeps its
 //! predecessor alive and remembers its live successors, and a replay only follows pointers. The
@@ -14,13 +14,13 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-/// How wide a sequence diagram is, beside the Explorer's lists.
+/// The width of a sequence diagram in the Explorer's page, in pixels.
 const WIDTH: f64 = 880.0;
 
-/// How many of the newest states stay alive.
+/// Maximum number of recently generated states that are cached in memory.
 const RECENT: usize = 4096;
 
-/// The Explorer shows the name of this type as that of the model.
+/// The model that the Explorer serves. The Explorer displays this type's name as the model's name.
 struct Chainring {
     stepper: Arc<dyn Stepper>,
     first: Vec<State>,
@@ -36,7 +36,8 @@ struct State(Arc<Node>);
 struct Node {
     position: Arc<dyn Position>,
     before: Option<State>,
-    /// The index of the action that led here, or the index among the initial states.
+    /// The index of the action that led to this state. For an initial state, this is its index
+    /// among the initial states.
     place: usize,
     /// The successors that are still in memory, by action index.
     after: Mutex<Vec<(usize, Weak<Node>)>>,
@@ -55,7 +56,8 @@ impl Chainring {
     fn new(stepper: Arc<dyn Stepper>, max_states: usize) -> Self {
         let first = Arc::clone(&stepper).first().into_iter().enumerate();
         let first: Vec<_> = first.map(|(place, it)| State::new(it, None, place)).collect();
-        // The initial states are counted before the server starts.
+        // The initial states count towards the limit before the server starts, so a lower limit
+        // would block start-up.
         let max_states = max_states.max(first.len());
         Chainring {
             stepper,

@@ -35,7 +35,7 @@ pub struct Field {
 pub(crate) struct Snapshot {
     pub names: Vec<String>,
     pub actors: Vec<Printed>,
-    /// The messages in flight, as schedule lines.
+    /// The messages in flight, each formatted like `g0 > r0: Request`.
     pub messages: Vec<String>,
     /// The remaining parts of the state, such as clock and history, each with a label.
     pub rest: Vec<(&'static str, String)>,
@@ -166,12 +166,12 @@ fn unwrapped(mut text: &str) -> &str {
     text
 }
 
-/// Returns the entries of a map that has any.
+/// Parses the `Debug` output of a non-empty map into its keys and values.
 fn entries(text: &str) -> Option<Vec<(&str, &str)>> {
     Some(unwrapped(text)).filter(|text| text.starts_with('{')).and_then(parts)
 }
 
-/// Returns the fields of a struct, or the entries of a map.
+/// Parses `Debug` output into the fields of a struct or the entries of a map.
 fn parts(text: &str) -> Option<Vec<(&str, &str)>> {
     let (_, inner) = text.strip_suffix('}')?.split_once('{')?;
     let pair = |item| match split(item, ": ")[..] {

@@ -1,4 +1,5 @@
-//! A model of any actors, as both explorers step through it.
+//! A type-erased interface for stepping through a model, used by Chainring's explorer and by
+//! stateright's.
 //!
 //! States and actions are behind `dyn`, so stateright's Explorer and its checker are compiled once,
 //! not once for each family of actors.
@@ -18,12 +19,12 @@ use std::collections::{HashSet, VecDeque};
 use std::hash::{Hash, Hasher};
 use std::sync::{Arc, OnceLock};
 
-/// A model whose types are hidden.
+/// A model with its actor and history types erased.
 pub(crate) trait Stepper: Send + Sync {
     /// Returns the initial states.
     fn first(self: Arc<Self>) -> Vec<Arc<dyn Position>>;
 
-    /// Returns the names of its actors, by id.
+    /// Returns the names of the model's actors, by id.
     fn actor_names(&self) -> Vec<String>;
 
     /// Returns the kind and name of each property.
@@ -41,7 +42,7 @@ pub(crate) trait Position: Any + Send + Sync {
     /// Counts the state's actions, including those that change nothing.
     fn actions(&self) -> usize;
 
-    /// Formats the action at an index as a schedule line.
+    /// Formats the action with index `place` as a line of a schedule (a scripted run).
     fn action(&self, place: usize) -> String;
 
     /// Returns the state after an action, if the action changes anything.
@@ -119,7 +120,8 @@ struct Typed<A: Prune + Internable, H: Recorder<A::Msg>> {
 
 type ModelAndState<'a, A, H> = (&'a Checked<A, H>, &'a CheckedState<A, H>);
 
-/// Returns the model and the state behind a position, if they have these types.
+/// Downcasts a `Position` to its concrete model and state. Returns `None` if their types are not
+/// `A` and `H`.
 pub(super) fn downcast<A, H>(state: &dyn Position) -> Option<ModelAndState<'_, A, H>>
 where
     A: Prune + Internable,

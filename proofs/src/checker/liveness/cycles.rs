@@ -59,7 +59,8 @@ struct Tally {
 }
 
 impl Tally {
-    /// Returns whether the event violates weak fairness: it is always due but never happens.
+    /// Returns whether the event violates weak fairness: it is enabled and required in every state,
+    /// but never happens.
     fn is_denied(self, states: usize) -> bool {
         self.due == states && !self.done
     }
@@ -98,8 +99,8 @@ impl Net {
         lost.is_empty() || !self.mark(mark).sends.iter().any(|sent| lost.contains(sent))
     }
 
-    /// Finds a component of `open` states in which a fair run can stay. Prefers the one with the
-    /// lowest state index.
+    /// Finds a strongly connected component in which a fair run can stay forever, among the states
+    /// marked in `open`. Prefers the component with the lowest state index.
     pub(super) fn fair_part(&self, open: &[bool]) -> Option<Part> {
         let all = (0..self.len() as u32).filter(|state| open[*state as usize]).collect();
         let mut left = vec![Part { states: all, lost: BTreeSet::new() }];
@@ -143,7 +144,8 @@ impl Net {
         if withheld.is_empty() { Judgement::Fair } else { Judgement::Without(withheld) }
     }
 
-    /// Adds an enabled edge to the tallies, with its effects if it `is_taken`.
+    /// Counts an edge's event as enabled in `tallies`. If `is_taken` is set, also records the
+    /// events that the edge performs or cancels and the messages that it sends.
     fn count(&self, tallies: &mut BTreeMap<u32, Tally>, mark: u32, is_taken: bool) {
         let Mark { deed, is_due, ends, sends } = self.mark(mark);
         let tally = tallies.entry(*deed).or_default();
@@ -186,7 +188,8 @@ impl Net {
         }
     }
 
-    /// Returns whether event `asked` is enabled in a state and, if `matters` is set, also due.
+    /// Returns whether the event `asked` is enabled in a state. If `matters` is set, weak fairness
+    /// must also apply to the event in that state.
     fn asks(&self, state: u32, (asked, matters): (u32, bool)) -> bool {
         let asks = |mark: u32| {
             let Mark { deed, is_due, .. } = self.mark(mark);
@@ -195,8 +198,8 @@ impl Net {
         self.edges_of(state).iter().any(|(_, mark)| asks(*mark))
     }
 
-    /// Returns an event that a cycle unfairly omits, with `true` for weak fairness and `false` for
-    /// channel fairness.
+    /// Returns an event that a cycle unfairly omits. The flag is `true` if the omission violates
+    /// weak fairness, and `false` if it violates channel fairness.
     fn unmet(&self, start: u32, cycle: &[Edge]) -> Option<(u32, bool)> {
         let states: BTreeSet<u32> = cycle.iter().map(|(from, ..)| *from).chain([start]).collect();
         let taken: BTreeSet<_> = cycle.iter().map(|(from, mark, _)| (*from, *mark)).collect();
@@ -356,7 +359,8 @@ impl Search {
 mod tests {
     use super::*;
 
-    /// Builds a graph from edges: source, target, event, whether it is due, and messages sent.
+    /// Builds a graph from edges: source, target, event, whether weak fairness applies, and
+    /// messages sent.
     fn net(states: u32, edges: &[(u32, u32, u32, bool, &[u32])]) -> Net {
         let mut net = Net::default();
         for state in 0..states {
@@ -380,13 +384,14 @@ mod tests {
 
     #[test]
     fn what_is_due_is_done() {
-        // State 0 can loop forever, unless the edge to state 1 is due.
+        // State 0 can loop forever, unless weak fairness applies to the edge to state 1.
         for is_due in [false, true] {
             let net = net(2, &[(0, 0, 0, true, &[]), (0, 1, 1, is_due, &[])]);
             let stays = stays(&net, &[true, false]);
             assert_eq!(stays, (!is_due).then_some((vec![0], 1)));
         }
-        // The exit is due only intermittently, so weak fairness does not force it.
+        // The edge that leaves the cycle is enabled only intermittently, so weak fairness does not
+        // force it.
         let edges: [(u32, u32, u32, bool, &[u32]); 3] =
             [(0, 1, 0, true, &[]), (1, 0, 0, true, &[]), (0, 2, 1, true, &[])];
         assert_eq!(stays(&net(3, &edges), &[true, true, false]), Some((vec![0, 1], 2)));
@@ -394,7 +399,7 @@ mod tests {
 
     #[test]
     fn what_is_sent_again_and_again_arrives() {
-        // State 0 keeps resending message 1, by event 0.
+        // Event 0 is a self-loop on state 0 that keeps resending message 1.
         let sending = net(2, &[(0, 0, 0, true, &[1]), (0, 1, 1, false, &[])]);
         assert_eq!(stays(&sending, &[true, false]), None);
         // The message was sent once and is never resent.
@@ -414,7 +419,8 @@ mod tests {
 
     #[test]
     fn what_arrives_where_it_does_nothing_has_arrived() {
-        // The message that 0 sends would lead from 0 to 2, and at 1 it changes nothing.
+        // The message sent in state 0 leads to state 2 if it arrives in state 0, but has no effect
+        // if it arrives in state 1.
         let edges: [(u32, u32, u32, bool, &[u32]); 3] =
             [(0, 1, 0, true, &[1]), (1, 0, 0, true, &[]), (0, 2, 1, false, &[])];
         assert_eq!(stays(&net(3, &edges), &[true, true, false]), Some((vec![0, 1], 2)));
@@ -492,7 +498,8 @@ mod tests {
 
     #[test]
     fn a_cycle_does_all_that_is_due_on_it() {
-        // Two cycles pass through state 0, and only the longer one performs the due event.
+        // Two cycles pass through state 0, and only the longer one performs the event that weak
+        // fairness requires.
         let edges: [(u32, u32, u32, bool, &[u32]); 5] = [
             (0, 0, 0, false, &[]),
             (0, 1, 1, true, &[]),

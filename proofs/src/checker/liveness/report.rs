@@ -7,21 +7,21 @@ use serde::Serialize;
 use stateright::Expectation;
 use std::fmt::{self, Display, Formatter};
 
-/// The result for one liveness claim.
+/// The result for one liveness property.
 #[derive(Clone, Debug, Serialize)]
 pub struct Verdict {
-    /// The claim's name.
+    /// The property's name.
     pub claim: &'static str,
-    /// The number of states in which the claim's obligation is open.
+    /// The number of states in which the property's goal is still pending.
     pub open: usize,
-    /// A fair run that never meets the obligation, if there is one.
+    /// A counterexample, if there is one: a fair run that never reaches the property's goal.
     pub lasso: Option<Lasso>,
 }
 
 /// An infinite run: a path followed by a repeating cycle.
 #[derive(Clone, Debug, Serialize)]
 pub struct Lasso {
-    /// The steps to where the cycle begins.
+    /// The steps from an initial state to the start of the cycle.
     pub stem: Vec<String>,
     /// The steps of the cycle. Empty if the run stops.
     pub cycle: Vec<String>,
@@ -45,7 +45,7 @@ pub struct Report {
     pub edges: usize,
     /// The duration of the check.
     pub seconds: f64,
-    /// The result for each claim.
+    /// The result for each liveness property.
     pub verdicts: Vec<Verdict>,
 }
 
@@ -56,20 +56,20 @@ pub struct Exported {
     pub states: usize,
     /// Each edge's source state, target state and index in `marks`.
     pub edges: Vec<(u32, u32, u32)>,
-    /// The edge labels: the event, whether it was due, the timeouts cancelled, and the messages
-    /// sent.
+    /// The edge labels: the event, whether weak fairness applied to it, the timeouts cancelled, and
+    /// the messages sent.
     pub marks: Vec<(u32, bool, Vec<u32>, Vec<u32>)>,
-    /// Each claim, with the states in which its obligation is open.
+    /// Each liveness property's name, with the states in which its goal is still pending.
     pub open: Vec<(&'static str, Vec<u32>)>,
 }
 
 impl Report {
-    /// Returns whether every claim holds.
+    /// Returns whether every liveness property holds.
     pub fn holds(&self) -> bool {
         self.verdicts.iter().all(|verdict| verdict.lasso.is_none())
     }
 
-    /// Returns the result for a claim, if the model checks it.
+    /// Returns the result for a liveness property, if the model checks it.
     pub fn verdict(&self, claim: Claim) -> Option<&Verdict> {
         self.verdicts.iter().find(|verdict| verdict.claim == claim.name())
     }

@@ -34,8 +34,8 @@ type Way<A, H> = (CheckedState<A, H>, Vec<Lead<A>>);
 
 /// Simulates `stem` from initial state `first`, and then repeats `cycle`.
 ///
-/// # Errors
-/// Returns the reason if a step is impossible or a round ends in a different state.
+/// # Errors Returns the reason if a step is impossible or an iteration of the cycle does not return
+/// to its starting state.
 pub(super) fn go_round<A, H>(
     model: &Checked<A, H>,
     instant: fn(&A::Msg) -> bool,
@@ -97,7 +97,7 @@ where
 }
 
 /// Converts an event of a model step that ends in `next` to a simulator event. Returns `None` for
-/// consequences, which the simulator computes itself.
+/// effects such as sends and state changes, which the simulator computes itself.
 fn lead<A: Internable, H>(told: Told<A>, next: &CheckedState<A, H>) -> Option<Lead<A>> {
     match told {
         Told::Starts(id) => Some(Lead::Starts(id)),

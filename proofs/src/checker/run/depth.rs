@@ -26,10 +26,11 @@ type Way = Vec<u32>;
 
 /// The states that are discovered but not yet expanded.
 struct Stack<State> {
-    /// The pending states, next one last. Each has its path: the length of a prefix of `way`, and
-    /// one more action index.
+    /// A stack of pending states. Each state's path is stored as the length of a prefix of `way`,
+    /// plus one more action index.
     states: Vec<(Box<State>, usize, u32)>,
-    /// The path to the state expanded last. Every pending state is a successor of a state on it.
+    /// The path to the state expanded last. Every pending state is a successor of a state on this
+    /// path.
     way: Way,
 }
 
@@ -75,7 +76,8 @@ struct Search<'a, W: Model> {
 struct Board<W: Model> {
     /// Work that no thread has taken.
     offered: Stack<W::State>,
-    /// How many threads have no work. If all have none and nothing is offered, all is visited.
+    /// The number of idle threads. The search is complete when all threads are idle and `offered`
+    /// is empty.
     idle: usize,
     is_over: bool,
     progress: Progress,
@@ -87,14 +89,14 @@ struct Board<W: Model> {
 struct Searcher<'a, W: Model> {
     search: &'a Search<'a, W>,
     model: W,
-    /// The properties of which this thread has neither an example nor a counterexample.
+    /// The properties for which this thread has found neither an example nor a counterexample.
     open: Vec<Property<W>>,
     stack: Stack<W::State>,
     actions: Vec<W::Action>,
     /// The current state's successors, each with its fingerprint and action index.
     successors: Vec<(Box<W::State>, u64, u32)>,
     spare: Spare<W::State>,
-    /// The counts not yet added to the shared progress.
+    /// This thread's state counts that are not yet added to the shared progress.
     counted: Progress,
 }
 
@@ -161,7 +163,7 @@ impl<W: Model> Search<'_, W> {
         }
     }
 
-    /// Notes an example or a counterexample of a property.
+    /// Records the path to an example or a counterexample of a property.
     fn note(&self, property: &Property<W>, way: &Way) {
         let mut board = lock(&self.board);
         board.found.entry(property.name).or_insert_with(|| way.clone());
@@ -211,8 +213,8 @@ where
         }
     }
 
-    /// Publishes this thread's counts, then shares work or waits for some. Returns whether to
-    /// continue.
+    /// Publishes this thread's state counts. Then offers work to idle threads, or waits for work if
+    /// this thread has none. Returns whether the search continues.
     fn trade(&mut self) -> bool {
         let Search { options, board, changed, .. } = self.search;
         let (mut board, counted) = (lock(board), std::mem::take(&mut self.counted));
@@ -315,7 +317,7 @@ mod tests {
     use stateright::{Model, Property};
     use std::time::Duration;
 
-    /// Walks from one corner of a square of this size to the opposite one.
+    /// A toy model that walks between opposite corners of a square grid of the given size.
     struct Square(u32, Vec<Property<Square>>);
 
     impl Explorable for Square {}

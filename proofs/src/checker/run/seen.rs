@@ -6,10 +6,10 @@
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
-/// The number of slots that a thread reserves at a time.
+/// The number of hash table slots that a thread reserves at a time.
 const RESERVED: usize = 1024;
 
-/// A slot without a fingerprint.
+/// The value that marks an empty hash table slot.
 const EMPTY: u64 = 0;
 
 /// A set of fingerprints that threads share.
@@ -18,16 +18,17 @@ pub(super) struct Seen {
     /// A hash table with linear probing from each fingerprint's [`home`]. The write lock is taken
     /// only to grow it.
     slots: RwLock<Vec<AtomicU64>>,
-    /// How many slots are filled or reserved. Invariant: those that threads may fill are at most
-    /// two thirds of all.
+    /// The number of hash table slots that are filled or reserved. Invariant: threads may fill at
+    /// most two thirds of the table.
     taken: AtomicUsize,
 }
 
-/// A thread's access to the set. The set cannot grow meanwhile, so a thread does not keep it long.
+/// A thread's read lock on the set, with a reservation of table slots. The set cannot grow while
+/// the lock is held, so hold it only briefly.
 pub(super) struct Access<'a> {
     seen: &'a Seen,
     slots: RwLockReadGuard<'a, Vec<AtomicU64>>,
-    /// How many more slots this thread may fill.
+    /// The number of reserved table slots that this thread has not filled yet.
     left: usize,
 }
 
@@ -62,7 +63,7 @@ impl Seen {
 }
 
 impl Access<'_> {
-    /// Renews the reservation if it has fewer than `wanted` slots left.
+    /// Reserves more table slots if this thread has fewer than `wanted` left.
     pub(super) fn for_adding(self, wanted: usize) -> Self {
         if wanted <= self.left {
             return self;
