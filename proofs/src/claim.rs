@@ -1,16 +1,19 @@
 //! The names and descriptions of the checked properties.
 //!
-//! A claim is a variant in code, and appears as [`Claim::name`] in `chainring check`, the README
-//! and `docs/`. Each protocol's `invariants` module defines the property and cites its source.
+//! Each property is a variant of `Claim`, and appears as [`Claim::name`] in `chainring check`, the
+//! README and `docs/`. Each protocol's `invariants` module defines the property and cites its
+//! source.
 
 use stateright::{Model, Property};
 use std::fmt::{self, Display, Formatter};
 
 /// The property that a message is sent only after its sender's earlier saves are synced, unless the
-/// proofs list it as an exception. It has no [`Claim`], because that enum is closed.
+/// proofs list it as an exception. It is not a [`Claim`] variant, because adding a variant to that
+/// public enum would be a breaking change.
 pub(crate) const PERSIST_THEN_SEND: &str = "persist, then send";
 
-/// Names of the properties of chains that execute batches. They have no [`Claim`] either.
+/// Names of the properties of chains that execute command batches. These properties are not
+/// [`Claim`] variants.
 pub(crate) mod of_batches {
     pub const SERIALIZABLE: &str = "strictly serializable";
     pub const ON_PREFIX: &str = "executed on its prefix";
@@ -18,7 +21,7 @@ pub(crate) mod of_batches {
     pub const ONE_MOMENT: &str = "a whole learner holds one moment";
     pub const SMALL_CHANGES: &str = "a change is no larger than its entry";
 
-    /// Each batch property's name and description.
+    /// The name and description of each property in this module.
     pub(super) const ALL: [(&str, &str); 5] = [
         (
             SERIALIZABLE,
@@ -31,7 +34,7 @@ pub(crate) mod of_batches {
     ];
 }
 
-/// Returns the description of a [`Claim`] or batch property, by name.
+/// Returns the description of a [`Claim`] or of a property in `of_batches`, by name.
 pub fn sentence(property: &str) -> Option<&'static str> {
     let of_batches = of_batches::ALL.iter().find(|(name, _)| *name == property);
     Claim::named(property).map(Claim::sentence).or(of_batches.map(|(_, sentence)| *sentence))
@@ -39,30 +42,31 @@ pub fn sentence(property: &str) -> Option<&'static str> {
 
 macro_rules! claims {
     ($($variant:ident = $name:literal, $sentence:literal;)+) => {
-        /// A property claimed for every run of a protocol.
+        /// A property that must hold on every run of a protocol.
         #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
         pub enum Claim {
             $(#[doc = $sentence] $variant,)+
         }
 
         impl Claim {
-            /// All claims: the shared ones, then those of the chain, ring, failure detector,
-            /// rollback detector and client connections, and finally liveness.
+            /// All properties: first those common to several protocols, then those of the chain,
+            /// ring, failure detector, rollback detector and client connections, and finally the
+            /// liveness properties.
             pub const ALL: &[Claim] = &[$(Claim::$variant,)+];
 
-            /// Returns the claim's name in output and documentation.
+            /// Returns the property's name in output and documentation.
             pub const fn name(self) -> &'static str {
                 match self {
                     $(Claim::$variant => $name,)+
                 }
             }
 
-            /// Finds a claim by name.
+            /// Finds a property by name.
             pub fn named(name: &str) -> Option<Claim> {
                 Claim::ALL.iter().copied().find(|claim| claim.name() == name)
             }
 
-            /// Returns a one-sentence description of the claim.
+            /// Returns a one-sentence description of the property.
             pub const fn sentence(self) -> &'static str {
                 match self {
                     $(Claim::$variant => $sentence,)+
@@ -182,23 +186,24 @@ claims! {
 }
 
 impl Claim {
-    /// Finds a claim by name.
+    /// Finds a property by name.
     pub fn of(name: &str) -> Option<Claim> {
         Claim::ALL.iter().copied().find(|claim| claim.name() == name)
     }
 
-    /// Builds a property with this claim's name that must hold in every state.
+    /// Builds a stateright property, named after `self`, that must hold in every state.
     pub fn always<W: Model>(self, holds: fn(&W, &W::State) -> bool) -> Property<W> {
         Property::always(self.name(), holds)
     }
 
-    /// Builds a property with this claim's name that must hold by the end of every finite run.
+    /// Builds a stateright property, named after `self`, that must hold by the end of every finite
+    /// run.
     pub fn eventually<W: Model>(self, holds: fn(&W, &W::State) -> bool) -> Property<W> {
         Property::eventually(self.name(), holds)
     }
 }
 
-/// Removes the properties for `claims` from a list.
+/// Removes the properties named in `claims` from `properties`.
 pub fn without<W: Model>(mut properties: Vec<Property<W>>, claims: &[Claim]) -> Vec<Property<W>> {
     properties.retain(|property| !claims.iter().any(|claim| claim.name() == property.name));
     properties

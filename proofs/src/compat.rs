@@ -1,7 +1,8 @@
-//! Paths of an earlier release, so that programs written for it compile. New code uses the paths
-//! that these lead to.
+//! Re-exports under the module paths of an earlier release, so that programs written for that
+//! release still compile. New code should import the original items.
 //!
-//! Each module here is also at the root of the crate, or adds to the module of its name there.
+//! Each module here is re-exported at the crate root, or merged into the top-level module of the
+//! same name.
 //!
 //! These items of commit cd87285 have no alias. Each is followed by what replaces it.
 //!

@@ -3,19 +3,20 @@
 //! An operation begins when the first message for it from its gateway is *received* (a chain's
 //! `Request`; a ring's `Read`, `Prepare` or `Accept`), and ends when the client receives `Return`.
 //!
-//! It does not begin at the client's call, because a script calls in the same step in which its
-//! previous operation returns. The sequence `A.put(a) < B.put(b) < A.get` would then look
+//! It does not begin at the client's call, because a modelled client calls in the same step in
+//! which its previous operation returns. The sequence `A.put(a) < B.put(b) < A.get` would then look
 //! concurrent, and histories would be weaker than real ones. A real client could have waited until
 //! the message is received. The operation cannot take effect earlier, because only its gateway and
 //! the network know of it, so no valid linearization is excluded. (An operation that ends before
 //! any of its messages is received begins when it ends.)
 //!
-//! Retries happen behind the gateway, so they belong to one invocation. A write whose outcome is
-//! unknown stays open for ever: it may have taken effect at any time since, or may do so later,
-//! even if its first message is received only later. A read whose outcome is unknown is dropped.
+//! The gateway's retries are invisible to the client, so they belong to one invocation. A write
+//! whose outcome is unknown stays open for ever: it may have taken effect at any time since, or may
+//! do so later, even if its first message is received only later. A read whose outcome is unknown
+//! is dropped.
 //!
 //! Linearizability is local (Herlihy & Wing, TOPLAS 1990), so every key has a history of its own.
-//! Where clients send batches, all keys are one object with one history.
+//! If clients send batches, all keys are one object with one history.
 //!
 //! A history is part of a state, so everything that it stores multiplies the states. It keeps only
 //! what can affect later verdicts: each key's possible values ([`Linearizations`]) without the
@@ -44,8 +45,8 @@ use std::sync::Arc;
 /// The default methods ignore all messages, which suits a history that a model's `witness` callback
 /// updates.
 ///
-/// One of stateright's consistency testers can be a history. Here each operation is its own thread,
-/// so that a resent or redelivered message is recorded once:
+/// One of stateright's consistency testers can serve as a history. In this example each operation
+/// is its own thread, so that a resent or redelivered message is recorded once:
 ///
 /// ```
 /// use chainring_proofs::history::Recorder;
@@ -151,11 +152,12 @@ struct Recorded {
     open: BTreeMap<Lane, (OpId, Key, Op)>,
     /// The operations that no replica has received yet, each with whether its client still waits.
     called: BTreeMap<OpId, (Key, Op, bool)>,
-    /// The keys that each pending listing reads, by client and ticket.
+    /// The keys that each pending key listing (`Scan`) reads, by client and request number.
     listings: BTreeMap<(Id, u64), Vec<Key>>,
-    /// Whether a listing showed a key that was never written.
+    /// Whether a key listing returned a key that was never written.
     listed_unwritten_key: bool,
-    /// Whether a ring's listing returned a result that no concurrent read could have returned.
+    /// Whether a key listing on a ring returned a result that no concurrent read could have
+    /// returned.
     listed_wrongly: bool,
     acknowledged: BTreeSet<OpId>,
     unknown: BTreeSet<OpId>,
@@ -166,9 +168,11 @@ struct Recorded {
     /// Whether a gateway has announced an incarnation that did not exceed its previous one.
     restarted_backwards: bool,
     decisions: Decisions,
-    /// The data of the replica from which the chain may be re-bootstrapped.
+    /// The stale data to which the chain reverts if an operator re-bootstraps it from a surviving
+    /// replica.
     older: BTreeMap<Key, Value>,
-    /// Whether an operator has requested a re-bootstrap. Without that, no data loss is excused.
+    /// Whether an operator has requested a re-bootstrap of the chain. Without such a request, any
+    /// data loss is a violation.
     rebootstrap_requested: bool,
     /// Whether the chain has been re-bootstrapped.
     rebootstrapped: bool,
@@ -184,7 +188,8 @@ pub struct Decisions {
     has_conflict: bool,
     /// Whether an actor has returned to an older view.
     went_back: bool,
-    /// The chain's length when it last grew after an operator allowed fewer copies, or 0.
+    /// The chain's length after its latest growth since an operator lowered the required number of
+    /// copies. It is 0 if there has been no such growth.
     regrown: usize,
 }
 
@@ -196,7 +201,7 @@ impl History {
         })
     }
 
-    /// Returns a history that treats all keys as one object.
+    /// Returns a history that checks linearizability for all keys together, rather than per key.
     pub(crate) fn of_one_object(&self) -> History {
         self.with(|seen| {
             let x = seen.keys.get(&Key::from("x")).and_then(Linearizations::settled);
@@ -205,16 +210,17 @@ impl History {
         })
     }
 
-    /// Returns a history in which a re-bootstrap would reset `key` to `value`.
+    /// Returns a history in which re-bootstrapping the chain from a stale replica would reset `key`
+    /// to `value`.
     pub fn or_anew(&self, key: &str, value: &str) -> History {
         self.with(|seen| {
             seen.older.insert(key.into(), value.into());
         })
     }
 
-    /// Records a requested re-bootstrap. Earlier acknowledgements are forgotten, since their writes
-    /// may be lost, and pending writes may take effect whatever their replies say. From then on the
-    /// history must be linearizable again.
+    /// Records that the chain was re-bootstrapped at an operator's request. Earlier
+    /// acknowledgements are forgotten, since their writes may be lost, and pending writes may take
+    /// effect whatever their replies say. From then on the history must be linearizable again.
     fn rebootstrap(&self) -> Option<History> {
         let Recorded { rebootstrap_requested, rebootstrapped, .. } = *self.seen;
         (rebootstrap_requested && !rebootstrapped).then(|| self.with(Recorded::rebootstrap))
@@ -226,7 +232,8 @@ impl History {
             .then(|| self.with(|seen| seen.rebootstrap_requested = true))
     }
 
-    /// Records a client's call. The operation begins when its first message is received.
+    /// Records a client's call. The operation counts as invoked only when a replica receives its
+    /// first message.
     pub fn call(&self, client: Id, id: OpId, key: &Key, op: &Op) -> History {
         self.with(|seen| {
             let is_one_object = seen.keys.contains_key(&batches::object());
@@ -241,7 +248,8 @@ impl History {
         })
     }
 
-    /// Records that a message of an operation was received. Returns `None` if it had already begun.
+    /// Records an operation's invocation, when a replica receives one of its messages. Returns
+    /// `None` if the invocation was already recorded.
     pub fn begin(&self, id: OpId) -> Option<History> {
         self.seen.called.contains_key(&id).then(|| self.with(|seen| seen.begin(id)))
     }
@@ -279,8 +287,8 @@ impl History {
         })
     }
 
-    /// Records the start of a listing, as an existence check of every known key. It starts when the
-    /// first replica receives it.
+    /// Records the invocation of a key listing, which counts as an existence check of every known
+    /// key. A listing is invoked when the first replica receives its request.
     fn list(&self, client: Id, ticket: u64) -> Option<History> {
         let is_new = !self.seen.listings.contains_key(&(client, ticket));
         is_new.then(|| {
@@ -293,8 +301,8 @@ impl History {
         })
     }
 
-    /// Records the result of a chain's listing. If only one key is known, a count without keys
-    /// shows whether it exists.
+    /// Records the result of a key listing on a chain. If the history has only one key and the
+    /// reply contains only a count, the count shows whether that key exists.
     fn listed(&self, client: Id, ticket: u64, listed: &[Key], total: u64) -> Option<History> {
         let keys = self.seen.listings.get(&(client, ticket)).filter(|keys| !keys.is_empty())?;
         let keys = keys.clone();
@@ -314,8 +322,9 @@ impl History {
         }))
     }
 
-    /// Records the result of a ring's listing, as a separate read of each key. Each key comes with
-    /// whether its replicas agreed that it exists; if they did not, nothing is concluded.
+    /// Records the result of a key listing on a ring, as a separate read of each key. The flag in
+    /// `found` says whether the replicas agreed that the key exists. If they disagreed, the read of
+    /// that key is discarded.
     pub fn found(&self, client: Id, ticket: u64, found: &[(Key, bool)]) -> History {
         self.with(|seen| {
             // Keep an empty entry, so that duplicate requests and replies are ignored.
@@ -352,7 +361,7 @@ impl History {
         })
     }
 
-    /// Returns whether every start of every gateway had a greater number than the one before.
+    /// Returns whether each gateway's incarnation number increased with every restart.
     pub fn starts_grow(&self) -> bool {
         !self.seen.restarted_backwards
     }
@@ -362,7 +371,7 @@ impl History {
         &self.seen.acknowledged
     }
 
-    /// Returns the updates that clients know not to have happened, and never to happen.
+    /// Returns the updates that were refused without being executed, and must never take effect.
     pub fn denied(&self) -> &BTreeSet<OpId> {
         &self.seen.denied
     }
@@ -387,7 +396,7 @@ impl History {
         !self.seen.listed_unwritten_key && self.seen.keys.values().all(Linearizations::is_possible)
     }
 
-    /// Returns whether every listing of a ring showed exactly the keys that existed.
+    /// Returns whether every key listing on a ring showed exactly the keys that existed.
     pub fn are_listings_current(&self) -> bool {
         !self.seen.listed_wrongly
     }
@@ -397,8 +406,8 @@ impl History {
         &self.seen.deliveries
     }
 
-    /// Resets a crashed replica's commit listener, which dies with it. Returns `None` if nothing
-    /// changes.
+    /// Forgets which commits a crashed replica has announced to its commit listener, since the
+    /// listener crashes too. Returns `None` if the history is unchanged.
     pub(crate) fn without_listener_of(&self, replica: Id) -> Option<History> {
         let has_told = self.seen.deliveries.has_told(replica);
         has_told.then(|| self.with(|seen| seen.deliveries.forget(replica)))
@@ -441,8 +450,8 @@ impl Recorded {
         for (key, value) in &self.older {
             self.keys.insert(key.clone(), Linearizations::holding(value.clone()));
         }
-        // An operation that a replica has received may have been answered in the history that is
-        // lost.
+        // A pending write that a replica has received may have been answered from the data that is
+        // now lost, so treat its outcome as unknown.
         let begun = self.open.values().filter(|(id, ..)| !self.called.contains_key(id));
         for (id, key, op) in begun.filter(|(.., op)| !op.is_read()) {
             let possible = self.keys.entry(key.clone()).or_default();
@@ -452,7 +461,7 @@ impl Recorded {
         self.open.retain(|_, (id, ..)| self.called.contains_key(id));
     }
 
-    /// Begins a called operation, unless it has already begun.
+    /// Records the invocation of an operation in `called`. Does nothing if it is already recorded.
     fn begin(&mut self, id: OpId) {
         let Some((key, op, is_awaited)) = self.called.remove(&id) else { return };
         let possible = self.keys.entry(key).or_default();
@@ -462,7 +471,7 @@ impl Recorded {
         }
     }
 
-    /// Marks an operation as abandoned by its client, whether or not it has begun.
+    /// Marks an operation as abandoned by its client, whether or not a replica has received it.
     fn give_up(&mut self, id: OpId, key: Key) {
         match self.called.get_mut(&id) {
             None => self.keys.entry(key).or_default().give_up(id),
@@ -502,7 +511,8 @@ impl Decisions {
         }
     }
 
-    /// Returns the chain's length when it last grew after an operator allowed fewer copies, or 0.
+    /// Returns the chain's length after its latest growth since an operator lowered the required
+    /// number of copies, or 0 if there has been no such growth.
     pub fn regrown(&self) -> usize {
         self.regrown
     }
@@ -512,8 +522,8 @@ impl Decisions {
         !self.views.contains_key(&view.epoch())
     }
 
-    /// Forgets the views up to an epoch that every coordinator has reached: a coordinator that
-    /// decided one of these again would have gone back.
+    /// Forgets the views up to an epoch that every coordinator has reached. A coordinator could
+    /// decide such an epoch again only by reverting to an older view, which is detected separately.
     pub fn forget(&mut self, epoch: impl FnOnce() -> u64) {
         if !self.views.is_empty() {
             let epoch = epoch();
@@ -532,7 +542,7 @@ impl Decisions {
     }
 }
 
-/// Returns whether views of the same epoch are the same.
+/// Returns whether all views with the same epoch are equal.
 pub(crate) fn is_one_an_epoch<'a, V: coordinator::View + 'a>(
     mut views: impl Iterator<Item = &'a V>,
 ) -> bool {
@@ -546,7 +556,7 @@ pub(crate) fn is_one_an_epoch<'a, V: coordinator::View + 'a>(
     })
 }
 
-/// Returns the operation id that represents a listing in each key's history.
+/// Returns the operation id that represents a key listing in each key's history.
 fn listing_id(client: Id, ticket: u64) -> OpId {
     OpId { gateway: client, incarnation: 0, lane: 0, seq: ticket }
 }
@@ -565,7 +575,8 @@ impl Recorder<Msg> for History {
     fn sent(&self, Envelope { src, dst, msg }: Envelope<&Msg>) -> Option<Self> {
         match msg {
             Msg::Invoke(Invoke { id, key, op, .. }) => Some(self.call(src, *id, key, op)),
-            // In a model the listener is a gateway.
+            // An `Update` sent to a gateway is a commit notice: in a model, a gateway acts as the
+            // commit listener.
             Msg::Update(Update { index, entry, .. }) if self.seen.starts.contains_key(&dst) => {
                 Some(self.with(|seen| seen.deliveries.note(src, *index, entry)))
             }
@@ -624,7 +635,8 @@ impl Recorder<ring::Msg> for History {
             ring::Msg::Invoke(ring::msg::Invoke { id, key, op }) => {
                 Some(self.call(src, *id, key, op))
             }
-            // A gateway announces its start to each client, so starts are tracked per receiver.
+            // A gateway announces the same incarnation to each of its clients, so incarnations are
+            // tracked per receiving client.
             ring::Msg::Opened(ring::msg::Opened { incarnation }) => {
                 Some(self.start(dst, *incarnation))
             }
@@ -731,7 +743,7 @@ mod tests {
         Outcome::Value(value.into())
     }
 
-    /// Runs whole operations one after the other; `None` is an outcome that stays unknown.
+    /// Builds a history of sequential operations. `None` stands for an unknown outcome.
     fn history(steps: &[(usize, u64, Op, Option<Outcome>)]) -> History {
         let key = Key::from("k");
         steps.iter().fold(History::default(), |history, (client, seq, op, outcome)| {
@@ -772,7 +784,7 @@ mod tests {
         assert!(!late(Some(Outcome::Done)).is_linearizable(), "it had ended before them");
     }
 
-    /// A listing reflects every put and delete acknowledged before it began.
+    /// A key listing reflects every put and delete acknowledged before it began.
     #[test]
     fn a_listing_of_a_ring_is_a_read_of_its_time() {
         let (client, key) = (Id::from(3), Key::from("k"));

@@ -18,8 +18,8 @@
 //! - [`record`] has the number of states that each model was last found to have;
 //! - [`certificate`] writes all states of a model down, so that they are verified without a search;
 //! - [`simulate`] takes a random walk through systems that are too large to be explored, in virtual
-//!   time, and [`simulations`] lists those;
-//! - [`walk`] takes random runs without time, with every feature of a node switched on.
+//!   time, and [`simulations`] lists the simulated systems;
+//! - [`walk`] runs random walks that have no clock, with every feature of a node switched on.
 //!
 //! [`checker`], [`simulate`] and [`picture`] work with any stateright actor. The page
 //! `docs/library/check-your-actor.md` says what yours needs, and `examples/cache.rs` shows one.
@@ -99,7 +99,7 @@ pub mod chain {
     pub use setup::{Client, CrashTargets, PermanentFaults, Retention, Setup, Stored};
     pub use world::FIRST_EPOCH;
 
-    // Names of earlier releases.
+    // Aliases for compatibility with earlier releases.
     pub use setup::{Absent, Mortal, Since};
 }
 
@@ -124,7 +124,7 @@ pub mod ring {
     pub use setup::{Client, CrashTargets, InitialRegister, Setup, WriteProgress};
     pub use world::{Action, ProofActor, ProofStore, RingModel, State, System, finished};
 
-    // Names of earlier releases.
+    // Aliases for compatibility with earlier releases.
     pub use setup::{How, Mortal, Planted};
 }
 

@@ -1,28 +1,29 @@
-//! The machine that models execute in place of Redis's commands.
+//! The toy state machine that models execute in place of Redis's commands.
 //!
-//! It has two keys with numbers: `x` among clients' plain keys, and `y` in a machine's table. A run
-//! is text: commands with `, ` between them. Its reply has a word for each command that was
-//! executed.
+//! It has two numeric keys: `x` is stored in `Table::Plain`, and `y` in `Table::Keys`. A *run* (the
+//! commands that one connection sends together) is a string of commands separated by `, `. Its
+//! reply has one word for each executed command.
 //!
 //! | command | does | replies |
 //! |---|---|---|
 //! | `get K` | reads | the value, or `nil` |
-//! | `set K N` | writes, and removes a deadline | `ok` |
+//! | `set K N` | writes, and removes any expiry time | `ok` |
 //! | `incr K` | adds 1 | the sum |
 //! | `pop K` | reads and deletes | the value, or `nil` |
 //! | `swap` | a transaction that exchanges the two keys | `ok` |
-//! | `list` | reads the range in which `y` is | `y`, or `none` |
-//! | `expire y` | gives `y` a deadline, if it is there | `ok` |
-//! | `sweep` | deletes `y` if it is due | `ok` |
+//! | `list` | reads the range that contains `y` | `y`, or `none` |
+//! | `expire y` | gives `y` an expiry time, if it exists | `ok` |
+//! | `sweep` | deletes `y` if it has expired | `ok` |
 //! | `watch x` | notes the version of `x` | `ok` |
-//! | `exec` | adds 1 to `x`, unless that was written since the watch | the sum, or `aborted` |
-//! | `publish` | adds a message to the entry | `ok` |
+//! | `exec` | adds 1 to `x`, unless `x` was written since the watch | the sum, or `aborted` |
+//! | `publish` | adds a message to the log entry | `ok` |
 //!
-//! A run that begins with `late ` is stamped after every deadline, and any other one before. A read
-//! that needs a write replies `again` and ends. A script of a model cannot carry a reply into its
-//! next command, so a row keeps the version that a watch has seen.
+//! Commands prefixed with `late ` execute after every expiry time, and all others before any expiry
+//! time. A read that requires a write (to delete an expired key) replies `again` and stops. A
+//! modelled client cannot pass a reply to its next command, so the version that `watch` saw is
+//! stored in a row.
 //!
-//! What these commands mean is written a second time, without rows, in `history::batches`.
+//! `history::batches` specifies the same commands independently, without stored rows.
 
 use chainring_model::Rule;
 use chainring_model::chain::Entry;
@@ -32,17 +33,18 @@ use std::collections::BTreeMap;
 use std::ops::Bound::Unbounded;
 use std::ops::RangeBounds;
 
-/// The machine with all of its rules.
+/// The correct state machine, with no injected defect.
 pub const INTACT: &dyn Machine = &Small(None);
 
-/// The suffix of a value whose key has a deadline.
+/// The suffix that marks a stored value whose key has an expiry time.
 const EXPIRES: char = '!';
 
-/// The machine, which may break one rule.
+/// The toy state machine. The field is the rule that it breaks, if it is a mutant.
 #[derive(Debug)]
 struct Small(Option<Rule>);
 
-/// Returns the machine that breaks a rule, if the rule is a machine's.
+/// Returns the mutant state machine that breaks `rule`, or `None` if the rule does not concern the
+/// state machine.
 pub fn breaking(rule: Rule) -> Option<&'static dyn Machine> {
     static BROKEN: [Small; 4] = [
         Small(Some(Rule::DueNeedsWrite)),
@@ -53,25 +55,28 @@ pub fn breaking(rule: Rule) -> Option<&'static dyn Machine> {
     Some(BROKEN.iter().find(|machine| machine.0 == Some(rule))?)
 }
 
-/// Builds a batch that may write. ` | ` separates its runs.
+/// Builds a batch that may write. In `runs`, ` | ` separates the command lists of different
+/// connections.
 pub fn writing(runs: &str) -> (Key, Op) {
     let runs = runs.split(" | ").map(Value::from).collect();
     (Batch::chain_key(), Op::of_batch(Batch::writing(runs, Vec::new())))
 }
 
-/// Builds a batch that any member may answer.
+/// Builds a read-only batch, which any chain member may answer.
 pub fn reading(runs: &str) -> (Key, Op) {
     (Batch::chain_key(), Op::of_batch(Batch::reading(runs.split(" | ").map(Value::from).collect())))
 }
 
-/// Returns whether a run is stamped late, and the words of each of its commands.
+/// Parses one connection's command list. Returns whether it has the prefix `late` (it executes
+/// after all expiry times), and each command's name and arguments.
 pub fn parse(run: &Value) -> (bool, Vec<Vec<&str>>) {
     let text = str::from_utf8(run).unwrap_or_default();
     let commands = text.strip_prefix("late ").unwrap_or(text).split(", ");
     (text.starts_with("late "), commands.map(|command| command.split(' ').collect()).collect())
 }
 
-/// Returns the row key of a client's key, or of the machine's own bookkeeping.
+/// Returns the storage key for `name`, which is a client's key (`x` or `y`) or an internal
+/// bookkeeping row.
 fn row(name: &str) -> Key {
     let table = match name {
         "x" => Table::Plain,
@@ -90,7 +95,7 @@ struct Execution<'a> {
     messages: Vec<Value>,
     is_read: bool,
     is_late: bool,
-    /// Whether the entry takes no further command.
+    /// Whether the batch has stopped early, so that its remaining commands are skipped.
     is_over: bool,
 }
 
@@ -136,7 +141,8 @@ impl Execution<'_> {
         replies.join(" ").as_str().into()
     }
 
-    /// Executes a command and returns its reply, or `None` if a read needs a write.
+    /// Executes a command and returns its reply, or `None` if the command must write but the batch
+    /// is read-only.
     fn command(&mut self, words: &[&str]) -> Option<String> {
         let shown = |value: Option<String>| {
             Some(value.map_or("nil".to_string(), |it| it.trim_end_matches(EXPIRES).to_string()))
@@ -162,7 +168,8 @@ impl Execution<'_> {
                 }
                 return shown(self.increment("x"));
             }
-            // The row `due` stays, so a sweep has to look at the key.
+            // `set` clears the key's expiry but leaves the expiry index row `due`, so `sweep` must
+            // recheck the key before deleting it.
             ["set", key, value] => self.put(key, Some(value.to_string())),
             ["swap"] => {
                 let (x, y) = (self.live("x")?, self.live("y")?);
@@ -186,7 +193,7 @@ impl Execution<'_> {
         Some("ok".to_string())
     }
 
-    /// Returns the index of the entry that wrote a row, and its value.
+    /// Returns the index of the log entry that last wrote a row, and the row's value.
     fn get(&self, name: &str) -> Option<(u64, String)> {
         let (index, value) = match self.writes.get(&row(name)) {
             Some(written) => (self.index, written.clone()?),
@@ -195,7 +202,8 @@ impl Execution<'_> {
         Some((index, String::from_utf8_lossy(&value).into_owned()))
     }
 
-    /// Writes a row, or deletes it if it is there. The row `deleted` has the newest delete of `x`.
+    /// Writes a row, or deletes it if `value` is `None`. Deleting `x` also writes the row
+    /// `deleted`, which records the log index of the deletion.
     fn put(&mut self, name: &str, value: Option<String>) {
         if value.is_none() && self.get(name).is_none() {
             return;
@@ -206,8 +214,8 @@ impl Execution<'_> {
         self.writes.insert(row(name), value.map(|value| value.as_str().into()));
     }
 
-    /// Returns a key's value, after deleting it if it is due. `None` means that a read needs that
-    /// write.
+    /// Returns a key's value, first deleting the key if it has expired. The outer `None` means that
+    /// the key has expired but a read-only batch cannot delete it.
     fn live(&mut self, key: &str) -> Option<Option<String>> {
         let value = self.get(key).map(|(_, value)| value);
         if !(self.is_late && value.as_ref().is_some_and(|value| value.ends_with(EXPIRES))) {
@@ -222,7 +230,7 @@ impl Execution<'_> {
         Some(None)
     }
 
-    /// Adds 1 to a key, which keeps its deadline. Returns the new value.
+    /// Increments a key and preserves its expiry time. Returns the new value.
     fn increment(&mut self, key: &str) -> Option<String> {
         let value = self.live(key)?.unwrap_or_default();
         let (digits, deadline) = value.split_at(value.trim_end_matches(EXPIRES).len());
@@ -247,7 +255,7 @@ impl Execution<'_> {
         }
     }
 
-    /// Returns the index of the newest entry that wrote or deleted `x`.
+    /// Returns the index of the newest log entry that wrote or deleted `x`.
     fn version(&self) -> String {
         self.get("x").or_else(|| self.get("deleted")).map_or(0, |(index, _)| index).to_string()
     }
@@ -258,7 +266,7 @@ impl Execution<'_> {
 pub struct Snapshot(pub BTreeMap<Key, (u64, Value)>);
 
 impl Snapshot {
-    /// Applies the next entry.
+    /// Applies the writes of the next log entry.
     pub fn apply(&mut self, index: u64, entry: &Entry) {
         let before = self.get(&entry.key).map(|(_, value)| value);
         let own = entry.op.is_plain().then(|| entry.op.apply(before.as_ref()).0);

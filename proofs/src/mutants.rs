@@ -10,7 +10,7 @@ use chainring_model::Mechanism;
 use serde::Serialize;
 use std::time::Instant;
 
-// Names of earlier releases.
+// An alias for compatibility with earlier releases.
 pub use self::MutantResult as Catch;
 
 /// A protocol that lacks one mechanism, with the model and property that catch it.
@@ -20,7 +20,7 @@ pub struct Mutant {
     pub lacks: Mechanism,
     /// The model that catches the mutant.
     pub entry: Entry,
-    /// The claim that the mutant must violate.
+    /// The property that the mutant must violate.
     pub falls: Claim,
     /// A scripted counterexample that replaces the search: see
     /// [`schedule`](mod@crate::checker::schedule).
@@ -38,9 +38,9 @@ pub struct MutantResult {
     pub property: &'static str,
     /// Whether the property was violated.
     pub caught: bool,
-    /// An error message if a step of the mutant's schedule was not enabled.
+    /// An error message if a step of the mutant's scripted counterexample was not enabled.
     pub stuck: Option<String>,
-    /// How many steps the counterexample has: the shortest one, or that of the schedule.
+    /// The number of steps in the counterexample: the shortest one found, or the scripted one.
     pub length: usize,
     /// The number of distinct states found before the search stopped.
     pub states: usize,
@@ -49,7 +49,8 @@ pub struct MutantResult {
 }
 
 impl Mutant {
-    /// Looks for the property's shortest counterexample, or follows the schedule.
+    /// Searches for the shortest violation of the mutant's property, or replays the mutant's
+    /// scripted counterexample if it has one.
     pub fn hunt(&self) -> MutantResult {
         self.hunt_watched(None)
     }
@@ -63,7 +64,7 @@ impl Mutant {
     }
 }
 
-/// The search for a counterexample, for either kind of mutant.
+/// The search for a counterexample in a mutant that lacks a `Mechanism` or a `Rule`.
 pub(crate) struct MutantSearch<'a> {
     pub name: &'static str,
     pub lacks: Lack,
@@ -120,18 +121,19 @@ impl MutantSearch<'_> {
     }
 }
 
-/// The model and claim that catch a mechanism's mutant.
+/// The model and property that catch the mutant lacking a given mechanism.
 struct Control {
     /// The model that catches the mutant.
     model: &'static str,
-    /// The claim that the mutant must violate.
+    /// The property that the mutant must violate.
     falls: Claim,
     /// A scripted counterexample, if a search would take too long.
     schedule: Option<&'static str>,
 }
 
-/// Maps each [`Mechanism`] to a model, the claim violated in it, and optionally a schedule. Expands
-/// to a `match` without a wildcard, so a missing mechanism is a compile error.
+/// Maps each [`Mechanism`] to a model, the property that the model violates without the mechanism,
+/// and optionally a scripted counterexample. Expands to a `match` without a wildcard, so a missing
+/// mechanism is a compile error.
 macro_rules! controls {
     ($($lacks:ident => $model:literal, $falls:ident $(, schedule $schedule:path)?;)+) => {
         fn control(lacks: Mechanism) -> Control {
@@ -149,7 +151,7 @@ macro_rules! controls {
 }
 
 controls! {
-    // Chains.
+    // Mechanisms of the chain.
     Deduplication => "chain-count", Linearizable;
     LogAdmission => "chain-crash", AtMostOnce;
     IncarnationCheck => "chain-count", Linearizable;
@@ -246,7 +248,7 @@ controls! {
     LearnerSilent => "grow-stale", Linearizable;
     StoreRequired => "grow-disk", Held;
 
-    // Coordinators.
+    // Mechanisms of the coordinators.
     PromiseSaved => "coordinators", OneView;
     NewestVote => "coordinators-votes", OneView;
     VotesInOrder => "coordinators-late", OneView;
@@ -254,7 +256,7 @@ controls! {
     ViewsByMajority => "coordinators", OneView;
     MissedWait => "coordinators-return", MissedWait;
 
-    // The failure detector.
+    // Mechanisms of the failure detector.
     NewerRowsOnly => "members-stale", DeadStayDead;
     TombstonesOfMembers => "members-stale", DeadStayDead;
     Refutation => "members-two", SaidIsRefuted;
@@ -262,7 +264,7 @@ controls! {
     LivesCounted => "members-crash", RestartIsNewLife;
     DeadSought => "members-lossy", CanFinish;
 
-    // The rollback detector.
+    // Mechanisms of the rollback detector.
     WitnessesAsked => "disks-two", OlderCopiesDoNotServe;
     MarksKept => "disks-two", OlderCopiesDoNotServe;
     MarksSaved => "disks-two", Durable;
@@ -271,12 +273,12 @@ controls! {
     StartsKept => "disks-again", SeenStaysSeen;
     AnswersOfStart => "disks-two", OlderCopiesDoNotServe;
 
-    // Client connections.
+    // Mechanisms of client connections.
     KeysInTurn => "front-order", InOrderSent;
     ExchangeRepeats => "front-exchange", Linearizable;
     UnknownEndsExchange => "front-exchange", Linearizable;
 
-    // Rings.
+    // Mechanisms of the ring.
     QuorumMajority => "ring-write-read", Linearizable;
     ReadQuorum => "ring-read", Linearizable;
     PromiseKept => "ring-write", OneLineage;

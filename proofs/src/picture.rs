@@ -3,8 +3,8 @@
 //! A run is a list of [`Event`]s, each with an actor, a cause and the messages sent. A [`Picture`]
 //! is its layout. Time runs downwards, each actor has a column, and each message is an arrow.
 //! Views, leases and crashes are annotations, and operations are bars beside their clients. A bar
-//! begins where the checker begins the operation, so the bars of a counterexample are exactly the
-//! checked history.
+//! begins where the checker records the operation's invocation, so the bars of a counterexample are
+//! exactly the checked history.
 
 mod bars;
 mod depict;
@@ -27,16 +27,16 @@ use stateright::actor::Id;
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
-// Names of earlier releases.
+// Aliases for compatibility with earlier releases.
 pub use self::{OperationEvent as Said, Received as Heard};
 
 /// The path element that separates a liveness counterexample's stem from its cycle.
 pub const AGAIN: &str = "again";
 
-/// The name of the column that has the operations from before a run.
+/// The name of the diagram column for operations that precede the run's initial state.
 pub const EARLIER: &str = "earlier";
 
-/// Which calls a picture shows.
+/// Selects the client calls that a diagram shows.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Calls {
     /// All calls, including those without any effect so far.
@@ -72,7 +72,8 @@ pub enum Ending {
 }
 
 impl Ending {
-    /// Creates the conclusion for a property: violated if it is a claim, and otherwise reached.
+    /// Creates the diagram's conclusion for a property name. A known safety or liveness property is
+    /// shown as violated; any other name is shown as a reachability goal that was reached.
     pub fn of(property: &str) -> Self {
         match claim::sentence(property) {
             Some(sentence) => Ending::Falls(property.to_string(), sentence.to_string()),
@@ -146,9 +147,9 @@ pub struct Operation {
     pub op: Op,
     /// The operation's description.
     pub what: String,
-    /// The row in which the bar begins.
+    /// The diagram row in which the operation's bar begins.
     pub from: usize,
-    /// The row in which the bar ends, and the outcome, if the operation returned.
+    /// The row in which the operation's bar ends, and the outcome, if the operation returned.
     pub ended: Option<(usize, String)>,
 }
 
@@ -217,8 +218,8 @@ impl Picture {
         Self::staged(names, events, &[], Calls::All)
     }
 
-    /// Lays out a simulated run of a chain or ring, with operations beginning as they do in a
-    /// model.
+    /// Lays out a simulated run of a chain or ring, in which each operation's bar starts when its
+    /// first message is received, as in the model checker.
     pub(crate) fn of_simulation(names: &[String], events: Vec<Event>) -> Self {
         let stages = bars::of_simulation(&events);
         Self::staged(names, events, &stages, Calls::All)
@@ -271,8 +272,9 @@ impl Picture {
         picture
     }
 
-    /// Adds the bar of an operation, if it has begun. A call in the row before belongs to the bar.
-    /// Any other call is drawn as a message.
+    /// Adds the bar that shows an operation's duration, if the operation has begun. If the client's
+    /// call is in the row just above, the bar is extended to include it. Otherwise the call is
+    /// drawn as a message arrow.
     fn add(&mut self, span: Span, client: usize, row_of: &HashMap<usize, usize>) {
         let row = |event: usize| row_of.get(&event).copied();
         let (called, began) = (span.called.and_then(row), span.began.and_then(row));
@@ -369,8 +371,9 @@ fn shown(events: &[Event], sources: &[Vec<usize>], spans: &[Span], calls: Calls)
     (0..events.len()).filter(|index| is_shown[*index]).collect()
 }
 
-/// Returns the events that each event depends on, starting with the send of its message. Also
-/// restores the true sender of a message whose senders were merged.
+/// Returns the events that each event depends on, starting with the event that sent the received
+/// message. Also restores a message's true sender if a reduction replaced it with an
+/// interchangeable sender.
 fn sources(events: &mut [Event]) -> Vec<Vec<usize>> {
     let mut sent: HashMap<(Id, u64), Vec<(Id, usize)>> = HashMap::new();
     let mut waiting: HashMap<(Id, Id, u64), usize> = HashMap::new();
@@ -438,7 +441,7 @@ impl Columns {
 mod tests {
     use super::*;
 
-    /// Clients 0 and 1 lost an operation in a crash. Client 0 goes on; client 1 never does.
+    /// Clients 0 and 1 each lost an operation in a crash. Only client 0 issues further operations.
     #[test]
     fn what_a_crash_cut_short_is_left_out_once_its_client_wants_something_else() {
         let row = Row {

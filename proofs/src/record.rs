@@ -1,10 +1,10 @@
 //! The size of each model, as its last exhaustive search found it: `data/models.tsv`.
 //!
-//! The unique states of the default models are pinned: CI fails if a search finds another number.
-//! The rows of deep models may be of an earlier version. `cargo xtask regen models` writes the
-//! file.
+//! The state counts of the models checked by default are pinned: CI fails if a search finds a
+//! different count. The rows of models that need `--deep` may come from an earlier version.
+//! `cargo xtask regen models` writes the file.
 
-/// The file: a heading, and a row for each model.
+/// The contents of `models.tsv`: a header line, and one row per model.
 const MODELS: &str = include_str!("../data/models.tsv");
 
 /// The size of one model, from an exhaustive search.
@@ -24,12 +24,12 @@ pub struct Record {
     pub seconds: f64,
 }
 
-/// Returns every model that has been searched to its end.
+/// Returns the records of all models that have been searched exhaustively.
 pub fn all() -> impl Iterator<Item = Record> {
     MODELS.lines().skip(1).filter_map(parse)
 }
 
-/// Returns the record of a model, if it has been searched to its end.
+/// Returns the record of a model, if it has been searched exhaustively.
 pub fn of(name: &str) -> Option<Record> {
     all().find(|record| record.name == name)
 }

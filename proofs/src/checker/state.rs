@@ -110,12 +110,13 @@ pub(super) struct Step<A: Internable> {
     pub(super) timing: Option<Timing<A>>,
 }
 
-/// A sent message, with the attributes that do not depend on the state.
+/// A sent message, with precomputed attributes that are the same in every system state.
 pub(super) struct Sent<A: Internable> {
     pub(super) envelope: EnvelopeOf<A>,
-    /// The first of the message's equivalent senders.
+    /// The canonical sender: the first of the senders that the receiver treats as interchangeable
+    /// for this message.
     pub(super) first: Id,
-    /// Whether the message is local, or addressed to its own sender.
+    /// Whether the message stays within one process or is addressed to its own sender.
     pub(super) is_near: bool,
     /// Whether a history may record the message.
     pub(super) is_heeded: bool,
@@ -161,8 +162,9 @@ pub(super) struct Reception<A: Internable> {
     pub(super) is_unseen: bool,
     /// Whether the receiver's state stays unchanged.
     pub(super) stays: bool,
-    /// The reply that represents all replies, if the message may be
-    /// [spent](super::checked::Checked::spent).
+    /// A reply that represents all possible replies to this message. It is set if the message is a
+    /// request that can never change the receiver, and is used to
+    /// [prune](super::checked::Checked::spent) the request.
     pub(super) answer: Option<Interned<A::Msg>>,
     /// The receiver's step, or `None` if it ignores the message.
     pub(super) step: Option<&'static Step<A>>,
@@ -234,12 +236,12 @@ impl<A: Internable, H: Recorder<A::Msg>> System<A, H> {
         self.clock = Interned::new(clock);
     }
 
-    /// Returns an actor's newest save, whether synced or not.
+    /// Returns an actor's most recently saved store, whether synced or not.
     pub fn newest_storage(&self, id: Id) -> Option<Interned<A::Storage>> {
         self.disks.newest(id).or(self.actor_storages[usize::from(id)])
     }
 
-    /// Returns each actor's id, in-memory state and newest save.
+    /// Returns each actor's id, in-memory state and most recently saved store.
     pub fn minds(&self) -> impl Iterator<Item = Mind<A>> {
         let states = self.actor_states.iter().enumerate();
         states.map(|(id, state)| (Id::from(id), *state, self.newest_storage(Id::from(id))))
@@ -291,7 +293,8 @@ impl<A: Internable, H: Recorder<A::Msg>> System<A, H> {
     }
 }
 
-/// Converts an actor's commands to effects, without [superseded](uncovered) messages.
+/// Converts an actor's commands to effects, omitting messages that a later message of the same step
+/// [supersedes](uncovered).
 pub fn effects<A: Internable>(actor: &A, id: Id, out: Out<A>) -> Vec<EffectOf<A>> {
     let effect = |command| match command {
         Command::Send(dst, msg) => Effect::Send(Envelope { src: id, dst, msg: Interned::new(msg) }),
@@ -309,7 +312,7 @@ pub fn opened<Msg>(envelope: &Envelope<Interned<Msg>>) -> Envelope<&Msg> {
 }
 
 impl<A: Internable> Envelopes<A> {
-    /// Returns the messages, in order.
+    /// Returns the messages in flight, in sorted order.
     pub fn iter(&self) -> impl Iterator<Item = &EnvelopeOf<A>> {
         self.all.iter().map(|it| &it.envelope)
     }
@@ -319,16 +322,17 @@ impl<A: Internable> Envelopes<A> {
         self.iter().map(opened)
     }
 
-    /// Returns the messages in order, each with the reaction that [`Self::hear`] cached last.
+    /// Returns the messages in sorted order, each with its receiver's reaction as last cached by
+    /// [`Self::hear`].
     pub(super) fn iter_heard(
         &self,
     ) -> impl Iterator<Item = (&EnvelopeOf<A>, Option<&Reception<A>>)> {
         self.all.iter().map(|it| (&it.envelope, it.heard.as_ref().map(|(_, reception)| reception)))
     }
 
-    /// Caches the receiver's reaction to each `wanted` message, unless the receiver's state is
-    /// unchanged. Adds to `near` the indices of self-addressed messages, and of wanted ones that
-    /// are local or unobservable.
+    /// Refreshes the receiver's cached reaction to each message that `wanted` selects. Adds to
+    /// `near` the indices of the messages that may need immediate delivery: self-addressed
+    /// messages, and selected messages that are in-process or whose arrival time is unobservable.
     pub(super) fn hear<'a>(
         &mut self,
         states: &[Interned<A::State>],
@@ -363,7 +367,8 @@ impl<A: Internable> Envelopes<A> {
         self.sum
     }
 
-    /// Returns the cached reaction to a message, if it is for the receiver's current state.
+    /// Returns the receiver's cached reaction to a message, unless the receiver's state has changed
+    /// since it was cached.
     pub(super) fn heard(
         &self,
         envelope: &EnvelopeOf<A>,
@@ -372,8 +377,8 @@ impl<A: Internable> Envelopes<A> {
         self.heard_at(self.all.iter().position(|it| it.is(envelope))?, states)
     }
 
-    /// Returns the cached reaction to the message at an index, if it is for the receiver's current
-    /// state.
+    /// Returns the receiver's cached reaction to the message at index `place`, unless the
+    /// receiver's state has changed since it was cached.
     pub(super) fn heard_at(
         &self,
         place: usize,
@@ -400,7 +405,7 @@ impl<A: Internable> Envelopes<A> {
         }
     }
 
-    /// Renames senders and receivers by `other`, which must be a permutation.
+    /// Maps each sender and receiver id through `other`, which must be a permutation.
     pub fn readdress(&mut self, other: impl Fn(Id) -> Id) {
         for UnderWay { envelope, heard } in &mut self.all {
             let (src, dst) = (other(envelope.src), other(envelope.dst));
@@ -410,7 +415,8 @@ impl<A: Internable> Envelopes<A> {
                 self.sum = self.sum.wrapping_add(fingerprint(&envelope));
             }
         }
-        // The sort is stable, and the messages between any two actors are still in order.
+        // A stable sort by sender and receiver suffices, because the messages between any two
+        // actors are still sorted.
         self.all.sort_by_key(|it| (it.envelope.src, it.envelope.dst));
     }
 
@@ -426,7 +432,7 @@ impl<A: Internable> Envelopes<A> {
         }
     }
 
-    /// Drops the messages that are not wanted.
+    /// Keeps only the messages for which `wanted` returns `true`.
     pub fn retain(&mut self, mut wanted: impl FnMut(&EnvelopeOf<A>) -> bool) {
         for dropped in self.all.extract_if(.., |it| !wanted(&it.envelope)) {
             self.sum = self.sum.wrapping_sub(fingerprint(dropped.envelope));
@@ -435,7 +441,8 @@ impl<A: Internable> Envelopes<A> {
 }
 
 impl<A: Internable> UnderWay<A> {
-    /// Compares with an envelope, starting with the content because it differs most often.
+    /// Returns whether this message equals the given envelope. Compares the content first, because
+    /// it differs most often.
     fn is(&self, Envelope { src, dst, msg }: &EnvelopeOf<A>) -> bool {
         self.envelope.msg == *msg && self.envelope.src == *src && self.envelope.dst == *dst
     }
@@ -574,20 +581,20 @@ impl<A: Internable, H: Debug> Debug for System<A, H> {
     }
 }
 
-/// A state of a system.
+/// A model's state: the system, plus the checker's own bookkeeping.
 pub struct CheckedState<A, H>
 where
     A: Internable,
 {
     /// The actors, network, timers, disks and history.
     pub system: System<A, H>,
-    /// How many crashes there were.
+    /// The number of crashes so far.
     pub crashes: u8,
-    /// Every message classed as obsolete so far, under
+    /// The messages that their receivers have declared obsolete so far. Recorded only under
     /// [`Pruning::Audit`](super::reduce::Pruning::Audit).
     pub retired: BTreeSet<EnvelopeOf<A>>,
-    /// Every message classed as spent so far, under
-    /// [`Pruning::Audit`](super::reduce::Pruning::Audit).
+    /// The requests that, along with their replies, were judged to have no further effect. Recorded
+    /// only under [`Pruning::Audit`](super::reduce::Pruning::Audit).
     pub spent: BTreeSet<EnvelopeOf<A>>,
     /// With [crash points](super::crash_points), the commands that each actor has yet to execute
     /// before it can take another step.
@@ -635,13 +642,13 @@ impl<A: Internable, H> CheckedState<A, H> {
         fingerprint((actors, network.fingerprint(), rest))
     }
 
-    /// Returns whether the fields for audits and crash points are all empty.
+    /// Returns whether `retired`, `spent` and `undone` are all empty, as they are in most models.
     fn is_plain(&self) -> bool {
         self.retired.is_empty() && self.spent.is_empty() && self.undone.is_empty()
     }
 
-    /// Returns whether the actor is between two of its commands, so that its store is ahead of the
-    /// saved one.
+    /// Returns whether the actor has executed only part of its step's commands, so that its
+    /// in-memory store may be ahead of its disk.
     pub fn is_mid_step(&self, id: Id) -> bool {
         self.undone.contains_key(&id)
     }

@@ -85,8 +85,8 @@ where
         self.receive_by(&system.actor_states, envelope)
     }
 
-    /// Returns the receiver's reaction to an in-flight message, preferring the network's cached
-    /// one.
+    /// Returns the receiver's reaction to an in-flight message, using the reaction cached with the
+    /// message if it is still valid.
     pub(super) fn recall<'a>(
         &'a self,
         system: &'a System<A, H>,
@@ -116,7 +116,7 @@ where
         }
     }
 
-    /// Returns the memoized reaction to a message of a receiver in `state`.
+    /// Returns how a receiver in `state` reacts to a message. The result is memoized.
     pub(super) fn receive_in(
         &self,
         state: Interned<A::State>,
@@ -183,8 +183,9 @@ where
         })
     }
 
-    /// Returns the history after a message is sent or received, if it changes. Memoized by the
-    /// history's digest, which the search also uses to identify it.
+    /// Returns the updated history after a message is sent or received, or `None` if it is
+    /// unchanged. The result is memoized by the history's digest, which is also how the search
+    /// identifies histories.
     #[inline]
     pub(super) fn record(
         &self,
@@ -276,7 +277,8 @@ where
         system.network.insert(self.under_way(sent));
     }
 
-    /// Applies a command, and updates the clock if it sets or cancels a measured timer.
+    /// Applies an actor's command. If it sets or cancels a timer whose firing order the clock
+    /// constrains, also updates the clock.
     pub(super) fn perform(&self, system: &mut System<A, H>, id: Id, effect: &EffectOf<A>) {
         system.perform(id, effect);
         match effect {
@@ -290,7 +292,8 @@ where
         }
     }
 
-    /// Removes a measured timer from the clock, which releases the timers that waited for it.
+    /// Removes a timer from the clock's ordering constraints, so that the timers ordered after it
+    /// may fire.
     pub(super) fn stop(&self, system: &mut System<A, H>, id: Id, timer: &A::Timer) {
         if (self.measured)(id, timer).is_some() {
             system.change_clock(|clock| clock.end(id, timer));

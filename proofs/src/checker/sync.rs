@@ -23,7 +23,8 @@ where
     A: Prune + Internable,
     H: Recorder<A::Msg>,
 {
-    /// Delays the syncs of these actors for as long as they may crash.
+    /// Gives these actors slow disks: as long as an actor may still crash, its saves become durable
+    /// only in a later sync step.
     pub fn slow_disks(mut self, slow: impl IntoIterator<Item = Id>) -> Self {
         self.slow = slow.into_iter().collect();
         self
@@ -36,8 +37,8 @@ where
         self
     }
 
-    /// Adds the property that only messages selected by `but` leave before a sync. Most models sync
-    /// most disks immediately, which is sound only if this property holds.
+    /// Adds the property that only messages selected by `but` are sent before their sender's disk
+    /// syncs. Most models sync most disks immediately, which is sound only if this property holds.
     pub(crate) fn persisting_before_sending(
         mut self,
         but: impl Fn(&A, Envelope<&A::Msg>) -> bool + Send + Sync + 'static,
@@ -46,7 +47,8 @@ where
         let holds = |model: &Self, state: &CheckedState<A, H>| {
             let Some(premature) = model.known.premature.get() else { return true };
             let premature = premature.lock().unwrap_or_else(PoisonError::into_inner);
-            // A local message is in no state's network, so it counts as soon as it is known.
+            // An in-process message never appears in a state's network, so it is a violation as
+            // soon as it is recorded in `premature`.
             premature.iter().all(|sent| !sent.is_near && !model.is_sent(&state.system, sent))
         };
         self.property(Property::always(PERSIST_THEN_SEND, holds))
@@ -68,7 +70,8 @@ where
             || self.leaves_early.as_ref().is_some_and(|early| early(actor, envelope))
     }
 
-    /// Records a message if it would leave before a sync although it must wait.
+    /// Records a violation of "persist, then send" if this message must wait for its sender's disk
+    /// sync but does not.
     pub(super) fn note_premature(&self, sent: &Sent<A>) {
         let envelope = opened(&sent.envelope);
         let actor = &self.inner.actors[usize::from(envelope.src)];
@@ -93,8 +96,9 @@ where
         envelope.src == envelope.dst && self.is_own(envelope)
     }
 
-    /// Returns whether a self-addressed envelope really came from its receiver. Its sender could
-    /// instead represent an equivalent sender or, for an initial message, an operator.
+    /// Returns whether an envelope with equal `src` and `dst` was really sent by its receiver.
+    /// `src` could instead be the representative of several interchangeable senders or, in an
+    /// initial message, stand for an operator.
     fn is_own(&self, envelope: &EnvelopeOf<A>) -> bool {
         let is_first = |it: &Envelope<A::Msg>| {
             (it.src, it.dst, &it.msg) == (envelope.src, envelope.dst, &*envelope.msg)
@@ -171,8 +175,8 @@ where
             || system.disks.waiting(envelope.src).any(|it| it == envelope)
     }
 
-    /// Sends a message eagerly, or queues it behind its sender's unsynced saves. Returns whether
-    /// the network gained a message.
+    /// Sends a message for the eager-sending reduction, or holds it until its sender's saves are
+    /// synced. Returns whether the network gained a message.
     pub(super) fn leave(&self, system: &mut System<A, H>, cause: Cause<A>, sent: &Sent<A>) -> bool {
         if !self.is_news(system, sent) {
             return false;
@@ -193,8 +197,8 @@ where
         false
     }
 
-    /// Syncs up to the oldest save that a message waits for, and sends those messages. Syncs
-    /// everything if none waits.
+    /// Syncs an actor's disk up to the oldest save that has waiting messages, and sends those
+    /// messages. Syncs all of the actor's saves if no message is waiting.
     pub(super) fn sync(&self, system: &mut System<A, H>, id: Id, touched: &mut Touched) {
         if system.disks.have_all_of(id) {
             return;
@@ -245,9 +249,10 @@ where
         self.change_disks(system, Change::SpareAll);
     }
 
-    /// Returns the possible sets of crashing actors, one per initial state. Processes with slow
-    /// disks are chosen individually, as many as there are crashes. All others form one choice,
-    /// because their saves are durable immediately.
+    /// Returns each possible set of actors that may crash; every set yields one initial state. A
+    /// set combines as many candidates as the model allows crashes. Each process with a slow disk
+    /// is one candidate. All other processes together are a single candidate, because their saves
+    /// are durable immediately.
     pub(super) fn doomed(&self) -> Vec<BTreeSet<Id>> {
         if self.order.is_some() {
             return vec![BTreeSet::new()]; // a crash may be anywhere in a step

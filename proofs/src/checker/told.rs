@@ -26,17 +26,19 @@ pub(crate) enum Told<A: Internable> {
     Syncs(Id),
     /// An actor carries out a command of the step that it has begun.
     Performs(Id),
-    /// The next event follows automatically from the previous one, and needs no schedule line.
+    /// Marks the next event as an automatic consequence of the previous event, rather than a
+    /// separate step.
     AtOnce,
-    /// The next event only adds messages to the network.
+    /// Marks the next event as a step that only sends messages, which the checker executed eagerly.
     Aside,
     /// An actor changes to this state.
     Becomes(Id, Interned<A::State>),
-    /// A message leaves its actor.
+    /// An actor sends a message.
     Sends(EnvelopeOf<A>),
-    /// A message waits for its actor's disk.
+    /// An outgoing message is held back until its sender's disk syncs.
     Waits(EnvelopeOf<A>),
-    /// The symmetry reduction permutes the nodes. Lists the old index for each new one.
+    /// The symmetry reduction permutes the nodes. Element `i` is the old index of the node now at
+    /// index `i`.
     Reorders(Vec<usize>),
 }
 

@@ -1,6 +1,6 @@
 //! A random walk through a model, without time.
 //!
-//! A search visits every state of a small system. A walk takes one run of a larger one. Unlike a
+//! A search visits every state of a small system. A walk takes one run of a larger system. Unlike a
 //! [simulation](crate::simulate) it has no clock, so a message is as likely to be late by a whole
 //! view change as by one step.
 //!
@@ -34,14 +34,14 @@ pub(crate) type Invariant<A> = (&'static str, Box<dyn Fn(&Live<A>) -> bool>);
 
 type StateOf<A> = <A as Actor>::State;
 
-/// A model to walk through, with what the walk has to know of its protocol.
+/// A model for random walks, with the protocol-specific callbacks that a walk needs.
 pub(crate) struct Walked<A: Prune + Internable>
 where
     History: Recorder<A::Msg>,
 {
-    /// The model, with all disks slow and no bounds.
+    /// The model, with no bounds and with each disk sync as a separate step.
     pub model: Checked<A, History>,
-    /// The model's safety properties, for states that are not interned.
+    /// The model's safety properties, as predicates on the walk's `Live` state.
     pub invariants: Vec<Invariant<A>>,
     /// Records the view changes between an old and a new store.
     pub note_views: fn(&mut Decisions, &A::Storage, &A::Storage),
@@ -49,33 +49,35 @@ where
     pub note_state: fn(&History, Id, &StateOf<A>, &StateOf<A>) -> Option<History>,
     /// Returns whether an actor has no client operations left.
     pub is_finished: fn(&A, &StateOf<A>) -> bool,
-    /// The possible limits on a run's moves; each run picks one.
+    /// Candidate values for the maximum number of moves. Each walk picks one at random.
     pub lengths: &'static [usize],
 }
 
 /// The result of one walk.
 #[derive(Debug, Default)]
 pub(crate) struct Run {
-    /// How many moves changed something.
+    /// The number of moves that had an effect.
     pub steps: usize,
     /// Whether all clients finished their operations.
     pub is_finished: bool,
-    /// The [kinds](kind) of the messages and timers that had an effect, and `crash`.
+    /// The [kinds](kind) of the messages and timers that had an effect, plus the entry `crash` if
+    /// an actor crashed.
     #[cfg_attr(not(test), expect(dead_code, reason = "the table of pairs reads it"))]
     pub kinds: BTreeSet<String>,
-    /// The violated property, a short run to it, and whether the model agrees.
+    /// The violation found, if any: the property's name, a shrunk trace, and whether replaying the
+    /// trace in the model confirms the violation.
     pub violation: Option<(&'static str, Trace, bool)>,
 }
 
-/// Maximum number of pending or abandoned operations on one key. A run ends beyond that, because
-/// checking its history would have to try all their orders.
+/// Maximum number of pending or abandoned operations on one key. A walk stops when this limit is
+/// exceeded, because checking its history would have to try all their orders.
 const OPEN: usize = 5;
 
 /// A run ends after this many consecutive moves that change neither a disk nor the history.
 const QUIET: usize = 100;
 
-/// The number of moves after the clients finish, during which invariants on disks are still
-/// checked.
+/// Maximum number of further moves after all clients have finished. Invariants on the disks are
+/// still checked during these moves.
 const AFTERMATH: usize = 40;
 
 impl<A: Prune + Internable> Walked<A>
@@ -138,7 +140,8 @@ where
 /// Returns the name of the innermost variant of a message or timer. So a `Views(Report(Join))` is a
 /// `Join`, and a `Resend(0)` is a `Resend`.
 pub(crate) fn kind(value: &dyn Debug) -> String {
-    /// Keeps the last name, and ends the formatting at the first field.
+    /// A writer that keeps the last variant name in `Debug` output, and aborts formatting at the
+    /// first field.
     struct Name(String);
 
     impl Write for Name {

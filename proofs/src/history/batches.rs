@@ -1,9 +1,10 @@
-//! The sequential specification of the [small machine](crate::machine)'s batches, and their text
-//! form.
+//! The sequential specification and the text form of the command batches that the models' [toy
+//! state machine](crate::machine) executes.
 //!
-//! Both keys are one object, and a batch takes effect at one instant, command after command. A
-//! history that is linearizable in that sense is strictly serializable (Herlihy & Wing, TOPLAS
-//! 1990, section 3.3). Nothing here knows of rows, indexes or entries.
+//! The two keys, `x` and `y`, form one object, and a batch takes effect at one instant, command
+//! after command. A history that is linearizable in that sense is strictly serializable (Herlihy &
+//! Wing, TOPLAS 1990, section 3.3). This specification is independent of stored rows, log indexes
+//! and log entries.
 
 use crate::machine::{parse, writing};
 use chainring_model::chain::Entry;
@@ -11,7 +12,7 @@ use chainring_model::kv::{Batch, Key, Op, Outcome, Table, Value};
 use stateright::actor::Id;
 use std::collections::BTreeMap;
 
-/// How many bytes of a run, a reply or a row are shown.
+/// Maximum number of bytes to print of a command list, a reply, a key or a value.
 const MAX_SHOWN_BYTES: usize = 40;
 
 /// The abstract state of the keys `x` and `y`.
@@ -19,9 +20,9 @@ const MAX_SHOWN_BYTES: usize = 40;
 struct Object {
     x: Option<u32>,
     y: Option<u32>,
-    /// Whether `y` has a deadline.
+    /// Whether the key `y` has an expiry time.
     expires: bool,
-    /// Whether `x` is watched, and was not written since.
+    /// Whether the key `x` is watched and has not been written since the `watch` command.
     is_watched: bool,
 }
 
@@ -31,18 +32,19 @@ struct Execution {
     object: Object,
     /// The replies so far, grouped by run (the commands of one connection).
     replies: Vec<Vec<String>>,
-    /// Whether the current run stopped early. In a write batch, later runs are then skipped.
+    /// Whether execution of the current connection's commands stopped early. In a write batch, the
+    /// commands of later connections are then skipped too.
     has_ended: bool,
 }
 
 /// The commit notices that replicas have sent to their listeners.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct Deliveries {
-    /// The entry announced for each index.
+    /// The entry announced as committed at each log index.
     pub entries: BTreeMap<u64, Entry>,
-    /// The newest index that each replica has announced since it started.
+    /// The newest log index that each replica has announced as committed since it last started.
     newest: BTreeMap<Id, u64>,
-    /// Whether an index was announced out of order, or with two different entries.
+    /// Whether a committed log index was announced out of order, or with two different entries.
     pub is_disordered: bool,
 }
 
@@ -51,13 +53,14 @@ pub fn object() -> Key {
     Key::of(Table::Parts, b"all keys".as_slice().into())
 }
 
-/// Encodes the state in which only `x` may have a value.
+/// Encodes the initial `Object`, in which the key `x` has the given value and `y` is absent.
 pub fn holding(x: Option<&Value>) -> Value {
     let x = x.and_then(|x| str::from_utf8(x).ok()?.parse().ok());
     Object { x, ..Object::default() }.encode()
 }
 
-/// Converts a put to the equivalent batch. Models mix batches with no other single operation.
+/// Converts a put to the equivalent batch. A put is the only single-key operation that models mix
+/// with batches.
 pub fn as_batch(key: &Key, op: &Op) -> Op {
     let (Op::Put(value), None) = (op, op.batch()) else { return op.clone() };
     writing(&format!("set {} {}", key.escape_ascii(), value.escape_ascii())).1
@@ -85,8 +88,8 @@ pub fn apply(batch: &Batch, current: Option<&Value>) -> Vec<(Option<Value>, Outc
     executions.into_iter().map(end).collect()
 }
 
-/// Returns whether the reply `told` is consistent with `outcome`. A run deferred to the tail
-/// matches anything.
+/// Returns whether the reply `told` is consistent with `outcome`. A `None` in `told` means that
+/// those reads were redirected to the tail, and matches any reply.
 pub fn fits(outcome: &Outcome, told: &Outcome) -> bool {
     match (outcome.replies(), told.replies()) {
         (Some(replies), Some(told)) => {
@@ -100,8 +103,8 @@ pub fn fits(outcome: &Outcome, told: &Outcome) -> bool {
 }
 
 impl Execution {
-    /// Returns the possible executions after one more command. A log entry may end after a watch,
-    /// and a read of an expired key may ask to be retried as a write.
+    /// Returns the possible executions after one more command. The batch may stop early after a
+    /// `watch` command, and a read of an expired key may ask to be retried as a write.
     fn next(self, words: &[&str], is_late: bool, is_read: bool) -> Vec<Execution> {
         if self.has_ended {
             return vec![self];
@@ -237,8 +240,8 @@ mod tests {
     use crate::machine::{reading, writing};
     use chainring_model::kv::{Key, Op, OpId, Outcome};
 
-    /// Returns whether consecutive batches may have these replies. `?` is a run deferred to the
-    /// tail.
+    /// Returns whether a sequence of batches can produce these replies. The reply `?` stands for
+    /// reads that were redirected to the tail.
     fn is_possible(steps: &[((Key, Op), &str)]) -> bool {
         let mut object = Linearizations::default();
         for (seq, ((_, op), replies)) in (1..).zip(steps) {

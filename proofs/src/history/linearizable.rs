@@ -2,11 +2,11 @@
 //!
 //! A history is linearizable if some order of its operations explains it, in which each takes
 //! effect between its invocation and its return. Instead of searching for an order at the end,
-//! follow every possible one from the beginning (Lowe, "Testing for Linearizability", 2017, calls
-//! it just-in-time linearization): keep all pairs of a value that the key may have by now, and of
-//! the open operations that must have taken effect for it, each with its outcome. When an operation
-//! returns, only those remain in which it has taken effect with the outcome that the client saw. A
-//! history is linearizable as long as one remains.
+//! follow every possible order from the beginning (Lowe, "Testing for Linearizability", 2017, calls
+//! it just-in-time linearization): keep a set of pairs, each consisting of a possible current value
+//! and the pending operations that produced it, with their outcomes. When an operation returns,
+//! only the pairs remain in which it has taken effect with the outcome that the client saw. A
+//! history is linearizable as long as one pair remains.
 //!
 //! The remaining pairs determine which continuations are linearizable. So a model's state needs
 //! only them, and not the full history.
@@ -28,7 +28,8 @@ pub enum Command {
 /// All states of a key that are consistent with its history so far.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Linearizations {
-    /// The operations that have begun and not ended, and whether a client waits for them.
+    /// The operations that were invoked and have not returned, each with whether its client is
+    /// still waiting.
     open: BTreeMap<OpId, (Command, bool)>,
     /// The possible states. Invariant: closed under applying any further pending operation.
     candidates: BTreeSet<Candidate>,
@@ -38,8 +39,8 @@ pub struct Linearizations {
 #[derive(Clone, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 struct Candidate {
     value: Option<Value>,
-    /// The pending operations that have taken effect, with their outcomes; `None` for abandoned
-    /// ones.
+    /// The pending operations that have taken effect, with their outcomes. The outcome is `None` if
+    /// the client has abandoned the operation.
     done: BTreeMap<OpId, Option<Outcome>>,
 }
 
@@ -137,17 +138,18 @@ impl Linearizations {
         self.candidates = candidates.map(forget).collect();
     }
 
-    /// Counts the pending operations. There can be one possible state for each of their orders.
+    /// Counts the pending operations. The number of candidate states can grow with the number of
+    /// their permutations.
     pub fn open(&self) -> usize {
         self.open.len()
     }
 
-    /// Returns the value that the key may have if no open operation has taken effect.
+    /// Returns the value that the key may have if no pending operation has taken effect.
     pub(super) fn settled(&self) -> Option<&Value> {
         self.candidates.iter().find(|candidate| candidate.done.is_empty())?.value.as_ref()
     }
 
-    /// Returns the single operations that have begun and not ended.
+    /// Returns the pending operations, excluding get-and-set commands.
     pub(super) fn open_operations(&self) -> impl Iterator<Item = &Op> {
         self.open.values().filter_map(|(command, _)| match command {
             Command::Operation(op) => Some(op),
@@ -167,7 +169,7 @@ mod tests {
     use stateright::actor::Id;
     use stateright::semantics::{ConsistencyTester, LinearizabilityTester, SequentialSpec};
 
-    /// [`Op::apply`], as stateright's tester calls it.
+    /// A register that adapts [`Op::apply`] to stateright's linearizability tester.
     #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
     struct Register(Option<Value>);
 
@@ -182,7 +184,7 @@ mod tests {
         }
     }
 
-    /// A generator of numbers that looks random enough.
+    /// A simple linear congruential random number generator.
     struct SeededRng(u64);
 
     impl SeededRng {

@@ -20,8 +20,8 @@
 //! An operation with an unknown outcome may take effect at any time after it began, or never. If
 //! another operation read a value that only it writes, it had taken effect by then. The rest fall
 //! into a few classes, since values that nobody read are interchangeable. The number applied from
-//! each class is part of a configuration and would multiply their count, so it is tracked only when
-//! necessary: see `Counting`.
+//! each class is part of a configuration and would multiply the number of configurations, so it is
+//! tracked only when necessary: see `Counting`.
 
 mod reading;
 #[cfg(test)]
@@ -33,7 +33,7 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::rc::Rc;
 
-// Names of earlier releases.
+// An alias for compatibility with earlier releases.
 pub use self::Response as Told;
 
 /// An operation as its client saw it.
@@ -56,9 +56,10 @@ pub enum Response {
     Outcome(Outcome),
     /// The operation changed nothing, for an unknown reason.
     Refused,
-    /// The key's previous value, but not whether the operation changed it.
+    /// The reply gives the key's previous value, but does not say whether the operation changed it.
     Before(Option<Value>),
-    /// Only that the operation took effect; or no information, if it never returned.
+    /// The reply says only that the operation took effect. Also used for an operation that never
+    /// returned.
     Nothing,
 }
 
@@ -78,7 +79,7 @@ pub enum Verdict {
 /// Maximum number of configurations to search.
 const MAX_CONFIGURATIONS: usize = 10_000_000;
 
-/// How many operations may be open at once.
+/// Maximum number of concurrently pending operations.
 pub const OPEN: usize = u128::BITS as usize;
 
 /// Checks whether the history of one initially absent key is linearizable. The calls may be in any
@@ -95,7 +96,7 @@ pub fn judge(calls: &[Call]) -> Verdict {
     answers.sort_unstable();
     let is_right = |(time, _): &(u64, usize)| explains(&until(calls, *time)) != Some(false);
     let first = answers.partition_point(is_right);
-    // If the search of a prefix gave up, this is only the first reply known to be wrong.
+    // If the search gave up on a prefix, an earlier reply than the one reported may be wrong too.
     answers.get(first).map_or(Verdict::GivenUp, |(_, place)| Verdict::Wrong(*place))
 }
 
@@ -109,7 +110,7 @@ fn until(calls: &[Call], time: u64) -> Vec<Call> {
     begun.map(at_that_time).collect()
 }
 
-/// Returns whether some order explains a history, or `None` if the search gave up.
+/// Returns whether the calls have a linearization, or `None` if the search gave up.
 fn explains(calls: &[Call]) -> Option<bool> {
     let history = History::of(calls)?;
     if history.has_two_values_at_once() {
@@ -151,25 +152,28 @@ impl Call {
 /// How the search tracks the operations with unknown outcomes that it has applied.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Counting {
-    /// Applies each at most once, but merges configurations that differ only in these counts. An
-    /// order that it finds is valid, but it may miss one.
+    /// Applies each unknown-outcome operation at most once, but merges configurations that differ
+    /// only in how many such operations they have applied. Any linearization found is valid, but
+    /// the search may miss an existing one.
     Approximate,
-    /// Applies each any number of times. If even this finds no order, there is none.
+    /// Applies each unknown-outcome operation any number of times. If this finds no linearization,
+    /// none exists.
     Unlimited,
-    /// Tracks the counts exactly, so both verdicts are reliable.
+    /// Counts the applied unknown-outcome operations exactly, so the search is sound and complete.
     Exact,
 }
 
-/// The index of a key's value in the search's table, or 0 if the key is absent.
+/// A key's current value, as an index into `Search::values`. Index 0 means that the key is absent.
 type State = u32;
 
-/// The number of applied operations from each class with unknown outcomes.
+/// For each class of identical unknown-outcome operations, the number applied so far.
 type Used = Rc<[u32]>;
 
-/// A configuration of the search.
+/// A node of the linearization search: a position in the history, the key's value, and the
+/// operations applied.
 #[derive(Clone)]
 struct Configuration {
-    /// The index of the next return to explain.
+    /// The index in `History::returns` of the next return event to linearize.
     next: usize,
     /// A bit set of the pending operations already applied.
     done: u128,
@@ -177,7 +181,7 @@ struct Configuration {
     used: Used,
 }
 
-/// A choice point, with its untried steps, the most promising last.
+/// A backtracking point of the search. Its untried steps are sorted with the most promising last.
 struct Branch {
     place: Configuration,
     untried: Vec<(Step, State)>,
@@ -187,9 +191,9 @@ struct Branch {
 #[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
 enum Step {
     Known(usize),
-    /// The next operation from this class with unknown outcomes.
+    /// The next unused operation from the class at this index in `History::unknown`.
     Unknown(usize),
-    /// A compare-and-swap with an unknown outcome, which can succeed only on the current value.
+    /// A compare-and-swap that has an unknown outcome and expects the key's current value.
     Swap,
 }
 
@@ -198,9 +202,10 @@ struct Search<'a> {
     counting: Counting,
     values: Vec<Option<Value>>,
     numbers: HashMap<Value, State>,
-    /// For each value, the time until which a reader still needs it.
+    /// For each value with a single writer, the invocation time of its last reader. The value
+    /// cannot be overwritten before then.
     needed: Vec<u64>,
-    /// The visited configurations, each with its counts of applied unknown operations.
+    /// The visited configurations, each with its counts of applied unknown-outcome operations.
     seen: HashMap<(usize, u128, State), Vec<Used>>,
     configurations: usize,
 }
@@ -218,7 +223,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Returns whether a valid order exists, or `None` if the search gives up.
+    /// Returns whether a linearization exists, or `None` if the search gives up.
     fn run(&mut self) -> Option<bool> {
         let used = self.history.unknown.iter().map(|_| 0).collect();
         let mut place = Configuration { next: 0, done: 0, state: 0, used };
@@ -271,8 +276,9 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Marks a configuration as visited, and returns whether it is new. One visited with at least
-    /// as many unknown operations left subsumes it.
+    /// Marks a configuration as visited, and returns whether it is new. It is not new if an
+    /// otherwise equal configuration was visited with at least as many unknown-outcome operations
+    /// still unused.
     fn mark_visited(&mut self, place: &Configuration) -> bool {
         let seen = self.seen.entry((place.next, place.done, place.state)).or_default();
         let is_as_good = |used: &Used| used.iter().zip(&*place.used).all(|(one, it)| one <= it);
@@ -339,10 +345,11 @@ impl<'a> Search<'a> {
         Branch { place, untried }
     }
 
-    /// Returns whether an unknown increment to `sum` can help, which keeps the search from counting
-    /// forever. It helps only on the way to a number that a pending operation found, or away from
-    /// one that it failed to find. So `sum` must be within the total of all unknown increments of
-    /// such a number.
+    /// Returns whether it is worth applying an unknown-outcome increment that yields `sum`. This
+    /// check keeps the search from incrementing forever. Increments are useful only to reach a
+    /// number that a pending operation observed, or to leave a number that it expected but did not
+    /// find. So the distance from `sum` to such a number must not exceed the total of all
+    /// unknown-outcome increments.
     fn can_increment_help(&self, place: &Configuration, sum: i64) -> bool {
         let history = self.history;
         let open = history.returns[place.next].open.iter().map(|of| &history.known[*of]);

@@ -14,7 +14,7 @@
 //! | bounded | every message is within its size limit | |
 //! | *can always finish* (where messages are lost for good) | from every state some way leads to one in which all are up and agree | |
 //!
-//! The last property is weaker than liveness, since the path need not be taken. But it is checked
+//! *Can always finish* is weaker than liveness, since the path need not be taken. But it is checked
 //! in every state, including those in which all probes are used up and all gossip was lost.
 
 use super::world::{MembershipModel, State, own, rows, saved};
@@ -53,7 +53,8 @@ pub fn restart_is_new_life() -> Property<MembershipModel> {
     Claim::RestartIsNewLife.always(|_, state: &State| !state.system.history.has_reused)
 }
 
-/// Checks that no row has a later incarnation than its member has saved.
+/// Checks that no membership table lists a member with a later incarnation than that member has
+/// saved.
 pub fn nobody_is_ahead() -> Property<MembershipModel> {
     Claim::NobodyIsAhead.always(|_, state: &State| {
         rows(&state.system).into_iter().all(|(_, member, entry)| {
@@ -69,7 +70,8 @@ pub fn said_is_refuted() -> Property<MembershipModel> {
     Claim::SaidIsRefuted.always(|_, state: &State| !state.system.history.was_silent)
 }
 
-/// Checks that a running member's table matches its saved store, apart from suspicions.
+/// Checks that a running member's in-memory membership table matches its saved store, apart from
+/// suspicions.
 pub fn durable() -> Property<MembershipModel> {
     Claim::Durable.always(|_, state: &State| {
         let mut whole = state.system.up().filter(|(id, _)| !state.is_mid_step(*id));

@@ -1,10 +1,10 @@
-//! The failure detector's liveness claims and fairness assumptions: see
+//! The failure detector's liveness properties and fairness assumptions: see
 //! [`liveness`](crate::checker::liveness).
 //!
-//! *Every suspicion is refuted or decided* is open while a running member suspects another. *All
-//! tables agree* is open while two running members have different rows for either of them. Probe
-//! periods are numbered and therefore bounded, and no new suspicion arises after the last. Table
-//! exchanges repeat identical messages, so they are unbounded.
+//! *Every suspicion is refuted or decided* is pending while a running member suspects another. *All
+//! tables agree* is pending while two running members have different rows for either of them. Probe
+//! periods are numbered and therefore bounded, and no new suspicion arises after the last period.
+//! Full table syncs repeat identical messages, so they are unbounded.
 
 use super::setup::Setup;
 use super::world::{MembershipModel, ProofActor, State, TableHistory, agree};
@@ -15,7 +15,7 @@ use crate::claim::Claim;
 use chainring_model::Without;
 
 impl Setup {
-    /// Builds the liveness model, with its fairness assumptions and claims.
+    /// Builds the liveness model, with its fairness assumptions and properties.
     pub fn fair(&self, mechanisms: Without) -> (MembershipModel, Fair<ProofActor, TableHistory>) {
         let model = self.model(mechanisms, Pruning::Senders);
         let fair = Fair::new(|_: &State, deed: &DeedOf<ProofActor>| {

@@ -61,7 +61,7 @@ fn lossless() -> Vec<Entry<Setup>> {
     ]
 }
 
-/// Returns the models in which tables must converge despite message loss.
+/// Returns the models in which membership tables must converge despite message loss.
 fn lossy() -> Vec<Entry<Setup>> {
     vec![
         Entry {

@@ -8,7 +8,7 @@ use chainring_model::membership::{GossipKind, MemberState, Msg, Status};
 use stateright::Property;
 use stateright::actor::Envelope;
 
-/// A situation that some run of a model must reach.
+/// A reachability goal: a condition that some run of a model must reach.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Reached {
     /// A running member is suspected by another.
@@ -17,19 +17,20 @@ pub enum Reached {
     WronglyDead,
     /// Two running members have declared each other dead.
     DeadToEachOther,
-    /// All tables agree after a member has raised its incarnation to refute a suspicion.
+    /// All membership tables agree after a member has raised its incarnation to refute a suspicion.
     Refuted,
     /// A crashed member is declared dead by another.
     Found,
-    /// A stale "alive" row is in flight to a member that has a tombstone for it.
+    /// A stale "alive" rumour about a member is in flight, and its receiver has already marked that
+    /// member as dead or departed.
     StaleUnderWay,
-    /// All tables agree after a member has restarted.
+    /// All membership tables agree after a member has restarted.
     Restarted,
-    /// All know that a member has left.
+    /// All members know that a member has left.
     Left,
     /// All members know the new member, and it knows them all.
     Joined,
-    /// An answer comes back through another member.
+    /// A probe's acknowledgement is relayed through a third member.
     Relayed,
     /// A suspicion is confirmed by a second member.
     Confirmed,
@@ -53,7 +54,7 @@ impl Reached {
         }
     }
 
-    /// Builds the `sometimes` property for this situation.
+    /// Builds the `sometimes` property for this reachability goal.
     pub fn property(self) -> Property<MembershipModel> {
         let holds: fn(&MembershipModel, &State) -> bool = match self {
             Reached::WronglySuspected => wrongly_suspected,
@@ -151,8 +152,8 @@ fn confirmed(_: &MembershipModel, state: &State) -> bool {
     suspicions.any(|suspicion| suspicion.by.len() > 1)
 }
 
-/// Returns whether some member assigns a matching `status` to another that is running (`is_up`) or
-/// crashed.
+/// Returns whether some member's table lists another member with a status that satisfies `status`.
+/// The listed member must be running if `is_up` is set, and crashed otherwise.
 fn is_seen_as(state: &State, status: fn(Status) -> bool, is_up: bool) -> bool {
     state.system.up().any(|(id, member)| {
         member.table.iter().any(|(other, entry)| {

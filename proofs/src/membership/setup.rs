@@ -14,13 +14,14 @@ use std::fmt::{self, Display, Formatter};
 /// The configuration of a model of the failure detector.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// Each member's maximum number of probe periods per start.
+    /// For each member, the maximum number of probe periods that it runs after each start or
+    /// restart.
     pub periods: Vec<u64>,
-    /// The members that start table exchanges, any number of times.
+    /// The members that may initiate a full sync of membership tables, any number of times.
     pub comparing: Vec<usize>,
-    /// The number of times that a probe is retried with the help of other members.
+    /// Maximum number of times that a probe is retried with the help of other members.
     pub tries: u32,
-    /// The total number of crashes, each followed by a recovery.
+    /// Maximum number of crashes in a run. A crashed member can recover.
     pub crashes: u8,
     /// The members that may crash.
     pub mortal: Vec<usize>,
@@ -28,16 +29,18 @@ pub struct Setup {
     pub cut_off: Option<usize>,
     /// The member that may leave, if any.
     pub leaver: Option<usize>,
-    /// Whether the last member is new: no other knows it, and it knows only the first.
+    /// Whether the last member is new: no other member knows it, and it knows only the first
+    /// member.
     pub newcomer: bool,
     /// Whether the network may drop messages permanently.
     pub lossy: bool,
-    /// The situations that some run must reach.
+    /// The reachability goals, each of which some run must reach.
     pub reached: Vec<Reached>,
 }
 
 impl Setup {
-    /// Creates one member per entry, with that many probe periods and no faults.
+    /// Creates a fault-free configuration with one member per element of `periods`. The element is
+    /// that member's maximum number of probe periods.
     pub fn new(periods: impl IntoIterator<Item = u64>) -> Self {
         Setup {
             periods: periods.into_iter().collect(),
@@ -53,19 +56,19 @@ impl Setup {
         }
     }
 
-    /// Sets the members that start table exchanges.
+    /// Sets the members that may initiate a full sync of membership tables.
     pub fn comparing(mut self, members: impl IntoIterator<Item = usize>) -> Self {
         self.comparing = members.into_iter().collect();
         self
     }
 
-    /// Sets the number of crashes and the members that may crash.
+    /// Sets the maximum number of crashes and the members that may crash.
     pub fn crashes(mut self, crashes: u8, mortal: impl IntoIterator<Item = usize>) -> Self {
         (self.crashes, self.mortal) = (crashes, mortal.into_iter().collect());
         self
     }
 
-    /// Sets the situations that some run must reach.
+    /// Sets the reachability goals, each of which some run must reach.
     pub fn reached(mut self, reached: impl IntoIterator<Item = Reached>) -> Self {
         self.reached = reached.into_iter().collect();
         self
@@ -80,7 +83,7 @@ impl Setup {
         Id::from(10 + usize::from(member))
     }
 
-    /// Returns the members that `of` knows at the start.
+    /// Returns the seed members that the member `of` knows at start-up.
     fn seeds(&self, of: Id) -> BTreeMap<Id, Id> {
         let last = Id::from(self.periods.len() - 1);
         let knows = |other: &Id| match self.newcomer {

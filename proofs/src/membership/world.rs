@@ -11,13 +11,13 @@ use chainring_model::store::{MapStore, Store};
 use stateright::actor::{ActorModelAction, Id};
 use std::collections::BTreeMap;
 
-// Names of earlier releases.
+// An alias for compatibility with earlier releases.
 pub use self::TableHistory as Lives;
 
 /// A member's in-memory store.
 pub type ProofStore = MapStore<Key, Row>;
 
-/// A failure detector with an in-memory store and switches for mutants.
+/// A failure detector with an in-memory store, in which a mutant can disable a mechanism.
 pub type ProofActor = Member<ProofStore, Without>;
 
 /// A model with only failure detectors.
@@ -29,12 +29,12 @@ pub type State = CheckedState<ProofActor, TableHistory>;
 /// The history of the member tables, as far as the invariants need it.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 pub struct TableHistory {
-    /// For each observer and member, the newest incarnation seen as dead or departed, until a later
-    /// one is seen alive.
+    /// For each pair of observer and member, the member's newest incarnation that the observer saw
+    /// as dead or departed. The entry is removed once a later incarnation is seen alive.
     pub buried: BTreeMap<(Id, Id), u64>,
     /// Whether a member was seen alive again in an incarnation in which it had died.
     pub has_revived: bool,
-    /// Whether a row returned to an older incarnation.
+    /// Whether an entry of a membership table reverted to an older incarnation.
     pub went_back: bool,
     /// Whether a member restarted with an incarnation that was already in use.
     pub has_reused: bool,
@@ -49,13 +49,13 @@ impl Recorder<Msg> for TableHistory {
 }
 
 impl TableHistory {
-    /// Records a change of an observer's table.
+    /// Records a change to the membership table of the member `observer`.
     fn see(&mut self, observer: Id, before: &[(Id, Entry)], after: &[(Id, Entry)]) {
         let after: BTreeMap<_, _> = after.iter().copied().collect();
         self.went_back |= before.iter().any(|(member, before)| {
             after.get(member).is_some_and(|after| after.incarnation < before.incarnation)
         });
-        // Removal from a table counts as a death for that observer.
+        // A member that is removed from the observer's table counts as seen dead by that observer.
         for (member, before) in before.iter().filter(|(member, _)| !after.contains_key(member)) {
             let buried = self.buried.entry((observer, *member)).or_default();
             *buried = before.incarnation.max(*buried);
@@ -74,7 +74,7 @@ impl TableHistory {
     }
 }
 
-/// Returns a member's saved rows about other members.
+/// Returns the entries for other members in a member's saved membership table.
 pub fn saved(store: &ProofStore) -> impl Iterator<Item = (Id, Entry)> {
     store.iter().filter_map(|(key, row)| match (key, row) {
         (Key::Member(member), Row::Member(entry)) => Some((*member, *entry)),
@@ -90,7 +90,8 @@ pub fn own(store: &ProofStore) -> u64 {
     }
 }
 
-/// Returns every row about another member, saved or in memory, as observer, subject and entry.
+/// Returns every entry that a member holds about another member, on disk or in memory, as
+/// `(observer, subject, entry)`.
 pub fn rows(system: &System<ProofActor, TableHistory>) -> Vec<(Id, Id, Entry)> {
     let stores = system
         .actor_storages
@@ -106,7 +107,8 @@ pub fn rows(system: &System<ProofActor, TableHistory>) -> Vec<(Id, Id, Entry)> {
     stored.chain(believed).filter(|(id, member, _)| id != member).collect()
 }
 
-/// Returns whether all members are up and every table agrees with each member's own row.
+/// Returns whether all members are up and every membership table matches each member's entry about
+/// itself.
 pub fn agree(state: &State) -> bool {
     let members: Vec<_> = state.system.up().collect();
     members.len() == state.system.actor_states.len()
@@ -115,7 +117,7 @@ pub fn agree(state: &State) -> bool {
         })
 }
 
-/// Records a step's table changes in the history.
+/// Records a step's changes to membership tables in the history.
 pub fn witness(
     before: &System<ProofActor, TableHistory>,
     action: Option<&ActorModelAction<Interned<Msg>, Timer, ()>>,
@@ -132,7 +134,7 @@ pub fn witness(
             lives.see(id, &rows(before), &rows(after));
             lives.went_back |= own(&before) > own(&after);
         }
-        // A table lost in a crash is checked again after the recovery.
+        // Skip crashed members. Their in-memory tables are checked again after recovery.
         if before.actor_states[index] != after.actor_states[index] && !after.crashed[index] {
             let rows = |state: Interned<Option<MemberState<ProofStore>>>| -> Vec<_> {
                 let state = Interned::get(state).iter();

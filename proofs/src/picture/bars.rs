@@ -1,23 +1,25 @@
-//! The bars of a picture: where each operation of a client begins and ends.
+//! Computes the vertical bars in a sequence diagram that show when each client operation begins and
+//! ends.
 //!
-//! A picture of a counterexample has to show the history that the checker has judged. The checker
-//! begins an operation when its first message is received, not when its client calls (see
-//! [`history`](crate::history)). So a bar begins there, too, and the call is drawn as late as the
-//! run allows, which is usually in the row before.
+//! A picture of a counterexample has to show the history that the checker has checked. The checker
+//! records an operation's invocation when its first message is received, not when its client calls
+//! (see [`history`](crate::history)). So a bar begins there, too, and the call is drawn as late as
+//! the run allows, which is usually in the row before.
 
 use super::depict::{Call, Stage, is_definite, spelled};
 use super::events::{Cause, Event, Received};
 use chainring_model::kv::OpId;
 use std::collections::HashMap;
 
-/// An operation, by the indices of its events.
+/// A client operation, with the indices of the events in which it was called, began and ended.
 pub(super) struct Span {
     pub call: Call,
     /// The event in which the gateway receives the call.
     pub called: Option<usize>,
     pub began: Option<usize>,
     pub ended: Option<(usize, String)>,
-    /// Whether the client has a reply, which may precede the operation's begin.
+    /// Whether the client has received a reply. A reply such as a timeout can arrive before any
+    /// replica has received the operation.
     is_answered: bool,
 }
 
@@ -47,7 +49,7 @@ pub(super) fn spans(events: &mut [Event], stages: &[(usize, Stage)]) -> Vec<Span
 #[derive(Default)]
 struct Spans {
     spans: Vec<Span>,
-    /// The index of each operation's newest span.
+    /// For each operation id, the index of its newest entry in `spans`.
     places: HashMap<OpId, usize>,
 }
 
@@ -85,7 +87,8 @@ impl Spans {
                     span.began.get_or_insert(index);
                     span.ended = Some((index, outcome.clone()));
                 } else {
-                    // An abandoned operation may still begin later, and then its bar has no end.
+                    // An abandoned operation may still reach a replica later. Its bar is then
+                    // open-ended, so show the outcome as an annotation.
                     event.mark(vec![format!("{outcome}: {}", span.call.what)]);
                 }
             }
@@ -93,8 +96,9 @@ impl Spans {
     }
 }
 
-/// Moves each call down in `shown`, to the row before the first event that depends on it. A call
-/// that is a step of its own stays: steps keep their order, and so do events with times.
+/// Moves each client call later in `shown`, to just before the first event that depends on the
+/// call. A call that is a separate step is not moved, because steps and timestamped events must
+/// keep their order.
 pub(super) fn delay_calls(
     shown: &mut [usize],
     events: &[Event],

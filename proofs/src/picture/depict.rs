@@ -41,32 +41,34 @@ pub trait Depict: Actor {
         false
     }
 
-    /// Prints a message by what it means on a route.
+    /// Formats a message. The `Route` gives the kind of receiver, which can change what the message
+    /// means.
     #[doc(hidden)]
     fn print(msg: &Self::Msg, _: Route) -> String {
         print_decoded(msg)
     }
 
-    /// Returns the [label](Self::label) of a message on a route.
+    /// Returns a message's [label](Self::label), given the kind of receiver (`Route`).
     #[doc(hidden)]
     fn label_on(msg: &Self::Msg, _: Route) -> Option<String> {
         Self::label(msg)
     }
 
-    /// Returns the route of a message whose receiver is in this state.
+    /// Classifies a delivery as a `Route` (to a peer, a client and so on), given the receiver's
+    /// state.
     #[doc(hidden)]
     fn route(_src: Id, _dst: Id, _receiver: &Self::State) -> Route {
         Route::ToPeer
     }
 
-    /// Returns how a delivery advances client operations, for those that begin later than their
-    /// call.
+    /// Returns the `Stage`s that client operations reach when this message is delivered. Needed for
+    /// operations whose invocation is recorded later than the client's call.
     #[doc(hidden)]
     fn stages_of_message(_envelope: Envelope<&Self::Msg>) -> Vec<Stage> {
         Vec::new()
     }
 
-    /// Returns how a state change advances client operations.
+    /// Returns the `Stage`s that client operations reach when the actor's state changes.
     #[doc(hidden)]
     fn stages_of_change(&self, _: Id, _before: &Self::State, _after: &Self::State) -> Vec<Stage> {
         Vec::new()
@@ -84,13 +86,13 @@ pub enum OperationEvent {
 /// A step in an operation's progress that [`Depict::operation`] cannot express.
 #[derive(Clone, Debug)]
 pub enum Stage {
-    /// The operation was just called, but has not begun.
+    /// The client has called the operation, but no replica has received it yet.
     Waits(OpId),
-    /// A client calls an operation without a gateway. It has not begun.
+    /// A client calls an operation directly, without a gateway. Its bar starts only at `Begins`.
     Called(Call),
-    /// The operation begins, unless it already has.
+    /// The operation counts as invoked from now on. Ignored if it was already invoked.
     Begins(OpId),
-    /// The operation ends with this outcome, unless it already has.
+    /// The operation returns with this outcome. Ignored if it has already returned.
     Ends(OpId, String),
 }
 
@@ -106,7 +108,7 @@ pub struct Call {
 }
 
 impl Call {
-    /// Creates the call for a listing, which reads every key.
+    /// Creates the call for a key listing (`Scan`), which reads every key.
     fn listing(client: Id, ticket: u64) -> Self {
         let id = OpId { gateway: client, incarnation: 0, lane: (ticket >> 32) as u32, seq: ticket };
         Call { id, client, key: "*".into(), op: Op::Get, what: "list keys".to_string() }
@@ -146,21 +148,22 @@ pub(crate) fn told(outcome: &Outcome) -> String {
     }
 }
 
-/// Returns whether an outcome's text is a result of executing the operation, rather than of giving
-/// up.
+/// Returns whether a printed outcome shows that the operation was executed, rather than abandoned
+/// or rejected.
 pub(super) fn is_definite(outcome: &str) -> bool {
     let refusals = [Refusal::Unavailable, Refusal::TooLarge].map(Outcome::Refused);
     refusals.iter().chain([&Outcome::Unknown]).all(|other| told(other) != outcome)
 }
 
-/// Returns the stages for a listing, which begins when the first replica receives it.
+/// Returns the `Stage`s that start a key listing, when the first replica receives its request.
 fn listing_begins(client: Id, ticket: u64) -> Vec<Stage> {
     let call = Call::listing(client, ticket);
     let begins = Stage::Begins(call.id);
     vec![Stage::Called(call), begins]
 }
 
-/// Returns the stage that ends a listing with these keys, or only with their count.
+/// Returns the `Stage` that ends a key listing. Its outcome shows `keys`, or the count `total` if
+/// `keys` is empty.
 fn listing_ends(client: Id, ticket: u64, keys: &[String], total: u64) -> Vec<Stage> {
     let outcome = match (keys, total) {
         ([], 0) => "no keys".to_string(),
@@ -449,7 +452,8 @@ where
         listing_begins(src, scan.ticket)
     }
 
-    /// Ends a listing once the client has merged its pages. A disputed key gets a question mark.
+    /// Ends a key listing once the client has merged the replicas' pages. A key on which the
+    /// replicas disagree is shown with a question mark.
     fn stages_of_change(&self, id: Id, _: &RingState<S>, after: &RingState<S>) -> Vec<Stage> {
         let RingState::Script(after) = after else { return Vec::new() };
         let Some((ticket, found)) = &after.found else { return Vec::new() };

@@ -1,4 +1,4 @@
-//! Pictures as SVG.
+//! Renders sequence diagrams as SVG.
 
 use super::depict::is_definite;
 use super::{EARLIER, Ending, Kind, Operation, Picture, Row};
@@ -29,13 +29,13 @@ const COLUMN: std::ops::Range<f64> = 115.0..230.0;
 /// The right margin, into which the last column's labels may extend.
 const EDGE: f64 = 24.0;
 
-/// How wide a bar is, with the gap to the next one of the same client.
+/// The width of an operation's bar, including the gap to the same client's next bar.
 const BAR: f64 = 12.0;
 
-/// How many bars of one client stand side by side. Further ones are drawn over these.
+/// Maximum number of one client's operation bars that are drawn side by side. Further bars overlap.
 const MAX_PARALLEL_BARS: usize = 4;
 
-/// The width of a full-page diagram, unless its actors need more.
+/// The default width of a full-page diagram, in pixels. A diagram with many actors is wider.
 pub const WIDTH: f64 = 1360.0;
 
 const STYLE: &str = "
@@ -139,7 +139,8 @@ impl Picture {
         drawn.to_string()
     }
 
-    /// Returns the CSS class of the conclusion, and its text wrapped to `width`.
+    /// Returns the CSS class of the verdict shown below the diagram, and the verdict's text wrapped
+    /// to `width`.
     fn ending_lines(&self, width: f64) -> (&'static str, Vec<String>) {
         let (class, text) = match &self.ending {
             None => return ("", Vec::new()),
@@ -202,7 +203,7 @@ impl Picture {
     /// Draws the clients' operations as bars.
     fn bars(&self, layout: &Layout, bottom: f64) -> Group {
         let last = |it: &Operation| it.ended.as_ref().map_or(usize::MAX, |(row, _)| *row);
-        // Each bar takes the first free slot beside its client's lifeline.
+        // Each bar takes the first free horizontal position beside its client's lifeline.
         let mut placed: Vec<(&Operation, usize)> = Vec::new();
         for operation in &self.operations {
             let is_taken = |slot: &usize| {
@@ -243,7 +244,8 @@ impl Picture {
                 .set("class", "operation")
                 .add(Title::new(whole))
                 .add(bar.set("height", (until - top).max(16.0)));
-            // If the row is the client's own step, its label already occupies the first line.
+            // If the bar starts at one of the client's own events, that event's label already
+            // occupies the row's first text line.
             let first = self.rows.get(operation.from);
             let is_taken =
                 first.is_some_and(|it| it.actor == operation.client && !it.label.is_empty());
@@ -253,7 +255,8 @@ impl Picture {
                 Some((row, _)) if is_taken && *row == operation.from => {
                     what += &format!(" → {outcome}")
                 }
-                // Put the outcome below the gateway's label, which may extend this far.
+                // Put the outcome below the gateway's label, which may extend into the client's
+                // column.
                 Some((row, _)) => answer = Some((*row, (Layout::y(*row) + 11.0).max(y + 14.0))),
                 None => {}
             }
@@ -320,7 +323,7 @@ fn arrow(layout: &Layout, number: usize, row: &Row) -> Group {
     }
     let class = if matches!(row.kind, Kind::Lost { .. }) { "arrow lost" } else { "arrow" };
     let (y, to) = (Layout::y(number), layout.x(row.actor));
-    // A message sent before the first shown row starts slightly above its arrival.
+    // If the send is not shown, the arrow starts slightly above the arrival row.
     let start = sent.map_or(y - ROW * 0.4, Layout::y);
     let beside = if layout.x(from) > to { 5.0 } else { -5.0 };
     Group::new().add(line(class, (layout.x(from), start), (to + beside, y)))

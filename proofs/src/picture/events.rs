@@ -61,7 +61,7 @@ pub enum Cause {
     Hears(Received),
     /// The timer with this description fired.
     Fires(String),
-    /// The actor crashed after syncing this many more saves.
+    /// The actor synced the given number of its pending saves and then crashed.
     Crashes(usize),
     /// A message to the actor was dropped.
     Loses(Received),
@@ -76,7 +76,7 @@ pub enum Cause {
 /// A message that has arrived.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Received {
-    /// The sender, or an equivalent one.
+    /// The sender, or another actor that the receiver treats as interchangeable with the sender.
     pub from: Id,
     /// The message's digest, which matches a delivery to its send.
     pub message: u64,
@@ -101,7 +101,8 @@ impl Received {
         Self::on::<A>(from, msg, Route::ToPeer)
     }
 
-    /// Describes a message that has arrived on this [route](Depict::route).
+    /// Describes a received message, decoding it according to its [route](Depict::route) (the kind
+    /// of receiver).
     #[doc(hidden)]
     pub fn on<A: Depict>(from: Id, msg: &A::Msg, route: Route) -> Self {
         let begins = match A::operation(msg) {

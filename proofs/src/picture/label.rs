@@ -3,10 +3,11 @@
 /// Maximum number of characters in a label.
 const MAX_LABEL_CHARS: usize = 32;
 
-/// The fields that labels omit: they only number operations, starts, terms and heartbeats.
+/// The fields that labels omit: they are only sequence numbers of operations, restarts, terms and
+/// heartbeats.
 const OMITTED_FIELDS: [&str; 4] = ["id", "boot", "last", "n"];
 
-/// Rewrites a printed message or timer for a schedule: strips the `Views` wrapper, and replaces ids
+/// Rewrites a printed message or timer for display: strips the `Views` wrapper, and replaces ids
 /// with actor names.
 pub fn named(text: &str, names: &[String]) -> String {
     let inner = text.strip_prefix("Views(").and_then(|rest| rest.strip_suffix(')'));
@@ -51,7 +52,7 @@ pub(crate) fn timer(text: &str, names: &[String]) -> String {
     let short = short(text, names);
     let (first, rest) = short.split_once(' ').unwrap_or((&short, ""));
     match WORDS.iter().find(|(name, _)| *name == first) {
-        // Keep an actor's name, but drop a slot number.
+        // Keep the timer's argument if it is an actor's name, but drop it if it is a number.
         Some((_, words)) if rest.starts_with(char::is_alphabetic) => format!("{words} {rest}"),
         Some((_, words)) => (*words).to_string(),
         None => short,

@@ -1,15 +1,16 @@
 //! Chooses the next move of a walk.
 //!
 //! If all moves were equally likely, every message would arrive soon, and a run would be much like
-//! one in a healthy network. So moves have weights that span many orders of magnitude, and a light
-//! one waits until nearly all else has happened. Each run draws which moves are light:
+//! one in a healthy network. So moves have weights that span many orders of magnitude, and a
+//! low-weight move waits until nearly everything else has happened. Each run randomly chooses which
+//! moves get low weights:
 //!
 //! - some kinds of message on some links, and some timers and disks;
 //! - some kinds of message everywhere, once one of them has made its receiver save;
 //! - all messages from and to an actor that has stalled in the middle of a broadcast.
 //!
-//! The last two leave writes half done, which is where most bugs of a replicated store are. A timer
-//! gets lighter each time that it fires, so routine messages do not fill the run.
+//! The last two leave writes half done, which is where most bugs of a replicated store are. A
+//! timer's weight drops each time it fires, so routine messages do not fill the run.
 
 use super::live::{Link, Live, Move, MoveOf};
 use super::{Walked, kind};
@@ -23,31 +24,34 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::hash::Hasher;
 
-/// Base-2 logarithm of an undelayed message's weight. A *delay* is subtracted from this exponent.
+/// The base-2 logarithm of an undelayed message's weight in the random choice of the next move.
+/// Each unit of *delay* halves the weight.
 const FULL: u64 = 48;
 
-/// The delay of the messages of an actor that has stalled.
+/// The number of times that a message's selection weight is halved if its sender or receiver has
+/// stalled.
 const STALLED: u64 = 36;
 
-/// Maximum number of messages in flight. Random ones are dropped beyond that.
+/// Maximum number of messages in flight. Above this limit, messages are dropped at random.
 const NETWORK: usize = 100;
 
-/// The timers that give up on an operation or on a member.
+/// The names of the timers that time out an operation or suspect a member.
 const GIVING_UP: [&str; 2] = ["Deadline", "Suspect"];
 
 /// The timers that only resend a request.
 const REPEATING: [&str; 7] = ["Resend", "Retry", "Follow", "Fetch", "Drive", "Learn", "Silence"];
 
-/// A kind of message or timer in a run.
+/// A walk's random settings and observations for one kind (enum variant) of message or timer.
 struct Kind {
     name: String,
-    /// The delay of a timer of this kind.
+    /// The number of times that the selection weight of a timer of this kind is halved.
     delay: u64,
     has_had_effect: bool,
     has_caused_save: bool,
-    /// Whether this kind of message becomes slow on all links once one has caused a save.
+    /// Whether all messages of this kind are delayed once any of them has made its receiver save to
+    /// disk.
     trickles: bool,
-    /// Whether a sender may stall after a message of this kind has caused a save.
+    /// Whether a sender may stall after a message of this kind has made its receiver save to disk.
     stalls: bool,
 }
 
@@ -55,19 +59,22 @@ struct Kind {
 struct Odds {
     /// The percentage of links that are slow.
     slow: u64,
-    /// The maximum delay of a slow link.
+    /// The maximum delay of a slow link. Each unit of delay halves a message's selection weight.
     spread: u64,
-    /// The probabilities of [`Kind::trickles`] and [`Kind::stalls`].
+    /// The probabilities that a kind of message has [`Kind::trickles`] and [`Kind::stalls`] set,
+    /// respectively.
     trickle: u64,
     stall: u64,
-    /// The base delay of timers, the extra delay of [`REPEATING`] ones, and the delay of
-    /// [`GIVING_UP`] ones.
+    /// The next three fields are the base delay of timers, the extra delay of [`REPEATING`] timers,
+    /// and the delay of [`GIVING_UP`] timers. Each unit halves a timer's selection weight.
     timer: u64,
     repeating: u64,
     giving_up: u64,
-    /// The delay added to a timer each time it fires, until a message makes its actor save.
+    /// The delay added to a timer each time it fires, which makes it less likely to fire again. The
+    /// added delay is reset when a message makes the timer's actor save to disk.
     tiring: u64,
-    /// Whether syncs can be delayed like messages. Otherwise they are the likeliest moves.
+    /// Whether disk syncs can be delayed like messages. If not, a pending sync is more likely to be
+    /// chosen than any other move.
     slow_disks: bool,
     /// The probabilities per move of choosing new slow links, and of a crash.
     redraw: u64,
@@ -77,7 +84,7 @@ struct Odds {
     loss: u64,
 }
 
-/// The source of a run's moves.
+/// The random scheduler that chooses a walk's moves.
 pub(super) struct Chance {
     dice: Dice,
     odds: Odds,
@@ -87,9 +94,9 @@ pub(super) struct Chance {
     kinds: Vec<Kind>,
     /// A bit set of the stalled actors.
     stalled: u64,
-    /// The timers that have fired, once for each time.
+    /// The timers that have fired, with one entry per firing.
     fired: Vec<Link>,
-    /// The link of the move chosen last.
+    /// The sender, receiver and kind of the most recently chosen message or timer.
     chosen: Link,
 }
 
@@ -181,9 +188,9 @@ impl Chance {
         Some(Move::Fire(id, timer.clone()))
     }
 
-    /// Updates weights and network after a move. A delivered message is usually removed. Those from
-    /// an operator or failure detector usually stay, and so does a `Scan`, which a script sends
-    /// only once.
+    /// Updates the selection weights and the network after a move. A delivered message is usually
+    /// removed. Messages from an operator or a failure detector usually stay for redelivery, and so
+    /// does a `Scan`, which a modelled client never resends.
     pub fn settle<A: Internable>(
         &mut self,
         live: &mut Live<A>,
@@ -230,14 +237,14 @@ impl Chance {
         }
     }
 
-    /// Builds the [`Link`] of a message or timer. Bytes suffice: ids are below 64, and a protocol
-    /// has fewer than 256 kinds.
+    /// Builds the [`Link`] of a message or timer. Each field fits in a `u8`: actor ids are below
+    /// 64, and a protocol has fewer than 256 kinds of message and timer.
     fn link(&mut self, src: Id, dst: Id, value: &dyn Debug) -> Link {
         let kind = self.place_of(kind(value)) as u8;
         Link { src: usize::from(src) as u8, dst: usize::from(dst) as u8, kind }
     }
 
-    /// Returns the index of a kind, and adds the kind if it is new.
+    /// Returns the index in `kinds` of the message or timer kind `name`, adding it if it is new.
     fn place_of(&mut self, name: String) -> usize {
         self.kinds.iter().position(|known| known.name == name).unwrap_or_else(|| {
             let delay = match &name.as_str() {
@@ -260,7 +267,8 @@ impl Chance {
         })
     }
 
-    /// Returns a link's weight, given its base `delay`.
+    /// Returns the weight with which a move on this link is chosen. Each unit of `delay` halves the
+    /// weight.
     fn weight(&self, Link { src, dst, kind }: Link, delay: u64) -> u64 {
         let mut mix = Mix::default();
         mix.write_u64(self.salt ^ u64::from_le_bytes([src, dst, kind, 0, 0, 0, 0, 0]));

@@ -1,8 +1,8 @@
-//! The actors of a model, interpreted in place.
+//! An interpreter that runs a model's actors on a single mutable state.
 //!
-//! The moves are the actions of a model whose disks are slow everywhere. A search keeps every part
-//! of every state for as long as the process lives, which an hour of walking cannot afford. This
-//! keeps one state.
+//! The moves are the actions of a model in which every disk sync is a separate step. A search keeps
+//! every part of every state for as long as the process lives, which an hour of walking cannot
+//! afford. This interpreter keeps only the current state.
 
 use super::Walked;
 use crate::checker::clock::Clock;
@@ -14,12 +14,12 @@ use stateright::actor::{Actor, Command, Envelope, Id, Out, is_no_op, is_no_op_wi
 use std::borrow::Cow;
 use std::collections::VecDeque;
 
-/// A kind of message between two actors, or a kind of timer of one.
+/// Identifies one kind of message from `src` to `dst`, or one kind of timer of a single actor.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(super) struct Link {
     pub src: u8,
     pub dst: u8,
-    /// The number of the kind in this run.
+    /// The index of the message or timer kind in `Chance::kinds`.
     pub kind: u8,
 }
 
@@ -38,10 +38,10 @@ pub(super) enum Move<Msg, Timer> {
 
 pub(super) type MoveOf<A> = Move<<A as Actor>::Msg, <A as Actor>::Timer>;
 
-/// An unsynced save, and the messages that wait for it.
+/// An unsynced save, and the outgoing messages that are held back until it is synced.
 type Unsynced<A> = (<A as Actor>::Storage, Vec<Envelope<<A as Actor>::Msg>>);
 
-/// A system of actors. All vectors but `network` and `local` are by id.
+/// The current state of a walk. All vectors except `network` and `local` are indexed by actor id.
 pub(crate) struct Live<A: Internable> {
     pub states: Vec<A::State>,
     pub disks: Vec<Option<A::Storage>>,
@@ -53,11 +53,12 @@ pub(crate) struct Live<A: Internable> {
     /// Each actor's pending timers, with the [`Link`] that the module `chance` assigns.
     pub(super) timers: Vec<Vec<(A::Timer, Option<Link>)>>,
     pub(super) clock: Clock<A::Timer>,
-    /// Whether the last move has changed a disk, the history, or a measured timer.
+    /// Whether the invariants need rechecking, because the last move started an actor or changed a
+    /// disk, the history or a lease timer.
     pub(super) is_news: bool,
     /// Whether the last move changed a disk or the history.
     pub(super) is_progress: bool,
-    /// The messages that arrive before the move ends.
+    /// The in-process messages, which are delivered before the current move ends.
     local: Vec<Envelope<A::Msg>>,
 }
 
@@ -67,7 +68,7 @@ impl<A: Internable> Live<A> {
         self.network.iter().map(|(envelope, _)| borrowed(envelope))
     }
 
-    /// Returns each actor's newest save, whether synced or not.
+    /// Returns each actor's most recently saved store, whether synced or not.
     pub fn newest_stores(&self) -> impl Iterator<Item = Option<&A::Storage>> {
         (0..self.disks.len()).map(|index| self.newest_store(index))
     }
@@ -137,7 +138,8 @@ where
         is_taken
     }
 
-    /// Returns whether the receiver is up and, for a barrier message, is not waiting for a sync.
+    /// Returns whether a message can be delivered now. The receiver must be up. If the message acts
+    /// as a sync barrier, the receiver must also have no outgoing messages waiting for a sync.
     pub(super) fn may_arrive(&self, live: &Live<A>, envelope: &Envelope<A::Msg>) -> bool {
         let index = usize::from(envelope.dst);
         let is_awaited = || live.unsynced[index].iter().any(|(_, waiting)| !waiting.is_empty());
@@ -206,7 +208,8 @@ where
         self.step(live, id, Some(state), out, actor.starts_durably());
     }
 
-    /// Carries out what a handler has decided. A step that `is_durable` waits for no disk.
+    /// Applies a handler's new state and commands. If `is_durable` is set, its save is synced
+    /// immediately.
     fn step(
         &self,
         live: &mut Live<A>,
@@ -289,7 +292,8 @@ where
         }
     }
 
-    /// Delivers the messages that never leave their process, in the model's order.
+    /// Delivers the messages that never leave their process, in the same order as the model
+    /// checker.
     fn deliver_local(&self, live: &mut Live<A>) {
         loop {
             let places = 0..live.local.len();

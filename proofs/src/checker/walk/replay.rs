@@ -1,4 +1,4 @@
-//! Takes the moves of a walk in the model itself, so that they can be drawn and explored.
+//! Replays a random walk's moves in the checker's model, so that the run can be drawn and explored.
 
 use super::Walked;
 use super::live::{Move, MoveOf};
@@ -15,8 +15,8 @@ impl<A: Prune + Internable> Walked<A>
 where
     History: Recorder<A::Msg>,
 {
-    /// Replays moves in the model, and returns the trace and the final state. Skips moves that
-    /// change nothing there.
+    /// Replays moves in the model, and returns the trace and the final state. Skips moves that have
+    /// no effect in the model.
     pub(super) fn replay(&self, moves: &[MoveOf<A>]) -> (Trace, CheckedState<A, History>) {
         let model = &self.model;
         let mut state = model.init_states().swap_remove(0);

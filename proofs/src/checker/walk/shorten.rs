@@ -1,5 +1,5 @@
-//! Removes the moves that a failure does not need: first long stretches, then single moves. (Zeller
-//! & Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002.)
+//! Shrinks a failing walk by removing unnecessary moves: first long sequences, then single moves.
+//! (Zeller & Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002.)
 
 use super::live::{Move, MoveOf};
 use super::{Invariant, Walked};
@@ -36,8 +36,8 @@ where
         }
     }
 
-    /// Replays the enabled moves on a lossless network, and returns those up to the invariant's
-    /// violation, or `None` if it holds.
+    /// Replays moves on a lossless network, skipping disabled moves. Returns the moves taken until
+    /// the invariant is violated, or `None` if it is never violated.
     fn until_violated<'a>(
         &self,
         moves: impl Iterator<Item = &'a MoveOf<A>>,

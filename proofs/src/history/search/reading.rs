@@ -4,18 +4,19 @@ use super::{Call, Response};
 use chainring_model::kv::{Op, Outcome, Value};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-/// A history in the order of its returns.
+/// A preprocessed history, ordered by the operations' return times.
 pub struct History {
     /// The operations that must take effect, each by a deadline.
     pub known: Vec<Known>,
     /// The returns of the `known` operations, in time order.
     pub returns: Vec<Return>,
-    /// The operations with unknown outcomes, grouped into classes of equal ones.
+    /// The operations with unknown outcomes, grouped into classes of identical operations.
     pub unknown: Vec<Unknown>,
-    /// The unknown compare-and-swaps on each value that was written once, with their start times
-    /// and new values. At most one per value can succeed.
+    /// The compare-and-swaps with unknown outcomes, as start time and new value, keyed by expected
+    /// value. Covers only expected values that are written at most once, so at most one swap per
+    /// value can succeed.
     pub swaps: HashMap<Value, Vec<(u64, Value)>>,
-    /// By how much all unknown increments together can change a number.
+    /// The sum of the absolute amounts of all increments with unknown outcomes.
     pub steps: u64,
     /// For each value with a single writer, the start time of its last reader.
     pub needed: HashMap<Value, u64>,
@@ -41,7 +42,7 @@ pub struct Unknown {
     pub began: Vec<u64>,
 }
 
-/// The end of an operation.
+/// The event in which an operation returns to its client.
 pub struct Return {
     pub time: u64,
     /// The index of the returning operation in [`History::known`].
@@ -63,8 +64,8 @@ impl History {
                 continue;
             }
             if let Some(by) = alone.and_then(|value| value.first) {
-                // The write took effect before its first reader returned. (A read from the future
-                // is still caught.)
+                // The write took effect before its first reader returned. (A read that returned
+                // before the write was invoked is still detected as a violation.)
                 known.push(Call { ended: Some(by.max(call.began)), ..call.clone() });
                 continue;
             }
@@ -102,11 +103,12 @@ impl History {
     }
 }
 
-/// Gives each operation a bit that no other one has at the same time, and lists what is open at
-/// each return.
+/// Assigns each operation a bit that no concurrent operation uses, and lists the operations pending
+/// at each return. Returns `None` if the bits run out.
 fn in_order(calls: Vec<Call>) -> Option<(Vec<Known>, Vec<Return>)> {
     let ended = |call: &Call| call.ended.unwrap_or(u64::MAX);
-    // A return at the same time as a beginning counts as later: the two may have been concurrent.
+    // If a return and an invocation have the same timestamp, sort the invocation first: the two
+    // operations may have been concurrent.
     let mut events: Vec<_> = (calls.iter().enumerate())
         .flat_map(|(of, call)| [(call.began, false, of), (ended(call), true, of)])
         .collect();
@@ -159,7 +161,8 @@ impl ValueIndex {
         for call in calls {
             let [new, expected] = call.op.values();
             if let Some(new) = new {
-                // An increment may write a number, too.
+                // An increment could also produce a numeric value, so such a value never counts as
+                // having a single writer.
                 let writers = if new.as_number().is_some() { 2 } else { 1 };
                 values.entry(new.clone()).or_default().writers += writers;
             }

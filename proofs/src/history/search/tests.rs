@@ -111,7 +111,8 @@ impl Key {
         Key { rng: SeededRng::new(seed), time: 0, value: None, written: 0, calls: Vec::new() }
     }
 
-    /// Generates calls. `unknown` is the chance per step of abandoning one, in parts per million.
+    /// Generates calls. `unknown` is the chance per step of abandoning a pending call, in parts per
+    /// million.
     fn run(&mut self, clients: u64, calls: usize, unknown: u64, op: fn(&mut Self) -> Op) {
         /// A client's pending call: its index, and whether it has taken effect.
         type Busy = Option<(usize, bool)>;
@@ -143,7 +144,7 @@ impl Key {
         }
     }
 
-    /// Draws an operation that writes a unique value, if any.
+    /// Picks a random operation. Each value that it supplies for writing is unique.
     fn any_op(&mut self) -> Op {
         self.written += 1;
         let new = Value::from(format!("v{}", self.written).as_str());
@@ -161,7 +162,7 @@ impl Key {
         }
     }
 
-    /// Draws an operation over only three values, so that they repeat.
+    /// Picks a random operation whose arguments come from only three values, so that values repeat.
     fn narrow_op(&mut self) -> Op {
         let value = |rng: &mut SeededRng| Value::from(rng.pick(&["1", "2", "x"]));
         match self.rng.below(10) {
@@ -231,14 +232,14 @@ fn a_search_says_what_following_every_order_does() {
     assert!(right > 1000 && wrong > 500, "{right} right ones and {wrong} wrong ones");
 }
 
-/// A hundred thousand operations of one key by sixteen clients, a hundredth of them unknown.
+/// Checks 100,000 operations by 16 clients on one key. About 1% have unknown outcomes.
 #[test]
 fn a_huge_history_is_judged_within_seconds() {
     let mut key = Key::new(1);
     key.run(16, 100_000, 5_000, Key::any_op);
     assert_eq!(judge(&key.calls), Verdict::Linearizable);
 
-    // One read in the middle returns what was there a hundred operations before.
+    // Make one read in the middle return a stale value from about 100 operations earlier.
     let is_read = |call: &&Call| matches!(call.told, Response::Outcome(Outcome::Value(_)));
     let reads = (0..key.calls.len()).filter(|place| is_read(&&key.calls[*place]));
     let reads: Vec<_> = reads.collect();
