@@ -371,9 +371,8 @@ fn shown(events: &[Event], sources: &[Vec<usize>], spans: &[Span], calls: Calls)
     (0..events.len()).filter(|index| is_shown[*index]).collect()
 }
 
-/// Returns the events that each event depends on, starting with the event that sent the received
-/// message. Also restores a message's true sender if a reduction replaced it with an
-/// interchangeable sender.
+/// Returns the dependencies of each event, starting with the event that sent the received message.
+/// Also restores a message's true sender if a reduction replaced it with an interchangeable sender.
 fn sources(events: &mut [Event]) -> Vec<Vec<usize>> {
     let mut sent: HashMap<(Id, u64), Vec<(Id, usize)>> = HashMap::new();
     let mut waiting: HashMap<(Id, Id, u64), usize> = HashMap::new();

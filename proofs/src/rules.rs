@@ -1,6 +1,6 @@
 //! Mutants that break one [`Rule`], each with the property that it must violate.
 //!
-//! This is to rules what [`mutants`](crate::mutants) is to mechanisms.
+//! [`mutants`](crate::mutants) has the corresponding mutants that lack one `Mechanism`.
 
 use crate::catalogue::{self, Entry};
 use crate::checker::run::Watcher;
@@ -12,7 +12,7 @@ use crate::mutants::{MutantResult, MutantSearch};
 use crate::ring::mutants as schedules;
 use chainring_model::Rule;
 
-// Names of earlier releases.
+// An alias for compatibility with earlier releases.
 pub use self::RuleMutant as Breach;
 
 /// A protocol that breaks one rule, with the model and property that catch it.
@@ -23,15 +23,16 @@ pub struct RuleMutant {
     pub rule: Rule,
     /// The model that catches the mutant.
     pub entry: Entry,
-    /// The claim that must be violated. For a property of batches, which is no [`Claim`], it is
-    /// the nearest one: see [`violates`](Self::violates).
+    /// The property that the mutant must violate. Properties of command batches have no [`Claim`]
+    /// variant, so for them this is the most similar variant; [`violates`](Self::violates) returns
+    /// the exact name.
     pub falls: Claim,
     /// A scripted counterexample, if a search would take too long.
     pub schedule: Option<&'static str>,
 }
 
-/// For each rule: a model, the claim violated in it, and optionally a schedule. A test checks that
-/// no rule is missing.
+/// For each rule: a model, the property that the model violates if the rule is broken, and
+/// optionally a scripted counterexample. A test checks that no rule is missing.
 const CONTROLS: &[(Rule, &str, Claim, Option<&str>)] = &[
     (Rule::TeachesInDoubt, "ends-copies-head", Claim::LearnersJoin, None),
     (Rule::ReadyWithLog, "copies-head", Claim::Held, None),
@@ -61,7 +62,8 @@ const CONTROLS: &[(Rule, &str, Claim, Option<&str>)] = &[
     (Rule::FollowerBound, "sync-full", Claim::Bounded, None),
 ];
 
-/// For each rule of batches: a model, the property that is violated in it, and the nearest claim.
+/// For each rule about command batches: a model, the property that the model violates if the rule
+/// is broken, and the `Claim` variant most similar to that property.
 const OF_BATCHES: &[(Rule, &str, &str, Claim)] = &[
     (Rule::WindowOverlaid, "batch-crash", ON_PREFIX, Claim::Agreement),
     (Rule::OlderTermsOverlaid, "batch-views", SERIALIZABLE, Claim::Linearizable),
@@ -97,7 +99,8 @@ impl RuleMutant {
         of_batches.map_or(self.falls.name(), |(_, _, property, _)| property)
     }
 
-    /// Looks for the property's shortest counterexample, or follows the schedule.
+    /// Searches for the shortest violation of the mutant's property, or replays the mutant's
+    /// scripted counterexample if it has one.
     pub fn hunt(&self, progress: Option<Watcher>) -> MutantResult {
         let RuleMutant { rule, ref entry, schedule, .. } = *self;
         let falls = self.violates();

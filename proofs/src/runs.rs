@@ -1,7 +1,7 @@
 //! Replaying and drawing single runs of models.
 //!
-//! A check merges several actor steps into one. Diagrams, schedules and `chainring explore` show
-//! each step separately.
+//! The checker's reductions merge several actor steps into one. Diagrams, schedules and
+//! `chainring explore` show each step separately.
 
 mod mutant;
 mod variant;
@@ -21,7 +21,7 @@ use crate::rules::Breach;
 use chainring_model::Mechanism;
 use chainring_model::prune::Prune;
 
-/// A request to follow a schedule until a property is violated.
+/// The operation that replays a schedule (a scripted run) until a given property is violated.
 struct Follow<'a> {
     schedule: &'a str,
     until: Option<&'a str>,
@@ -52,7 +52,7 @@ impl Entry {
     }
 
     /// Follows a [`schedule`](mod@crate::checker::schedule) until the property `until` is violated.
-    /// `lacks` selects a mutant.
+    /// `lacks` is the mechanism to disable, if any.
     pub fn follow(
         &self,
         lacks: Option<Mechanism>,
@@ -62,7 +62,8 @@ impl Entry {
         self.follow_lacking(lacks.into(), schedule, until)
     }
 
-    /// Follows a schedule like [`Self::follow`], for either kind of mutant.
+    /// Replays a schedule like [`Self::follow`], but the mutant may lack either a `Mechanism` or a
+    /// `Rule`.
     pub(crate) fn follow_lacking(
         &self,
         lacks: Lack,
@@ -72,15 +73,16 @@ impl Entry {
         self.ask_of(lacks, Pruning::Steps, Follow { schedule, until, is_bounded: true })
     }
 
-    /// Replays the steps of a diagram. A check may go a little beyond the model's bounds (see
-    /// [`reduce`](mod@crate::checker::reduce), "Eager sending"): steps that are not possible within
-    /// them are tried without.
+    /// Replays the steps of a diagram. A search may slightly exceed the model's bounds (see
+    /// [`reduce`](mod@crate::checker::reduce), "Eager sending"), so if a step is impossible within
+    /// the bounds, the replay is repeated without bounds.
     pub fn retrace(&self, lacks: Option<Mechanism>, steps: &str, until: Option<&str>) -> Followed {
         self.variant(lacks).retrace(steps, until)
     }
 
-    /// Draws the run with the `path` that a check printed. `lacks` selects a mutant, and `shows`
-    /// names the property that the run violates or reaches.
+    /// Draws the run given by `path`, the action indices that a check printed. `lacks` is the
+    /// mechanism to disable, if any, and `shows` names the property that the run violates or
+    /// reaches.
     ///
     /// # Errors
     /// When there is no such run.
@@ -93,19 +95,20 @@ impl Entry {
         self.variant(lacks).picture(path, shows)
     }
 
-    /// Returns the reductions under which a printed path is valid: those of the check, or of the
-    /// mutant's schedule.
+    /// Returns the reductions needed to replay a printed path of action indices: `Pruning::Steps`
+    /// if the mutant has a scripted counterexample, and otherwise the model's default reductions.
     pub fn reductions_of_path(&self, lacks: Option<Mechanism>) -> Pruning {
         self.variant(lacks).reductions_of_path()
     }
 
     /// Describes the state at the end of a path of [single steps](Self::single_steps), or returns
-    /// `None` if there is no such path. `lacks` selects a mutant.
+    /// `None` if there is no such path. `lacks` is the mechanism to disable, if any.
     pub fn look(&self, lacks: Option<Mechanism>, path: &str) -> Option<Sight> {
         self.variant(lacks).stepper().sight(path)
     }
 
-    /// Expands a path that a check printed into one with a step for each actor step.
+    /// Expands a path that a check printed, in which reductions merge steps, into a path that lists
+    /// each actor step separately.
     ///
     /// # Errors
     /// When the model has no such path.

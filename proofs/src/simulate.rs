@@ -1,5 +1,5 @@
-//! Random walks through systems that are too large to be explored, in virtual time and from a
-//! printed seed.
+//! Random simulation of systems that are too large to explore exhaustively. A run uses virtual time
+//! and is reproducible from its seed.
 //!
 //! A search visits every state of a small system; a simulation visits a few states of a large one.
 //! It runs the same actors, and checks the same properties after every step that saves or records

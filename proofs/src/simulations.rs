@@ -59,7 +59,7 @@ pub struct Report {
     pub mutant: Option<&'static str>,
     /// How many seeds were tried.
     pub seeds: u64,
-    /// How many handlers ran.
+    /// The number of handler invocations, summed over all seeds.
     pub steps: u64,
     /// Event counts, summed over all seeds.
     pub figures: Counters,
@@ -105,8 +105,8 @@ impl Simulation {
         Self::ALL.into_iter().find(|it| it.name() == name)
     }
 
-    /// Returns the mechanisms whose mutants this simulation could catch, because it contains their
-    /// actors.
+    /// Returns the mechanisms whose mutants this simulation could catch, because it runs the actors
+    /// that implement those mechanisms.
     pub fn mechanisms(self) -> Vec<Mechanism> {
         let of_model = |lacks: Mechanism| mutants::of(lacks).entry.name;
         let is_here = |lacks: &Mechanism| match of_model(*lacks) {
@@ -117,7 +117,7 @@ impl Simulation {
         Mechanism::ALL.iter().copied().filter(is_here).collect()
     }
 
-    /// Simulates each of `seeds`. `lacks` selects a mutant.
+    /// Simulates each of `seeds`. `lacks` is the mechanism to disable, if any.
     pub fn run(self, seeds: Range<u64>, lacks: Option<Mechanism>, options: &Options) -> Report {
         simulate(self, seeds, lacks, options)
     }

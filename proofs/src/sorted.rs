@@ -1,7 +1,7 @@
 //! A map and a set for a handful of entries, as sorted vectors.
 //!
 //! The checker is compiled once for each family of actors, and a B-tree is over 10 kB of machine
-//! code for each type of entry. These iterate, hash and print as B-trees do.
+//! code for each type of entry. These types iterate, hash and print like `BTreeMap` and `BTreeSet`.
 
 use std::fmt::{self, Debug, Formatter};
 use std::ops::Deref;

@@ -1,11 +1,12 @@
-//! Random walks through the protocols as a node runs them: what `chainring check --walk` does.
+//! Random walks through the protocols with all production features enabled. This module implements
+//! `chainring check --walk`.
 //!
-//! A seed draws a system (nodes, clients, faults) and one run of it. Every feature of a node is on,
-//! every disk is slow, and any process may crash any number of times. The model's safety properties
-//! are judged on the way. A walk finds bugs and proves nothing.
+//! A seed determines a system (nodes, clients, faults) and one run of it. Every feature of a node
+//! is on, every disk sync can be delayed, and any process may crash any number of times. The
+//! model's safety properties are checked during the run. A walk can find bugs but proves nothing.
 //!
-//! The system of a seed is a model like any other, named `walk-ring-SEED` or `walk-chain-SEED`: see
-//! [`catalogue::find`](crate::catalogue::find).
+//! The system generated from a seed is a model like any other, named `walk-ring-SEED` or
+//! `walk-chain-SEED`: see [`catalogue::find`](crate::catalogue::find).
 
 #[cfg(test)]
 mod agreement;
@@ -37,7 +38,7 @@ pub enum Protocol {
     Ring,
 }
 
-/// Walks through the systems of some seeds, until one of them fails.
+/// A series of random walks, one per seed, that stops at the first failure.
 #[derive(Clone, Debug)]
 pub struct Walk {
     protocol: Protocol,
@@ -51,7 +52,7 @@ pub struct Walk {
 #[derive(Clone, Debug, Default, Serialize)]
 #[non_exhaustive]
 pub struct Report {
-    /// The seeds that were taken, one run each.
+    /// The seeds that were tried, with one walk per seed.
     pub seeds: Range<u64>,
     /// The number of runs in which all clients finished.
     pub finished: u64,
@@ -69,14 +70,14 @@ pub struct Report {
 pub struct Failure {
     /// The seed that reproduces the run.
     pub seed: u64,
-    /// The name of the seed's model.
+    /// The name of the model generated from the seed, such as `walk-ring-7`.
     pub model: String,
     /// The violated property, or `no panic`.
     pub property: &'static str,
-    /// The run, shortened. It has no steps if an actor has panicked.
+    /// The failing run, after shrinking. It has no steps if an actor has panicked.
     pub trace: Trace,
-    /// Whether the model finds the property violated where the trace ends. If not, the walk and
-    /// the model disagree, which is a bug in one of them.
+    /// Whether replaying the trace in the model checker also violates the property. If not, the
+    /// walk and the model disagree, which is a bug in one of them.
     pub is_confirmed: bool,
 }
 
@@ -139,7 +140,7 @@ impl Walk {
         Walk { lacks: mutant.lack(), ..self }
     }
 
-    /// Walks, and calls `progress` about once a second.
+    /// Runs the walks, and calls `progress` about once a second.
     pub fn run(&self, progress: &(dyn Fn(&Report) + Sync)) -> Report {
         let start = Instant::now();
         let seeds = self.seeds.start..self.seeds.start;

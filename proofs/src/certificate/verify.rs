@@ -118,7 +118,7 @@ pub(super) fn verify<W: Model<State: Clone + Hash, Action: Debug>>(
 ) -> Result<Confirmed, Fault> {
     let mut claims = Claims::new(model, certificate)?;
     if finished.is_some() {
-        claims.terminal.clear(); // "can always finish" implies these
+        claims.terminal.clear(); // "can always finish" implies the dead-end properties
     }
     let (reached, fingerprints) = (HashMap::default(), Fingerprints::default());
     let mut walk = Walk { model, finished, fingerprints, reached, levels: Vec::new() };

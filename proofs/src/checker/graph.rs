@@ -124,7 +124,7 @@ where
         let sought = match property.expectation {
             Expectation::Always => false,
             Expectation::Sometimes => true,
-            Expectation::Eventually => continue, // the question below is stronger
+            Expectation::Eventually => continue, // implied by "can always finish", checked below
         };
         let found = graph.states().position(|state| (property.condition)(model, state) == sought);
         let trace = found.map(|node| graph.trace(model, node));

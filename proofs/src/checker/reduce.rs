@@ -156,8 +156,8 @@
 //!
 //! This also applies to a node that counts the replicas holding a tombstone, and to a joining
 //! replica that counts the old replicas that have sent it a token range. (It does not apply to a
-//! joining replica if tombstones are purged: each reply then raises its minimum acceptable ballots
-//! permanently.)
+//! joining replica if tombstones are purged: each reply then raises its lower bounds on ballots and
+//! versions permanently.)
 //!
 //! *Not visited:* states in which some answers of a quorum are counted, with steps of other actors
 //! in between. *Test:* `whatever_is_left_out_the_same_is_reached` (`ring.rs`).

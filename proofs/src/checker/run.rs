@@ -419,7 +419,7 @@ impl Display for Verdict {
 
 /// Formats a number with thousands separators: `141,276`.
 pub fn grouped(number: impl TryInto<u64>) -> String {
-    let digits = number.try_into().unwrap_or(u64::MAX).to_string(); // counts all fit
+    let digits = number.try_into().unwrap_or(u64::MAX).to_string(); // counts fit in a `u64`
     let mut text = String::with_capacity(digits.len() + digits.len() / 3);
     for (place, digit) in digits.char_indices() {
         if place > 0 && (digits.len() - place).is_multiple_of(3) {

@@ -662,7 +662,7 @@ impl<A: Internable, H: Clone> Clone for CheckedState<A, H> {
             retired: self.retired.clone(),
             spent: self.spent.clone(),
             undone: self.undone.clone(),
-            is_settled: OnceLock::new(), // a copy is there to be changed
+            is_settled: OnceLock::new(), // reset the cache, since the clone will be modified
         }
     }
 

@@ -314,7 +314,7 @@ where
         let actor = &self.inner.actors[usize::from(envelope.dst)];
         let is_barrier = actor.is_barrier(&envelope.msg);
         if is_barrier {
-            self.sync(system, envelope.dst, touched); // saves that hold back no message
+            self.sync(system, envelope.dst, touched); // no message is waiting for these saves
         }
         tell::<A>(|| Told::Hears(*envelope));
         if is_barrier {

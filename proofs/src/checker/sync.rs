@@ -138,7 +138,7 @@ where
             self.change_disks(system, Change::Save(id, saved));
         }
         if system.disks.have_all_of(id) {
-            insertion_sort(&mut waiting, |it| it.envelope); // as a disk releases them
+            insertion_sort(&mut waiting, |it| it.envelope); // same order as after a sync
             waiting.dedup_by_key(|it| it.envelope);
             waiting.iter().for_each(|sent| self.send(system, sent, touched));
         } else {

@@ -122,7 +122,7 @@ impl Linearizations {
     pub fn give_up(&mut self, id: OpId) {
         let Some((op, is_awaited)) = self.open.get_mut(&id) else { return };
         *is_awaited = false;
-        let is_read = op.is_read(); // whether or when it takes effect makes no difference
+        let is_read = op.is_read(); // an abandoned read constrains nothing
         if is_read {
             self.open.remove(&id);
         }

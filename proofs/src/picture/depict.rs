@@ -358,7 +358,7 @@ where
             (RingState::Node(before), RingState::Node(after)) => {
                 let mut marks = changed(Some(&before.view), &after.view, |it| ring_view(it));
                 if marks.is_empty() && before.store != after.store {
-                    marks.push("saves".to_string()); // a promise, or a value
+                    marks.push("saves".to_string()); // it saved a promise or a value
                 }
                 marks
             }

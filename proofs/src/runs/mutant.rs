@@ -1,4 +1,4 @@
-//! A mutant, whether it lacks a [`Mechanism`] or breaks a [`Rule`].
+//! A common type for mutants that lack a [`Mechanism`] and mutants that break a [`Rule`].
 
 use crate::catalogue::{Entry, Lack};
 use crate::checker::run::Watcher;
@@ -80,7 +80,8 @@ impl AnyMutant {
         }
     }
 
-    /// Searches the mutant's model for the shortest counterexample, or follows its schedule.
+    /// Searches the mutant's model for the shortest counterexample, or replays the mutant's
+    /// scripted counterexample if it has one.
     pub fn hunt(&self, progress: Option<Watcher>) -> Catch {
         match &self.0 {
             Kind::Mechanism(mutant) => mutant.hunt_watched(progress),

@@ -1,4 +1,4 @@
-//! A model, of the real protocol or of a mutant: its runs, their pictures, and its states.
+//! Searching, drawing and inspecting the runs of a model, with or without a mutant's defect.
 
 use super::{AnyMutant, Follow};
 use crate::catalogue::{self, Entry, Lack, Steps};
@@ -15,7 +15,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A model, of the real protocol or of a mutant.
+/// A model together with the protocol variant that it runs: the real protocol or a mutant.
 #[derive(Clone, Debug)]
 pub struct Variant {
     pub(super) entry: Entry,
@@ -39,7 +39,8 @@ pub struct Inspection {
 impl Variant {
     /// Pairs a model with a mutant, or with `None` for the real protocol.
     pub fn new(mut entry: Entry, mutant: Option<AnyMutant>) -> Self {
-        // One mutant differs in the order in which a model carries out commands.
+        // The send-before-save mutant is defined by the model's command order, so copy that order
+        // from the mutant's own catalogue entry.
         if let (Steps::CrashPoints(_), Some(steps @ Steps::CrashPoints(_))) =
             (entry.steps, mutant.as_ref().map(|mutant| mutant.entry().steps))
         {
@@ -66,8 +67,9 @@ impl Variant {
         }
     }
 
-    /// Draws the run with the `path` that a check printed. `shows` names the property that the run
-    /// violates or reaches; without it, the picture names a violated one by itself.
+    /// Draws the run given by `path`, the action indices that a check printed. `shows` names the
+    /// property that the run violates or reaches. If it is `None`, the diagram names any invariants
+    /// that the final state violates.
     ///
     /// # Errors
     /// When there is no such run.
@@ -76,8 +78,8 @@ impl Variant {
     }
 
     /// Searches for a run that violates or reaches the property `shows`, within the time limit
-    /// `most`. Without a property, returns any violation or else, for the real protocol, the
-    /// longest example.
+    /// `most`. If `shows` is `None`, returns any violation. If the real protocol has none, returns
+    /// the longest example found for a reachability goal.
     ///
     /// # Errors
     /// When the model has no such property, or no such run is found.
@@ -91,7 +93,8 @@ impl Variant {
             })
         };
         let until = shows.map(known).transpose()?;
-        // A mutant's run may be too long to be searched for.
+        // Prefer the mutant's own `hunt`, which replays a script if the counterexample is too long
+        // to find by search.
         let control = self.control().filter(|it| until.is_none_or(|to| to == it.violates()));
         let (report, until, pruning) = match control {
             Some(it) => (it.hunt(None).report, Some(it.violates()), self.reductions_of_path()),
@@ -125,8 +128,9 @@ impl Variant {
         self.shortened_in(self.reductions_of_path(), path, property)
     }
 
-    /// Looks for a counterexample of the mutant, if this is one. In the mutant's own model that is
-    /// [`AnyMutant::hunt`]; in another model any violated property counts.
+    /// Searches for a counterexample, or returns `None` if this variant is the real protocol. Calls
+    /// [`AnyMutant::hunt`] if the model is the one designated to catch the mutant. In any other
+    /// model, a violation of any property counts.
     pub fn hunt(&self, progress: Option<Watcher>) -> Option<Catch> {
         if let Some(control) = self.control() {
             return Some(control.hunt(progress));
@@ -154,11 +158,11 @@ impl Variant {
     }
 
     /// Converts a diagram's run to a path of single actor steps, as [`inspect`](Self::inspect) and
-    /// [`serve`](Self::serve) count them. If the run exceeds the model's bounds (see
-    /// [`Entry::retrace`]), returns another counterexample to the same property within them.
+    /// [`serve`](Self::serve) expect. If the run exceeds the model's bounds (see
+    /// [`Entry::retrace`]), returns another counterexample to the same property within the bounds.
     ///
     /// # Errors
-    /// When its steps are not possible one by one, and no such counterexample is found.
+    /// When the diagram's steps cannot be replayed, and no other counterexample is found.
     pub fn single_steps(&self, picture: &Picture) -> Result<String, String> {
         let steps = picture.steps().collect::<Vec<_>>().join("\n");
         let Followed { stuck, trace, .. } = self.entry.follow_lacking(self.lack(), &steps, None);
@@ -195,9 +199,9 @@ impl Variant {
         Some(Inspection { sight, actors, messages: after.messages, starts })
     }
 
-    /// Serves stateright's Explorer for this model, until the process ends. Every step of an actor
-    /// is a step, and every message has its true sender. The Explorer's search pauses for good when
-    /// it has generated `max_states` states.
+    /// Serves stateright's Explorer for this model, until the process ends. No actor steps and no
+    /// equivalent senders are merged. The Explorer's search pauses permanently when it has
+    /// generated `max_states` states.
     ///
     /// # Panics
     /// When stateright cannot bind the address.
@@ -205,8 +209,8 @@ impl Variant {
         serve(self.stepper(), addr, max_states);
     }
 
-    /// Returns the reductions under which a printed path is valid: those of the check, or of the
-    /// mutant's schedule.
+    /// Returns the reductions needed to replay a printed path of action indices: `Pruning::Steps`
+    /// if the mutant has a scripted counterexample, and otherwise the model's default reductions.
     pub(super) fn reductions_of_path(&self) -> Pruning {
         match self.control().and_then(AnyMutant::schedule) {
             Some(_) => Pruning::Steps,
@@ -232,7 +236,7 @@ impl Variant {
         until_violated(stepper, path, property).unwrap_or_else(|| path.to_string())
     }
 
-    /// Returns the mutant, if this is the model that catches it.
+    /// Returns the mutant, if this variant's model is the one designated to catch it.
     fn control(&self) -> Option<&AnyMutant> {
         self.mutant.as_ref().filter(|mutant| mutant.entry().name == self.entry.name)
     }

@@ -12,7 +12,8 @@ const MAX_PENDING: usize = 5;
 pub(crate) struct OperationMix {
     /// The prefixes of the keys in use at any one time.
     pub names: &'static [&'static str],
-    /// How many operations work on the same few keys, before a client goes on to others.
+    /// The number of consecutive operations that a client performs on one set of keys before it
+    /// switches to new keys.
     pub same_keys: usize,
     /// Cumulative percentages of reads, reads of an older key, puts, increments, compare-and-swaps,
     /// creates and updates. The rest are deletes.

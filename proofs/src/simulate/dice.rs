@@ -5,7 +5,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 use std::ops::Range;
 
-// Names of earlier releases.
+// An alias for compatibility with earlier releases.
 pub use self::SeededRng as Dice;
 
 /// The denominator of probabilities.
@@ -23,7 +23,7 @@ impl SeededRng {
 
     /// Returns a random number below `bound`, or 0 if `bound` is 0.
     pub fn below(&mut self, bound: u64) -> u64 {
-        // Scales by the high half of a product. The bias is negligible for small bounds.
+        // Multiply by `bound` and keep the high 64 bits. The bias is negligible for small bounds.
         ((u128::from(self.0.next_u64()) * u128::from(bound)) >> 64) as u64
     }
 

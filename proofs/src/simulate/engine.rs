@@ -1,7 +1,8 @@
 //! The simulator: virtual time, a network and fault injection.
 //!
 //! The simulator never sleeps. It advances time to the earliest pending event: a message arrival,
-//! an actor's turn or a fault. Ties are broken in a fixed order, so a run depends only on its seed.
+//! an iteration of an actor's event loop, or a fault. Ties are broken in a fixed order, so a run
+//! depends only on its seed.
 //!
 //! **An actor's turn** mirrors one iteration of the event loop in `chainring-runtime`. It drains
 //! the inbox, *then* reads the clock once, fires every timer due at that reading, and handles the
@@ -10,7 +11,7 @@
 //! has no turns, and its next turn handles the whole backlog. A crash happens between turns, and
 //! loses the unsynced saves with the messages that wait for them.
 //!
-//! **Clocks** differ in rate, by less than what the lease allows for; each process has its own.
+//! **Clocks** are per process. Their rates differ, but by less than the drift that leases tolerate.
 //!
 //! A run can also be [scripted](Lead): the caller then chooses each event.
 
@@ -38,7 +39,7 @@ use std::time::Duration;
 /// The time after faults stop within which all work must finish.
 const PATIENCE: Micros = 90 * SECOND;
 
-/// How long a run goes on when everything is finished.
+/// How long a simulation continues after all work has finished.
 const AFTERMATH: Micros = 200 * MS;
 
 /// The denominator of clock rates and probabilities.
@@ -49,7 +50,7 @@ const MILLION: u64 = 1_000_000;
 pub struct Run {
     /// The violated property, if any, and the time of the violation.
     pub fell: Option<(&'static str, Micros)>,
-    /// How many handlers ran.
+    /// The number of handler invocations.
     pub steps: u64,
     /// Counts of the run's events.
     pub figures: Figures,
@@ -96,9 +97,10 @@ struct Seat<A: Actor> {
     inbox: Vec<(Id, A::Msg)>,
     /// Each timer's deadline and sequence number.
     deadlines: VecMap<A::Timer, (Micros, u64)>,
-    /// The time at which the actor's last turn ends.
+    /// The time at which the actor's latest event-loop iteration ends.
     busy: Micros,
-    /// The time at which the actor's saves so far are synced and its held messages leave.
+    /// The time at which all of the actor's saves so far are synced, and the messages waiting for
+    /// them are sent.
     durable: Micros,
     /// The unsynced saves, each with the time of its sync.
     unsynced: Vec<(Micros, A::Storage)>,
@@ -149,7 +151,7 @@ enum Next {
 }
 
 impl<'a, S: Subject> Engine<'a, S> {
-    /// Draws a fault profile and starts all actors. `is_told` turns tracing on.
+    /// Picks a random fault profile and starts all actors. `is_told` turns tracing on.
     pub fn new(subject: &'a S, mut dice: Dice, is_told: bool) -> Self {
         let weather = Weather::draw(&mut dice);
         let mut engine = Engine::down(subject, dice, weather, is_told);
@@ -315,7 +317,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         }
     }
 
-    /// Completes the syncs that are due.
+    /// Completes the disk syncs whose completion time has been reached.
     fn sync(&mut self) {
         for (seat, disk) in self.seats.iter_mut().zip(&mut self.scene.disks) {
             let due = seat.unsynced.iter().take_while(|(at, _)| *at <= self.scene.now).count();
@@ -326,7 +328,8 @@ impl<'a, S: Subject> Engine<'a, S> {
         }
     }
 
-    /// Syncs all of an actor's saves immediately, as a barrier step requires.
+    /// Syncs all of an actor's saves immediately. Used at start-up and for messages that act as
+    /// sync barriers.
     fn settle(&mut self, index: usize) {
         let seat = &mut self.seats[index];
         if let Some((_, saved)) = seat.unsynced.drain(..).next_back() {
@@ -339,7 +342,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         }
     }
 
-    /// Runs one event-loop iteration of an actor: due timers first, then its inbox.
+    /// Runs one event-loop iteration of an actor: expired timers first, then its inbox.
     fn turn(&mut self, index: usize) {
         let now = self.scene.now;
         let batch = std::mem::take(&mut self.seats[index].inbox);
@@ -449,7 +452,7 @@ impl<'a, S: Subject> Engine<'a, S> {
                     self.seats[index].deadlines.remove(&timer);
                 }
                 Command::Save(storage) => self.save(id, storage),
-                Command::ChooseRandom(..) => {} // a subject's actors choose nothing at random
+                Command::ChooseRandom(..) => {} // simulated actors make no random choices
             }
         }
     }
@@ -467,7 +470,8 @@ impl<'a, S: Subject> Engine<'a, S> {
         }
     }
 
-    /// Draws a timer's duration, and converts it from its process's clock to true time.
+    /// Picks a timer's duration from `range`, and converts it from the process's drifting clock to
+    /// simulation time.
     fn duration(&mut self, index: usize, range: Range<Duration>) -> Micros {
         let micros = |duration: Duration| duration.as_micros() as u64;
         let drawn = self.dice.within(micros(range.start)..micros(range.end));
@@ -536,8 +540,8 @@ impl<'a, S: Subject> Engine<'a, S> {
         self.scene.sent.insert((at, self.serial), Sent { leaves, envelope });
     }
 
-    /// Draws a client's think time: either very short, or until a common tick so that clients
-    /// contend.
+    /// Picks a client's think time. It is either very short, or lasts until the next multiple of
+    /// 400 ms so that clients send at about the same time and contend.
     fn think(&mut self) -> Micros {
         let hardly = self.dice.below(8 * MS);
         if self.dice.below(10) < 7 {
@@ -584,7 +588,8 @@ impl<'a, S: Subject> Engine<'a, S> {
         let now = self.scene.now;
         let weather = &self.weather;
         let mean = [weather.crash, weather.pause, weather.cut, weather.drag][kind];
-        // The last event falls at the end of the fault period, and clears all faults.
+        // Schedule the next fault event no later than `calm`, the time at which faults stop. An
+        // event at that time clears all faults.
         let next = mean.map(|mean| (now + 1 + self.dice.about(mean)).min(self.weather.calm));
         self.faults.next[kind] = next;
         let count = self.processes.len() as u64;
@@ -633,7 +638,7 @@ impl<'a, S: Subject> Engine<'a, S> {
 
     fn crash(&mut self, home: usize, back: Micros) {
         if self.processes[home].back.is_some() {
-            return; // it is down
+            return; // the process is already down
         }
         let members = self.processes[home].members.clone();
         let disk = self.dice.chance(self.weather.disk)
@@ -657,7 +662,8 @@ impl<'a, S: Subject> Engine<'a, S> {
         }
     }
 
-    /// Crashes an actor, which loses its unsynced saves and held messages.
+    /// Crashes an actor, which loses its unsynced saves and the outgoing messages that were waiting
+    /// for them.
     fn go_down(&mut self, id: Id) {
         let (index, now) = (usize::from(id), self.scene.now);
         self.see(id, || Cause::Crashes(0));
@@ -704,7 +710,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         }
     }
 
-    /// Adds a line to the trace, if there is one.
+    /// Adds a line to the trace, if tracing is on.
     fn tell(&mut self, line: impl FnOnce(&Self) -> String) {
         if self.trace.is_some() {
             let mut text = line(self);

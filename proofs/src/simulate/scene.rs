@@ -11,7 +11,7 @@ use stateright::actor::{Actor, Envelope, Id};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
-// Names of earlier releases.
+// Aliases for compatibility with earlier releases.
 pub use self::{Counters as Figures, SimState as Scene, SimStateOf as SceneOf};
 
 /// Implements the transition methods of [`Model`](stateright::Model) as empty, for a
@@ -63,8 +63,8 @@ pub trait Subject: Model<State = SimState<Self::Actor, Self::History>> + Sized {
         msg
     }
 
-    /// Reacts to a save that replaced `before`: may update the counters, and returns the new
-    /// history if it changes.
+    /// Handles an actor's save, given the store that it replaced. May update the counters. Returns
+    /// the new history, or `None` if it is unchanged.
     fn saved(
         &self,
         _scene: &SimStateOf<Self>,
@@ -111,13 +111,13 @@ pub trait Subject: Model<State = SimState<Self::Actor, Self::History>> + Sized {
     }
 }
 
-/// A message of a system.
+/// The message type of the simulated system `S`.
 pub type MsgOf<S> = <<S as Subject>::Actor as Actor>::Msg;
 
-/// A store of a system.
+/// The storage type of the simulated system `S`.
 pub type StorageOf<S> = <<S as Subject>::Actor as Actor>::Storage;
 
-/// The state of a system.
+/// The state type of the simulated system `S`.
 pub type SimStateOf<S> = SimState<<S as Subject>::Actor, <S as Subject>::History>;
 
 /// An actor of a simulation, with its name, initial store and process.
@@ -138,8 +138,9 @@ pub struct Role<A: Actor> {
 pub enum Link {
     /// Inside a process: immediate, ordered and reliable.
     Inside,
-    /// Like `Inside`, after a random think time. A newer message of the same sender and slot
-    /// replaces a waiting one.
+    /// Like `Inside`, but sent after a random client think time. The field is the client's request
+    /// slot. A newer message with the same sender and slot replaces a message that is still
+    /// waiting.
     Thinking(u32),
     /// Over the network, which may delay, duplicate or lose it.
     Network,
@@ -159,7 +160,7 @@ pub struct SimState<A: Actor, H> {
     pub now: Micros,
     /// Each actor's in-memory state.
     pub states: Vec<A::State>,
-    /// Each actor's newest save.
+    /// Each actor's most recently saved store, whether or not it is synced.
     pub stores: Vec<Option<A::Storage>>,
     /// Each actor's synced store, which survives a crash.
     pub disks: Vec<Option<A::Storage>>,
@@ -171,7 +172,7 @@ pub struct SimState<A: Actor, H> {
     pub sent: BTreeMap<(Micros, u64), Sent<A::Msg>>,
     /// The recorded history of the run.
     pub history: H,
-    /// How many crashes there were.
+    /// The number of crashes so far.
     pub crashes: u64,
 }
 

@@ -5,7 +5,7 @@
 use super::dice::SeededRng;
 use std::ops::Range;
 
-// Names of earlier releases.
+// An alias for compatibility with earlier releases.
 pub use self::FaultProfile as Weather;
 
 /// Virtual time, in microseconds.
@@ -25,9 +25,9 @@ pub struct FaultProfile {
     pub calm: Micros,
     /// The duration of one event-loop iteration.
     pub turn: Range<Micros>,
-    /// The duration of a commit, which delays the messages that wait for it.
+    /// The range of durations of a disk commit, which delays the messages that wait for it.
     pub commit: Range<Micros>,
-    /// How long a message usually takes.
+    /// The range of normal message latencies.
     pub delay: Range<Micros>,
     /// The probability that a message is lost.
     pub lost: u64,
@@ -49,7 +49,7 @@ pub struct FaultProfile {
     pub pause: Option<Micros>,
     /// The mean time between partitions.
     pub cut: Option<Micros>,
-    /// The mean time between slow links.
+    /// The mean time between faults that slow down a link.
     pub drag: Option<Micros>,
 }
 
@@ -112,7 +112,8 @@ impl FaultProfile {
         usual + more
     }
 
-    /// Draws a fault's duration, from too short to notice to long enough to cause a suspicion.
+    /// Picks a random duration for a fault. It ranges from too short to notice to long enough for a
+    /// member to be suspected.
     pub fn spell(&self, rng: &mut SeededRng) -> Micros {
         match rng.below(3) {
             0 => rng.within(MS..100 * MS),

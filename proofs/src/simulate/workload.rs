@@ -3,18 +3,18 @@
 use super::dice::SeededRng;
 use chainring_model::kv::{Key, Op, Value};
 
-/// The keys, of which a run uses the first one, two or three.
+/// The available keys. Each random walk uses the first one, two or three.
 pub(crate) const KEYS: [&str; 3] = ["x", "y", "z"];
 
-/// Lengths of long values, each just above a limit: that of a chain's retained entry, of a ring's
-/// one-round write, and of one part of a state transfer.
+/// The byte lengths of long values. They slightly exceed the size limits of a chain's retained log
+/// entry, a ring's one-round write, and one chunk of a state transfer, respectively.
 const LONG: [usize; 3] = [300, 5_000, 263_000];
 
-/// Draws the operations of one run. Each run leaves some kinds of operations out, so that those
-/// which mask each other are also seen apart.
+/// Generates the operations of one random walk. Each walk omits some kinds of operation, so that
+/// operations which mask each other's bugs are also tested separately.
 pub(crate) struct Workload {
     keys: &'static [&'static str],
-    /// The kinds of operations, the likelier ones more than once.
+    /// The kinds of operation to pick from. A kind is listed several times to make it more likely.
     kinds: Vec<Kind>,
     /// The length to which half of the values are padded, if this run has long values.
     long: Option<usize>,
@@ -51,7 +51,7 @@ impl Workload {
         Workload { keys, kinds, long, values: vec!["1".into()] }
     }
 
-    /// Returns whether all keys fit within the byte limit of one page of a ring's listing.
+    /// Returns whether all keys and their values fit in one page of a ring's `Scan` reply.
     pub fn fits_one_page(&self) -> bool {
         self.keys.len() == 1 || self.long != Some(LONG[2])
     }

@@ -1,8 +1,9 @@
-//! Checks that each pair of features and situations occurs together in a default model or a walk.
+//! Checks that every pair of features or scenarios (such as a crash or a view change) is exercised
+//! together by a default model or a random walk.
 //!
-//! `cargo test --release --workspace --lib pairs -- --nocapture` prints the tables. A cell has the
-//! number of default models with both. Where there is none it has `w` if both came about in one run
-//! of the first seeds, and else it is empty.
+//! `cargo test --release --workspace --lib pairs -- --nocapture` prints the tables. Each cell
+//! counts the default models that cover both its row and its column. If no model does, the cell
+//! shows `w` if a random walk covered both, and is otherwise empty.
 
 use super::Protocol;
 use crate::catalogue::{self, Effort, Subject};
@@ -11,11 +12,11 @@ use chainring_model::kv::{Key, Op};
 use chainring_model::shipped::Feature;
 use std::collections::BTreeSet;
 
-/// The number of walks searched for pairs that no model covers.
+/// Maximum number of random walks used to cover the feature pairs that no model covers.
 const SEEDS: u64 = 100_000;
 
-/// A feature or situation: its name, whether a system has it, and the kind of move that shows its
-/// use.
+/// A feature or scenario to cover: its name, whether a configuration enables it, and the kind of
+/// message, timer or fault that shows that a walk exercised it.
 type Topic = (&'static str, bool, Option<&'static str>);
 
 fn longest<'a>(ops: impl Iterator<Item = &'a (Key, Op)>) -> usize {
@@ -26,7 +27,8 @@ fn keys<'a>(ops: impl Iterator<Item = &'a (Key, Op)>) -> usize {
     ops.map(|(key, _)| key).collect::<BTreeSet<_>>().len()
 }
 
-/// Lists all features of a protocol, so that a new one gets a row automatically.
+/// Lists all features of a protocol, so that a new feature gets a row in the coverage table
+/// automatically.
 fn features(all: &[Feature], off: &[Feature], signs: &[(Feature, &'static str)]) -> Vec<Topic> {
     let sign = |feature: &Feature| signs.iter().find(|(of, _)| of == feature).map(|(_, it)| *it);
     all.iter().map(|feature| (feature.name(), !off.contains(feature), sign(feature))).collect()
@@ -86,7 +88,7 @@ fn topics(protocol: Protocol, subject: &Subject) -> Option<Vec<Topic>> {
     }
 }
 
-/// Returns the coverage table, and the pairs that nothing covers.
+/// Returns the coverage table, and the feature pairs that no model or walk covers.
 fn table(protocol: Protocol, seeds: u64) -> (String, Vec<[&'static str; 2]>) {
     let models = catalogue::all().into_iter().filter(|entry| entry.effort == Effort::Default);
     let models: Vec<_> = models.filter_map(|entry| topics(protocol, &entry.subject)).collect();

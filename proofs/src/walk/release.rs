@@ -1,4 +1,5 @@
-//! Checks, for each actor and kind of message, that a model catches sending it before the sync.
+//! Checks, for each actor and kind of message, that some model detects the bug of sending the
+//! message before the actor's disk has synced.
 
 use super::Protocol;
 use crate::catalogue::{self, Effort, Lack, Steps, Subject};
@@ -15,13 +16,13 @@ use stateright::Model;
 use std::collections::{BTreeSet, HashSet};
 use std::sync::{Arc, Mutex};
 
-/// A kind of message, with the letter of the actors that send it.
+/// The letter of the sender's role (such as `r` for a replica), and the name of a message variant.
 type Kind = (char, String);
 
 type Kinds = Arc<Mutex<BTreeSet<Kind>>>;
 
-/// Makes a model record the kinds of message that wait for a sync. Scripts and oracles have no
-/// disk.
+/// Makes a model record the kinds of message that wait for a sync. Skips the modelled clients (`s`)
+/// and oracles (`o`), which have no disk.
 fn noting<A: Prune + Internable>(model: Checked<A, History>, kinds: &Kinds) -> Checked<A, History>
 where
     History: Recorder<A::Msg>,
@@ -52,7 +53,8 @@ where
     false
 }
 
-/// Takes those kinds out of `left` whose mutants this model catches.
+/// Removes from `left` each kind of message for which this model detects a send before the disk
+/// sync.
 fn catch<A: Prune + Internable>(model: impl Fn() -> Checked<A, History>, left: &mut BTreeSet<Kind>)
 where
     History: Recorder<A::Msg>,
@@ -71,7 +73,7 @@ where
     });
 }
 
-/// Collects the kinds of message that wait for a sync in 100 walks.
+/// Runs 100 random walks and collects the kinds of message that wait for a disk sync.
 fn waiting<A: Prune + Internable>(walked: impl Fn(u64, &Kinds) -> Walked<A>) -> BTreeSet<Kind>
 where
     History: Recorder<A::Msg>,

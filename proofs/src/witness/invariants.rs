@@ -12,16 +12,17 @@ use crate::claim::Claim;
 use chainring_model::witness::Verdict;
 use stateright::Property;
 
-/// Returns the rollback detector's safety properties. If it does not wait for silent peers
-/// (`impatient`), a rolled-back node may serve, but must ignore the peers that have seen more.
+/// Returns the rollback detector's safety properties. If the detector does not wait for
+/// unresponsive peers (`impatient`), a rolled-back node may serve, but must ignore the peers that
+/// have seen records that it has lost.
 pub fn of_witnesses(impatient: bool) -> Vec<Property<WitnessModel>> {
     let first =
         if impatient { rolled_back_node_ignores_peer() } else { older_copies_do_not_serve() };
     vec![first, seen_stays_seen(), only_older_copies_are_refused(), durable()]
 }
 
-/// Checks that a node which lacks records that a peer has seen ignores some peer. With two nodes,
-/// it is that peer.
+/// Checks that a node ignores at least one peer if it has lost records that a peer has seen. With
+/// two nodes, the ignored peer must be the one that saw the records.
 fn rolled_back_node_ignores_peer() -> Property<WitnessModel> {
     Claim::OlderCopiesDoNotServe.always(|model: &WitnessModel, state: &State| {
         let (seen, witness) = (&state.system.history.at_start, &model.actors()[0].witness);
@@ -30,7 +31,8 @@ fn rolled_back_node_ignores_peer() -> Property<WitnessModel> {
     })
 }
 
-/// Checks that a node serves only if its disk has every record that peers had seen when it started.
+/// Checks that a node serves only if its disk has every record that peers had seen when the node
+/// started.
 pub fn older_copies_do_not_serve() -> Property<WitnessModel> {
     Claim::OlderCopiesDoNotServe.always(|_, state: &State| {
         let seen = &state.system.history.at_start;
@@ -38,12 +40,13 @@ pub fn older_copies_do_not_serve() -> Property<WitnessModel> {
     })
 }
 
-/// Checks that a rolled-back node cannot make a peer forget records that it has seen.
+/// Checks that a rolled-back node cannot make a peer forget records that the peer has seen on the
+/// node's disk.
 pub fn seen_stays_seen() -> Property<WitnessModel> {
     Claim::SeenStaysSeen.always(|_, state: &State| !state.system.history.is_forgotten)
 }
 
-/// Checks that a node is refused only if its disk was rolled back.
+/// Checks that a node is barred from serving only if its disk was rolled back.
 pub fn only_older_copies_are_refused() -> Property<WitnessModel> {
     Claim::OnlyOlderCopiesAreRefused.always(|_, state: &State| {
         state.system.up().all(|(_, node)| {

@@ -1,15 +1,16 @@
-//! The rollback detector's liveness claims and fairness assumptions: see
+//! The rollback detector's liveness properties and fairness assumptions: see
 //! [`liveness`](crate::checker::liveness).
 //!
-//! *Every older copy is found out* is open while a running node has not learned that a peer has
-//! seen more of its disk than it now has.
+//! The property *every older copy is found out* is pending while a running node has lost records
+//! that a peer has seen, and has not yet detected the loss.
 //!
-//! *Every witness knows every disk* is open while the first node runs and a peer has not saved its
-//! disk's current position. A node that has detected its rollback stops reporting.
+//! The property *every witness knows every disk* is pending while the first node runs and a peer
+//! has not saved the current position of that node's disk. A node that has detected its rollback
+//! stops reporting.
 //!
-//! A query from a node's earlier start never arrives after one from a later start, because the
-//! transport drops such datagrams. Otherwise a peer could learn of the lost records after the last
-//! exchange.
+//! A query that a node sent before a restart never arrives after a query sent since the restart,
+//! because the transport drops such datagrams. Otherwise a peer could learn of the lost records
+//! after it has answered the node's last query.
 
 use super::setup::Setup;
 use super::world::{Node, PeerHistory, State, Timer, WitnessModel, first, seen_by_others};
@@ -21,7 +22,7 @@ use chainring_model::Without;
 use chainring_model::witness::Verdict;
 
 impl Setup {
-    /// Builds the liveness model, with its fairness assumptions and claims.
+    /// Builds the liveness model, with its fairness assumptions and properties.
     pub fn fair(&self, mechanisms: Without) -> (WitnessModel, Fair<Node, PeerHistory>) {
         let model = self.model(mechanisms, Pruning::Senders);
         let fair = Fair::new(|_: &State, deed: &DeedOf<Node>| match deed {

@@ -4,15 +4,15 @@ use super::world::{NodeState, State, WitnessModel, first, seen_by_others, serves
 use chainring_model::witness::Verdict;
 use stateright::Property;
 
-/// A situation that some run of a model must reach.
+/// A reachability goal: a condition that some run of a model must reach.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Reached {
-    /// A node with a rolled-back disk is refused.
+    /// A node with a rolled-back disk is barred from serving.
     Refused,
-    /// A restored disk serves, because it has every record that peers had seen.
+    /// A node serves from a restored disk, because the disk has every record that peers had seen.
     Harmless,
-    /// A rolled-back disk serves, because the peer that has seen more is silent. The guarantees
-    /// document this limit.
+    /// A node serves from a rolled-back disk, because the peer that saw the lost records does not
+    /// respond. This is a documented limitation.
     Unseen,
 }
 
@@ -26,7 +26,7 @@ impl Reached {
         }
     }
 
-    /// Builds the `sometimes` property for this situation.
+    /// Builds the `sometimes` property for this reachability goal.
     pub fn property(self) -> Property<WitnessModel> {
         let holds: fn(&WitnessModel, &State) -> bool = match self {
             Reached::Refused => |_, state| {

@@ -18,19 +18,19 @@ pub struct Setup {
     pub nodes: usize,
     /// The maximum number of records that the first node writes.
     pub records: u64,
-    /// Whether the disk is replaced by a new store instead of an older copy.
+    /// Whether the first node's disk is replaced by a new store instead of an older copy.
     pub renewed: bool,
-    /// Whether a node may start without waiting for silent peers.
+    /// Whether a node may start without waiting for unresponsive peers.
     pub impatient: bool,
-    /// Whether a query is dropped once its sender has restarted.
+    /// Whether a detector's in-flight `Ask` message is dropped once its sender has restarted.
     pub linked: bool,
-    /// Whether the first node crashes once, and starts with the disk that it has.
+    /// Whether the first node may also crash once and restart with its disk unchanged.
     pub again: bool,
-    /// Whether the other nodes join after the first start of the first one.
+    /// Whether the first node initially starts alone, and the other nodes join later.
     pub joined: bool,
-    /// The total number of crashes of nodes other than the first, each followed by a recovery.
+    /// Maximum number of crashes among the nodes other than the first. A crashed node can recover.
     pub crashes: u8,
-    /// The situations that some run must reach.
+    /// The reachability goals, each of which some run must reach.
     pub reached: Vec<Reached>,
 }
 

@@ -22,7 +22,7 @@ use stateright::actor::{Actor, ActorModelAction, Command, Id, Out, model_timeout
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-// Names of earlier releases.
+// An alias for compatibility with earlier releases.
 pub use self::PeerHistory as Seen;
 
 /// A rollback detector together with its node's disk.
@@ -32,7 +32,8 @@ pub struct Node {
     pub witness: RollbackDetector<Without>,
     /// Whether the disk may be copied and restored.
     pub goes_back: bool,
-    /// The peerless detector used for the first start, if the other nodes join later.
+    /// A detector with no peers, used for the node's first boot. It is `None` unless the other
+    /// nodes join later.
     pub alone: Option<RollbackDetector<Without>>,
 }
 
@@ -45,13 +46,13 @@ pub enum Timer {
     Write,
     /// The disk is copied.
     Copy,
-    /// The node crashes and restarts from the copy.
+    /// The node crashes and restarts from the earlier copy of its disk.
     Restore,
     /// The node crashes and restarts with a new store.
     Renew,
 }
 
-/// A disk's records, each represented by the number of the start that wrote it.
+/// A disk's records, each represented by the number of the boot during which it was written.
 pub type Records = Vec<u64>;
 
 /// A node's durable state, plus ghost state for the properties.
@@ -65,12 +66,13 @@ pub struct Disk {
     pub copy: Option<(Memory, Records)>,
     /// Whether the disk was replaced by a copy or a new store.
     pub went_back: bool,
-    /// The records on the disk at each start. Starts are numbered from 1.
+    /// The records that were on the disk at each boot of the node. Boots are numbered from 1.
     pub starts: Vec<Records>,
 }
 
 impl Disk {
-    /// Returns the records that the disk held at a reported position.
+    /// Returns the records that the disk held at the position `mark` (a boot number and a record
+    /// count).
     fn records(&self, mark: &Mark) -> Records {
         let mut records = self.starts[mark.start as usize - 1].clone();
         records.resize(mark.records as usize, mark.start);
@@ -82,7 +84,7 @@ impl Disk {
         !marks.iter().all(|mark| self.records.starts_with(&self.records(mark)))
     }
 
-    /// Returns the number of the newest start.
+    /// Returns the number of the node's latest boot.
     pub fn start(&self) -> u64 {
         self.starts.len() as u64
     }
@@ -108,7 +110,8 @@ pub type State = CheckedState<Node, PeerHistory>;
 pub struct PeerHistory {
     /// The disk positions that peers had saved when the first node last started.
     pub at_start: Vec<Mark>,
-    /// Whether a peer has replaced a saved position with one that lacks some of its records.
+    /// Whether a peer's saved position for the first node's disk has regressed, so that it omits
+    /// records that the peer had seen.
     pub is_forgotten: bool,
 }
 
@@ -119,7 +122,7 @@ impl Recorder<Msg> for PeerHistory {
 }
 
 impl Node {
-    /// Starts the detector from the disk, with a fresh start number.
+    /// Starts the detector from the disk, with a fresh boot number.
     fn start(&self, id: Id, mut disk: Disk, out: &mut Out<Self>) -> NodeState {
         disk.starts.push(disk.records.clone());
         disk.memory.own.start(disk.start());
@@ -293,8 +296,8 @@ pub fn are_judged(state: &State) -> bool {
     judged.count() == state.system.actor_states.len()
 }
 
-/// Records what peers know of the first node's disk when it starts, and whether they forget any of
-/// it.
+/// Updates the history after a step. Records what the peers know of the first node's disk when that
+/// node starts, and whether a peer forgets records that it has seen.
 pub fn witness(
     before: &System<Node, PeerHistory>,
     action: Option<&ActorModelAction<Interned<Msg>, Timer, ()>>,

@@ -11,14 +11,16 @@ use chainring_proofs::record;
 use chainring_proofs::threads::side_by_side;
 use std::collections::BTreeSet;
 
-/// Verdict and exact count of unique states, which `data/models.tsv` pins. A changed number means
-/// that the protocol changed, or what is asked of it: look at the change and say so in the commit.
+/// Checks that each default model passes with exactly the number of unique states pinned in
+/// `data/models.tsv`. A different number means that the protocol or the model changed: review the
+/// change and explain it in the commit message.
 #[test]
 #[ignore = "takes minutes; .ci/run runs it"]
 fn every_model_holds_with_its_pinned_number_of_states() {
     let mut models = catalogue::all();
     models.retain(|entry| entry.effort == Effort::Default);
-    // A search by one thread each: that is faster than two threads on one search.
+    // Run single-threaded searches in parallel, which is faster than using two threads for each
+    // search.
     let others = side_by_side(&models, |entry| {
         let report = entry.run(None, &Options { threads: 1, ..Options::default() });
         assert!(report.stands(), "{report}");
@@ -30,7 +32,8 @@ fn every_model_holds_with_its_pinned_number_of_states() {
     assert!(others.is_empty(), "other numbers of states (`cargo xtask regen models`):\n{others}");
 }
 
-/// Covers one model of each family and of each kind of step.
+/// Checks the pinned state counts with stateright's own checker, on a sample of models from
+/// different families and with different `Steps` settings.
 #[test]
 fn the_checker_of_stateright_finds_the_pinned_numbers_too() {
     for name in [
@@ -97,13 +100,14 @@ fn pruned_and_unpruned_agree_on_verdicts_and_on_the_set_of_histories() {
         pruned_states += pruned.unique_states;
         unpruned_states += unpruned.unique_states;
     }
-    // This holds only for the total: a dropped message can be resent to a receiver that is down.
+    // Pruning reduces the total, but not necessarily each model's count: a pruned message can be
+    // resent to a receiver that is down, which adds states.
     assert!(pruned_states < unpruned_states, "{pruned_states} and {unpruned_states}");
 }
 
 #[test]
 fn what_was_called_obsolete_stays_obsolete() {
-    // A crash makes a middle replica forget its predecessor's `Durable`.
+    // A crash makes a middle replica forget the `Durable` message from its predecessor.
     let middle =
         Setup::new(3, [Client::new([Op::Increment(1)])]).crashes(1, CrashTargets::Replica(1));
     for setup in small().into_iter().chain([middle]) {
@@ -114,7 +118,8 @@ fn what_was_called_obsolete_stays_obsolete() {
     }
 }
 
-/// Delivering local messages immediately adds no history and changes no verdict.
+/// Delivering the messages between a client and its gateway immediately adds no history and changes
+/// no verdict.
 #[test]
 fn clients_that_hear_at_once_stand_for_those_that_hear_later() {
     for setup in small() {

@@ -1,4 +1,5 @@
-//! Names of models. (In the library, these tests would compile all models once more.)
+//! Tests of selecting models by name. (As unit tests of the library, they would compile all models
+//! a second time.)
 
 use chainring_proofs::catalogue::{Effort, select};
 use chainring_proofs::mutants;
@@ -16,7 +17,7 @@ fn a_whole_name_is_one_model_and_a_first_part_is_a_family() {
     assert_eq!(names("coordinators", Effort::Default), ["coordinators"]);
     let (family, star) = (names("chain", Effort::Default), names("chain-*", Effort::Default));
     assert!(family.len() > 20 && family == star, "{family:?}");
-    // A model that takes minutes is explored when it is named, and not with its family.
+    // A slow model is selected by its full name, but by default not by its family's prefix.
     assert_eq!(names("chain-four", Effort::Default), ["chain-four"]);
     assert!(!family.contains(&"chain-four"));
     assert!(names("chain", Effort::Deep).contains(&"chain-four"));

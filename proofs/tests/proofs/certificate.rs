@@ -98,12 +98,13 @@ fn a_fault_names_the_step_and_the_way() {
     assert!(path.starts_with("0/") && path.split('/').all(|it| it.parse::<u8>().is_ok()), "{path}");
 }
 
-/// Any changed byte is rejected, unless it selects another action to the same state or only
-/// overstates a distance.
+/// Changing a byte of a certificate makes verification fail, unless the change selects another
+/// action that leads to the same state, or only overstates the distance to a finished state.
 #[test]
 fn a_changed_byte_fails() {
     for name in ["chain-one", "chain-lossy", "members-join", "chain-reads"] {
-        // A generator per model, so that one model's size does not affect another's test.
+        // Use a separate random generator per model, so that one model's size does not affect
+        // another's test.
         let mut rng = SeededRng::new(1);
         let file = [opening(), certificate(name).to_bytes()].concat();
         let mut lines = file.split_inclusive(|byte| *byte == b'\n');

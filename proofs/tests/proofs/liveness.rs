@@ -1,4 +1,4 @@
-//! Liveness checks, and the mutants that only stall.
+//! Tests of the liveness models, and of the mutants that violate liveness but not safety.
 
 use chainring_model::Mechanism;
 use chainring_proofs::catalogue::{self, Effort, Entry, Steps};
@@ -51,8 +51,8 @@ ends-ring-leave 1078 11468
 ends-ring-stay 199 1056
 ";
 
-/// Mechanisms whose absence causes a stall, with the liveness model and claim that catch it. Safety
-/// models catch these too.
+/// Mechanisms whose absence causes a stall, with the liveness model and property that detect the
+/// stall. Safety models catch these mutants too.
 const CONTROLS: &[(Mechanism, &str, Claim)] = &[
     (Mechanism::Retry, "ends-chain", Claim::OperationsEnd),
     (Mechanism::Retransmission, "ends-chain", Claim::OperationsEnd),
@@ -99,7 +99,8 @@ fn find(name: &str) -> Entry {
     catalogue::find(name).expect("a model of the catalogue")
 }
 
-/// Every liveness claim holds, and its obligation is open in some but not all states.
+/// Every liveness property holds, and none is trivial: its goal is pending in some states but not
+/// in all.
 #[test]
 #[ignore = "takes minutes; .ci/run runs it"]
 fn all_that_is_claimed_ends() {
@@ -128,7 +129,8 @@ fn what_only_stalls_is_caught() {
         let name = lacks.mutant();
         let Some(lasso) = &verdict.lasso else { panic!("{name} escapes `{claim}`: {report}") };
         let (stem, cycle) = (lasso.stem.len(), lasso.cycle.len());
-        // A path omits timers that only re-arm themselves, but has a step for each message.
+        // `lasso.path` omits timeouts that only re-arm their timer, but must have a step for each
+        // message delivery.
         let messages = lasso.stem.iter().filter(|step| step.contains(" > ")).count();
         assert!(lasso.path.split('/').count() > messages, "{name}: {}", lasso.path);
         assert_eq!(lasso.astray, None, "{name}: in simulation it does not loop");
@@ -204,7 +206,7 @@ fn another_checker_says_the_same() {
     }
 }
 
-/// Returns whether each claim holds according to `fair.py`.
+/// Returns whether each liveness property holds according to `fair.py`.
 fn judged_by_another(entry: &Entry, lacks: Option<Mechanism>) -> Vec<(String, bool)> {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let file = directory.path().join("graph.json");

@@ -1,6 +1,6 @@
 //! The checker's tests. They are one program, so that the checker is compiled for them once.
 //!
-//! The ignored ones repeat `chainring check` with all models or mutants. `.ci/run` runs them.
+//! The `#[ignore]` tests repeat `chainring check` with all models or mutants. `.ci/run` runs them.
 
 mod agreement;
 mod catalogue;

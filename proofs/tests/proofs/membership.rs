@@ -1,4 +1,5 @@
-//! Reductions in the failure detector's models, and crash points in it and the rollback detector.
+//! Tests of the reductions in the failure detector's models, and of mid-step crashes in the failure
+//! detector and the rollback detector.
 
 use chainring_model::Without;
 use chainring_proofs::checker::crash_points::Order;

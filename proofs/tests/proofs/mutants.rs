@@ -28,8 +28,9 @@ fn wrong(mutant: &AnyMutant) -> Option<String> {
     Some(format!("the picture of {name} ({}) is wrong: {why}", report.name))
 }
 
-/// Returns an error message unless the diagram's bars show the violation, and replaying its steps
-/// singly violates the same property.
+/// Checks a counterexample's diagram, and returns an error message if it is wrong. The client
+/// operations drawn must show the violation, and replaying the steps one at a time must violate the
+/// same property.
 fn wrong_picture(mutant: &AnyMutant, path: &str) -> Option<String> {
     let (variant, claim) = (Variant::from(mutant.clone()), mutant.violates());
     let picture = match variant.picture(&variant.shortened(path, claim), None) {
@@ -57,7 +58,8 @@ fn wrong_picture(mutant: &AnyMutant, path: &str) -> Option<String> {
     followed.fell.is_none().then(|| format!("{why}\n{steps}"))
 }
 
-/// Each search uses one thread for a repeatable counterexample, so the searches run in parallel.
+/// Runs the mutants' searches in parallel. Each search is single-threaded, so that its
+/// counterexample is reproducible.
 #[test]
 #[ignore = "takes minutes; .ci/run runs it"]
 fn every_mutant_is_caught_by_the_property_that_names_it() {
@@ -68,7 +70,8 @@ fn every_mutant_is_caught_by_the_property_that_names_it() {
 
 /// The real protocol passes each mutant's model, so the missing mechanism causes the violation.
 /// `agreement.rs` and `liveness.rs` search every default model, so it suffices that the model is a
-/// default one. A schedule must get stuck or violate nothing.
+/// default one. On the real protocol, a mutant's scripted counterexample must either reach a
+/// disabled step or end without a violation.
 #[test]
 fn the_intact_protocol_passes_where_its_mutants_fail() {
     for mutant in mutants::all() {
@@ -113,7 +116,8 @@ fn every_mutant_of_batches_is_caught_and_its_picture_shows_why() {
     assert!(wrong.is_empty() && !all.is_empty(), "{}", wrong.join("\n\n"));
 }
 
-/// The batch models also catch these mutants, whose own models use single operations.
+/// The models of command batches also catch these mutants, which are normally tested with
+/// single-key operations.
 #[test]
 fn batches_need_what_operations_need() {
     for (lacks, model, property) in [
@@ -145,7 +149,7 @@ fn torn_steps_pass_save_first_and_fail_send_first() {
     assert_eq!(names, ["chain-torn", "batch-torn", "ring-torn"]);
 }
 
-/// The listing models also catch the mutants that break reads.
+/// The models with key listings also catch the mutants that break reads.
 #[test]
 fn a_listing_needs_what_a_read_needs() {
     for (lacks, model) in [
@@ -174,8 +178,8 @@ fn leases_of_three_coordinators_need_what_those_of_one_need() {
     }
 }
 
-/// The models of whole-node crashes and of two writers on a moving ring have no mutant of their
-/// own. This shows that they can fail.
+/// Shows that two models with no mutant assigned to them can still detect bugs: the model of
+/// whole-node crashes, and the model of two writers on a ring that is moving keys.
 #[test]
 fn crashes_of_nodes_and_writers_of_a_moving_ring_have_controls() {
     assert_falls(Mechanism::InstallSynced, "chain-views-node", Claim::Held.name());

@@ -1,5 +1,5 @@
-//! Reduced and unreduced searches agree, on systems that have the features together, and for
-//! mutants too.
+//! Checks that searches with and without reductions agree, on systems that combine several features
+//! and on their mutants.
 
 use chainring_model::kv::Op;
 use chainring_model::{Mechanism, Without};
@@ -16,8 +16,8 @@ fn is_safe(report: &Report) -> bool {
     report.properties.iter().all(|it| it.expectation != Expectation::Always || it.stands)
 }
 
-/// Compares reduced and unreduced searches of the protocol and each mutant. Returns how many are
-/// unsafe.
+/// Compares reduced and unreduced searches of the protocol and each mutant. Returns the number of
+/// mutants that violate an invariant.
 fn compare(
     mutants: &[Mechanism],
     check: impl Fn(Option<Mechanism>, Pruning, &Options) -> Report + Sync,
@@ -68,7 +68,8 @@ fn reductions_hide_no_mutant_of_a_chain() {
     assert!(found >= 5, "{found}");
 }
 
-/// Making all disks slow produces no new history and no new store.
+/// Letting every disk sync at any moment reaches no history or saved store that the reduced model
+/// misses.
 #[test]
 fn disks_that_sync_at_any_moment_show_nothing_more() {
     macro_rules! seen {
@@ -101,7 +102,8 @@ fn disks_that_sync_at_any_moment_show_nothing_more() {
     compare(seen!(setup), seen!(setup.clone().syncs()), setup.to_string());
 }
 
-/// A grant that waits for a coordinator's sync does not cause endless heartbeats within one step.
+/// A lease grant that waits for a coordinator's sync does not cause endless heartbeats within one
+/// step.
 #[test]
 fn slow_coordinators_grant_leases_at_once_without_hanging() {
     let setup = chain::Setup::new(2, []).views(3, 1).suspects([1]).rounds(1);

@@ -1,4 +1,4 @@
-//! Tests of the ring's reductions, and of the data loss that a force-removal may cause.
+//! Tests of the ring's reductions, and of the data loss that force-removing nodes may cause.
 
 use chainring_model::Without;
 use chainring_model::kv::Op;
@@ -109,7 +109,8 @@ fn is_in_between(state: &State) -> bool {
     })
 }
 
-/// Hashes a state with this history, ignoring in-flight messages and the order of symmetric nodes.
+/// Hashes a state with `history` substituted for its own, ignoring in-flight messages and the order
+/// of symmetric nodes.
 fn digest(setup: &Setup, model: &RingModel, state: &State, history: &History) -> Option<u64> {
     let images = setup.images(model, &state.system).into_iter().map(|system| {
         let mut hasher = DefaultHasher::new();
@@ -120,8 +121,8 @@ fn digest(setup: &Setup, model: &RingModel, state: &State, history: &History) ->
     images.min()
 }
 
-/// Returns the digests of a model's states, except intermediate ones, each with every variant of
-/// its history from `histories`.
+/// Returns the digests of a model's states, skipping states for which `is_in_between` holds. Each
+/// state is hashed once for every history that `histories` derives from its own.
 fn reachable_with(
     setup: &Setup,
     pruning: Pruning,
@@ -137,7 +138,7 @@ fn reachable_with(
     digests
 }
 
-/// Returns the digests of a model's states, except intermediate ones.
+/// Returns the digests of a model's states, skipping states for which `is_in_between` holds.
 fn reachable(setup: &Setup, pruning: Pruning) -> BTreeSet<u64> {
     reachable_with(setup, pruning, |history| vec![history.clone()])
 }
@@ -152,9 +153,9 @@ fn whatever_is_left_out_the_same_is_reached() {
     }
 }
 
-/// The one difference that the reductions make: after a gateway crash or timeout the client writes
-/// again, and only then a node receives the first write. That message is dropped as spent, so the
-/// first write never begins.
+/// Checks the only case in which the reductions change a history. After a gateway crash or timeout,
+/// the client writes again before any node has received its first write. The first write's message
+/// is later pruned as having no effect, so the history never records that write's invocation.
 #[test]
 fn a_write_whose_messages_are_all_spent_never_begins() {
     let twice = || Setup::new([Client::new(0, [put("a"), put("b")])]).attempts(1).of_two();
@@ -170,7 +171,8 @@ fn a_write_whose_messages_are_all_spent_never_begins() {
     }
 }
 
-/// A message classed as obsolete or spent stays so across crashes and view changes.
+/// A message that the reductions would prune never has an effect later, even after crashes and view
+/// changes.
 #[test]
 fn what_was_dropped_would_lead_to_nothing() {
     for setup in smallest() {
@@ -182,7 +184,7 @@ fn what_was_dropped_would_lead_to_nothing() {
     }
 }
 
-/// The checker panics if it drops a message as spent that would have an effect.
+/// The checker panics if a reduction prunes a message that would still have an effect.
 #[test]
 #[should_panic(expected = "is not spent")]
 fn a_message_that_leads_to_something_is_not_spent() {
@@ -205,7 +207,7 @@ fn breadth_first_and_depth_first_and_our_own_graph_agree() {
     }
 }
 
-/// Each schedule violates its property in the mutant, and not in the real protocol.
+/// Each scripted counterexample violates its property in the mutant, and not in the real protocol.
 #[test]
 fn schedules_catch_mutants_and_nothing_else() {
     let all = mutants::all().into_iter();
@@ -225,7 +227,8 @@ fn schedules_catch_mutants_and_nothing_else() {
     }
 }
 
-/// An operator force-removes two running nodes that hold a write which the survivor lacks.
+/// A scripted run in which an operator force-removes two running nodes that hold a write which the
+/// survivor lacks.
 const REFORM: &str = "
     g0 > n1, n2: Prepare; n1, n2 > g0: Promise
     g0 > n1, n2: Accept; n1, n2 > g0: Accepted     // the client knows that it has written
@@ -234,7 +237,7 @@ const REFORM: &str = "
     g0 > n0: Read; n0 > g0: Vote                   // and the client reads what was there before
 ";
 
-/// A force-removal can break linearizability. The documentation shows this run.
+/// Force-removing nodes can break linearizability. The documentation shows this run.
 #[test]
 fn a_reform_can_lose_an_acknowledged_write() {
     let entry = find("ring-reform").expect("a model of the catalogue");

@@ -15,7 +15,8 @@ fn passes_and_sees(simulation: Simulation, matters: &[&str]) {
     assert!(report.figures.of("operations returned") > 2000, "{report}");
 }
 
-/// Asserts that for each mutant one of 200 seeds violates the given property first.
+/// Asserts that each mutant fails with its paired property in at least one of 200 seeded
+/// simulations.
 fn finds(simulation: Simulation, mutants: &[(Mechanism, Claim)]) {
     let options = Options { threads: 1, until_failure: true, ..Options::default() };
     for (lacks, property) in mutants {

@@ -30,8 +30,8 @@ fn verdicts(report: &Report) -> Vec<(&'static str, bool)> {
     report.properties.iter().map(|verdict| (verdict.property, verdict.stands)).collect()
 }
 
-/// Returns an actor's state without its unobservable part: a `Durable` received before the replica
-/// can use it.
+/// Returns an actor's state without its unobservable part: the index from a `Durable` message that
+/// arrived before the replica can use it.
 fn visible((id, state): (usize, &ChainState<ProofStore>)) -> ChainState<ProofStore> {
     let mut state = state.clone();
     if let ChainState::Replica(replica) = &mut state {
@@ -127,7 +127,7 @@ fn obsolete_messages_stay_obsolete_across_views_and_crashes() {
     assert!(verdicts(&audited).starts_with(&verdicts(&pruned)));
 }
 
-/// The state count is pinned: a different one means that the protocol changed.
+/// The state count is pinned: a different count means that the protocol changed.
 #[test]
 fn three_coordinators_decide_one_view() {
     let council = coordinators::Setup { epochs: 2, ..coordinators::Setup::of(3, 2) };
@@ -164,8 +164,8 @@ fn beside_coordinators(setup: &Setup) -> BTreeSet<u64> {
     graph.states().map(digest).collect()
 }
 
-/// Letting a coordinator suspect and start ballots during its own proposal gives replicas, gateways
-/// and clients no new state.
+/// Allowing a coordinator to suspect members and start new ballots while its own proposal is in
+/// progress adds no reachable state of the replicas, gateways or clients.
 #[test]
 fn coordinators_that_wait_for_their_proposals_stand_for_those_that_do_not() {
     let put = |value: &str| Op::Put(value.into());
@@ -184,7 +184,7 @@ fn coordinators_that_wait_for_their_proposals_stand_for_those_that_do_not() {
     }
 }
 
-/// An eventual read can miss an acknowledged write, and the checker detects that.
+/// An eventually consistent read can miss an acknowledged write, and the checker detects that.
 #[test]
 fn eventual_reads_are_not_linearizable() {
     let reads = |reads| {

@@ -13,8 +13,9 @@ fn passes(protocol: Protocol, seeds: Range<u64>) -> Report {
     report
 }
 
-/// One of the first seeds finds the mutant. Its run is short, and violates the property in the
-/// model too, where it can be drawn.
+/// Asserts that a random walk with one of the first `seeds` seeds catches the mutant. The
+/// counterexample must be short, and must also violate the property when it is replayed in the
+/// model and drawn.
 fn finds(protocol: Protocol, mutant: &str, seeds: u64) {
     let mutant = AnyMutant::named(mutant).expect("a mutant");
     let report = Walk::new(protocol, 0..seeds).of_mutant(&mutant).run(&|_| {});
@@ -53,8 +54,8 @@ fn further_seeds_pass() {
     passes(Protocol::Ring, 100..5_000);
 }
 
-/// No model is small enough to find the first mutant by search, and the second needs a
-/// purpose-built one.
+/// Random walks catch two mutants that are hard to catch by exhaustive search: the first needs a
+/// model too large to search, and the second needs a purpose-built model.
 #[test]
 #[ignore = "takes a minute; .ci/run runs it"]
 fn the_rarest_bugs_of_a_ring_are_found_with_random_clients() {

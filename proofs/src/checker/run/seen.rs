@@ -47,7 +47,7 @@ impl Seen {
     fn grow(&self, needed: usize) {
         let mut slots = self.slots.write().unwrap_or_else(PoisonError::into_inner);
         if slots.len() >= needed {
-            return; // another thread was first
+            return; // another thread has already grown the table
         }
         let mut more = vec![EMPTY; needed * 2];
         let all = slots.drain(..).map(AtomicU64::into_inner);
@@ -90,7 +90,7 @@ impl Access<'_> {
                     self.left = self.left.checked_sub(1).expect("slots are reserved beforehand");
                     return true;
                 }
-                EMPTY => {} // another thread has filled it, perhaps with the same
+                EMPTY => {} // another thread just filled this slot, so read it again
                 known if known == fingerprint => return false,
                 _ => place = after(place, self.slots.len()),
             }

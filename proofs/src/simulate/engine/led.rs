@@ -17,9 +17,10 @@ pub enum Lead<A: Actor> {
     Starts(Id),
     /// A sent message is delivered, possibly not for the first time.
     Arrives(Envelope<A::Msg>),
-    /// A timer fires that an actor has set.
+    /// One of an actor's pending timers fires.
     Fires(Id, A::Timer),
-    /// An actor crashes, and this earlier save survives on its disk.
+    /// An actor crashes, and its disk is left with the given store, which the actor must have saved
+    /// earlier.
     Crashes(Id, Option<A::Storage>),
 }
 
@@ -36,7 +37,7 @@ impl<'a, S: Subject> Engine<'a, S> {
     /// # Errors
     /// When the event is impossible in the current state.
     pub fn follow(&mut self, lead: &Lead<S::Actor>) -> Result<(), String> {
-        self.scene.now += MS; // more than a commit takes, so that saves are apart
+        self.scene.now += MS; // longer than a disk commit, so that commits do not overlap
         match lead {
             Lead::Starts(id) => self.start(*id),
             Lead::Arrives(envelope) => {

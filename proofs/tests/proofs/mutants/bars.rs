@@ -1,7 +1,8 @@
-//! Checks the linearizability of a diagram's history, using only the bars in its SVG.
+//! Checks the linearizability of a diagram's history, using only the bars that represent client
+//! operations in its SVG.
 //!
-//! This shares no code with the checker's histories: it tries every order of the bars. Only for
-//! bars of batches does it ask the checker what their commands mean.
+//! This module is independent of the checker's histories: it tries every order of the operations.
+//! Only diagrams with command batches use the checker's `Linearizations`.
 
 use chainring_model::front::Exchange;
 use chainring_model::kv::{Batch, Op, OpId, Outcome, Value};
@@ -10,23 +11,25 @@ use chainring_proofs::history::linearizable::Linearizations;
 use chainring_proofs::picture::{Picture, WIDTH};
 use std::collections::BTreeSet;
 
-/// The properties that bars can show to be violated.
+/// The properties whose violation is visible in the client operations of a diagram.
 pub const OF_HISTORIES: [&str; 3] =
     [Claim::Linearizable.name(), Claim::ListingsCurrent.name(), "strictly serializable"];
 
-/// A bar, as a reader sees it.
+/// A client operation's bar, as parsed from the diagram's SVG.
 #[derive(Clone, Debug)]
 struct Bar {
     what: String,
     outcome: String,
     top: f64,
     bottom: f64,
-    /// A dashed bar may take effect at any time after its top, or never.
+    /// Whether the bar is dashed, which means that the operation may take effect at any time after
+    /// its invocation, or never.
     is_dashed: bool,
 }
 
-/// Returns an error message if the bars do not show the violation of `property`, or disagree with
-/// the checker's verdict `is_linearizable`. Properties of actors' internal state need not show.
+/// Returns an error message if the diagram's operation bars do not show the violation of
+/// `property`, or disagree with the checker's verdict `is_linearizable`. Violations that concern
+/// only the actors' internal state need not be visible.
 pub fn mistake(picture: &Picture, property: &str, is_linearizable: bool) -> Option<String> {
     let svg = picture.to_svg(WIDTH);
     let (bars, claim) = (bars(&svg), Claim::named(property));
@@ -64,8 +67,8 @@ fn bars(svg: &str) -> Vec<Bar> {
     svg.split("<g class=\"operation\">").skip(1).map(bar).collect()
 }
 
-/// Returns whether the bars of each key have an order that explains their answers. A listing is a
-/// read of each key.
+/// Returns whether the drawn operations are linearizable for each key. A key listing counts as a
+/// read of every key.
 fn has_order(bars: &[Bar]) -> bool {
     if bars.iter().any(|bar| bar.what.ends_with(']')) {
         return has_order_of_batches(bars);
@@ -80,7 +83,8 @@ fn has_order(bars: &[Bar]) -> bool {
     })
 }
 
-/// Returns whether the bars have a valid order, with all keys as one object and puts as batches.
+/// Returns whether the drawn operations are linearizable when all keys form one object. Each put
+/// counts as a batch.
 fn has_order_of_batches(bars: &[Bar]) -> bool {
     let runs = |text: &str| -> Option<Vec<Value>> {
         Some(text.split_once('[')?.1.strip_suffix(']')?.split(" | ").map(Value::from).collect())
@@ -108,7 +112,7 @@ fn has_order_of_batches(bars: &[Bar]) -> bool {
     object.is_possible()
 }
 
-/// Returns whether the remaining bars have a valid order, starting from `value`.
+/// Returns whether the operations in `left` can be linearized if `key` starts with `value`.
 fn goes_on(key: &str, value: Option<&Value>, left: &[&Bar]) -> bool {
     let solid = || left.iter().filter(|bar| !bar.is_dashed);
     let can_be_next = |(place, bar): (usize, &&Bar)| {
@@ -122,7 +126,8 @@ fn goes_on(key: &str, value: Option<&Value>, left: &[&Bar]) -> bool {
     solid().next().is_none() || left.iter().enumerate().any(can_be_next)
 }
 
-/// Returns the value after a bar, and whether the bar's outcome is correct.
+/// Applies a bar's operation to `value`. Returns the new value, and whether the drawn outcome is
+/// correct.
 fn apply(bar: &Bar, key: &str, value: Option<&Value>) -> (Option<Value>, bool) {
     let Some((_, op, is_exchange)) = command(&bar.what) else {
         let fits = match bar.outcome.strip_prefix("keys: ") {
@@ -142,7 +147,8 @@ fn apply(bar: &Bar, key: &str, value: Option<&Value>) -> (Option<Value>, bool) {
     (after, answer == bar.outcome)
 }
 
-/// Parses a bar's key, its operation, and whether it also reads. Returns `None` for a listing.
+/// Parses a bar's label into its key, its operation, and whether it is a get-and-set. Returns
+/// `None` for a key listing.
 fn command(what: &str) -> Option<(String, Op, bool)> {
     let plain = what.strip_suffix(" and get");
     let (key, op) = match plain.unwrap_or(what).split(' ').collect::<Vec<_>>()[..] {
