@@ -80,8 +80,8 @@
 //! - If a step is a barrier, a crash during it equals a crash before it.
 //!
 //! *Not visited:* the other moments at which a save could be synced. *Test:*
-//! `disks_that_sync_at_any_moment_show_nothing_more` (`reductions.rs`). The models `sync-all*` and `ring-sync-*`
-//! do without this reduction.
+//! `disks_that_sync_at_any_moment_show_nothing_more` (`reductions.rs`). The models `sync-all*` and
+//! `ring-sync-*` do without this reduction.
 //!
 //! # Obsolete messages
 //!
@@ -96,7 +96,9 @@
 //!
 //! *Not visited:* states that differ in such messages only. *Tests:*
 //! `what_was_called_obsolete_stays_obsolete` and
-//! `pruned_and_unpruned_agree_on_verdicts_and_on_the_set_of_histories` (`agreement.rs`); `obsolete_messages_stay_obsolete` (`membership.rs`), and two tests with that prefix (`views.rs`).
+//! `pruned_and_unpruned_agree_on_verdicts_and_on_the_set_of_histories` (`agreement.rs`);
+//! `obsolete_messages_stay_obsolete` (`membership.rs`), and two tests with that prefix
+//! (`views.rs`).
 //!
 //! # Equivalent senders
 //!
@@ -188,8 +190,8 @@
 //! description states it ([`Checked::scope`], [`Checked::assume`]). Some bounds on timers
 //! nevertheless lose no behaviour; the reasons are in the documentation of each `is_in_scope`. One
 //! of them has a test:
-//! `coordinators_that_wait_for_their_proposals_stand_for_those_that_do_not` (`views.rs`), by `Setup::impatient`,
-//! which switches that bound off.
+//! `coordinators_that_wait_for_their_proposals_stand_for_those_that_do_not` (`views.rs`), by
+//! `Setup::impatient`, which switches that bound off.
 //!
 //! # Eager sending
 //!

@@ -34,8 +34,9 @@ type Way<A, H> = (CheckedState<A, H>, Vec<Lead<A>>);
 
 /// Simulates `stem` from initial state `first`, and then repeats `cycle`.
 ///
-/// # Errors Returns the reason if a step is impossible or an iteration of the cycle does not return
-/// to its starting state.
+/// # Errors
+/// Returns the reason if a step is impossible, or if an iteration of the cycle does not return to
+/// its starting state.
 pub(super) fn go_round<A, H>(
     model: &Checked<A, H>,
     instant: fn(&A::Msg) -> bool,
