@@ -1,8 +1,8 @@
 //! The clock for actors' timers.
 //!
-//! Actors only name durations, which the driver turns into deadlines. Its clock must keep running
-//! while the machine is suspended, or an expired lease would seem valid. On Linux it is
-//! `CLOCK_BOOTTIME`, and elsewhere the monotonic clock.
+//! Actors only specify durations, which the driver turns into deadlines. The driver's clock must
+//! keep running while the machine is suspended, or an expired lease would seem valid. On Linux it
+//! is `CLOCK_BOOTTIME`, and elsewhere the monotonic clock.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,7 +16,7 @@ pub trait Clock: Send + 'static {
     fn now(&self) -> Duration;
 }
 
-/// The time since this machine was started, suspensions included.
+/// A clock that measures the time since boot, including time spent suspended.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct BootClock;
 
@@ -30,12 +30,13 @@ impl BootClock {
 impl Clock for BootClock {
     fn now(&self) -> Duration {
         let reading = clock_gettime(Self::ID);
-        // Neither part of a reading since boot is negative, and nanoseconds stay below a billion.
+        // The casts are lossless: the time since boot is never negative, and `tv_nsec` is below a
+        // billion.
         Duration::new(reading.tv_sec.max(0) as u64, reading.tv_nsec.clamp(0, 999_999_999) as u32)
     }
 }
 
-/// A clock that stands still until it is told to move: for tests.
+/// A clock for tests that advances only when told to.
 ///
 /// A sleeping driver does not notice [`ManualClock::advance`], so wake it with
 /// [`Inbox::wake`](crate::driver::Inbox::wake).

@@ -4,23 +4,25 @@
 //! bincode 2 with its standard configuration, and it is written down here so that it can outlive
 //! that crate:
 //!
-//! - Integers of more than one byte are *variable*: a value up to 250 is that one byte; otherwise a
-//!   byte 251, 252, 253 or 254 is followed by the value in 2, 4, 8 or 16 bytes, little endian.
-//!   Signed ones are zigzagged first (0, -1, 1, -2 become 0, 1, 2, 3). `u8` and `i8` are one plain
-//!   byte, `bool` is 0 or 1, floats are their IEEE bytes, little endian, a `char` is its UTF-8
-//!   bytes.
-//! - A struct or tuple is its fields in order. An enum is its variant's index, as a variable `u32`,
-//!   then the fields. `Option` is 0, or 1 and the value. `()` is nothing.
-//! - A sequence, map, string or byte string is its length, as a variable `u64`, then its elements.
+//! - Integers of more than one byte have a *variable-length* encoding: a value up to 250 is that
+//!   one byte; otherwise a byte 251, 252, 253 or 254 is followed by the value in 2, 4, 8 or 16
+//!   bytes, little endian. Signed integers are zigzag-encoded first (0, -1, 1, -2 become 0, 1, 2,
+//!   3). `u8` and `i8` are one plain byte, `bool` is 0 or 1, floats are their IEEE bytes, little
+//!   endian, a `char` is its UTF-8 bytes.
+//! - A struct or tuple is its fields in order. An enum is its variant's index, as a variable-length
+//!   `u32`, then the fields. `Option` is 0, or 1 and the value. `()` is nothing.
+//! - A sequence, map, string or byte string is its length, as a variable-length `u64`, then its
+//!   elements.
 //!
 //! The format has no field names or types, so changing a type changes the protocol. Types that use
 //! serde's `untagged`, `tag`, `flatten` or `skip_serializing_if` cannot be decoded.
 //!
 //! # Untrusted input
 //!
-//! [`decode`] may be given anything. It never panics, whatever lengths those bytes announce: a
-//! string must be there before it is copied, a sequence or map cannot have more elements than there
-//! are bytes, and values do not nest deeper than [`MAX_DEPTH`]. Bytes left over are an error.
+//! [`decode`] is safe to call on arbitrary bytes. It never panics, whatever lengths the input
+//! declares: a string must be fully present before it is copied, a sequence or map cannot have more
+//! elements than the input has bytes, and values cannot nest deeper than [`MAX_DEPTH`]. Trailing
+//! bytes are an error.
 //!
 //! An empty list takes one byte encoded, but 24 or more in memory. So decoding estimates a value's
 //! memory, its *weight*, before allocating, and fails above [`MAX_WEIGHT`] ([`MAX_MESSAGE_WEIGHT`]
@@ -28,7 +30,7 @@
 //! count by length, and structs and enums as if boxed. [`decode_message`] returns the weight, by
 //! which message queues are bounded.
 //!
-//! (bincode itself allocates a string by its announced length, and a wrapper around its serde
+//! (bincode itself would allocate a string's declared length up front. A wrapper around its serde
 //! decoder prevents that.)
 
 use std::cell::Cell;
@@ -45,11 +47,10 @@ use serde::de::{
 };
 use thiserror::Error;
 
-/// No encoded value is longer than this.
+/// Maximum length of an encoded value, in bytes.
 pub const MAX_BYTES: usize = 16 << 20;
 
-/// How deep structs, enums, options, sequences and maps may sit inside each other when they are
-/// decoded.
+/// Maximum nesting depth of structs, enums, options, sequences and maps in a decoded value.
 pub const MAX_DEPTH: u8 = 128;
 
 /// Maximum estimated memory of a value decoded from a file.
@@ -68,18 +69,18 @@ const MIN_MAP_CAPACITY: usize = 12;
 /// Why a value could not be encoded or decoded.
 #[derive(Debug, Error)]
 pub enum CodecError {
-    /// The bytes of a value, written or read, exceed [`MAX_BYTES`].
+    /// The encoded form of a value is longer than [`MAX_BYTES`].
     #[error("a value takes {length} bytes or more, the limit is {MAX_BYTES}")]
     TooLong {
-        /// The length, or the length reached when encoding stopped.
+        /// The encoded length in bytes, or the length reached when encoding was aborted.
         length: usize,
     },
 
-    /// A type refuses to be serialized.
+    /// The value could not be serialized.
     #[error("a value cannot be encoded: {0}")]
     Encode(String),
 
-    /// Bytes are not those of a value of this type.
+    /// The bytes are not a valid encoding of the expected type.
     #[error("bytes are not a value of the expected type: {0}")]
     Decode(String),
 
@@ -252,7 +253,8 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Bounded<'_, D> {
         self.inner.deserialize_str(Copied(self.bound.around(visitor)))
     }
 
-    /// Borrows first, which checks the length against the input before anything is allocated.
+    /// Deserializes the string as a borrowed `str`, which checks its declared length against the
+    /// input before anything is allocated.
     #[inline]
     fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
         self.deserialize_str(visitor)
@@ -263,7 +265,8 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Bounded<'_, D> {
         self.inner.deserialize_bytes(Copied(self.bound.around(visitor)))
     }
 
-    /// Borrows first, which checks the length against the input before anything is allocated.
+    /// Deserializes the bytes as a borrowed slice, which checks their declared length against the
+    /// input before anything is allocated.
     #[inline]
     fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
         self.deserialize_bytes(visitor)
@@ -389,7 +392,8 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Counted<'_, V> {
 struct Elements<'b, A> {
     inner: A,
     bound: Bound<'b>,
-    /// Number of element slots to charge for the next element.
+    /// The multiple of its own size that the next element is charged, to account for the
+    /// collection's spare capacity.
     capacity: usize,
 }
 
@@ -399,8 +403,9 @@ impl<'b, A> Elements<'b, A> {
         Elements { inner, bound, capacity: first }
     }
 
-    /// Charges for the next element, key or value. All but the first count twice, as capacity
-    /// doubles.
+    /// Charges the next element, key or value to the memory budget. The first element pays for the
+    /// collection's minimum capacity. Later elements count twice, because collections grow by
+    /// doubling.
     #[inline]
     fn charge<T, E: de::Error>(&self, left: Option<usize>) -> Result<(), E> {
         match left {
@@ -724,7 +729,7 @@ mod tests {
         too_heavy(decode_message::<Vec<Sample>>(&many(&[1, 0])).err());
         too_heavy(decode_message::<BTreeMap<u8, Vec<u8>>>(&many(&[7, 0])).err());
         too_heavy(decode_message::<(Vec<()>, Vec<Vec<()>>)>(&[&[0], &*many(&[0])].concat()).err());
-        // A long string counts only about its own length.
+        // The estimated memory of a long string is only about its length.
         let long = "x".repeat(8 << 20);
         let (text, weight) = decode_message::<String>(&encode(&long).unwrap()).unwrap();
         assert!(text == long && (8 << 20..9 << 20).contains(&weight), "{weight}");

@@ -1,4 +1,4 @@
-//! Names of an earlier release, so that programs written for it compile.
+//! Aliases for the names of an earlier release, so that programs written for it still compile.
 //!
 //! These items of commit cd87285 have no alias. Each is followed by what replaces it.
 //!

@@ -1,8 +1,8 @@
 //! The interface for making an actor's `Storage` durable.
 //!
-//! stateright's `Out::save` takes a whole `Storage`. The driver passes the newest one of each batch
-//! to a [`Disk`] on the disk thread, and holds back dependent messages until it is durable.
-//! [`WholeDisk`](crate::whole::WholeDisk) stores a serde value, and
+//! stateright's `Out::save` takes a whole `Storage`. The driver passes the newest save from each
+//! batch of steps to a [`Disk`] on the disk thread, and holds back dependent messages until it is
+//! durable. [`WholeDisk`](crate::whole::WholeDisk) stores a serde value, and
 //! [`LmdbDisk`](crate::store::LmdbDisk) a cheap snapshot of a large store. Tests use a
 //! [`MemoryDisk`], or their own slow or failing disk.
 //!
@@ -27,14 +27,15 @@ pub trait Disk: Send + 'static {
     /// What the actor saves.
     type Storage: Send;
 
-    /// Loads the last committed save. Returns `None` only for a new store without one.
+    /// Loads the last committed save. Returns `None` only for a new store that has never been saved
+    /// to.
     fn load(&mut self) -> Result<Option<Self::Storage>, DiskError>;
 
     /// Makes this save durable before it returns.
     ///
     /// Called from the disk thread, one call at a time, in order. A save contains everything that
-    /// the saves before it contained, so the driver passes only the newest one that is at hand. An
-    /// error ends the actor with nothing sent, and is never retried.
+    /// the saves before it contained, so the driver passes only the newest pending save. An error
+    /// stops the actor without sending its pending messages, and the commit is never retried.
     fn commit(&mut self, save: Self::Storage) -> Result<(), DiskError>;
 
     /// Does periodic maintenance. An error stops the actor, as for [`commit`](Self::commit).
@@ -57,7 +58,8 @@ pub trait Disks: Send + 'static {
     /// Loads the last committed save of the actor with index `index` in its driver.
     fn load(&mut self, index: usize) -> Result<Option<Self::Storage>, DiskError>;
 
-    /// Makes the saves durable before it returns. Each is an actor's index and its newest save.
+    /// Makes the saves durable before it returns. Each entry is an actor's index and its newest
+    /// save.
     ///
     /// Drains `saves`, so that the caller can reuse it.
     fn commit(&mut self, saves: &mut Vec<(usize, Self::Storage)>) -> Result<(), DiskError>;
@@ -92,7 +94,7 @@ impl<D: Disk> Disks for Vec<D> {
     path.display()
 )]
 pub struct Failed {
-    /// Where the store is; "memory" for one that has no disk.
+    /// Path of the store, or "memory" for an in-memory store.
     pub path: PathBuf,
     /// The failed operation, such as "scan its rows".
     pub doing: String,
@@ -138,7 +140,7 @@ impl<S: Clone + Send + 'static> Disk for MemoryDisk<S> {
 /// Why a store could not be opened, read or written. Each message says what, where, and what to do.
 #[derive(Debug, Error)]
 pub enum DiskError {
-    /// There is no store where one should be.
+    /// No store exists at the expected path.
     #[error(
         "there is no store at {}. If this actor is new, initialise its store first. If it has run \
          before, its disk is lost: restore the original disk, because an empty store or an older \
@@ -154,7 +156,7 @@ pub enum DiskError {
     #[error("it was given no disk: a driver needs one for each of its actors, in the same order")]
     NoDisk,
 
-    /// `init` finds a store already there.
+    /// `init` was called on a path that already has a store.
     #[error("there is a store at {} already. Use it, or choose another directory; it was not changed", path.display())]
     Exists {
         /// Where the store is.
@@ -186,7 +188,8 @@ pub enum DiskError {
         what: String,
     },
 
-    /// The store is intact, but has another owner or version.
+    /// The store is intact, but belongs to another owner, such as another cluster, or has an
+    /// unsupported format version.
     #[error("the store at {} cannot be used here: {what}", path.display())]
     Foreign {
         /// Where the store is.
@@ -213,7 +216,7 @@ pub enum DiskError {
         what: String,
     },
 
-    /// The operating system refuses a file operation.
+    /// A file operation failed.
     #[error("could not {what} {}: {source}. Check the disk and the permissions, then try again", path.display())]
     Io {
         /// The failed operation: "write", "sync" or "rename", for example.
@@ -266,8 +269,8 @@ fn is_absence(why: &io::Error) -> bool {
 
 /// Identifies a file by its device and inode numbers.
 ///
-/// This avoids reading timestamps. Once they were read, Linux updates them at the next write, and a
-/// sync may then have to write the inode too.
+/// This avoids reading the file's timestamps. Once they have been read, Linux updates them at the
+/// next write, and a sync may then have to write the inode too.
 #[cfg(any(target_os = "linux", target_os = "android"))]
 mod inode {
     use rustix::fs::{AtFlags, CWD, Statx, StatxFlags, statx};

@@ -7,16 +7,16 @@
 //!
 //! # One iteration (*turn*) of the loop
 //!
-//! 1. **Take a batch** of messages from the inbox. When there is none, wait until one comes or the
-//!    next deadline is due.
+//! 1. **Take a batch** of messages from the inbox. If it is empty, wait until a message arrives or
+//!    the next deadline is due.
 //! 2. **Then read the clock, once.** Every message of the batch was sent before that reading. So a
 //!    lease that is valid at the reading was valid when the message was sent, however long this
-//!    process slept. Two readings could disagree about what is due. The clock keeps running while
-//!    the machine is suspended.
+//!    process slept. Two readings could disagree about which timers are due. The clock keeps
+//!    running while the machine is suspended.
 //! 3. **Fire every timer that is due**, before any message. A timer is removed before its handler
 //!    runs, and one that is set with zero delay fires in the next iteration. Its deadline is drawn
 //!    at random from its range. A [coalesced](SendRules::waits_for_company) timer instead fires in
-//!    the first iteration within its range, and wakes the loop only near the end.
+//!    the first iteration within its range, and wakes the loop only near the end of that range.
 //! 4. **Run the handlers** for the batch and for messages between this driver's actors, in order,
 //!    up to a limit. New deadlines count from the reading of step 2, which is the time at which the
 //!    handlers logically run.
@@ -33,15 +33,16 @@
 //! loop          A saves, then sends a │ B sends b ───────▶ │ A sends a' │ …
 //! disk thread                         │ sync of A's save        │ ──▶ a, a'
 //! ```
-//! A protocol may be proved to need less. [`SendRules`] names messages that are sent at once,
-//! although a crash may undo what they reveal. It also names *barriers*: everything is durable
-//! before and after such a message is handled, and its handler's messages wait for that. A barrier
-//! ends the iteration. Startup is a barrier for every actor.
+//! A protocol may be proved safe with a weaker rule. [`SendRules`] names messages that are sent at
+//! once, although a crash may undo what they reveal. It also names *barriers*: everything is
+//! durable before and after such a message is handled, and its handler's messages wait for that. A
+//! barrier ends the iteration. Startup is a barrier for every actor.
 //!
 //! # Running the loop
 //!
-//! [`Driver::spawn`] gives it a thread of its own. [`Driver::start`] gives it to the caller,
-//! which may have other work for the same thread, such as the sockets of clients.
+//! [`Driver::spawn`] runs the event loop on a dedicated thread. [`Driver::start`] returns the loop
+//! to the caller, which can then share a thread between the loop and other work, such as serving
+//! client sockets.
 //!
 //! # How the actors stop
 //!
@@ -92,12 +93,13 @@ use self::slot::ActorSlot;
 use crate::clock::{BootClock, Clock};
 use crate::disk::{Disk, DiskError, Disks, Failed};
 
-/// Limits and randomness of a driver.
+/// A driver's queue limits and its settings for random choices.
 #[derive(Clone, Debug)]
 pub struct DriverConfig {
-    /// Capacity of the inbox in messages. Further ones are dropped.
+    /// Maximum number of messages in the inbox. Messages beyond the limit are dropped.
     pub inbox_messages: usize,
-    /// Capacity of the inbox in bytes of decoded network messages. Further ones are dropped.
+    /// Maximum total size in bytes of the decoded network messages in the inbox. Messages beyond
+    /// the limit are dropped.
     pub inbox_bytes: usize,
     /// Maximum messages handled in one loop iteration.
     pub batch: usize,
@@ -131,8 +133,9 @@ pub struct SendRules<A: Actor> {
     /// Whether `later` supersedes `earlier`, which is then dropped if both are sent in one loop
     /// iteration.
     pub covers: fn(actor: &A, earlier: &A::Msg, later: &A::Msg) -> bool,
-    /// Whether a timer is coalesced: it fires as soon as the loop runs anyway within its range.
-    /// This saves wake-ups, and its messages share datagrams with others.
+    /// Whether a timer is coalesced: within its delay range, it fires as soon as the event loop
+    /// wakes for any other reason. This saves wake-ups, and lets the timer's messages share
+    /// datagrams with other messages.
     pub waits_for_company: fn(actor: &A, timer: &A::Timer) -> bool,
 }
 
@@ -178,7 +181,7 @@ pub enum DriverError {
     #[error("the actors stopped because a store is unreliable: {0}")]
     Store(#[source] DiskError),
 
-    /// A trace was asked for and could not be written.
+    /// Tracing is enabled, and the trace could not be written.
     #[error(
         "the actors stopped, without sending their pending messages, because their trace could \
          not be written: {0}"
@@ -210,13 +213,14 @@ pub enum DriverError {
 /// Activity counters of a driver.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct Counters {
-    /// Handlers run.
+    /// Number of handler invocations.
     pub steps: u64,
     /// Loop iterations in which at least one handler ran.
     pub batches: u64,
     /// Disk commits. One commit may cover many saves.
     pub commits: u64,
-    /// Messages released for delivery.
+    /// Number of messages handed over for delivery, after any saves that they depend on became
+    /// durable.
     pub released: u64,
     /// Messages for these actors that were lost because their inbox was full.
     pub inbox_lost: u64,
@@ -247,7 +251,7 @@ impl AtomicCounters {
 
 /// A builder for running actors on one event loop.
 ///
-/// Their inboxes already exist, so [`Routes`] can be set up before any actor sends.
+/// The actors' inboxes exist from the start, so [`Routes`] can be set up before any actor sends.
 pub struct Driver<A: Actor, D> {
     actors: Vec<(Id, A)>,
     disks: D,
@@ -292,7 +296,7 @@ impl<A: Actor, D> Driver<A, D> {
         }
     }
 
-    /// Uses another clock.
+    /// Replaces the default clock that drives the actors' timers.
     pub fn clock(mut self, clock: impl Clock) -> Self {
         self.clock = Box::new(clock);
         self
@@ -350,8 +354,9 @@ where
     A::Random: Send,
     D: Disks<Storage = A::Storage>,
 {
-    /// Loads the storages and starts the disk thread. The actors start with the first turn of the
-    /// loop that is returned. `outbox` gets their messages, except those to each other.
+    /// Loads each actor's storage and starts the disk thread. The actors start in the first
+    /// iteration of the returned event loop. `outbox` receives all messages that they send, except
+    /// messages between this driver's actors.
     ///
     /// # Errors
     /// If a storage cannot be loaded, or the thread cannot start.
@@ -450,7 +455,8 @@ impl Wake for Unpark {
     }
 }
 
-/// Actors that run on a thread of their own. Dropping it stops them, without waiting for their end.
+/// A handle to actors that run on a dedicated thread. Dropping the handle stops them without
+/// waiting for the thread to exit.
 #[must_use = "dropping it stops the actors"]
 pub struct Handle<Msg> {
     inbox: Arc<Shared<Msg>>,
@@ -470,7 +476,7 @@ impl<Msg> Handle<Msg> {
         self.inbox.stop();
     }
 
-    /// Returns whether the actors have ended, so that [`Handle::join`] does not wait.
+    /// Returns whether the actors have stopped, in which case [`Handle::join`] does not block.
     pub fn is_finished(&self) -> bool {
         self.thread.as_ref().is_none_or(JoinHandle::is_finished)
     }

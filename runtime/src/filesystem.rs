@@ -9,7 +9,7 @@ use crate::disk::DiskError;
 
 pub(crate) use system::{kind, overwrite_in_place, punch_hole, read_ahead, sync_file_system};
 
-/// How a file system differs from an ordinary local one.
+/// A kind of file system that needs special handling.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 pub(crate) enum Kind {
@@ -21,14 +21,15 @@ pub(crate) enum Kind {
 
 /// Syncs a directory and its parent, to make their entries durable.
 ///
-/// This is also needed on opening: the last process may have died between a rename and its sync,
-/// and a power cut would then undo the rename.
+/// This is also needed when opening an existing store or journal: the previous process may have
+/// died between a rename and its sync, and a power cut would then undo the rename.
 pub(crate) fn sync_dir_and_parent(dir: &Path) -> Result<(), DiskError> {
     let sync = |dir: &Path| File::open(dir)?.sync_all();
     sync(dir).map_err(|why| DiskError::io("sync", dir, why))?;
     let parent = dir.join("..");
     match sync(&parent) {
-        // This user cannot have created an entry in an inaccessible parent, so it needs no sync.
+        // Ignore an inaccessible parent directory: this user cannot have created an entry there, so
+        // there is nothing to sync.
         Err(why) if !is_forbidden(&why) => Err(DiskError::io("sync", &parent, why)),
         _ => Ok(()),
     }

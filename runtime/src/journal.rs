@@ -4,55 +4,58 @@
 //! [`Journal`] puts the new writes of all saves into **one record** of a preallocated file, and
 //! waits once. A background thread later *checkpoints* the writes: it applies them to LMDB in bulk.
 //!
-//! Until then, actors read those writes from memory ([`store`](crate::store)).
+//! Until the checkpoint, actors read those writes from memory ([`store`](crate::store)).
 //!
 //! # Two alternating files
 //!
-//! The journal has two fixed-length files (module `file`). When a record does not fit, it switches
-//! to the other file, checkpoints the full one, and recycles it. So no commit has to allocate disk
-//! space. Files that fill within seconds grow when they are recycled. A save that fits neither
-//! bypasses the journal: its commit waits for the checkpoint.
+//! The journal has two fixed-length files (module `file`). When a record does not fit, the journal
+//! rotates to the other file, checkpoints the full file, and recycles it. So no commit has to
+//! allocate disk space. Files that fill within seconds grow when they are recycled. A save that
+//! fits in neither file bypasses the journal: its commit waits for the checkpoint.
 //!
 //! # When stores are slower than the journal
 //!
 //! In a large store nearly every write changes a different page, so clients can outrun the
-//! checkpoint. Waiting only at the file switch would stall them for seconds. So while the active
-//! file is far ahead of a large store's checkpoint, each commit waits for one of its transactions
-//! (a *slice*). Commits larger than a slice still outrun it, and then wait at the switch.
+//! checkpoint. Waiting only at file rotation would stall them for seconds. So while the active file
+//! is far ahead of a large store's checkpoint, each commit waits for one of the checkpoint's LMDB
+//! transactions (a *slice*). Commits larger than a slice still outrun the checkpoint, and then wait
+//! at the rotation.
 //!
-//! A file also counts as full after a number of writes, however short they are. That bounds the
-//! memory of their index, and the pages that a store copies at a time. The number is lower where a
-//! large store has little room.
+//! A journal file also counts as full once it holds a maximum number of writes, however short they
+//! are. That bounds the memory needed to index the writes, and the number of pages that a
+//! checkpoint copies. The maximum is lower when a large store has little free space.
 //!
 //! # Recovery
 //!
-//! Each LMDB commit stores its journal position (`JournalPosition`). A start replays the later
-//! records into memory, up to the first torn one, which was never acknowledged. A record is written
-//! only after its predecessor is durable, so a valid record *after* a torn one means damage, and
-//! the journal is refused.
+//! Each LMDB commit stores its journal position (`JournalPosition`). At startup, recovery replays
+//! the later records into memory, up to the first torn one, which was never acknowledged. A record
+//! is written only after its predecessor is durable, so a valid record *after* a torn one means
+//! damage, and the journal is refused.
 //!
 //! The headers and the last record are rewritten and synced, because a failed sync may have left
 //! them only in the page cache.
 //!
 //! # Matching a journal with its stores
 //!
-//! The first record of each file lists the stores, each with the last earlier record that wrote to
-//! it. Opening fails
+//! The first record of each file lists the stores and, for each store, the last record before this
+//! file that wrote to it. Opening fails
 //!
 //! - when the journal and the stores do not belong together;
 //! - when a store lacks records that the journal does not have any more: it is an older copy;
 //! - when a store is ahead of the journal, which is then an older copy or truncated. The file
-//!   `newest` detects this for records without a checkpoint. It is written after each record
-//!   without a sync, so it covers killed processes, and power cuts except for the last seconds.
+//!   `newest` detects this for records that have not been checkpointed. It is written after each
+//!   record without a sync, so it covers killed processes, but may miss the last seconds before a
+//!   power cut.
 //!
-//! A store without a journal gets one when it is first opened with the others. New stores may be
-//! appended to the list; the next record then starts a file that lists them too.
+//! A store without a journal is attached to the journal when it is first opened together with the
+//! other stores. New stores may be appended to the list; the next record then starts a file that
+//! lists them too.
 //!
 //! # Errors
 //!
-//! A journal error is final: nothing is retried, and no message of that commit or a later one is
-//! sent. So is a checkpoint error, even if the journal has space left. All acknowledged writes are
-//! in the journal, and the next start recovers them.
+//! A journal error is fatal: nothing is retried, and no message of that commit or a later one is
+//! sent. A checkpoint error is fatal too, even if the journal has space left. All acknowledged
+//! writes are in the journal, and the next start recovers them.
 
 mod checkpoint;
 mod direct;
@@ -77,11 +80,13 @@ use checkpoint::{Checkpointer, Save, Shared};
 use file::{BLOCK, JournalFile, RECORD_HEADER};
 pub use recovery::stores_of;
 
-/// Minimum file size, which is enough to list a few thousand stores.
+/// Minimum size of a journal file. It leaves space for the first record to list a few thousand
+/// stores.
 const MIN_FILE_SIZE: usize = 64 << 10;
 /// Capacity that the record buffer keeps between commits. Most records are shorter.
 const BUFFER_CAPACITY: usize = 1 << 20;
-/// Size of the header before each store's writes in a record: the store's index and their length.
+/// Size of the header that precedes each store's writes in a record. It holds the store's index and
+/// the length of the writes in bytes.
 const PART_HEADER: usize = 8;
 
 /// File sizes and checkpoint interval of a journal.
@@ -89,15 +94,16 @@ const PART_HEADER: usize = 8;
 pub struct JournalOptions {
     /// Initial length of each of the two files, in bytes.
     pub least: usize,
-    /// Maximum length of each file. Twice this bounds recovery, and roughly the writes held in
-    /// memory. One LMDB transaction changes pages of up to a quarter of this.
+    /// Maximum length of each of the two journal files, in bytes. Recovery replays at most twice
+    /// this amount, which also roughly bounds the writes held in memory. Each LMDB transaction of a
+    /// checkpoint modifies pages totalling up to a quarter of this length.
     pub most: usize,
-    /// How long a write may wait before it starts to be applied to LMDB.
+    /// Maximum time that a journaled write waits before a checkpoint starts applying it to LMDB.
     pub lag: Duration,
 }
 
 impl Default for JournalOptions {
-    /// Uses files of 1 to 32 MiB, and a lag of four seconds.
+    /// Uses files of 1 to 32 MiB, and a checkpoint lag of four seconds.
     fn default() -> Self {
         JournalOptions { least: 1 << 20, most: 32 << 20, lag: Duration::from_secs(4) }
     }
@@ -124,9 +130,10 @@ pub struct Journal<K, V> {
     most: usize,
     shared: Arc<Shared<K, V>>,
     checkpointer: Option<JoinHandle<()>>,
-    /// Whether a commit has failed. All later ones are then refused.
+    /// Whether a commit has failed. All later commits are then refused.
     failed: bool,
-    /// Whether a new store is missing from the active file's list of stores.
+    /// Whether a store was added that the first record of the active journal file does not list
+    /// yet.
     has_unlisted_store: bool,
     length: Length,
     room: FreeSpace,
@@ -156,8 +163,8 @@ impl Length {
 pub struct FreeSpace(Arc<AtomicU64>);
 
 impl FreeSpace {
-    /// Returns the free bytes in the largest store plus those on its disk. Writes that are only in
-    /// the journal so far will use some of them.
+    /// Returns the free bytes inside the largest store's file plus the free bytes on its disk.
+    /// Journaled writes that have not been checkpointed yet will use some of this space.
     pub fn bytes(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -167,13 +174,13 @@ impl FreeSpace {
 struct StoreState<K, V> {
     identity: Identity,
     published: Arc<Published>,
-    /// The store as recovered at startup, until its first commit.
+    /// The store's contents as recovered at startup; `None` after the store's first commit.
     left: Option<LmdbStore<K, V>>,
-    /// Position of the last save.
+    /// The store's position (write count and digest) at its last journaled save.
     at: Position,
     /// Number of the last record that wrote to this store.
     record: u64,
-    /// The store's write count when the active file was started.
+    /// The store's write count when the journal last rotated to a new file.
     switched: u64,
 }
 
@@ -182,10 +189,10 @@ where
     K: OrderedKey + 'static,
     V: Serialize + DeserializeOwned + 'static,
 {
-    /// Opens the journal in `dir`, or creates it if no store has had one. `stores` must always be
-    /// in the same order.
+    /// Opens the journal in `dir`, or creates it if none of the stores has ever had a journal.
+    /// `stores` must always be in the same order.
     ///
-    /// Fails, with advice, if the journal is damaged or does not match the stores.
+    /// Fails if the journal is damaged or does not match the stores. The error says how to recover.
     pub fn open(
         dir: &Path,
         stores: Vec<LmdbDisk<K, V>>,
@@ -283,14 +290,15 @@ where
         if is_recorded { Ok(()) } else { self.shared.wait_for(submitted) }
     }
 
-    /// Returns the active file's write count as a fraction of its limit.
+    /// Returns the number of writes in the active journal file, as a fraction of the maximum per
+    /// file.
     fn share_of_writes(&self) -> f64 {
         let writes = self.stores.iter().map(|index| index.at.stamp - index.switched);
         writes.sum::<u64>() as f64 / self.shared.max_writes() as f64
     }
 
-    /// Appends the saves' new writes as one record, switching files if needed. Returns `false` if
-    /// they fit in neither.
+    /// Appends the saves' new writes as one record, rotating to the other journal file if needed.
+    /// Returns `false` if the writes fit in neither file.
     fn write(&mut self, saves: &[(usize, LmdbStore<K, V>)]) -> Result<bool, DiskError> {
         let new = |(index, save): &(usize, LmdbStore<K, V>)| {
             save.bytes_since(self.stores[*index].at.stamp) + PART_HEADER
@@ -311,7 +319,7 @@ where
             let states = self.stores.iter();
             recovery::name(states.map(|index| (index.identity, index.record)), &mut self.record);
         }
-        // Both lengths include the record header.
+        // `length` and `self.record` both include the record header, so subtract it once.
         let is_recorded = self.file.fits(length + self.record.len() - RECORD_HEADER);
         if is_recorded {
             for (index, save) in saves {
@@ -321,10 +329,12 @@ where
                 save.copy_since(since, &mut self.record);
             }
         }
-        // Write the record even if the saves do not fit: a new file must list its stores.
+        // Write the record even if the saves do not fit: a new journal file must start with the
+        // list of stores.
         self.number += 1;
         self.file.append(self.number, &mut self.record)?;
-        // Recycle the old file only now, so that recovery always finds a list of the stores.
+        // Recycle the old journal file only after the new file's first record is durable, so that
+        // recovery always finds a record that lists the stores.
         if let Some(full) = full {
             self.shared.leave(full);
         }
@@ -370,7 +380,8 @@ impl<K, V> Drop for Journal<K, V> {
     fn drop(&mut self) {
         self.shared.end();
         if let Some(checkpointer) = self.checkpointer.take() {
-            // A panic loses nothing, since the writes are still in the journal.
+            // A panic in the checkpoint thread loses nothing, since the writes are still in the
+            // journal.
             let _ = checkpointer.join();
         }
     }

@@ -68,8 +68,8 @@
 //! ```
 //!
 //! In a node of several processes a [`UdpOutbox`](transport::UdpOutbox) takes the place of `()`.
-//! The page `docs/library/run-your-actor.md` goes on from here: what an actor's types must be,
-//! processes, faults, traces.
+//! The page `docs/library/run-your-actor.md` continues from here. It covers the requirements on an
+//! actor's types, multiple processes, faults and traces.
 
 pub mod clock;
 pub mod codec;

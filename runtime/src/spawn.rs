@@ -18,19 +18,20 @@ use crate::transport::{
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum SpawnError {
-    /// The addresses lack an entry for the actor itself, which has this id.
+    /// The `addresses` passed to `spawn` have no entry for the actor being started. Contains the
+    /// actor's id.
     #[error("actor {0} has no address to listen at; add its own to the addresses")]
     NoAddress(usize),
-    /// Its socket cannot be opened.
+    /// The actor's socket cannot be opened.
     #[error(transparent)]
     Transport(#[from] TransportError),
-    /// Its storage cannot be loaded, or its threads cannot start.
+    /// The actor's storage cannot be loaded, or its threads cannot start.
     #[error(transparent)]
     Driver(#[from] DriverError),
 }
 
-/// Runs `actor` as `id`, on threads of its own. What it saves is on `disk` before any message of
-/// the same step leaves.
+/// Runs `actor` as `id`, on dedicated threads. Each save is durable on `disk` before any message
+/// from the same step is sent.
 ///
 /// - `addresses` says where each actor listens, this one included.
 /// - `config` needs [`keys`](TransportConfig::keys) unless this actor's address is a loopback one.
@@ -85,8 +86,8 @@ impl<Msg> Spawned<Msg> {
         self.transport.address()
     }
 
-    /// Returns whether the actor has ended by itself, as it does when its disk fails.
-    /// [`stop`](Self::stop) then says why.
+    /// Returns whether the actor has stopped on its own, for example after a disk failure.
+    /// [`stop`](Self::stop) then returns the error.
     pub fn is_finished(&self) -> bool {
         self.actor.is_finished()
     }
@@ -94,14 +95,15 @@ impl<Msg> Spawned<Msg> {
     /// Stops the actor, and waits until all that it has saved is on disk.
     ///
     /// # Errors
-    /// Why the actor ended, if it did so by itself.
+    /// The failure that stopped the actor, if any.
     pub fn stop(self) -> Result<(), DriverError> {
         self.actor.stop();
         self.actor.join()
     }
 }
 
-/// Sends to the actors that have an address, and gives all other messages to the listener.
+/// An outbox that sends a message over UDP if its destination has an address, and otherwise passes
+/// it to the listener callback.
 struct ByAddress<Msg, L> {
     book: AddressBook,
     post: UdpOutbox<Msg>,

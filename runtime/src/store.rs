@@ -18,7 +18,8 @@
 //! shared, so **a clone copies a pointer and a number, and is a snapshot**. A handle that is at the
 //! end of its memtable appends to it. Any other handle starts a new memtable, and so forks the
 //! history. A handler that writes to a clone and drops it has thus changed nothing, exactly as with
-//! [`MapStore`](chainring_store::MapStore). It only costs the next handler a new memtable.
+//! [`MapStore`](chainring_store::MapStore). The only cost is that the next handler starts a new
+//! memtable.
 //!
 //! # A commit costs what changed
 //!
@@ -29,21 +30,22 @@
 //! may split a commit into several transactions (`disk/write.rs`).
 //!
 //! Reading a memtable blocks writes to it. So the committing thread announces which memtables it
-//! will read, and the next write starts a new one.
+//! will read, and the next write starts a new memtable.
 //!
 //! # When a write leaves memory
 //!
 //! At its next write, a handle that *descends* from the published commit adopts it as its base, and
-//! drops the fully committed memtables. Reads do not change. The new base has the keys of the
-//! dropped memtables, and the remaining memtables answer as before. On all other keys the two bases
-//! agree, since the commits between them contain only writes of this handle's ancestors.
+//! drops the fully committed memtables. This does not change the result of any read. The new base
+//! has the keys of the dropped memtables, and the remaining memtables answer as before. On all
+//! other keys the two bases agree, since the commits between them contain only writes of this
+//! handle's ancestors.
 //!
-//! Descent is checked. Each write has a *digest* of all writes up to it, and a handle descends from
-//! a commit exactly if it had the commit's digest at the commit's stamp. Any other handle (an old
-//! snapshot, or an unsaved fork) keeps its base, and cannot be committed. Stamp and digest form the
-//! [`Position`], by which handles are compared and hashed. That is cheap, and gives the same result
-//! on disk and in memory. The heap thus holds only uncommitted writes and the last commit's; all
-//! other data is in the page cache.
+//! The store verifies that a handle descends from a commit. Each write has a *digest* of all writes
+//! up to it, and a handle descends from a commit exactly if it had the commit's digest at the
+//! commit's stamp. Any other handle (an old snapshot, or an unsaved fork) keeps its base, and
+//! cannot be committed. Stamp and digest form the [`Position`], by which handles are compared and
+//! hashed. That is cheap, and gives the same result on disk and in memory. The heap thus holds only
+//! uncommitted writes and the writes of the last commit; all other data is in the page cache.
 //!
 //! A base keeps the last memtables of its commit and searches them before LMDB, because recent
 //! writes are read most often. It also caches rows (module `cache`). Scans use neither.
@@ -67,7 +69,7 @@
 //! consult before LMDB. Long-lived snapshots are moved in the same way before each commit, because
 //! LMDB cannot reuse freed pages while an older transaction is open.
 //!
-//! Any other commit error is final, and the disk accepts no further commit: after a failed write,
+//! Any other commit error is fatal, and the disk accepts no further commit: after a failed write,
 //! the page cache may report the lost pages as clean.
 //!
 //! # When a read fails
@@ -75,9 +77,9 @@
 //! stateright's handlers cannot return an error, and must not mistake a damaged row for an absent
 //! one. So a failed read unwinds with a [`Failed`] as payload. The driver reports it, and stops the
 //! actor without sending anything. Every row has a checksum that also covers its key. LMDB's pages
-//! have none on disk, so they are verified with all rows when the store is opened (`pages` and
-//! `integrity`), and their checksums are then kept in memory. Reads and commits verify the pages
-//! that they use, so later damage never appears as an absent row or an older value. A
+//! have no checksums on disk, so they are verified with all rows when the store is opened (`pages`
+//! and `integrity`), and their checksums are then kept in memory. Reads and commits verify the
+//! pages that they use, so later damage never appears as an absent row or an older value. A
 //! [scrub](LmdbDisk::set_scrub_rate) covers rows that nobody reads. (One fault goes unnoticed until
 //! the next start: exactly the pages of a large value revert to an older value of the same key and
 //! length.)
@@ -174,7 +176,7 @@ use layers::{Layers, Origin};
 use memtable::{Span, Writer};
 use rows::{Direction, ScanMode, after};
 
-/// LMDB takes keys of 1 to 511 bytes.
+/// Maximum length of an encoded key. LMDB accepts keys of 1 to 511 bytes.
 const MAX_KEY_LEN: usize = 511;
 
 /// A writable snapshot of a store: one LMDB commit, plus later writes in memory.
@@ -187,10 +189,11 @@ const MAX_KEY_LEN: usize = 511;
 ///
 /// # Panics
 ///
-/// Where [`Store`] has no way to report an error, a handle unwinds with a [`Failed`] as payload:
-/// when the disk fails or a row is damaged, and when a key's bytes break the law of [`OrderedKey`].
+/// The methods of [`Store`] cannot return errors, so they unwind with a [`Failed`] as payload if
+/// the disk fails, a row is damaged, or a key's encoding violates the contract of [`OrderedKey`].
 pub struct LmdbStore<K, V> {
-    /// Invariant: holds every write after the base commit, up to `position`.
+    /// The base LMDB commit and the memtables on top of it. Invariant: the memtables hold every
+    /// write after that commit, up to `position`.
     layers: Arc<Layers>,
     position: Position,
     types: PhantomData<fn() -> (K, V)>,
@@ -284,7 +287,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
             if self.layers.is_behind() {
                 Arc::make_mut(&mut self.layers).renew(self.position);
             }
-            // The committing thread may just have started to read this memtable.
+            // The committing thread may have just locked this memtable for reading. In that case,
+            // retry with a new memtable instead of waiting.
             if let Some(writer) = self.layers.top.writer(self.position, || self.layers.is_behind())
             {
                 break write(writer)?;
@@ -297,8 +301,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         Ok(())
     }
 
-    /// Checks that this handle belongs to the store of `published`, and descends from the save at
-    /// `last`.
+    /// Checks that this handle belongs to the same store as `published`, and that its write history
+    /// extends the previous save, whose position is `last`.
     pub(crate) fn check_descent(
         &self,
         published: &Arc<Published>,
@@ -317,7 +321,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         Err(DiskError::Foreign { path, what: what.to_string() })
     }
 
-    /// Returns the writes in `(stamp, upto]`, oldest first.
+    /// Returns the writes with sequence numbers in `(stamp, upto]`, oldest first.
     fn since(&self, stamp: u64, upto: u64) -> Vec<Span> {
         self.layers.since(stamp, upto)
     }
@@ -327,7 +331,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         self.since(stamp, self.position.stamp).iter().map(Span::bytes).sum()
     }
 
-    /// Appends the encoded writes after `stamp` to `bytes`, for [`replay`](Self::replay).
+    /// Appends the encoded writes after sequence number `stamp` to `bytes`, for
+    /// [`replay`](Self::replay).
     pub(crate) fn copy_since(&self, stamp: u64, bytes: &mut Vec<u8>) {
         self.since(stamp, self.position.stamp).iter().for_each(|span| span.copy(bytes));
     }
@@ -344,7 +349,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         position.is_some()
     }
 
-    /// Returns the position that this handle had at `stamp`, if that is still in memory.
+    /// Returns the position that this handle had after write number `stamp`, if that write is still
+    /// in memory.
     fn position_at(&self, stamp: u64) -> Option<Position> {
         self.layers.position_at(stamp, self.position)
     }

@@ -1,17 +1,17 @@
 //! Records every step of a process's actors, and verifies the steps by replaying them.
 //!
 //! For each step, a trace records the event, the handler's output and a digest of the new state.
-//! That covers the volatile state and the storage's [`Position`], which digests all its writes.
-//! ([`Traced`] may omit large parts from most digests; a difference then shows later.) A
+//! The digest covers the volatile state and the storage's [`Position`], which digests all its
+//! writes. ([`Traced`] may omit large parts from most digests; a difference then shows later.) A
 //! [`replay()`] rebuilds the actors from the trace's header, feeds them the same events, and
 //! expects the same outputs and digests. It also checks that timers fired on time, and that each
 //! message received from a traced actor was sent by it. This shows that the checked code is the
 //! running code, and that handlers are deterministic. Clients have no trace, so their calls are
 //! validated on receipt ([`Traced::judge`]).
 //!
-//! Steps are written before the batch that they belong to is committed or released, so the trace of
-//! a killed node lacks no step whose effects were seen. It may end in the middle of a record; such
-//! an end is ignored, and a restart writes in its place. Damage anywhere else is refused.
+//! Steps are written to the trace before their saves are committed or their messages sent, so the
+//! trace of a killed node contains every step that had a visible effect. The trace may end in a
+//! torn record, which readers ignore and a restart overwrites. Damage anywhere else is an error.
 //!
 //! # Tracing an actor
 //!
@@ -24,8 +24,8 @@
 //! # Format
 //!
 //! Each record is a length and a CRC-32 (four bytes each, little endian), then a body in the
-//! [`codec`]'s format. A run consists of a header, and each actor's initial rows and steps. A trace
-//! thus contains the whole store and every message, so tracing is optional.
+//! [`codec`]'s format. Each process start appends a header, followed by each actor's initial rows
+//! and steps. A trace thus contains the whole store and every message, so tracing is optional.
 
 mod digest;
 mod frames;
@@ -60,16 +60,17 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// The format of traces that this version writes. It also reads format 4, which has no inputs.
+/// The trace format that this release writes. It also reads format 4, which has no
+/// `Record::Inputs`.
 const FORMAT: u32 = 5;
 
-/// About how many bytes of a store go into one record.
+/// Approximate number of bytes of a store's initial rows per trace record.
 const ROWS_BYTES: usize = 1 << 20;
 
 /// An actor rebuilt for a replay: its id, the actor, and the id of its in-process client, if any.
 pub type ReplayActor<A> = (Id, A, Option<Id>);
 
-/// Describes a kind of actor for recording and replay. It must make no random choices.
+/// Describes a kind of actor for recording and replay. The actor must make no random choices.
 pub trait Traced: Sized {
     /// The actors' durable storage.
     type Storage: Saved;
@@ -95,14 +96,15 @@ pub trait Traced: Sized {
     /// Returns a placeholder state for an actor that has not started.
     fn stopped() -> Self::State;
 
-    /// Rebuilds a process's actors from its number and the description in its trace header.
+    /// Rebuilds a process's actors from the process number and the description in its trace header.
     ///
     /// # Errors
     /// A message that says why they cannot be built.
     fn actors(process: u32, about: &str) -> Result<Vec<ReplayActor<Self::Actor>>, String>;
 
-    /// Validates a message that the actor is about to receive from its client. Returns whether it
-    /// counts as a call; by default none does.
+    /// Validates, during a replay, a message that the actor is about to receive from its in-process
+    /// client. Returns whether the message counts as a client call in the replay's statistics. The
+    /// default accepts every message and returns `false`.
     ///
     /// # Errors
     /// The reason why the call is invalid in this state.
@@ -121,7 +123,7 @@ pub trait Traced: Sized {
 enum Record<'a, Msg: Clone, Timer> {
     /// A process has started. `about` describes how to rebuild its actors.
     Header { format: u32, process: u32, about: Cow<'a, str> },
-    /// Some rows of an actor's store, before its first step.
+    /// A chunk of the rows that an actor's store held before the actor's first step.
     Rows { id: Id, rows: Vec<(Vec<u8>, Vec<u8>)> },
     /// An actor has made a step.
     Step {
@@ -131,7 +133,8 @@ enum Record<'a, Msg: Clone, Timer> {
         out: Vec<Output<'a, Msg, Timer>>,
         state: u64,
     },
-    /// The values that the next step has read from outside its event.
+    /// External values, such as the current time, that the handler of the following `Step` record
+    /// has read.
     Inputs(Vec<Vec<u8>>),
 }
 
@@ -157,19 +160,19 @@ type OutputOf<'a, P> = Output<'a, <P as Traced>::Msg, <P as Traced>::Timer>;
 /// A record type that can decode the header of any protocol's trace.
 type Header = Record<'static, (), ()>;
 
-/// A trace that a node's actors write to. Clones are the same file.
+/// A trace that a node's actors write to. Clones write to the same file.
 #[derive(Clone)]
 pub struct TraceFile(Arc<Mutex<File>>);
 
 impl TraceFile {
-    /// Opens a trace, truncates a torn last record, and appends a header for this start. A replay
-    /// passes `process` and `about` to [`Traced::actors`].
+    /// Opens a trace, truncates a torn last record, and appends a header for this process start. A
+    /// replay passes `process` and `about` to [`Traced::actors`].
     ///
     /// # Errors
     /// When the file cannot be opened, read or written.
     pub fn append(path: &Path, process: u32, about: &str) -> io::Result<Self> {
         let file =
-            // Owner only, since the trace contains clients' data.
+            // Make the file accessible only to its owner, since the trace contains clients' data.
             OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(path)?;
         let mut frames = Frames::of(file.try_clone()?)?;
         let mut first = true;
@@ -210,8 +213,8 @@ impl Write for TraceFile {
     }
 }
 
-/// Turns the steps of one actor into records. It counts them for [`Traced::digest`], so each actor
-/// of a driver needs its own, and a new one at each start.
+/// Encodes the steps of one actor as trace records. It counts the steps for [`Traced::digest`], so
+/// each actor needs its own tracer, and a new tracer each time it starts.
 #[derive(Debug, Default)]
 pub struct Tracer {
     steps: u64,
@@ -243,8 +246,8 @@ impl Tracer {
     }
 }
 
-/// Observes the actors of a driver, and writes each of their steps into a trace. Each start needs a
-/// new one.
+/// Observes the actors of a driver, and writes each of their steps into a trace. Create a new
+/// recording each time the driver starts.
 pub struct Recording<P> {
     tracers: HashMap<Id, Tracer>,
     actors: PhantomData<fn() -> P>,

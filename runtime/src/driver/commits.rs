@@ -15,12 +15,12 @@ const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
 /// The queue between the event loop and the disk thread.
 ///
 /// Each submitted batch of saves is a *commit*, numbered from 1. The disk thread passes all pending
-/// ones to one call of [`Disks::commit`].
+/// commits to one call of [`Disks::commit`].
 pub(super) struct Commits<Storage> {
     queue: Mutex<CommitQueue<Storage>>,
     /// Signals new saves, a finished commit, or shutdown.
     changed: Condvar,
-    /// Every commit up to this one is durable.
+    /// Number of the last durable commit. All earlier commits are durable too.
     durable: AtomicU64,
 }
 
@@ -31,7 +31,7 @@ struct CommitQueue<Storage> {
     newest: u64,
     /// Number of threads that wait on the condition variable.
     waiting: usize,
-    /// Whether the event loop has stopped submitting.
+    /// Whether the event loop has closed the queue and will submit no more saves.
     closed: bool,
     /// Whether the disk thread has ended.
     ended: bool,
@@ -84,7 +84,7 @@ impl<Storage> Commits<Storage> {
         self.lock().failed.take()
     }
 
-    /// Tells the disk thread to exit after the pending saves.
+    /// Tells the disk thread to exit after committing the pending saves.
     pub fn close(&self) {
         let mut queue = self.lock();
         queue.closed = true;
@@ -99,7 +99,8 @@ impl<Storage> Commits<Storage> {
         self.notify(queue);
     }
 
-    /// Unlocks and wakes any waiters. Under load there are none, and the system call is skipped.
+    /// Unlocks the queue and wakes any waiting threads. Under load no thread is waiting, so the
+    /// system call is skipped.
     fn notify(&self, queue: MutexGuard<'_, CommitQueue<Storage>>) {
         let is_awaited = queue.waiting > 0;
         drop(queue);
@@ -108,13 +109,14 @@ impl<Storage> Commits<Storage> {
         }
     }
 
-    /// Ignores lock poisoning, since no update can panic halfway.
+    /// Locks the queue, ignoring poisoning, since no update can panic halfway.
     fn lock(&self) -> MutexGuard<'_, CommitQueue<Storage>> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for saves until the deadline, and moves them into the empty `saves`. Returns their
-    /// last commit number, or `None` once the queue is closed.
+    /// Waits until saves are pending or the deadline passes, and moves them into `saves`, which
+    /// must be empty. Returns the number of the last submitted commit, or `None` once the queue is
+    /// closed and drained.
     fn next(&self, saves: &mut Vec<(usize, Storage)>, until: Instant) -> Option<u64> {
         let mut queue = self.lock();
         while queue.saves.is_empty() {

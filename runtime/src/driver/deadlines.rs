@@ -1,7 +1,7 @@
 //! A priority queue of timer deadlines.
 //!
 //! Nearly every timer is cancelled long before it is due, so removal is lazy: a cancelled entry
-//! stays until it reaches the front, or most entries are cancelled.
+//! stays in the heap until it reaches the top, or until most entries are cancelled.
 
 use hashbrown::HashMap;
 use std::cmp::Ordering;
@@ -15,14 +15,15 @@ type Deadline = (Duration, u64);
 /// How far cancelled entries may outnumber active ones before the heap is purged.
 const CANCELLED: usize = 256;
 
-/// The active timers. Invariants: `heap` has each entry of `indexed` exactly once, its top is
-/// active, and so is every timer in `early`.
+/// The active timers. Invariants: `heap` contains each entry of `indexed` exactly once, and neither
+/// the top of `heap` nor any entry of `early` is a cancelled timer.
 pub(super) struct Deadlines<K> {
     /// The deadline of each active timer.
     indexed: HashMap<K, Deadline>,
     /// The active timers, and some cancelled ones.
     heap: BinaryHeap<Queued<K>>,
-    /// The few timers that may fire before their deadline, each with its earliest time.
+    /// The few timers that may fire before their deadline, each with the earliest time at which it
+    /// may fire.
     early: Vec<(Deadline, K)>,
     set_so_far: u64,
 }
@@ -83,7 +84,8 @@ impl<K: Clone + Eq + Hash> Deadlines<K> {
         self.heap.peek().map(|first| first.index.0)
     }
 
-    /// Returns the next sequence number, which separates existing timers from later ones.
+    /// Returns the sequence number that the next timer will get. `take_due` uses it to skip timers
+    /// that are set after this call.
     pub fn mark(&self) -> u64 {
         self.set_so_far
     }
@@ -92,8 +94,8 @@ impl<K: Clone + Eq + Hash> Deadlines<K> {
     /// skipped, so that zero-delay timers cannot prolong an iteration forever.
     pub fn take_due(&mut self, now: Duration, mark: u64) -> Option<K> {
         let is_ready = |(from, age): &Deadline| *from <= now && *age < mark;
-        // Checking the top is enough: a timer set after `mark` is never due before `now`, so it
-        // sorts after every older due one.
+        // Checking the top of the heap is enough: a timer set after `mark` is never due before
+        // `now`, so it sorts after every older timer that is due.
         let first = self.heap.peek().filter(|alarm| is_ready(&alarm.index));
         let early = || self.early.iter().find(|(index, _)| is_ready(index));
         let key = first.map(|alarm| &alarm.key).or_else(|| early().map(|(_, key)| key))?.clone();

@@ -22,13 +22,16 @@ use super::slot::{ActorSlot, Alarm};
 use super::{AtomicCounters, Counters, DriverError, Outbox, message_of};
 use crate::clock::Clock;
 
-/// Maximum sleep while a timer is set. A suspended machine pauses sleeps, but not deadlines.
+/// Maximum time that the loop sleeps while a timer is set. Time spent in system suspend counts
+/// towards deadlines but not towards sleeps, so a long sleep could overshoot a deadline.
 const MAX_SLEEP: Duration = Duration::from_secs(1);
 
-/// How long a save that no message waits for is delayed, to share a sync with later ones.
+/// How long a save is delayed if no message depends on it, so that it can share a disk sync with
+/// later saves.
 const SAVE_DELAY: Duration = Duration::from_millis(5);
 
-/// With more messages than this waiting for commits, the loop blocks on the disk.
+/// Maximum number of outgoing messages that may wait for disk commits. Above this limit, the loop
+/// blocks until the commits are durable.
 const MAX_HELD: usize = 1 << 16;
 
 /// When to call [`Loop::turn`] again.
@@ -69,7 +72,7 @@ pub struct Loop<A: Actor + 'static, O> {
 }
 
 impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
-    /// Runs one iteration of the loop. The first one starts the actors.
+    /// Runs one iteration of the loop. The first iteration starts the actors.
     ///
     /// # Errors
     /// If a failure has stopped the actors. This iteration's messages are not sent.
@@ -81,7 +84,8 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         ended
     }
 
-    /// Checks whether the loop has work. If not, `waker` is called when it has.
+    /// Checks whether the event loop has work. If not, registers `waker` to be woken when work
+    /// arrives.
     pub fn poll_ready(&mut self, waker: &Waker) -> Poll<()> {
         if self.inbox.is_ready(waker) { Poll::Ready(()) } else { Poll::Pending }
     }
@@ -98,7 +102,8 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
             }
             self.start()?;
         }
-        // Release first, so that messages between local actors are ahead of the new batch.
+        // Release the messages whose saves are now durable before reading the inbox, so that
+        // messages between local actors are handled ahead of the new batch.
         self.release();
         self.inbox.take(&mut self.iteration.queue, self.batch, &mut self.stopped);
         self.end_stopped();
@@ -108,7 +113,8 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
             self.outbox.flush();
             return Ok(Next::Ended);
         }
-        // Read the clock only after taking the batch: leases rely on this order.
+        // Read the clock only after taking the messages from the inbox. A lease that is valid at
+        // `now` was then also valid when each message was sent.
         let now = self.clock.now();
         if let Some(mut scheduler) = self.scheduler.take() {
             self.guarded(|this| this.run_scheduled(&mut *scheduler, now))?;
@@ -157,8 +163,8 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         self.submit_and_sync()
     }
 
-    /// Runs handlers. A panic becomes an error, and discards the iteration's output except its
-    /// trace.
+    /// Runs `handlers`, converting a panic into an error. After a panic the iteration's saves and
+    /// messages are discarded, but its trace is still written.
     fn guarded(
         &mut self,
         handlers: impl FnOnce(&mut Self) -> Result<(), DriverError>,
@@ -183,7 +189,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         }
     }
 
-    /// Fires all due timers, and returns their number.
+    /// Fires all due timers, and returns how many fired.
     fn fire(&mut self, now: Duration) -> u64 {
         let mut fired = 0;
         for index in 0..self.slots.len() {
@@ -195,7 +201,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         fired
     }
 
-    /// Runs the handler for a timer or random choice. Returns whether one ran.
+    /// Runs the handler for a timer or random choice. Returns whether a handler ran.
     pub(super) fn run_alarm(
         &mut self,
         index: usize,
@@ -221,7 +227,8 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         true
     }
 
-    /// Handles queued messages up to the batch limit or a barrier. Returns the number of steps.
+    /// Handles queued messages until the batch limit is reached, or a barrier message has forced a
+    /// disk sync. Returns the number of messages handled.
     fn deliver(&mut self, now: Duration) -> Result<u64, DriverError> {
         let mut steps = 0;
         self.slots.iter_mut().for_each(|slot| slot.deferred.close());
@@ -243,7 +250,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         Ok(steps)
     }
 
-    /// Returns the next message that the [shaper](super::Shaper) lets pass.
+    /// Returns the next message that the [shaper](super::Shaper) neither delays nor drops.
     fn next_message(&mut self, now: Duration) -> Option<Waiting<A::Msg>> {
         let Iteration { shaper, queue, .. } = &mut self.iteration;
         let Some(shaper) = shaper.as_deref() else { return queue.pop_front() };
@@ -330,7 +337,8 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         self.wait_durable()
     }
 
-    /// Waits until all submitted saves are durable, and releases their messages.
+    /// Waits until all submitted saves are durable, and releases the messages that were waiting for
+    /// them.
     fn wait_durable(&mut self) -> Result<(), DriverError> {
         if !self.commits.wait(self.iteration.commit - 1) {
             return Err(self.commits.failure().unwrap_or(DriverError::Ended));
@@ -367,7 +375,8 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         Some(next.saturating_sub(self.clock.now()).min(MAX_SLEEP))
     }
 
-    /// Shuts down: closes the inbox, finishes the submitted commits, and sends their messages.
+    /// Shuts down: closes the inbox, finishes the submitted commits, and sends the messages that
+    /// were waiting for those commits.
     fn end(&mut self) {
         self.inbox.close();
         if self.commits.wait(self.iteration.commit - 1) {

@@ -7,10 +7,11 @@ use std::task::Waker;
 
 use stateright::actor::Id;
 
-/// Delivers messages to one actor of a driver. Clones lead to the same actor.
+/// Delivers messages to one actor of a driver. Clones deliver to the same actor.
 ///
 /// All actors of a driver share one queue, bounded in messages and bytes. On overflow a message is
-/// dropped and counted: protocols tolerate loss, and an unbounded queue would only postpone it.
+/// dropped and counted: protocols tolerate loss, and an unbounded queue would only postpone the
+/// loss.
 pub struct Inbox<Msg> {
     shared: Arc<Shared<Msg>>,
     index: usize,
@@ -22,7 +23,7 @@ impl<Msg> Clone for Inbox<Msg> {
     }
 }
 
-/// A message that waits for an actor.
+/// A queued message that its actor has not handled yet.
 pub(super) struct Waiting<Msg> {
     /// The actor's index in its driver.
     pub index: usize,
@@ -120,7 +121,8 @@ impl<Msg> Shared<Msg> {
         }
     }
 
-    /// Checks whether the loop has work. If not, `waker` is called when it has.
+    /// Checks whether the event loop has work. If not, registers `waker` to be woken when work
+    /// arrives.
     pub fn is_ready(&self, waker: &Waker) -> bool {
         let mut queue = self.lock();
         let ready = !queue.waiting.is_empty() || queue.woken;
@@ -132,7 +134,7 @@ impl<Msg> Shared<Msg> {
         ready
     }
 
-    /// Ignores lock poisoning, since no update can panic halfway.
+    /// Locks the queue, ignoring poisoning, since no update can panic halfway.
     fn lock(&self) -> MutexGuard<'_, Queue<Msg>> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -9,10 +9,11 @@ use stateright::actor::{Actor, Id};
 use super::inbox::Waiting;
 use super::{SendRules, Shaper};
 
-/// Number of recent messages that are searched for one that a new message supersedes.
+/// How many of the latest outgoing messages are checked to see whether a new message supersedes
+/// them.
 const SUPERSEDE_LOOKBACK: usize = 4;
 
-/// A message that an actor has sent, and the driver has not yet released.
+/// A message that an actor has emitted, but that the driver has not yet passed on for delivery.
 pub(super) struct Outgoing<Msg> {
     /// The commit that must be durable before the message is released.
     pub after: u64,
@@ -33,9 +34,10 @@ pub(super) struct Iteration<A: Actor> {
     pub saves: Vec<(usize, A::Storage)>,
     /// When the first of `saves` was made.
     pub since: Duration,
-    /// Whether a message waits for `saves`.
+    /// Whether an outgoing message depends on `saves`, which must then be submitted without delay.
     pub urgent: bool,
-    /// Whether a barrier is being handled: then every message waits for its actor's saves.
+    /// Whether the actors are starting or handling a barrier message (see `SendRules::barrier`). If
+    /// so, every outgoing message waits until its actor's saves are durable.
     pub at_barrier: bool,
     /// The commit number under which `saves` will be submitted.
     pub commit: u64,
@@ -92,9 +94,9 @@ impl<A: Actor> Iteration<A> {
     }
 }
 
-/// Messages that wait for commits, by the number of the commit.
+/// Outgoing messages that are held until a disk commit is durable, grouped by commit number.
 pub(super) struct Held<Msg> {
-    /// The commit that `lists[0]` waits for.
+    /// Number of the commit that the messages in `lists[0]` are waiting for.
     first: u64,
     lists: VecDeque<Vec<Outgoing<Msg>>>,
     /// An empty list whose allocation is reused.
@@ -108,7 +110,7 @@ impl<Msg> Held<Msg> {
         Self { first: 1, lists: VecDeque::new(), spare: Vec::new(), count: 0 }
     }
 
-    /// Keeps a message whose commit is not durable.
+    /// Holds a message until the commit that it depends on is durable.
     pub fn keep(&mut self, outgoing: Outgoing<Msg>) {
         // Few commits are in flight at once, so this index is small.
         let at = (outgoing.after - self.first) as usize;

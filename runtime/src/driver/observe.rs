@@ -27,7 +27,7 @@ pub enum Event<A: Actor> {
     },
     /// A random choice was made.
     Random {
-        /// The choice.
+        /// The value that was chosen.
         random: A::Random,
     },
 }
@@ -66,13 +66,15 @@ pub struct Step<'a, A: Actor> {
 
 /// Observes the steps of a driver's actors, on the event loop's thread.
 ///
-/// Its output is written before the iteration's saves are submitted or its messages sent. So even
-/// after a kill, the trace has every step with a visible effect, and perhaps a few more.
+/// The observer's output is written before the iteration's saves are submitted or its messages
+/// sent. So even if the process is killed, the trace has every step with a visible effect, and
+/// perhaps a few more.
 pub trait Observer<A: Actor>: Send {
     /// Receives a step right after its handler, and may append bytes to the trace.
     fn step(&mut self, step: Step<'_, A>, trace: &mut Vec<u8>);
 
-    /// Returns whether to observe the delivery of this message, which costs a clone of it.
+    /// Returns whether to observe the delivery of this message. Observing it requires cloning the
+    /// message.
     fn wants(&self, _msg: &A::Msg) -> bool {
         true
     }

@@ -7,7 +7,7 @@ use stateright::actor::Id;
 
 use super::Inbox;
 
-/// Receives the messages that the event loop releases.
+/// A sink for the messages that the event loop sends on behalf of its actors.
 pub trait Outbox<Msg>: Send {
     /// Sends or buffers a message. Delivery is not guaranteed.
     fn send(&mut self, src: Id, dst: Id, msg: Msg);
@@ -39,7 +39,7 @@ impl<Msg, O: Outbox<Msg> + ?Sized> Outbox<Msg> for Box<O> {
 /// thread.
 pub struct Routes<Msg> {
     here: HashMap<Id, Route<Msg>>,
-    /// Callbacks for actors with a different message type, which receive encoded bytes.
+    /// Callbacks that receive still-encoded messages, for actors whose message type is not `Msg`.
     beside: HashMap<Id, Box<ListenerOfBytes>>,
     filter: Option<Box<Filter>>,
 }
@@ -65,14 +65,15 @@ impl<Msg> Routes<Msg> {
         Self { here: HashMap::new(), beside: HashMap::new(), filter: None }
     }
 
-    /// Adds an actor.
+    /// Routes messages for `id` to an actor's inbox.
     pub fn inbox(mut self, id: Id, inbox: Inbox<Msg>) -> Self {
         self.here.insert(id, Route::Inbox(inbox));
         self
     }
 
-    /// Adds a callback that receives source, destination and message. It runs on the actors' or the
-    /// transport's thread, so it must be quick and not block. A panic ends that thread.
+    /// Routes messages for `id` to a callback, which receives the source, the destination and the
+    /// message. The callback runs on the actors' or the transport's thread, so it must be quick and
+    /// not block. A panic ends that thread.
     pub fn listener(
         mut self,
         id: Id,
@@ -82,15 +83,15 @@ impl<Msg> Routes<Msg> {
         self
     }
 
-    /// Adds an actor with a different message type. The callback receives the source and the
-    /// undecoded bytes of its network messages, and must not block.
+    /// Adds a route to an actor whose message type is not `Msg`. The callback receives the source
+    /// and the undecoded bytes of each network message for `id`, and must not block.
     pub fn beside(mut self, id: Id, listener: impl Fn(Id, &[u8]) + Send + Sync + 'static) -> Self {
         self.beside.insert(id, Box::new(listener));
         self
     }
 
-    /// Drops messages whose source `admits` rejects, except for actors added with
-    /// [`beside`](Self::beside). `admits` must not block.
+    /// Installs a filter that drops a message if `admits` returns `false` for its sender. Messages
+    /// to actors added with [`beside`](Self::beside) are not filtered. `admits` must not block.
     pub fn filter(mut self, admits: impl Fn(Id) -> bool + Send + Sync + 'static) -> Self {
         self.filter = Some(Box::new(admits));
         self
@@ -107,12 +108,13 @@ impl<Msg> Routes<Msg> {
         self.beside.get(&dst).map(|listener| listener(src, message)).is_some()
     }
 
-    /// Delivers a message of `bytes` in memory (0 if unknown), or returns it if `dst` is not local.
+    /// Delivers a message locally, or returns it as the error if `dst` is not in this process.
+    /// `bytes` is the message's size in memory, or 0 if unknown.
     pub fn deliver(&self, src: Id, dst: Id, msg: Msg, bytes: usize) -> Result<(), Msg> {
         match self.here.get(&dst) {
             Some(_) if self.filter.as_ref().is_some_and(|admits| !admits(src)) => Ok(()),
             Some(Route::Inbox(inbox)) => {
-                // A full inbox drops the message and counts that itself.
+                // The result can be ignored: a full inbox drops the message and counts the loss.
                 inbox.try_deliver_sized(src, msg, bytes);
                 Ok(())
             }

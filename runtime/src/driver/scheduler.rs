@@ -22,14 +22,14 @@ pub struct Offer {
     pub id: Id,
     /// The message or timer in `Debug` format.
     pub what: String,
-    /// The timer's normal deadline; `None` for a message.
+    /// The time at which the timer would fire without a scheduler; `None` for a message.
     pub due: Option<Duration>,
 }
 
 /// The step that a scheduler has chosen.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Choice {
-    /// Index of the chosen offer.
+    /// Index of the chosen step in the `offers` passed to `Scheduler::choose`.
     pub place: usize,
     /// Whether to consume the message. Otherwise it can be delivered again.
     pub is_last: bool,
@@ -37,7 +37,8 @@ pub struct Choice {
 
 /// Chooses the order in which a driver's actors take their steps.
 pub trait Scheduler: Send {
-    /// Returns whether the actors may start. It is polled every few milliseconds until then.
+    /// Returns whether the actors may start. It is polled every few milliseconds until it returns
+    /// `true`.
     fn may_start(&mut self) -> bool {
         true
     }

@@ -7,14 +7,14 @@ use stateright::actor::{Actor, Id};
 
 use super::inbox::Waiting;
 
-/// Maximum delays of a message that waits for its actor to be ready, and of one that is being
-/// batched.
+/// Maximum time that a message is held until its actor is ready (`MAX_DEFERRAL`), or in order to
+/// batch it with other messages (`MAX_PACING`).
 const MAX_DEFERRAL: Duration = Duration::from_millis(50);
 const MAX_PACING: Duration = Duration::from_millis(2);
 
-/// Drops or delays messages. A network may do the same, so no shaper can break a
-/// protocol that was checked on a lossy, unordered one. It must leave alone what an actor sends to
-/// itself, if the model delivers that reliably.
+/// Drops or delays messages. A network may do the same, so no shaper can break a protocol that was
+/// checked on a lossy, unordered network. If the model delivers an actor's messages to itself
+/// reliably, the shaper must not interfere with them.
 pub trait Shaper<A: Actor>: Send {
     /// Returns whether to drop a message that an actor of this driver sends.
     fn drops(&self, _src: Id, _msg: &A::Msg) -> bool {
@@ -22,8 +22,8 @@ pub trait Shaper<A: Actor>: Send {
     }
 
     /// Returns whether `later` repeats or replaces the request `earlier`. If both are queued from
-    /// one sender, only the later is handled, so retries cannot swamp a slow actor. It must be true
-    /// for a request and itself.
+    /// one sender, only the later is handled, so retries cannot swamp a slow actor. This must
+    /// return `true` when a request is compared with itself.
     fn repeats(&self, _earlier: &A::Msg, _later: &A::Msg) -> bool {
         false
     }
@@ -39,10 +39,11 @@ pub trait Shaper<A: Actor>: Send {
         true
     }
 
-    /// Returns a message's cost, in any unit, if it should be batched (*paced*), or else 0. Such
-    /// messages wait until their total reaches the actor's [work in flight](Self::under_way), or
-    /// for 2 ms. They are then handled in one iteration, and share a sync and datagrams. Any that
-    /// do not fit wait again.
+    /// Returns a message's cost, in any unit, if it should be batched (*paced*), and 0 otherwise.
+    /// Paced messages are held until their total cost reaches the actor's [work in
+    /// flight](Self::under_way), or for at most 2 ms. They are then handled in one loop iteration,
+    /// so they share a disk sync and datagrams. Messages beyond the iteration's batch limit are
+    /// held again.
     fn work(&self, _msg: &A::Msg) -> usize {
         0
     }
@@ -53,10 +54,10 @@ pub trait Shaper<A: Actor>: Send {
     }
 }
 
-/// An actor, and its state while it runs.
+/// An actor's id and its state. The state is `None` unless the actor is running.
 type Subject<'a, A> = (Id, Option<&'a <A as Actor>::State>);
 
-/// The messages that wait for one actor.
+/// The incoming messages that the shaper is delaying for one actor.
 pub(super) struct Deferred<Msg> {
     /// Messages that wait until the actor is ready.
     early: DelayQueue<Msg>,
@@ -70,7 +71,8 @@ struct DelayQueue<Msg> {
     waiting: Vec<Waiting<Msg>>,
     /// When the oldest message must be released.
     due: Option<Duration>,
-    /// Whether the queue was released in this iteration. New messages then bypass it.
+    /// Whether the delayed messages were released in this loop iteration. If so, new messages
+    /// bypass the queue.
     is_open: bool,
 }
 

@@ -1,4 +1,5 @@
-//! One actor of a driver: its state, its timers, and which commit its messages wait for.
+//! One actor of a driver: its state, its timers, and the disk commit that its outgoing messages
+//! must wait for.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -24,12 +25,13 @@ pub(super) struct ActorSlot<A: Actor + 'static> {
     /// The actor's index in its driver.
     pub index: usize,
     pub actor: A,
-    /// `None` before the actor starts and after it stops.
+    /// The actor's state; `None` before the actor starts and after it stops.
     pub state: Option<Cow<'static, A::State>>,
     pub deadlines: Deadlines<Alarm<A::Timer>>,
     /// The choice that was made, for each [`Alarm::Random`] in `deadlines`.
     pub choices: HashMap<String, A::Random>,
-    /// The number of the commit that makes its newest save durable; 0 before the first.
+    /// Number of the commit that makes the actor's newest save durable; 0 until the actor first
+    /// saves.
     pub saved: u64,
     pub deferred: Deferred<A::Msg>,
 }
@@ -51,7 +53,8 @@ impl<A: Actor + 'static> ActorSlot<A> {
 
     /// Executes a handler's commands, as `ActorModel::process_commands` does in a model.
     pub fn interpret(&mut self, out: Out<A>, now: Duration, iteration: &mut Iteration<A>) {
-        // A step is atomic, so even messages emitted before its save must wait for it.
+        // A step is atomic, so even messages that the handler emitted before its `Save` command
+        // must wait until the save is durable.
         if out.iter().any(|command| matches!(command, Command::Save(_))) {
             self.saved = iteration.commit;
         }
@@ -88,8 +91,9 @@ impl<A: Actor + 'static> ActorSlot<A> {
     }
 }
 
-/// Returns the range in which a coalesced timer fires if nothing else wakes the loop. With a fixed
-/// deadline, two nodes' timers would stay out of phase and never coalesce.
+/// Returns the last quarter of a delay range. A coalesced timer fires at a random time in it,
+/// unless something else wakes the loop earlier. With a fixed deadline, two nodes' timers would
+/// stay out of phase and never coalesce.
 fn last_quarter(Range { start, end }: Range<Duration>) -> Range<Duration> {
     (end - end.saturating_sub(start) / 4).max(start)..end
 }

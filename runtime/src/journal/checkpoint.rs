@@ -19,34 +19,36 @@ use crate::store::{JournalPosition, LmdbDisk, LmdbStore, UNSLICED};
 const FAST_FILL: Duration = Duration::from_secs(4);
 /// Interval of the stores' periodic maintenance.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
-/// Bounds on the writes per journal file. The lower applies to a large store with little free
-/// space.
+/// Range of the limit on the number of writes per journal file. The limit falls towards
+/// `MIN_WRITES` when a large store has little free space.
 const MIN_WRITES: u64 = 16 << 10;
 const MAX_WRITES: u64 = 128 << 10;
 /// Free space that a large store needs per write in a journal file: a new and a replaced page for
 /// each of the two files, doubled as a margin.
 const SPACE_PER_WRITE: u64 = 8 * 4096;
-/// Transaction size for deletes while checkpoints keep up. No client waits for expired keys to be
-/// deleted, but journal syncs queue behind each transaction. Other writes use large ones, since
-/// small ones write up to 50 % more bytes.
+/// Maximum bytes per LMDB transaction for a checkpoint of mostly deletes, as long as checkpoints
+/// keep up with the journal. It is small because journal syncs queue behind each transaction, while
+/// no client waits for expired keys to be deleted. Other checkpoints use large transactions, since
+/// small transactions write up to 50 % more bytes.
 const DELETE_SLICE: usize = 512 << 10;
-/// Fraction of a journal file by which commits may lead a large store's checkpoint.
+/// How far the journal may run ahead of a large store's checkpoint before commits are throttled, as
+/// a fraction of a journal file.
 const MAX_LEAD: f64 = 0.25;
 
 /// A save that has yet to be applied to LMDB.
 pub(super) struct Save<K, V> {
     pub store: LmdbStore<K, V>,
-    /// Number of the newest journal record with a write of this save.
+    /// Number of the newest journal record that contains a write from this save.
     pub record: u64,
     /// Whether the save bypassed the journal, and so must be applied in one transaction.
     pub at_once: bool,
 }
 
-/// The inactive one of a journal's two files.
+/// The journal file that is not being appended to. A journal alternates between two files.
 pub(super) enum InactiveFile {
-    /// It may have records that LMDB still lacks.
+    /// The file may contain records that have not been applied to LMDB yet.
     Full(JournalFile),
-    /// It is empty and ready for use.
+    /// The file is empty and ready for the next rotation.
     Next(JournalFile),
 }
 
@@ -62,25 +64,26 @@ pub(super) struct Shared<K, V> {
     is_large: AtomicBool,
     /// Whether the journal has run far ahead of LMDB since the last checkpoint started.
     is_behind: AtomicBool,
-    /// After how many writes a file counts as full.
+    /// Number of writes at which a journal file counts as full.
     max_writes: AtomicU64,
 }
 
 struct State<K, V> {
     /// The newest pending save of each store.
     saves: Vec<Option<Save<K, V>>>,
-    /// Since when a save has been pending.
+    /// Start of the delay until the next checkpoint; `None` if no save is pending.
     since: Option<Instant>,
-    /// The number of the newest record.
+    /// The number of the newest journal record.
     record: u64,
-    /// Numbers of batches of saves that were submitted, and that were applied to LMDB.
+    /// How many batches of saves have been submitted to the checkpoint thread, and how many it has
+    /// applied to LMDB.
     submitted: u64,
     applied: u64,
     /// The full journal file, which is needed until its checkpoint is complete.
     left: Option<JournalFile>,
-    /// The recycled, empty file to switch to next.
+    /// The recycled, empty file that the journal will rotate to next.
     next: Option<JournalFile>,
-    /// Fraction of the full file's writes that LMDB has.
+    /// Fraction of the full journal file's writes that have been applied to LMDB.
     progress: f64,
     /// Number of LMDB transactions committed so far.
     slices: u64,
@@ -168,8 +171,9 @@ impl<K, V> Shared<K, V> {
         self.max_writes.load(Ordering::Relaxed)
     }
 
-    /// Throttles a commit, given the used fraction of the active file. If a large store's
-    /// checkpoint is far behind, this waits for one of its transactions.
+    /// Throttles a journal commit: if a large store's checkpoint is far behind, blocks until the
+    /// checkpoint commits one more LMDB transaction. `share` is the used fraction of the active
+    /// journal file.
     pub fn throttle(&self, share: f64) -> Result<(), DiskError> {
         let is_in_step = |state: &State<K, V>| {
             state.next.is_some() || share <= MAX_LEAD + (1.0 - MAX_LEAD) * state.progress
@@ -185,7 +189,8 @@ impl<K, V> Shared<K, V> {
         self.wait(|state| (is_in_step(state) || state.slices > slices).then_some(()))
     }
 
-    /// Reports one committed LMDB transaction, and the checkpointed fraction of the full file.
+    /// Records that an LMDB transaction has committed, and wakes a throttled disk thread.
+    /// `progress` is the fraction of the full journal file that has been checkpointed.
     fn advanced(&self, progress: Option<f64>) {
         let mut state = self.lock();
         state.slices += 1;
@@ -199,7 +204,7 @@ impl<K, V> Shared<K, V> {
         self.wait(|state| state.next.take())
     }
 
-    /// Passes a full file to the checkpoint thread.
+    /// Hands a full journal file to the checkpoint thread, to be checkpointed and recycled.
     pub fn leave(&self, file: JournalFile) {
         let mut state = self.lock();
         (state.left, state.progress) = (Some(file), 0.0);
@@ -207,7 +212,7 @@ impl<K, V> Shared<K, V> {
         self.work_ready.notify_one();
     }
 
-    /// Asks the thread to exit after a last checkpoint.
+    /// Asks the checkpoint thread to exit after a last checkpoint.
     pub fn end(&self) {
         self.lock().ends = true;
         self.work_ready.notify_one();
@@ -329,13 +334,13 @@ where
             store.tend()?;
         }
         self.grow_ahead()?;
-        // LMDB now has every record of the full file, so it can be recycled.
+        // LMDB now has every record of the full journal file, so the file can be recycled.
         let next = work.left.map(|left| self.recycle(left, work.record)).transpose()?;
         if is_all {
             let mut state = self.shared.lock();
             state.applied = work.submitted;
-            // Restart the lag timer, or a slow store would never get a whole file in one
-            // checkpoint.
+            // Restart the delay until the next checkpoint. Otherwise a slow store would checkpoint
+            // continuously, and never batch a whole journal file into one checkpoint.
             state.since = state.since.map(|_| Instant::now());
             state.next = next.or(state.next.take());
             drop(state);
@@ -344,8 +349,9 @@ where
         Ok(())
     }
 
-    /// Grows the stores' maps ahead of need, and publishes the free space of the largest, which is
-    /// the one that grows. Updates the limits for throttling.
+    /// Grows the stores' LMDB memory maps before they fill up, and publishes the free space of the
+    /// largest store, which is the store expected to grow. Also updates the limits for throttling
+    /// commits.
     pub fn grow_ahead(&self) -> Result<(), DiskError> {
         let (mut largest, mut is_large, mut writes) = ((0, 0), false, MAX_WRITES);
         for store in &self.stores {
@@ -415,7 +421,8 @@ mod tests {
         shared.throttle(MAX_LEAD).unwrap();
         shared.advanced(Some(0.5));
         shared.throttle(0.6).unwrap();
-        // A commit that is further ahead waits for one transaction, not for the whole checkpoint.
+        // A commit that is further ahead of the checkpoint waits for one LMDB transaction, not for
+        // the whole checkpoint.
         shared.is_behind.store(false, Ordering::Relaxed);
         thread::scope(|scope| {
             let commit = scope.spawn(|| shared.throttle(0.7));
@@ -425,7 +432,7 @@ mod tests {
             shared.advanced(Some(0.5));
             commit.join().unwrap().unwrap();
         });
-        // Only a commit that waits notices a failed store.
+        // A checkpoint failure is reported only if `throttle` actually has to wait.
         shared.lock().has_failed = true;
         assert!(shared.throttle(0.6).is_ok() && shared.throttle(0.7).is_err());
     }

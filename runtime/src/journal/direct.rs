@@ -10,14 +10,15 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-/// How many bytes are written at a time, at most.
+/// Maximum number of bytes per write call.
 const PIECE: usize = 1 << 20;
 
 /// A file opened with `O_DIRECT`, which needs whole blocks from block-aligned memory.
 pub(super) struct Direct {
     file: File,
     block: usize,
-    /// One block longer than needed, so that it contains an aligned region.
+    /// Staging buffer for writes. It is one block longer than needed, so that it always contains a
+    /// block-aligned region.
     buffer: Vec<u8>,
 }
 

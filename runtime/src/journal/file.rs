@@ -15,8 +15,8 @@
 //! checksum covers the other three and is seeded with the salt. So neither leftovers of an earlier
 //! generation nor a client's data can pass for a record.
 //!
-//! Disks and the page cache write whole blocks. So aligned records cannot damage earlier ones, and
-//! are no slower than packed ones.
+//! Disks and the page cache write whole blocks. So writing a block-aligned record cannot damage
+//! earlier records, and is no slower than packing records tightly.
 //!
 //! Records bypass the page cache where possible (module `direct`).
 
@@ -39,7 +39,8 @@ const MAGIC: &[u8; 8] = b"CHRJRNL1";
 const HEADER: usize = 64;
 /// File mode: owner only, as for LMDB's files, since the journal contains clients' data.
 const FILE_MODE: u32 = 0o600;
-/// Upper bound on the records in a file, which has fewer blocks than this.
+/// Upper bound on the number of records in a journal file. Each record takes at least one block,
+/// and no file has this many blocks.
 const MAX_RECORDS: u64 = 1 << 20;
 
 /// An open journal file with its append offset.
@@ -49,7 +50,7 @@ pub(super) struct JournalFile {
     direct: Option<Direct>,
     path: PathBuf,
     pub header: Header,
-    /// Where the last record that was read begins.
+    /// Byte offset of the last record that was read from the file.
     last: usize,
     end: usize,
 }
@@ -59,7 +60,7 @@ pub(super) struct JournalFile {
 pub(super) struct Header {
     /// The journal's id.
     pub journal: u128,
-    /// Increases by one at each switch between the two files.
+    /// Increases by one each time the journal rotates between its two files.
     pub generation: u64,
     /// Random seed of the records' checksums.
     salt: u64,
@@ -129,7 +130,8 @@ impl JournalFile {
     pub fn open(path: &Path) -> Result<Self, DiskError> {
         let refused = |why| DiskError::io("open the journal", path, why);
         let file = OpenOptions::new().read(true).write(true).open(path).map_err(refused)?;
-        // An earlier release created the file readable by other users.
+        // Tighten the permissions: a file created by an earlier release may be readable by other
+        // users.
         let metadata = file.metadata().map_err(refused)?;
         if metadata.permissions().mode() & 0o777 & !FILE_MODE != 0 {
             file.set_permissions(Permissions::from_mode(FILE_MODE)).map_err(refused)?;
@@ -189,7 +191,7 @@ impl JournalFile {
         &self.path
     }
 
-    /// Returns whether no record was read or written in this generation.
+    /// Returns whether no record has been read or appended since the file was opened or recycled.
     pub fn is_empty(&self) -> bool {
         self.end == BLOCK
     }
@@ -241,8 +243,8 @@ impl JournalFile {
 
     /// Parses the file's `bytes` into records, and moves the append offset past them.
     ///
-    /// An invalid record marks the end. A valid one after it means damage, since each record is
-    /// synced before the next is written.
+    /// An invalid record marks the end of the log. A valid record after that point means
+    /// corruption, since each record is synced before the next is written.
     pub fn records(&mut self, bytes: &[u8]) -> Result<Vec<Record>, DiskError> {
         let mut records: Vec<Record> = Vec::new();
         let mut at = BLOCK;
@@ -270,7 +272,8 @@ impl JournalFile {
         let number = u64::from_le_bytes(*rest.first_chunk()?);
         let length = u32::from_le_bytes(*rest.get(8..)?.first_chunk()?) as usize;
         let covered = rest.get(..RECORD_HEADER - 8 + length)?;
-        // Check the number first, to avoid hashing most blocks that only hold old data.
+        // Check the record number before the checksum, to avoid hashing most blocks that only hold
+        // stale data.
         let may_be = (1..MAX_RECORDS).contains(&number.wrapping_sub(self.header.after));
         let is_whole = || xxh3_64_with_seed(covered, self.header.salt) == u64::from_le_bytes(*sum);
         let content = at + RECORD_HEADER..at + RECORD_HEADER + length;

@@ -17,10 +17,10 @@ use crate::disk::DiskError;
 use crate::filesystem::{overwrite_in_place, sync_dir_and_parent};
 use crate::store::{Identity, LmdbDisk, LmdbStore, NewestFile};
 
-/// File names for the odd and the even generations.
+/// Names of the two journal files, which hold the odd and the even generation numbers respectively.
 const FILES: [&str; 2] = ["odd", "even"];
 
-/// An opened journal, and its stores with the missing writes replayed.
+/// An opened journal and its stores, after replaying the journaled writes that the stores lacked.
 pub(super) struct Started<K, V> {
     pub journal: u128,
     /// The file that receives new records.
@@ -30,7 +30,8 @@ pub(super) struct Started<K, V> {
     pub number: u64,
     pub states: Vec<StoreState<K, V>>,
     pub stores: Vec<LmdbDisk<K, V>>,
-    /// Whether a new store is missing from the active file's list of stores.
+    /// Whether a store was added that the first record of the active journal file does not list
+    /// yet.
     pub has_unlisted_store: bool,
 }
 
@@ -38,11 +39,12 @@ pub(super) struct Started<K, V> {
 #[derive(Clone, Copy)]
 struct StoreEntry {
     identity: Identity,
-    /// The last record before this file that wrote to the store.
+    /// Number of the last record that wrote to the store before this journal file was started.
     record: u64,
 }
 
-/// Encodes the list that starts each file: every store's id and the last record that wrote to it.
+/// Encodes the list of stores that starts each journal file: every store's id and the last record
+/// that wrote to it.
 pub(super) fn name(stores: impl ExactSizeIterator<Item = (Identity, u64)>, record: &mut Vec<u8>) {
     record.extend_from_slice(&(stores.len() as u32).to_le_bytes());
     for (identity, number) in stores {
@@ -54,11 +56,12 @@ pub(super) fn name(stores: impl ExactSizeIterator<Item = (Identity, u64)>, recor
 /// The parsed contents of a journal file.
 struct Generation {
     bytes: Vec<u8>,
-    /// The numbers of its first and last record.
+    /// Numbers of the file's first and last records.
     first: u64,
     last: u64,
     names: Vec<StoreEntry>,
-    /// Each group of writes: its record number, store index and range in `bytes`.
+    /// One entry for each store's writes in each record: the record number, the store's index, and
+    /// the range of the writes in `bytes`.
     parts: Vec<(u64, usize, Range<usize>)>,
 }
 
@@ -90,7 +93,8 @@ impl Generation {
         Ok(Some(Generation { first, last, names, parts, bytes }))
     }
 
-    /// Keeps only the data of `store`, which gets index 0.
+    /// Discards the entries and writes of all stores except `store`, which is renumbered to index
+    /// 0.
     fn of(mut self, store: Identity) -> Self {
         let index = self.names.iter().position(|named| named.identity == store);
         self.names = index.map(|index| self.names[index]).into_iter().collect();
@@ -249,7 +253,8 @@ pub(super) fn stores(dir: &Path) -> Result<Vec<Identity>, DiskError> {
     Ok(generation.names.iter().map(|named| named.identity).collect())
 }
 
-/// Parses the one or two files whose writes the stores may lack, older first.
+/// Parses the journal files that may hold writes missing from the stores. Returns one or both
+/// files, oldest first.
 fn read<K, V>(
     older: &mut JournalFile,
     newer: &mut JournalFile,
@@ -312,7 +317,8 @@ fn contains<K, V>(store: &LmdbDisk<K, V>) -> u64 {
     store.recorded().map_or(0, |recorded| recorded.record)
 }
 
-/// Finds a store that lacks records from before the file that lists `names`.
+/// Finds a store that is missing writes from before a journal file was started. `names` is that
+/// file's list of stores.
 fn lacking<'a, K, V>(
     stores: &'a [LmdbDisk<K, V>],
     names: &[StoreEntry],
@@ -321,7 +327,7 @@ fn lacking<'a, K, V>(
     pairs.find(|(store, named)| contains(store) < named.record).map(|(store, _)| store)
 }
 
-/// Refuses stores of another journal.
+/// Fails if any store belongs to a different journal.
 fn check_journal_id<K, V>(
     stores: &[LmdbDisk<K, V>],
     journal: u128,
@@ -343,8 +349,8 @@ fn check_journal_id<K, V>(
     }
 }
 
-/// Refuses stores that are older than their journal, and a journal that is older than its stores.
-/// Returns the number of its last record.
+/// Checks that the journal and the stores belong together, and that none of them is a stale copy.
+/// Returns the number of the journal's last record.
 fn check<K, V>(
     stores: &[LmdbDisk<K, V>],
     generations: &[Generation],
@@ -355,7 +361,7 @@ fn check<K, V>(
         let identities = stores.iter().map(LmdbDisk::identity).take(names.len());
         identities.eq(names.iter().map(|named| named.identity))
     };
-    // A store that the journal does not list yet must have none of its records.
+    // A store that the journal does not list yet must not have applied any journal record.
     let mut unnamed = stores.iter().skip(generations[generations.len() - 1].names.len());
     if names.is_empty() || !generations.iter().all(are_named) || unnamed.any(|it| contains(it) > 0)
     {
@@ -384,8 +390,8 @@ fn check<K, V>(
     Ok(number)
 }
 
-/// Replays the writes that a store lacks into memory. Also returns the last record that wrote to
-/// it.
+/// Replays, in memory, the journaled writes that a store is missing. Returns the recovered store
+/// and the number of the last record that wrote to it.
 fn replay<K, V>(
     disk: &LmdbDisk<K, V>,
     index: usize,

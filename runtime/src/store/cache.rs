@@ -7,12 +7,13 @@ use hashbrown::HashTable;
 
 use super::memtable::hash;
 
-/// Misses before caching starts, so that a rarely read store uses no memory for it.
+/// Number of misses before the cache starts to store rows, so that a rarely read store spends no
+/// memory on caching.
 const WARM_UP_MISSES: usize = 1024;
 /// Capacity in bytes, including [`ENTRY_OVERHEAD`] bytes of index per row.
 const CAPACITY: usize = 20 << 20;
 const ENTRY_OVERHEAD: usize = 32;
-/// Longer rows are not cached.
+/// Maximum length of a cached row, in bytes.
 const MAX_CACHED_ROW: usize = 1024;
 /// A full cache is cleared after this many misses per cached row.
 const MISSES_PER_ROW: usize = 8;

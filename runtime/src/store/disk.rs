@@ -39,22 +39,26 @@ pub const DATA: &str = "data.mdb";
 /// Temporary directory in which a new store is built.
 const TEMP_NAME: &str = "init.tmp";
 
-/// The store format that this release writes. Older stores are opened, and become this version with
-/// their first commit, or when their journal is opened. Newer ones are refused.
+/// The store format that this release writes. A store in an older format is upgraded by its first
+/// commit, or when its journal is opened. A store in a newer format is rejected.
 pub const FORMAT: u32 = 5;
-/// The format version whose commits have no [`Record`]. (Version 2 has one, without the journal
-/// position.)
+/// The oldest store format, in which commits store no integrity [`Record`]. (Format 2 stores the
+/// record, but without the journal position.)
 const FIRST_FORMAT: u32 = 1;
 
-/// The map grows by doubling, but by at most this many bytes.
+/// Maximum number of bytes by which LMDB's memory map grows at once. Below this limit, the map
+/// doubles.
 const MAX_GROWTH: usize = 1 << 30;
-/// Bytes of the map to keep free while the disk has space; at most a quarter of the map.
+/// Bytes of LMDB's memory map to keep free as long as the disk has space. Capped at a quarter of
+/// the map's size.
 const HEADROOM: u64 = 256 << 20;
-/// Map sizes are multiples of this, and so of every page size in use.
+/// The size of LMDB's memory map is always a multiple of this, and therefore of every common page
+/// size.
 const MAP_ALIGN: usize = 64 << 10;
 /// LMDB's id of the transaction that creates a store.
 const FIRST_COMMIT: u64 = 1;
-/// A store is large when its rows take more leaf pages than this.
+/// Number of leaf pages above which a store counts as large, meaning that most writes touch
+/// different pages.
 const LARGE_LEAVES: u64 = 8 << 10;
 /// Chunk size for allocating the holes of a sparse file.
 const CHUNK: u64 = 16 << 20;
@@ -71,17 +75,19 @@ pub struct LmdbDisk<K, V> {
     engine: Arc<Engine>,
     published: Arc<Published>,
     identity: Identity,
-    /// Cluster and kind, if the identity record has an older format and must be rewritten.
+    /// The cluster id and actor role with which to rewrite the store's identity record; `None` if
+    /// the record already has the current format.
     outdated: Option<(u64, String)>,
     /// The journal position that the store has reached, if it has a journal.
     recorded: Option<JournalPosition>,
     /// Count and digest of the rows in the newest commit.
     sum: RowSum,
     newest: NewestFile,
-    /// Invariant: holds every commit that is newer than the oldest open read transaction.
+    /// The writes of recent commits. Invariant: includes every commit that is newer than the oldest
+    /// open read transaction.
     recent: VecDeque<Batch>,
     scrub: Scrub,
-    /// Whether a commit has failed. All later ones are then refused.
+    /// Whether a commit has failed. All later commits are then refused.
     failed: bool,
     types: PhantomData<fn() -> (K, V)>,
 }
@@ -112,13 +118,14 @@ pub enum Check {
 pub struct LmdbStats {
     /// The number of rows.
     pub rows: u64,
-    /// The length of the map, and of the file.
+    /// Size in bytes of LMDB's memory map, and of the data file.
     pub map_bytes: u64,
     /// High-water mark of the file. Freed pages below it are reused.
     pub used_bytes: u64,
     /// Bytes in pages that were never used, or were freed.
     pub free_bytes: u64,
-    /// Number of commits that are open for reading: the newest, and those of older handles.
+    /// Number of commits that are open for reading: the newest commit, plus any older commits that
+    /// store handles still use.
     pub snapshots: usize,
 }
 
@@ -128,16 +135,17 @@ impl<K, V> LmdbDisk<K, V> {
         self.identity
     }
 
-    /// Sets how many bytes a second the scrub reads: 1 MiB by default, and 0 turns it off.
+    /// Sets the read rate of the background scrub, in bytes per second. The default is 1 MiB, and 0
+    /// disables the scrub.
     ///
-    /// The scrub repeatedly verifies the checksums of all rows and pages, a part in each call of
-    /// [`tend`](Disk::tend), which returns [`DiskError::Damaged`] if one is wrong. A pass starts at
-    /// most every five seconds.
+    /// The scrub repeatedly verifies the checksums of all rows and pages. Each call of
+    /// [`tend`](Disk::tend) does part of the work, and returns [`DiskError::Damaged`] on a
+    /// mismatch. A new pass starts at most every five seconds.
     pub fn set_scrub_rate(&mut self, bytes_per_second: u64) {
         self.scrub.rate = bytes_per_second;
     }
 
-    /// Verifies all rows of the newest commit and their pages, at once.
+    /// Verifies all rows of the newest commit and their pages, without rate limiting.
     pub fn scrub(&mut self) -> Result<(), DiskError> {
         self.check_not_failed("read")?;
         Scrub::all(&self.engine.newest()).map_err(|fault| unusable(self.path(), fault))
@@ -167,9 +175,9 @@ impl<K, V> LmdbDisk<K, V> {
 impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     /// Creates the store of a new actor. `fill` writes its initial rows.
     ///
-    /// `cluster` and `kind` (the actor's role) name its owner; [`open`](Self::open) must pass the
-    /// same. The store is written in a temporary directory, synced and renamed, so a crash leaves a
-    /// complete store or none.
+    /// `cluster` and `kind` (the actor's role) identify the store's owner, and the same values must
+    /// be passed to [`open`](Self::open). The store is written in a temporary directory, synced and
+    /// renamed, so a crash leaves a complete store or none.
     ///
     /// Fails without changing anything if a store already exists.
     pub fn init(
@@ -197,7 +205,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 .map_err(|why| DiskError::io("create", &unfinished, why))?,
         }
         let made = unfinished.join(DATA);
-        // The initial rows must fit in the map. LMDB's overhead is far below a factor of four.
+        // The initial rows must fit in LMDB's memory map. Four times their size is ample for LMDB's
+        // overhead.
         let content = first.dump().map(|(key, row)| key.len() + row.len() + 64);
         let size = align_map_size(options.map_size.max(4 * content.sum::<usize>()));
         let id = Identity::generate()
@@ -217,12 +226,12 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
 
     /// Opens the store that [`init`](Self::init) made for this `cluster` and `kind`.
     ///
-    /// Fails, with advice, if the file is missing, truncated, unfinished or not an LMDB file; if it
-    /// belongs to another cluster, kind or version; if another process, `LmdbDisk` or handle has it
-    /// open; or if it has lost commits. With [`Check::Rows`] it also fails on a damaged page or
-    /// row, or a wrong digest of all rows. The checks run before LMDB maps the file, since a bad
-    /// page could crash the process. The modules `pages` and `integrity` list the checks and their
-    /// limits.
+    /// Fails, with an error that says how to recover, if the file is missing, truncated, unfinished
+    /// or not an LMDB file; if it belongs to another cluster, kind or version; if another process,
+    /// `LmdbDisk` or handle has it open; or if it has lost commits. With [`Check::Rows`] it also
+    /// fails on a damaged page or row, or a wrong digest of all rows. The checks run before LMDB
+    /// maps the file, since a bad page could crash the process. The modules `pages` and `integrity`
+    /// list the checks and their limits.
     pub fn open(
         dir: &Path,
         cluster: u64,
@@ -256,7 +265,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             return Err(damaged(&path, what));
         }
         if length(&path)? < map_size as u64 {
-            // The file is a copy that ends after its last used page.
+            // A copied data file may end after its last used page. Extend it to the size of the
+            // memory map.
             reserve(&path, map_size, map_size)?;
         }
         let tables =
@@ -302,7 +312,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         })
     }
 
-    /// Fails if the store has a journal, since it must then be used through that.
+    /// Fails if the store has a journal, since it must then be used only through the journal.
     fn check_no_journal(&self) -> Result<(), DiskError> {
         let what = "its newest writes are in its node's journal. Open them together";
         let refused = || DiskError::Foreign { path: self.path().into(), what: what.into() };
@@ -318,8 +328,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         self.advance(save, None, |_| UNSLICED, drop)
     }
 
-    /// Records the journal's id and the current format in the store, if either is missing. Only
-    /// then may the journal accept rows that an older program cannot read.
+    /// Records the journal's id and the current format in the store, if either is missing. This
+    /// must happen before the journal accepts rows that an older release cannot read.
     pub(crate) fn mark(&mut self, journal: u128) -> Result<(), DiskError> {
         if self.recorded.is_some() && self.outdated.is_none() {
             return Ok(());
@@ -328,14 +338,14 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         self.advance(self.store(), Some(recorded), |_| UNSLICED, drop)
     }
 
-    /// Returns whether the store has so many pages that most writes touch different ones.
+    /// Returns whether the store has so many pages that most writes touch different pages.
     pub(crate) fn is_large(&self) -> bool {
         self.engine.newest().leaves() > LARGE_LEAVES
     }
 
-    /// Grows the map before it is full, by at most half of the free disk space, so that deletes
-    /// still fit when other programs fill the disk. Returns the map's length and the bytes that the
-    /// store can still take.
+    /// Grows LMDB's memory map before it is full, so that deletes can still be committed if other
+    /// programs fill the disk. Takes at most half of the free disk space. Returns the map's size
+    /// and the number of bytes still available to the store.
     pub(crate) fn grow_ahead(&self) -> Result<(u64, u64), DiskError> {
         self.keep_free(0)
     }
@@ -345,8 +355,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     fn keep_free(&self, needed: u64) -> Result<(u64, u64), DiskError> {
         let LmdbStats { map_bytes, used_bytes, free_bytes, .. } = self.stats()?;
         let (path, ahead) = (&self.engine.path, HEADROOM.min(map_bytes / 4) + needed);
-        // A restart forgets growth of the map that no commit has recorded, but the file keeps its
-        // length.
+        // The file may be longer than the memory map: after a restart, the map reverts to the size
+        // that the last commit recorded, but the file keeps its length.
         let length = length(path).unwrap_or(map_bytes);
         let kept = length.saturating_sub(map_bytes);
         let mut disk = growth_limit(path, length).saturating_add(kept);
@@ -361,7 +371,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             }
         }
         let available = disk.saturating_add(free_bytes).saturating_sub(holes);
-        // A large row needs adjacent pages, so a quarter of the reported space must be contiguous.
+        // A large row needs adjacent pages, so report at most four times the contiguous free space.
         let mut contiguous = disk.saturating_add(map_bytes.saturating_sub(used_bytes));
         if contiguous < available / 4 {
             let runs = self.engine.newest().bytes_in_free_runs();
@@ -370,7 +380,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         Ok((map_bytes, available.min(contiguous.saturating_mul(4))))
     }
 
-    /// Doubles the map, but adds at most `max` bytes, and no more than the disk has free.
+    /// Doubles LMDB's memory map, but adds at most `max` bytes, and no more than the disk has free.
     fn grow(&self, max: usize) -> Result<(), DiskError> {
         let Engine { env, path, .. } = &*self.engine;
         let now = env.info().map_size;
@@ -403,8 +413,8 @@ where
         result
     }
 
-    /// Checks that the data file was not moved, syncs the file `newest`, and continues the
-    /// [scrub](LmdbDisk::set_scrub_rate).
+    /// Checks that the data file was not moved, syncs the file that records the newest commit
+    /// number, and continues the [scrub](LmdbDisk::set_scrub_rate).
     fn tend(&mut self) -> Result<(), DiskError> {
         self.newest.sync_if_idle();
         self.prune_recent();
@@ -426,7 +436,7 @@ impl<K, V> fmt::Debug for LmdbDisk<K, V> {
 }
 
 impl Default for LmdbOptions {
-    /// Starts with 64 MiB, and verifies every row.
+    /// Uses an initial file size of 64 MiB, and verifies every row when the store is opened.
     fn default() -> Self {
         LmdbOptions { map_size: 64 << 20, check: Check::Rows }
     }
@@ -480,8 +490,8 @@ fn find(dir: &Path) -> Result<PathBuf, DiskError> {
     }
 }
 
-/// Returns the cluster and kind that [`LmdbDisk::init`] recorded for the store in `dir`, to pass to
-/// [`LmdbDisk::open`].
+/// Returns the cluster id and actor role (`kind`) that [`LmdbDisk::init`] recorded for the store in
+/// `dir`, to pass to [`LmdbDisk::open`].
 ///
 /// Fails like `open` if the store is missing, locked or unreadable.
 pub fn whose(dir: &Path) -> Result<(u64, String), DiskError> {
@@ -506,7 +516,8 @@ struct Inspection {
     unfinished: Option<Unfinished>,
 }
 
-/// Verifies the file's owner and its structure, which LMDB would trust blindly.
+/// Verifies that the data file belongs to this `cluster` and `kind`, and checks its page structure,
+/// which LMDB would trust blindly.
 fn inspect<K: OrderedKey, V: DeserializeOwned>(
     path: &Path,
     file: &File,
@@ -514,8 +525,8 @@ fn inspect<K: OrderedKey, V: DeserializeOwned>(
     kind: &str,
     check: Check,
 ) -> Result<Inspection, DiskError> {
-    // The checksum shows that a row is intact. Decoding one row per page is enough to check the
-    // types.
+    // The checksum shows that a row is intact. Decoding one row per page is enough to check that
+    // keys and rows have the expected types.
     let row = |key: &[u8], value: &[u8], is_first: bool| {
         let row = open(key, value)?;
         if !is_first {
@@ -589,7 +600,8 @@ fn disk_error(what: &'static str, path: &Path, why: EngineError) -> DiskError {
     }
 }
 
-/// Opens a fully synced LMDB environment. Without `size`, the map size comes from the file.
+/// Opens an LMDB environment that syncs every commit. If `size` is `None`, the map size is read
+/// from the file.
 fn environment(dir: &Path, size: Option<usize>) -> Result<Env<WithoutTls>, DiskError> {
     let mut options = EnvOpenOptions::new().read_txn_without_tls();
     options.max_dbs(2).max_readers(MAX_READERS);
@@ -662,14 +674,15 @@ fn reserve(path: &Path, min: usize, max: usize) -> Result<usize, DiskError> {
     if unreserved(path) > 0 {
         fill_holes(&file, before);
     }
-    // Never report this as `Full`: a store may continue after that, but not after a failed sync.
+    // Never report a failed sync as `DiskError::Full`: a store may keep running after `Full`, but
+    // must stop after a failed sync.
     let failed = |source| DiskError::Io { what: "sync", path: path.to_path_buf(), source };
     file.sync_all().map_err(failed)?;
     Ok(size)
 }
 
 /// Extends a file from `before` to `size` bytes. It preallocates only the new part, because XFS
-/// needs free space for the whole requested range, even where that is already allocated.
+/// needs free space for the whole requested range, even if parts of it are already allocated.
 fn lengthen(file: &File, before: u64, size: u64) -> Result<(), Errno> {
     if size <= before {
         return Ok(());
@@ -683,11 +696,13 @@ fn lengthen(file: &File, before: u64, size: u64) -> Result<(), Errno> {
 /// Preallocates the holes of a sparse file, as far as the disk has space.
 fn fill_holes(file: &File, length: u64) {
     let (mut at, mut chunk) = (0, CHUNK);
-    // Remaining holes are accounted for in the store's free space.
+    // Giving up is safe: any remaining holes are subtracted from the free space that the store
+    // reports.
     while at < length && chunk >= 4096 {
         match allocate(file, at, chunk.min(length - at)) {
             Ok(()) => at += chunk,
-            // XFS needs free space for the whole chunk, even where that is allocated.
+            // Retry with a smaller chunk: XFS needs free space for the whole chunk, even if parts
+            // of it are already allocated.
             Err(_) => chunk /= 2,
         }
     }

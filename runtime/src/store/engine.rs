@@ -23,16 +23,18 @@ use crate::disk::DiskError;
 /// Estimated memory of an undo entry, in addition to its key and row.
 const UNDO_OVERHEAD: usize = 96;
 
-/// An LMDB database. In that of the rows, each value is a row followed by its checksum.
+/// An LMDB database of raw bytes. In the `rows` database, each value is a row followed by its
+/// checksum.
 pub(super) type Rows = Database<'static, Bytes, Bytes>;
 
 /// The LMDB databases of a store.
 #[derive(Clone, Copy)]
 pub(super) struct Tables {
     pub(super) rows: Rows,
-    /// Holds the identity record.
+    /// The database that holds the store's identity record: its format, id, cluster and actor role.
     pub(super) about: Rows,
-    /// The main tree, which names the other two and holds the record of the newest commit.
+    /// LMDB's unnamed main database. It lists the other two databases, and holds the newest
+    /// commit's integrity record.
     pub(super) main: Rows,
 }
 
@@ -41,29 +43,35 @@ pub(super) struct Tables {
 /// Invariant: only the committing thread opens read transactions, between its write transactions.
 /// Other threads read a [`Commit`] only through a locked [`View`].
 pub(super) struct Engine {
-    /// All slots that have an open read transaction, and perhaps some closed ones.
+    /// One `Slot` per snapshot. Invariant: every open read transaction is in this list. Slots of
+    /// dropped snapshots may linger.
     slots: Mutex<Vec<Arc<Slot>>>,
-    /// The newest commit, for the committing thread. The published base pins its pages.
+    /// The newest commit, for use by the committing thread. The published snapshot's read
+    /// transaction keeps its pages from being reused.
     newest: Mutex<Commit>,
     pub(super) tables: Tables,
     pub(super) env: Env<WithoutTls>,
     pub(super) path: PathBuf,
-    /// The lock that keeps other processes out. Declared last: the environment closes before it is
-    /// released.
+    /// The lock that keeps other processes out. Declared last, so that the environment is closed
+    /// before the lock is released.
     owner: Owner,
 }
 
 /// Holds a snapshot's read transaction, so that the committing thread can replace it.
 #[derive(Default)]
 struct Slot {
-    /// Sequence number of the commit whose rows the slot shows.
+    /// Sequence number of the last write that is visible in this snapshot.
     stamp: u64,
-    /// Sequence number up to which the undo map covers all later commits.
+    /// Sequence number of the commit that the snapshot's read transaction was opened on or last
+    /// rebased to. The undo map holds the old rows of all keys changed between `stamp` and that
+    /// commit.
     rebased_to: AtomicU64,
     undo_bytes: AtomicUsize,
-    /// Set when the undo map would exceed its limit. The slot is no longer rebased then.
+    /// Whether the snapshot's undo map would exceed its size limit. If so, the read transaction is
+    /// no longer moved to newer commits.
     is_too_old: AtomicBool,
-    /// A read-write lock, so that a long scan on another thread blocks no actor.
+    /// The snapshot's rows; `None` once its transaction is closed. The lock is a read-write lock so
+    /// that a long scan on another thread does not block an actor's reads.
     view: RwLock<Option<View>>,
 }
 
@@ -77,13 +85,15 @@ impl Slot {
         self.view.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Copies the slot's row of each key that `recent` has changed into its undo map. Returns
-    /// `false`, and changes nothing, if the map would then exceed `limit` bytes.
+    /// Preserves this snapshot's version of every row that the commits in `recent` have changed, by
+    /// copying it into the undo map. Returns `false`, and changes nothing, if the undo map would
+    /// exceed `limit` bytes.
     fn extend_undo(&self, recent: &VecDeque<Batch>, limit: usize) -> Result<bool, Fault> {
         let (mut added, mut bytes) = (Undo::new(), self.undo_bytes.load(Ordering::Relaxed));
         let from = self.rebased_to.load(Ordering::Relaxed);
         for key in recent.iter().filter(|batch| batch.stamp > from).flat_map(Batch::keys) {
-            // Locked for one key at a time, so that an actor which drops its base hardly waits.
+            // Lock the view for one key at a time, so that an actor that drops this snapshot is not
+            // blocked for long.
             let view = self.read();
             let Some(View { undo, commit, .. }) = &*view else { break };
             if !undo.contains_key(&key) && !added.contains_key(&key) {
@@ -108,7 +118,8 @@ struct View {
     undo: Undo,
     commit: Commit,
     cache: Mutex<Cache>,
-    /// Keeps LMDB from reusing the pages of `commit`. Never locked: a transaction is not `Sync`.
+    /// Keeps LMDB from reusing the pages of `commit`. The mutex is never locked; it is there only
+    /// because a transaction is not `Sync`.
     _txn: Mutex<RoTxn<'static, WithoutTls>>,
 }
 
@@ -122,7 +133,7 @@ pub(super) struct Batch {
     pub(super) writes: Vec<Span>,
 }
 
-/// The LMDB commit that a handle reads when its memtables lack a key.
+/// The LMDB commit that a store handle reads when its memtables lack a key.
 pub(super) struct Base {
     pub(super) at: Position,
     /// The commit's last writes, oldest first. They are cached because recent writes are read most.
@@ -133,11 +144,12 @@ pub(super) struct Base {
 
 /// State that the committing thread shares with all handles of a store.
 pub(crate) struct Published {
-    /// The newest commit, which handles adopt at their next write.
+    /// The newest commit, which each store handle switches to at its next write.
     newest: Mutex<Arc<Base>>,
     /// The committing thread is reading the memtables that start below this sequence number.
     read_upto: AtomicU64,
-    /// Counts changes to the other fields, so that handles need to poll only this one.
+    /// Incremented whenever another field changes, so that store handles need to poll only this
+    /// counter.
     epoch: AtomicU64,
 }
 
@@ -152,8 +164,9 @@ impl Engine {
     ) -> Result<Arc<Self>, EngineError> {
         let file = owner.data().try_clone().map_err(Fault::Io)?;
         let txn = env.read_txn()?;
-        // SAFETY: the map is valid until `remap`, which replaces every readable `Commit`: `newest`,
-        // and those in views, each of which also holds its transaction.
+        // SAFETY: the memory map stays valid until `remap`, which replaces every readable `Commit`:
+        // the one in `newest`, and the one in each `View`. Each `View` also holds a read
+        // transaction that pins its commit.
         #[allow(unsafe_code)]
         let newest = unsafe { Commit::open(file, map_anchor(&env, tables, &txn)?, checksums) }?;
         drop(txn);
@@ -201,8 +214,8 @@ impl Engine {
         Ok(View { undo, commit, cache, _txn: Mutex::new(self.env.clone().static_read_txn()?) })
     }
 
-    /// Returns, for each live snapshot, the sequence number of the last full commit that it was
-    /// opened on or rebased to.
+    /// Returns, for each live snapshot, the sequence number of the commit that its read transaction
+    /// was opened on or last moved to by `rebase`.
     pub(super) fn live(&self) -> Vec<u64> {
         let slots = lock(&self.slots);
         let live = slots.iter().filter(|slot| Arc::strong_count(slot) > 1);
@@ -210,10 +223,11 @@ impl Engine {
     }
 
     /// Moves long-lived snapshots to the newest commit, so that LMDB can reuse the pages that their
-    /// transactions pin. Each keeps up to `limit` bytes of replaced rows in its undo map instead.
+    /// transactions pin. Each snapshot keeps up to `limit` bytes of replaced rows in its undo map
+    /// instead.
     ///
-    /// The last commit in `recent` must be complete. Snapshots of the commit before it are skipped,
-    /// because an actor's own handle is often that old.
+    /// The last commit in `recent` must be fully written. Snapshots that are only one commit behind
+    /// are skipped, because an actor's own store handle often lags that far.
     pub(super) fn rebase(&self, recent: &VecDeque<Batch>, limit: usize) -> Result<(), EngineError> {
         let Some(newest) = recent.back() else { return Ok(()) };
         for slot in lock(&self.slots).iter().filter(|slot| Arc::strong_count(slot) > 1) {
@@ -234,8 +248,9 @@ impl Engine {
     /// Remaps the file with `size` bytes. Only the committing thread may call this, outside of a
     /// write transaction.
     ///
-    /// `recent` has all commits that are newer than the oldest live slot. After an error some slots
-    /// may be empty; reads through them fail, and the committer must stop.
+    /// `recent` must contain every commit that is newer than the oldest live snapshot. After an
+    /// error, some snapshots may be left without a transaction. Reading them fails, and the
+    /// committing thread must stop.
     pub(super) fn remap(&self, size: usize, recent: &VecDeque<Batch>) -> Result<(), EngineError> {
         self.newest().verify_bookkeeping()?;
         let slots = lock(&self.slots);
@@ -247,11 +262,11 @@ impl Engine {
         for view in &mut views {
             undos.push(view.take().map(|View { undo, .. }| undo));
         }
-        // SAFETY: no transaction of this process is open. A read transaction lives in the view of a
-        // slot that is in the list (invariant of `slots`); all those were taken out and dropped
-        // above, under locks that are held until this function returns; and only this thread opens
-        // one, or a write transaction, of which it has none. No borrow of the map outlives those
-        // locks either. Other processes are kept out by the lock on the owner file.
+        // SAFETY: this process has no open transaction. Every read transaction lives in a `View` in
+        // `slots`, and all views were dropped above, under locks that are held until this function
+        // returns. Only this thread opens transactions, and it has no write transaction open. No
+        // borrow of the map outlives those locks either. The lock on the owner file keeps other
+        // processes out.
         #[allow(unsafe_code)]
         unsafe { self.env.resize(size) }?;
         let txn = self.env.read_txn()?;
@@ -266,8 +281,8 @@ impl Engine {
     }
 }
 
-/// Returns the mapped identity record, from which the map's address is derived, and the map's
-/// length.
+/// Returns the store's identity record as a slice of LMDB's memory map, and the map's length. The
+/// map's base address is derived from that slice.
 fn map_anchor<'t>(
     env: &Env<WithoutTls>,
     tables: Tables,
@@ -323,8 +338,9 @@ impl Published {
         self.epoch.fetch_add(1, Ordering::Release);
     }
 
-    /// Announces a read of the memtables that start below `upto`. Handles then start new ones
-    /// instead of waiting for the lock.
+    /// Announces that the committing thread is about to read the memtables that start below
+    /// sequence number `upto`. Store handles then write to a new memtable instead of waiting for
+    /// the lock.
     pub(super) fn read(&self, upto: u64) {
         self.read_upto.store(upto, Ordering::Relaxed);
         self.epoch.fetch_add(1, Ordering::Release);

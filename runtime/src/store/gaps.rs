@@ -1,8 +1,9 @@
 //! Ranges of keys in which a store has no row, which scans jump over.
 //!
-//! Scans must step over deletes until those leave memory. Every scan of a queue would thus pass all
-//! recently popped rows again. So a scan records a run of deletes as a *gap*, and a later put into
-//! a gap splits it. Gaps describe a handle's contents, so a commit leaves them valid.
+//! Scans must step over tombstones for as long as the tombstones are in a memtable. Every scan of a
+//! queue would thus revisit all recently popped rows. So a scan records consecutive tombstones as a
+//! *gap*, and a later put into a gap splits it. Gaps describe a store handle's logical contents, so
+//! they stay valid across commits.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
@@ -10,22 +11,26 @@ use std::ops::Range;
 
 use super::rows::{Direction, Row, Written, after};
 
-/// Consecutive deletes after which a scan records a gap, or looks for a known one.
+/// Number of consecutive deleted keys after which a scan records their range as a gap (a range
+/// without rows), or looks for a known gap to skip.
 const MIN_GAP_DELETES: usize = 8;
-/// Consecutive deletes after which a scan releases its locks, so that a scan on another thread does
-/// not block the actor's writes.
+/// Number of consecutive deleted keys after which a scan releases its locks, so that a scan on
+/// another thread does not block the actor's writes.
 const YIELD_DELETES: usize = 512;
-/// At this count all gaps are dropped. Scans rediscover those that matter.
+/// Maximum number of recorded gaps. At this limit all gaps are dropped, and scans rediscover the
+/// gaps that matter.
 const MAX_GAPS: usize = 4096;
 
-/// Key ranges without rows, by start key. They are non-empty and disjoint.
+/// Key ranges that contain no rows, indexed by start key. The ranges are disjoint, and each has
+/// `start < end`.
 #[derive(Default)]
 pub(super) struct Gaps(BTreeMap<Vec<u8>, Gap>);
 
 struct Gap {
     /// Exclusive end key.
     end: Vec<u8>,
-    /// Whether a scan has used the gap since it was [inherited](Gaps::inherit).
+    /// Whether a scan has used the gap since it was [inherited](Gaps::inherit) from the previous
+    /// memtable.
     is_used: bool,
 }
 
@@ -39,7 +44,7 @@ impl Gaps {
         self.0.is_empty()
     }
 
-    /// Copies the gaps that scans have used, for the next memtable.
+    /// Returns the gaps to carry over to the next memtable: only those that a scan has used.
     pub fn inherit(&self) -> Gaps {
         let used = self.0.iter().filter(|(_, gap)| gap.is_used);
         let unused = |gap: &Gap| Gap { end: gap.end.clone(), is_used: false };
@@ -57,7 +62,8 @@ impl Gaps {
     }
 
     /// Passes the rows of a range to `each` until it returns `false`. `seek` supplies the writes of
-    /// a range. Returns the remaining range if the scan reached a gap or [`YIELD_DELETES`] deletes.
+    /// a range. Returns the unscanned rest of the range if the scan paused at a known gap, or after
+    /// [`YIELD_DELETES`] consecutive deletes.
     pub fn scan(
         &mut self,
         mut range: Range<Vec<u8>>,
@@ -79,8 +85,9 @@ impl Gaps {
         }))
     }
 
-    /// Scans `writes` from the bound `near`, and records gaps. Returns the bound at which to
-    /// resume, if it stopped early.
+    /// Passes the live rows in `writes` to `each`, and records long sequences of deletes as gaps.
+    /// `near` is the bound at which the scan starts. Returns the bound at which to resume, if the
+    /// scan paused early.
     fn pass(
         &mut self,
         writes: Writes<'_, '_>,
@@ -88,7 +95,8 @@ impl Gaps {
         direction: Direction,
         each: &mut impl FnMut(Row<'_>) -> Result<bool, String>,
     ) -> Result<Option<Vec<u8>>, String> {
-        // The last row, the last delete, and how many deletes have followed that row.
+        // The last live key, the last deleted key, and the number of deletes since the last live
+        // key.
         let (mut live, mut dead, mut deletes) = (None, near, 0);
         let passed = |live: Option<&[u8]>, dead: &[u8]| {
             let near = live.map_or_else(|| near.to_vec(), |key| direction.behind(key));
@@ -145,7 +153,7 @@ impl Gaps {
         (key < &gap.end[..]).then_some((start, gap))
     }
 
-    /// Adds a gap, and joins it with those that it touches.
+    /// Adds a gap, merging it with any overlapping or adjacent gaps.
     fn add(&mut self, Range { mut start, mut end }: Range<Vec<u8>>) {
         while let Some((other, gap)) =
             self.0.range::<[u8], _>((Unbounded, Included(&end[..]))).next_back()

@@ -4,13 +4,13 @@ use std::{fmt, io};
 
 use serde::{Deserialize, Serialize};
 
-/// The key of the one record of the table `about`.
+/// Key of the store's identity record, which is the only entry in the LMDB database `about`.
 pub(super) const IDENTITY: &[u8] = b"identity";
 
 /// The unique id of a store, chosen at random when it is created.
 ///
-/// A configuration records it, so that a store recreated after a disk loss is not mistaken for the
-/// old one.
+/// The id is recorded in the configuration, so that a store recreated after a disk loss is not
+/// mistaken for the original store.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Identity(pub u128);
 

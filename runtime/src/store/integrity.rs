@@ -1,7 +1,7 @@
-//! Integrity records, by which a start detects a damaged or lost commit.
+//! Integrity records, used at startup to detect a damaged or lost commit.
 //!
-//! - A [`Record`] in each commit has its number, the map's length and the [`RowSum`] of all rows.
-//!   It is on a page that the transaction writes anyway.
+//! - A [`Record`] in each commit holds the commit number, the size of LMDB's memory map and the
+//!   [`RowSum`] of all rows. It is on a page that the transaction writes anyway.
 //! - A file beside the store, [`NewestFile`]: the number of the newest commit.
 //!
 //! # The file, and what it catches
@@ -11,13 +11,13 @@
 //! **after** it is durable and **without a sync**. The file is thus never ahead of the durable
 //! data.
 //!
-//! The file is synced after half a second without a commit, also after a start. A store that is
-//! older than the file says is refused. After a killed process this covers every commit. After a
-//! power cut it covers only the numbers that had reached the disk, so under load a lost *write* of
-//! the newest meta page can go unnoticed. (Damage to that page is detected.) Closing this gap would
-//! cost each commit a second sync.
+//! The `newest` file is synced after half a second without a commit, including after startup. A
+//! store whose last commit is older than the number in the file is rejected. After a killed process
+//! this covers every commit. After a power cut it covers only the numbers that had reached the
+//! disk, so under load a lost *write* of the newest meta page can go unnoticed. (Damage to that
+//! page is detected.) Closing this gap would cost each commit a second sync.
 //!
-//! A store without this file is opened, and gets one.
+//! If the file is missing, opening the store creates it.
 
 use std::fs::{self, File};
 use std::io;
@@ -33,7 +33,8 @@ use crate::disk::DiskError;
 const NEWEST: &str = "newest";
 /// Temporary name of `newest` while it is created.
 const TEMP_NAME: &str = "newest.tmp";
-/// Start of `newest`, followed by the store id (16 bytes), commit number (8) and checksum (4).
+/// Magic bytes at the start of the `newest` file. They are followed by the store id (16 bytes), the
+/// commit number (8) and a checksum (4).
 const MAGIC: &[u8; 8] = b"CHRNEWST";
 const LENGTH: usize = 36;
 
@@ -59,7 +60,7 @@ impl RowSum {
         self.digest = self.digest.wrapping_add(row_hash(key, length, row_crc));
     }
 
-    /// Merges the sum of a disjoint set of rows.
+    /// Adds the count and digest of a disjoint set of rows.
     pub fn add_all(&mut self, part: RowSum) {
         self.rows = self.rows.wrapping_add(part.rows);
         self.digest = self.digest.wrapping_add(part.digest);
@@ -67,7 +68,8 @@ impl RowSum {
 
     /// Subtracts a stored value, which is a row and its checksum.
     pub fn remove_value(&mut self, key: &[u8], value: &[u8]) {
-        // A value too short for a checksum was never counted. The next start detects that.
+        // A value too short to hold a checksum was never added to the sum. The integrity check at
+        // the next startup detects such corruption.
         if let Some((row, row_crc)) = value.split_last_chunk() {
             let row_crc = u32::from_le_bytes(*row_crc);
             self.rows = self.rows.wrapping_sub(1);
@@ -104,7 +106,8 @@ pub(super) struct Record {
 pub(crate) struct JournalPosition {
     /// The journal's id.
     pub journal: u128,
-    /// The store has all its writes up to this record number, and perhaps some later ones.
+    /// Number of the last journal record that was fully applied to the store. Some writes of later
+    /// records may have been applied too.
     pub record: u64,
 }
 
@@ -189,7 +192,8 @@ impl NewestFile {
         Ok(NewestFile { file, path, identity, is_dirty: false, is_busy: false, has_warned: false })
     }
 
-    /// Checks that the file is not ahead of `commit`, and updates or creates it.
+    /// Opens or creates the `newest` file, and records `commit` in it. Fails if the file already
+    /// records a later commit.
     pub fn open(dir: &Path, identity: Identity, commit: u64) -> Result<Self, DiskError> {
         let path = dir.join(NEWEST);
         if !NewestFile::compare(dir, identity, commit)? {
@@ -199,7 +203,8 @@ impl NewestFile {
         }
         let opened = File::options().read(true).write(true).open(&path).and_then(|file| {
             match file.write_all_at(&content(identity, commit), 0) {
-                // A full btrfs cannot overwrite such a short file. Keeping an older number is safe.
+                // Ignore a full disk, on which btrfs cannot overwrite such a short file. Keeping an
+                // older commit number is safe.
                 Err(why) if why.kind() != io::ErrorKind::StorageFull => Err(why),
                 _ => Ok(file),
             }
@@ -208,7 +213,8 @@ impl NewestFile {
         Ok(NewestFile { file, path, identity, is_dirty: true, is_busy: false, has_warned: false })
     }
 
-    /// Fails if the file is damaged or ahead of `commit`. Returns whether it exists.
+    /// Returns whether the `newest` file exists. Fails if it is damaged, or records a commit later
+    /// than `commit`.
     pub fn compare(dir: &Path, identity: Identity, commit: u64) -> Result<bool, DiskError> {
         let path = dir.join(NEWEST);
         let bytes = match fs::read(&path) {
@@ -244,8 +250,8 @@ impl NewestFile {
         if let Err(why) = written
             && !self.has_warned
         {
-            // Keeping an older number is safe. If the disk is failing, the store's own writes
-            // report it.
+            // Keeping an older commit number is safe. If the disk is failing, the store's own
+            // writes report it.
             tracing::warn!(path = %self.path.display(), "cannot record the newest commit: {why}");
             self.has_warned = true;
         }
@@ -254,7 +260,7 @@ impl NewestFile {
     /// Syncs the file if no commit was recorded since the last call.
     pub fn sync_if_idle(&mut self) {
         if !std::mem::take(&mut self.is_busy) && std::mem::take(&mut self.is_dirty) {
-            // A failure leaves an older number on disk, which is safe.
+            // A failure leaves an older commit number on disk, which is safe.
             let _ = self.file.sync_data();
         }
     }

@@ -1,4 +1,5 @@
-//! Encodes keys into a reused thread-local buffer, since each operation accesses several rows.
+//! Encodes keys into a reused thread-local buffer, to avoid an allocation for each of the several
+//! rows that an operation accesses.
 
 use std::cell::Cell;
 use std::mem;

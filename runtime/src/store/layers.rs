@@ -13,7 +13,8 @@ use super::gaps::{Gaps, Reader};
 use super::memtable::{FULL, FirstBytes, Frame, Memtable, Span, overlay};
 use super::rows::{Direction, Row, ScanMode};
 
-/// Number of older memtables above which the small ones are merged.
+/// Threshold for merging: when a handle has more older memtables than this, the small memtables are
+/// merged.
 const MAX_LAYERS: usize = 8;
 /// Maximum size of a merged memtable.
 const MAX_MERGED_BYTES: usize = 1 << 20;
@@ -25,8 +26,9 @@ pub(super) enum Origin {
     Memory { at: Position, rows: Arc<BTreeMap<Vec<u8>, Vec<u8>>> },
 }
 
-/// A base with a stack of memtables, each continuing the writes of the one below. Handles share it,
-/// and each sees the writes up to its own [`Position`], called the *tip*.
+/// A base commit with a stack of memtables, each of which continues the write sequence of the
+/// memtable below. Store handles share the layers. Each handle sees only the writes up to its own
+/// [`Position`], called its *tip*.
 #[derive(Clone)]
 pub(super) struct Layers {
     pub origin: Origin,
@@ -41,7 +43,8 @@ pub(super) struct Layers {
 #[derive(Clone)]
 struct Layer {
     table: Arc<Memtable>,
-    /// Writes above this sequence number belong to a forked handle, and are ignored.
+    /// Sequence number of the last visible write in `table`. Later writes were made through a
+    /// diverged clone of the store handle, and are ignored.
     upto: u64,
 }
 
@@ -55,7 +58,7 @@ impl Layers {
         Layers { origin, epoch, below: Vec::new(), top: Memtable::after(at, None) }
     }
 
-    /// Returns the position of the bottom layer.
+    /// Returns the write position (count and digest) of the bottom layer.
     pub fn base(&self) -> Position {
         match &self.origin {
             Origin::Disk { base, .. } => base.at,
@@ -80,8 +83,9 @@ impl Layers {
         }
     }
 
-    /// Adopts the published commit and drops the memtables that it covers, if `tip` descends from
-    /// it. Starts a new memtable if the current one is being committed.
+    /// Switches to the newest published commit and drops the memtables that it covers, provided
+    /// that the write history ending at `tip` includes that commit. Starts a new memtable if the
+    /// current memtable is being committed.
     pub fn renew(&mut self, tip: Position) {
         let Origin::Disk { published, base } = &self.origin else { return };
         let (epoch, newest) = (published.epoch(), published.newest());
@@ -127,7 +131,8 @@ impl Layers {
         }
     }
 
-    /// Merges the newest small memtables, which pile up when handles fork repeatedly.
+    /// Merges the newest small memtables, which pile up when clones of a store handle repeatedly
+    /// diverge.
     fn join(&mut self) {
         let mut budget = MAX_MERGED_BYTES;
         let small = self.below.iter().rev().take_while(|layer| {
@@ -155,7 +160,8 @@ impl Layers {
         below.chain(iter::once((&self.top, tip)))
     }
 
-    /// Returns the position that the handle at `tip` had at `stamp`, if that is still in memory.
+    /// Returns the position after write number `stamp` in the history that ends at `tip`, if that
+    /// write is still in memory.
     pub fn position_at(&self, stamp: u64, tip: Position) -> Option<Position> {
         let base = self.base();
         if stamp <= base.stamp {
@@ -165,7 +171,7 @@ impl Layers {
         table.position_at(stamp)
     }
 
-    /// Returns the number of writes in the memtables, up to `tip`.
+    /// Returns the number of writes in the memtables, up to sequence number `tip`.
     pub fn held(&self, tip: u64) -> u64 {
         self.tables(tip).map(|(table, upto)| upto - table.start().stamp).sum()
     }
@@ -179,7 +185,8 @@ impl Layers {
         spans.filter(|span| !span.is_empty()).collect()
     }
 
-    /// Looks up a key as of `tip`, and passes its row to `read`. Fails on a disk error.
+    /// Looks up a key as of sequence number `tip`, and passes its row to `read`. Fails on a disk
+    /// error.
     pub fn row<T>(
         &self,
         key: &[u8],
@@ -198,7 +205,7 @@ impl Layers {
         }
     }
 
-    /// Gives the rows of a range to `each`, until that returns `false`.
+    /// Calls `each` with the rows of a range, until the callback returns `false`.
     pub fn scan(
         &self,
         (range, direction): (Range<Vec<u8>>, Direction),
@@ -214,7 +221,8 @@ impl Layers {
         Ok(())
     }
 
-    /// Scans under the locks of all tables, and returns what is left of the range.
+    /// Scans part of a range while holding the memtables' locks. Returns the rest of the range if
+    /// the scan paused early.
     fn scan_part(
         &self,
         (range, direction): (Range<Vec<u8>>, Direction),

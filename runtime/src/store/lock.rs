@@ -2,9 +2,9 @@
 //!
 //! LMDB maps `lock.mdb` and writes to it in every transaction, which raises SIGBUS on a full disk.
 //! So the file is preallocated. If that fails, or is useless because the file system is
-//! copy-on-write, LMDB instead gets a directory in `/dev/shm` with a link to the data file. That is
-//! removed once both files are open. This is safe because a store has only one owner, and the lock
-//! file holds nothing that outlives it.
+//! copy-on-write, LMDB instead gets a directory in `/dev/shm` with a link to the data file. The
+//! directory is removed once both files are open. This is safe because a store has only one owner,
+//! and the lock file holds nothing that outlives the owner.
 
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io;
@@ -68,7 +68,8 @@ impl Drop for Directory<'_> {
     }
 }
 
-/// Fills the lock file with zeros. This allocates its blocks, and LMDB initialises it anyway.
+/// Fills the lock file with zeros to allocate its blocks. Overwriting it is safe, because LMDB
+/// reinitialises it anyway.
 fn reserve(dir: &Path) -> io::Result<()> {
     let mut options = OpenOptions::new();
     let file = options.write(true).create(true).truncate(false).mode(0o600).open(dir.join(LOCK))?;

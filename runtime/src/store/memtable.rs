@@ -43,19 +43,20 @@ const SMALL: usize = 256 << 10;
 /// Full capacity of a memtable's buffer. Its last write may extend beyond [`FULL`].
 const CAPACITY: usize = FULL + SMALL;
 
-/// Buffers of dropped memtables, kept for reuse. A commit drops several at once; the allocator
-/// would unmap them, and the next memtable would fault in every page.
+/// Buffers of dropped memtables, kept for reuse. A commit drops several memtables at once. Without
+/// this pool the allocator would unmap their buffers, and the next memtable would fault in every
+/// page.
 static SPARE: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
 const MAX_SPARE: usize = 2;
 
-/// Size of a frame's length and checksum fields.
+/// Size of the length and checksum fields at the start of an encoded write.
 const HEAD: usize = 8;
 /// Index that means "no earlier write of this key".
 const NONE: u32 = u32::MAX;
 
 /// An append-only log of consecutive writes, indexed by key.
 pub(super) struct Memtable {
-    /// The store's position before the first write.
+    /// The store's position (write count and digest) before this memtable's first write.
     start: Position,
     writes: RwLock<Writes>,
     /// Whether a writer is waiting for the lock.
@@ -77,7 +78,7 @@ struct Writes {
 }
 
 /// A bit set of the first bytes of keys. Each of an actor's logical tables has its own first byte,
-/// so a scan can skip the writes of the others.
+/// so a scan can skip the writes to other tables.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(super) struct FirstBytes([u128; 2]);
 
@@ -100,7 +101,8 @@ struct Newest {
     hash: u32,
 }
 
-/// Sorted index of the keys whose first byte was ever scanned. Scans update it lazily.
+/// A sorted index of a memtable's keys, which scans update lazily. It includes a key only once some
+/// scan has covered keys with the same first byte.
 #[derive(Default)]
 struct Index {
     order: Arc<Order>,
@@ -109,7 +111,8 @@ struct Index {
     seen: usize,
 }
 
-/// Key ranges that are empty in the whole store, as of this memtable's first `seen` writes.
+/// Key ranges known to contain no rows in any layer of the store, as of this memtable's first
+/// `seen` writes.
 #[derive(Default)]
 pub(super) struct KnownGaps {
     pub gaps: Gaps,
@@ -120,7 +123,7 @@ pub(super) struct KnownGaps {
 #[derive(Clone, Copy)]
 pub(super) struct Frame<'a> {
     pub key: &'a [u8],
-    /// `None` for a delete.
+    /// The encoded row of a put; `None` for a delete.
     pub row: Option<&'a [u8]>,
     pub row_crc: u32,
 }
@@ -131,13 +134,15 @@ pub(super) fn hash(key: &[u8]) -> u64 {
     widened(xxh3_64_with_seed(key, *SEED) as u32)
 }
 
-/// Repeats a hash in both halves, because `HashTable` uses the highest and the lowest bits.
+/// Repeats a 32-bit hash in both halves of a `u64`, because `HashTable` uses the highest and the
+/// lowest bits.
 fn widened(hash: u32) -> u64 {
     u64::from(hash) << 32 | u64::from(hash)
 }
 
 impl Memtable {
-    /// Creates a memtable for the writes after `start`, with an index sized for those of `like`.
+    /// Creates a memtable for the writes after `start`. If `like` is given, preallocates the index
+    /// for as many writes as that memtable holds.
     pub fn after(start: Position, like: Option<&Memtable>) -> Arc<Self> {
         let mut writes = Writes::default();
         if let Some(like) = like.map(Memtable::read) {
@@ -167,8 +172,8 @@ impl Memtable {
         writes.offset(self.count(upto)) - writes.offset(self.count(from))
     }
 
-    /// Locks the memtable for appending. Returns `None` if it is full, does not end at `tip`, or is
-    /// locked and `skip_wait` says not to wait.
+    /// Locks the memtable for appending. Returns `None` if the memtable is full, if its last write
+    /// is not at position `tip`, or if it is already locked and `skip_wait` returns `true`.
     pub fn writer(&self, tip: Position, skip_wait: impl Fn() -> bool) -> Option<Writer<'_>> {
         let writes = match self.writes.try_write() {
             Ok(writes) => writes,
@@ -186,8 +191,9 @@ impl Memtable {
         (is_tip && writer.writes.bytes.len() < FULL).then_some(writer)
     }
 
-    /// Pauses if another thread waits to write. The lock is not fair: a thread that scans again and
-    /// again would have it back each time before the other has woken up.
+    /// Sleeps briefly if another thread is waiting for the write lock. The lock is not fair, so a
+    /// thread that scans repeatedly would otherwise reacquire it before the writer wakes up, and
+    /// starve the writer.
     pub fn yield_to_writer(&self) {
         if self.has_waiting_writer.load(Relaxed) {
             std::thread::sleep(Duration::from_millis(1));
@@ -210,8 +216,8 @@ impl Memtable {
         Some(tip)
     }
 
-    /// Passes the newest write of a key up to sequence number `upto` to `read`, if this memtable
-    /// has one.
+    /// Finds the newest write of a key with a sequence number of at most `upto`, and passes its row
+    /// to `read`. Returns `None` if this memtable has no such write.
     pub fn find<T>(
         &self,
         (key, hash): (&[u8], u64),
@@ -222,7 +228,8 @@ impl Memtable {
         Some(read(writes.newest(key, hash, self.count(upto))?.row))
     }
 
-    /// Returns the position at `stamp`, if that is within this memtable or at its start.
+    /// Returns the store's position after write number `stamp`, if that write is in this memtable
+    /// or immediately precedes it.
     pub fn position_at(&self, stamp: u64) -> Option<Position> {
         self.position_in(&self.read(), stamp)
     }
@@ -234,8 +241,8 @@ impl Memtable {
         bytes.extend_from_slice(&writes.bytes[from..upto]);
     }
 
-    /// Locks the memtable for a scan as of `upto`. Returns `None` if no key starts with a byte in
-    /// `first_bytes`.
+    /// Locks the memtable for a scan as of sequence number `upto`. Returns `None` if no key starts
+    /// with a byte in `first_bytes`.
     pub fn open(&self, upto: u64, first_bytes: FirstBytes) -> Option<SortedView<'_>> {
         let mut index = lock(&self.index);
         let writes = self.read();
@@ -246,8 +253,8 @@ impl Memtable {
         Some(SortedView { writes, order: Arc::clone(&index.order), count: self.count(upto) })
     }
 
-    /// Returns the known empty key ranges as of `upto`, or `None` if a newer handle has updated
-    /// them.
+    /// Returns the key ranges known to be empty as of sequence number `upto`, or `None` if the
+    /// ranges already reflect later writes.
     pub fn gaps(&self, upto: u64) -> Option<MutexGuard<'_, KnownGaps>> {
         let (mut known, count) = (lock(&self.gaps), self.count(upto));
         if count < known.seen {
@@ -306,7 +313,8 @@ impl Drop for Writes {
 }
 
 impl Writes {
-    /// Switches to a full-size buffer once, to avoid a copy at every doubling.
+    /// Moves the writes into a full-size buffer once they reach `SMALL` bytes, to avoid copying
+    /// them each time the `Vec` would double.
     fn reserve_space(&mut self) {
         if self.bytes.len() >= SMALL && self.bytes.capacity() < CAPACITY {
             let mut buffer = lock(&SPARE).pop().unwrap_or_else(|| Vec::with_capacity(CAPACITY));
@@ -315,7 +323,8 @@ impl Writes {
         }
     }
 
-    /// Returns the byte offset of a write, or the end if it does not exist yet.
+    /// Returns the byte offset of the write with this index, or the end of the last write if the
+    /// index is out of range.
     fn offset(&self, write: usize) -> usize {
         self.marks.get(write).map_or(self.end, |mark| mark.at as usize)
     }
@@ -325,7 +334,7 @@ impl Writes {
         Frame::split(&self.bytes[at as usize..]).expect("a frame").0
     }
 
-    /// Returns the newest write of a key among the first `count`.
+    /// Returns the newest write of a key among the first `count` writes.
     fn newest(&self, key: &[u8], hash: u64, count: usize) -> Option<Frame<'_>> {
         let is_it = |newest: &Newest| key_at(&self.bytes, newest.at) == key;
         let &Newest { mut write, mut at, .. } = self.newest.find(hash, is_it)?;
@@ -362,7 +371,8 @@ impl FirstBytes {
     pub fn of(range: &Range<&[u8]>) -> Self {
         let first = range.start.first().copied().unwrap_or_default();
         let last = match *range.end {
-            // An exclusive end of one byte excludes every key that starts with it.
+            // If the exclusive end bound is a single byte, no key in the range starts with that
+            // byte.
             [end] if end > first => end - 1,
             _ => range.end.first().copied().unwrap_or_default(),
         };
@@ -457,7 +467,8 @@ impl<'a> Frame<'a> {
 }
 
 impl Index {
-    /// Indexes the new writes, and older ones whose first byte is `wanted` for the first time.
+    /// Adds the keys of new writes to the index. Also adds older keys whose first byte is in
+    /// `wanted` and was not indexed before.
     fn update(&mut self, writes: &Writes, wanted: FirstBytes) {
         let new = FirstBytes([0, 1].map(|half| wanted.0[half] & !self.first_bytes.0[half]));
         self.first_bytes = FirstBytes([0, 1].map(|half| wanted.0[half] | self.first_bytes.0[half]));
@@ -541,7 +552,8 @@ impl Span {
         self.table.part(self.from, self.upto)
     }
 
-    /// Passes the memtable's newest write of a key, up to the span's end, to `read`.
+    /// Finds the memtable's newest write of a key at or before the end of this span, and passes its
+    /// row to `read`.
     pub fn find<T>(
         &self,
         hashed: (&[u8], u64),

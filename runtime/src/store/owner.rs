@@ -8,7 +8,7 @@ use rustix::io::Errno;
 
 use crate::disk::{DiskError, check_not_moved};
 
-/// The file whose lock says that a process has the store open.
+/// Name of the file that a process locks while it has the store open.
 const OWNER: &str = "owner.lock";
 
 /// The locked files of a store that this process has open.
@@ -19,7 +19,8 @@ pub(super) struct Owner {
 }
 
 impl Owner {
-    /// Locks the data file too: `owner.lock` may be deleted, and then guards nothing.
+    /// Locks the data file too, because the lock on `owner.lock` no longer excludes other processes
+    /// if that file is deleted.
     pub(super) fn and_data(mut self, path: &Path) -> Result<Self, DiskError> {
         let data = File::open(path).map_err(|why| DiskError::io("open", path, why))?;
         match data.try_lock() {
@@ -72,15 +73,16 @@ pub(super) fn own(dir: &Path) -> Result<Owner, DiskError> {
         }
         Err(TryLockError::Error(why)) => return Err(not_locked(&path, why)),
     }
-    // The pid is only for error messages, so a full disk is ignored. Overwriting needs no new
-    // block.
+    // The pid is used only in error messages, so ignore a failed write, for example on a full disk.
+    // Overwrite the old pid before truncating, so that no new disk block is needed.
     let number = format!("{}\n", std::process::id());
     let written = owner.write_all(number.as_bytes()).map_or(0, |()| number.len());
     let _ = owner.set_len(written as u64);
     Ok(Owner { data: None, lock: owner })
 }
 
-/// Explains a failed lock. NFS has no locks, or refuses exclusive ones on read-only descriptors.
+/// Converts a failure to lock a file into a descriptive error. NFS may not support locks, or may
+/// refuse exclusive locks on read-only descriptors.
 fn not_locked(path: &Path, why: io::Error) -> DiskError {
     match Errno::from_io_error(&why) {
         Some(Errno::BADF | Errno::NOLCK | Errno::OPNOTSUPP | Errno::NOSYS) => DiskError::Foreign {

@@ -10,9 +10,9 @@
 //!   differ by one. Each must match the [`Record`] of its commit.
 //! - Every page that the newest commit can reach: its number, its flags, its bounds. The nodes of a
 //!   page fill it from its upper bound to its end, without a gap and without an overlap.
-//! - Order: keys ascend within a page, lie between the separators above it, and separators ascend
-//!   between those above *them*. So a search from the root finds each key exactly where it is.
-//! - Overflow pages: each run lies in the file, and is long enough for its value.
+//! - Order: the keys of each leaf and branch page ascend, and lie between the separator keys of its
+//!   parent. So a search from the root finds every key.
+//! - Overflow pages: each sequence of them lies within the file, and is long enough for its value.
 //! - The list of free pages, as LMDB will use it: no page is free twice, none is free and in use,
 //!   none in use twice.
 //! - Each tree's recorded depth, page counts and entry count.
@@ -37,8 +37,8 @@
 //!
 //! # While a store is open
 //!
-//! The check takes a checksum of each page (`checksums`). Reads verify them (`read`), and so does a
-//! scrub in the background (`scrub`).
+//! The check at startup computes a checksum of each page (module `checksums`). Reads verify these
+//! checksums (module `read`), and so does a background scrub (module `scrub`).
 //!
 //! # The layout
 //!
@@ -80,12 +80,12 @@ const TABLE: u16 = 0x02;
 const PAGE_HEADER: usize = 16;
 const NODE_HEADER: usize = 8;
 const TREE: usize = 48;
-/// Offset in a meta page of the last used page number, which the commit number follows.
+/// Byte offset of the "last used page" field in a meta page. The commit number is the next field.
 const META_LAST: usize = 136;
 /// Where a meta page's content ends.
 const META_END: usize = 152;
 
-/// The root of a tree with nothing in it.
+/// The root page number of an empty tree.
 const NO_PAGE: u64 = u64::MAX;
 /// Maximum tree depth that LMDB's cursors support.
 const MAX_DEPTH: u16 = 32;
@@ -122,7 +122,8 @@ impl Display for Fault {
     }
 }
 
-/// A complete commit whose meta page has a stale last page and commit number.
+/// A commit whose data pages are all durable, but whose meta page still has the old last-page and
+/// commit numbers because writing it failed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Unfinished {
     page_size: usize,
@@ -144,11 +145,12 @@ impl Unfinished {
 /// The result of [`examine`].
 #[derive(Debug)]
 pub(super) struct FileInfo {
-    /// The number of its newest commit.
+    /// The number of the file's newest commit.
     pub commit: u64,
-    /// The encoded [`Record`] of the newest commit; `None` in format 1.
+    /// The encoded [`Record`] of the newest commit; `None` in store format 1, which has no such
+    /// records.
     pub record: Option<Vec<u8>>,
-    /// Number and encoded record of the previous commit.
+    /// Number and encoded integrity record of the previous commit.
     pub before: Option<(u64, Option<Vec<u8>>)>,
     /// Map size according to the newest meta page.
     pub map_size: u64,
@@ -158,9 +160,10 @@ pub(super) struct FileInfo {
     pub identity: Option<Vec<u8>>,
     /// Count and digest of the rows. The digest is 0 if they were not read.
     pub sum: RowSum,
-    /// Checksums by page number, if the rows were read.
+    /// Page checksums, indexed by page number; `None` unless every page was read.
     pub checksums: Option<Vec<u32>>,
-    /// Set if the newest meta page needs repair. Usable only if the rows were read.
+    /// The repair that the newest meta page needs, if any. It may be applied only if every page was
+    /// read (`Depth::All`).
     pub unfinished: Option<Unfinished>,
 }
 
@@ -216,8 +219,9 @@ pub(super) fn examine(file: &File, depth_to_read: Depth<'_>) -> Result<FileInfo,
     })
 }
 
-/// Returns the repaired older meta page, if it points to the commit after the newest. Its last page
-/// is provisionally the end of the file.
+/// Detects a failed meta page write: the meta page that looks older actually points to the commit
+/// after `newest`. If so, returns a corrected copy of that meta page, with its last page number
+/// provisionally set to the end of the file.
 fn unfinished(file: &File, older: &Meta, newest: &Meta) -> Result<Option<Meta>, Fault> {
     let pages = older.map_size.min(file.metadata()?.len()) / older.page_size as u64;
     let next = Meta { last: pages - 1, commit: newest.commit.wrapping_add(1), ..*older };
@@ -277,7 +281,7 @@ struct Tree {
     root: u64,
 }
 
-/// Reads both meta pages: the older one, and the newest.
+/// Reads both meta pages, and returns the older one first.
 fn metas(file: &File) -> Result<[Meta; 2], Fault> {
     let length = file.metadata()?.len();
     if length < META_END as u64 {
@@ -381,7 +385,7 @@ impl Tree {
         }
     }
 
-    /// Adds the pages and entries that another walk has found.
+    /// Adds the page and entry counts from another thread's part of the tree traversal.
     fn add(&mut self, part: &Tree) {
         self.branches += part.branches;
         self.leaves += part.leaves;
@@ -391,9 +395,10 @@ impl Tree {
 }
 
 impl FileInfo {
-    /// Compares the file's contents with the records of its last two commits.
+    /// Compares the file's contents with the integrity records of its last two commits.
     ///
-    /// `is_old` means format 1, which has no records. `is_summed` means that the rows were read.
+    /// `is_old` means that the store has format 1, which has no integrity records. `is_summed`
+    /// means that all rows were read, so their digest can be compared too.
     pub(super) fn verify(
         &self,
         identity: u128,
@@ -416,8 +421,8 @@ impl FileInfo {
         let before = self.before.as_ref();
         let before = before.and_then(|(commit, record)| Some((*commit, record.as_ref()?)));
         if let Some((commit, record)) = before {
-            // The previous commit is still intact, so its record reveals damage to the older meta
-            // page.
+            // The previous commit is still intact, so its integrity record reveals damage to the
+            // older meta page.
             let read = Record::read(record, identity);
             let read = read.ok_or("the record of the commit before its newest is unreadable")?;
             check_record(&read, commit, self.map_size_before)?;
@@ -438,7 +443,7 @@ impl FileInfo {
         Ok(())
     }
 
-    /// Decodes the record of the newest commit.
+    /// Decodes the integrity record of the newest commit.
     pub(super) fn record(&self, identity: u128) -> Option<Record> {
         Record::read(self.record.as_ref()?, identity)
     }

@@ -42,7 +42,8 @@ impl Direction {
         if self == Direction::Ascending { after(key) } else { key.to_vec() }
     }
 
-    /// Iterates over ascending `items` in this direction.
+    /// Iterates over `items`, which must be in ascending order, forwards or backwards according to
+    /// this direction.
     pub fn of<I: DoubleEndedIterator>(self, mut items: I) -> impl Iterator<Item = I::Item> {
         iter::from_fn(
             move || if self == Direction::Ascending { items.next() } else { items.next_back() },
@@ -58,7 +59,8 @@ pub(super) fn after(key: &[u8]) -> Vec<u8> {
 /// A key with its new row, or with `None` for a delete.
 pub(super) type Written<'a> = (&'a [u8], Option<&'a [u8]>);
 
-/// Merges two layers that are in scan order. `upper` wins for a key in both.
+/// Merges two streams of writes that are both sorted in scan order. If a key is in both, the write
+/// from `upper` wins.
 ///
 /// Deletes are passed on for the scan to filter. Skipping them here could traverse thousands of
 /// deletes whose keys a higher layer has rewritten.
@@ -130,8 +132,8 @@ mod tests {
     use super::*;
     use std::cell::Cell;
 
-    /// All rows are deleted, and rewritten in a newer layer. Finding the first must not read the
-    /// other deletes.
+    /// All rows are deleted in one layer, and rewritten in a newer layer. Reading the first row
+    /// must not iterate over the other rows' tombstones.
     #[test]
     fn deletes_below_rows_that_are_written_anew_are_not_passed() {
         let keys: Vec<[u8; 2]> = (0..1000_u16).map(u16::to_be_bytes).collect();

@@ -8,8 +8,9 @@ const INITIAL_CAPACITY: usize = 1024;
 /// Maximum buffer size. A replica's state can have many megabytes.
 const MAX_BUFFER: usize = 16 << 10;
 
-/// Returns a digest of a value, for [`Traced::digest`](super::Traced::digest): XXH3 of all that its
-/// [`Hash`] writes. It is the same in every process of one build.
+/// Returns a digest of a value, for [`Traced::digest`](super::Traced::digest): the XXH3 hash of the
+/// bytes that its [`Hash`] implementation writes. The digest is the same in every process of one
+/// build.
 pub fn digest_of(value: &impl Hash) -> u64 {
     let mut bytes = BufferedHasher::new();
     value.hash(&mut bytes);
@@ -58,7 +59,8 @@ impl Hasher for BufferedHasher {
 mod tests {
     use super::*;
 
-    /// Earlier builds wrote traces of this format with XXH3's own hasher.
+    /// Buffering must not change the digest, because existing traces hold digests from the
+    /// unbuffered XXH3 hasher.
     #[test]
     fn a_digest_is_that_of_xxh3_however_long_the_value_is() {
         for length in [0, 1, 13, 100, INITIAL_CAPACITY, MAX_BUFFER, 3 * MAX_BUFFER + 1] {

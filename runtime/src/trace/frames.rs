@@ -5,7 +5,7 @@ use serde::Serialize;
 use std::fs::File;
 use std::io::{self, BufReader, Read};
 
-/// The longest record; a message is at most half as long.
+/// Maximum length of a trace record: twice the maximum length of a message.
 const MAX_RECORD_LEN: usize = 16 << 20;
 
 /// Reads the valid records of a trace file.
@@ -21,9 +21,9 @@ pub(super) struct Frames {
 /// The data after a file's last valid record.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Rest {
-    /// The file ends there.
+    /// The file ends right after its last valid record.
     Nothing,
-    /// The beginning of a record, as a killed process leaves it.
+    /// A truncated record, as left by a killed process.
     TornEnd,
     /// A corrupt record.
     Damage,
@@ -45,7 +45,8 @@ impl Frames {
         }
     }
 
-    /// Returns the next record's bytes; `None` at the end, or where a record is torn.
+    /// Returns the next record's bytes, or `None` at the end of the file or at a torn or corrupt
+    /// record.
     pub(super) fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
         let mut head = [0; 8];
         if !fill(&mut self.reader, &mut head)? {

@@ -25,11 +25,11 @@ use thiserror::Error;
 /// Statistics of a successful replay.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Replayed {
-    /// Files read.
+    /// Number of trace files read.
     pub files: usize,
-    /// Node starts in those files.
+    /// Number of node startups recorded in the traces.
     pub starts: usize,
-    /// Steps replayed, all with the recorded result.
+    /// Number of steps replayed. Each matched its recorded result.
     pub steps: u64,
     /// Timers that fired, all on time.
     pub fired: u64,
@@ -37,9 +37,9 @@ pub struct Replayed {
     pub received: u64,
     /// Messages received from clients, or from nodes without a trace.
     pub from_elsewhere: u64,
-    /// Client calls, all valid.
+    /// Number of client calls that were validated.
     pub calls: u64,
-    /// Files that end in a torn record, as those of killed nodes may.
+    /// Number of trace files that end in a torn record, as can happen when a node is killed.
     pub torn: usize,
 }
 
@@ -126,41 +126,43 @@ pub enum ReplayError {
         /// A description of the problem.
         what: String,
     },
-    /// An actor received what its peer had not sent.
+    /// An actor received a message that does not appear in the sender's trace.
     #[error("{}: step {step}: actor {dst} received a message from actor {src} that {src} had not sent; if the nodes still run, stop them first", path.display())]
     NotSent {
         /// The trace file.
         path: PathBuf,
         /// The step's number in the file, from 1.
         step: u64,
-        /// The actor that should have sent it.
+        /// Id of the message's supposed sender.
         src: usize,
-        /// The actor that received it.
+        /// Id of the actor that received the message.
         dst: usize,
     },
 }
 
 /// Observes a replay.
 pub trait Watcher<A: Actor> {
-    /// Receives each actor of a process when that process starts.
+    /// Observes an actor when the replay reaches a startup of its process.
     fn starts(&mut self, _process: u32, _id: Id, _actor: &A) {}
 
     /// Receives each replayed step, with the state before it.
     fn sees(&mut self, _step: &Step<'_, A>, _before: &A::State) {}
 }
 
-/// A message as sent or received: from, to, and a digest.
+/// Identifies a message by its sender, its recipient and a digest of its contents.
 type MessageId = (Id, Id, u64);
 
 /// Replays these traces, and shows each step to `watcher`, if given.
 ///
 /// # Errors
-/// At the first step that differs, or received message that was never sent.
+/// Fails at the first step that differs from its recording, or if a received message was never
+/// sent.
 pub fn replay<P: Traced>(
     paths: &[PathBuf],
     watcher: Option<&mut dyn Watcher<P::Actor>>,
 ) -> Result<Replayed, ReplayError> {
-    // A store unwinds on an undecodable row. Report that as an invalid trace.
+    // A store panics with `Failed` when a row cannot be decoded. Report that panic as an invalid
+    // trace.
     let replayed = catch_unwind(AssertUnwindSafe(|| replay_all::<P>(paths, watcher)));
     INPUTS.take(); // a torn trace may end with inputs that no step has used
     replayed.unwrap_or_else(|panic| match panic.downcast::<Failed>() {
@@ -188,7 +190,8 @@ pub fn about(path: &Path) -> Result<String, ReplayError> {
     }
 }
 
-/// Returns the time of a trace's first step by its machine's clock, or `None` if it has no steps.
+/// Returns the time of a trace's first step according to the recording host's clock, or `None` if
+/// it has no steps.
 ///
 /// # Errors
 /// When the file cannot be read.
@@ -432,7 +435,8 @@ impl<P: Traced> FileReplay<'_, P> {
         if replayed == recorded && replayed_state == recorded_state {
             return Ok(());
         }
-        // The flag `-` asks a `Debug` implementation to name encoded values by their meaning.
+        // The `-` format flag asks `Debug` implementations to print encoded values in their
+        // decoded, readable form.
         Err(ReplayError::Disagrees {
             path: self.path.to_path_buf(),
             step: self.step,
@@ -473,7 +477,7 @@ impl<P: Traced> FileReplay<'_, P> {
     }
 }
 
-/// Truncates text for an error message, since a value can have a mebibyte.
+/// Truncates text for an error message, since a value can be a mebibyte long.
 fn shorten(text: String) -> String {
     const LONGEST: usize = 1000;
     match text.char_indices().nth(LONGEST) {

@@ -16,7 +16,7 @@ pub(super) struct TimerChecker<T> {
     set: HashMap<T, Alarm>,
 }
 
-/// When a timer was set, and from when until when it may fire.
+/// The time at which a timer was set, and the earliest and latest times at which it may fire.
 #[derive(Clone, Copy, Debug)]
 struct Alarm {
     set: Duration,

@@ -1,4 +1,5 @@
-//! Copies a store into a smaller file. LMDB reuses free pages, but never gives them back.
+//! Copies a store into a smaller file. LMDB reuses free pages, but never returns them to the file
+//! system.
 
 use std::fs::{self, File};
 use std::os::unix::fs::{MetadataExt, chown};
@@ -32,10 +33,10 @@ const SPARE: usize = 1 << 20;
 impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     /// Shrinks the file of a closed store. Returns its length before and after.
     ///
-    /// The rows are copied into a new file of at least `options.map_size` bytes. That is verified,
-    /// and replaces the old one if it is smaller. So a crash leaves one of the two files. The copy
-    /// needs free space on the disk or, on file systems such as ext4 and XFS, in the old file. The
-    /// store keeps its identity and journal position.
+    /// The rows are copied into a new file of at least `options.map_size` bytes. The copy is
+    /// verified and, if it is smaller, atomically replaces the old file. So a crash leaves either
+    /// the old or the new file. The copy needs free space on the disk or, on file systems such as
+    /// ext4 and XFS, in the old file. The store keeps its identity and journal position.
     pub fn compact(dir: &Path, options: LmdbOptions) -> Result<(u64, u64), DiskError> {
         let (cluster, kind) = whose(dir)?;
         let disk = Self::open(dir, cluster, &kind, options)?;
@@ -44,8 +45,9 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             return Err(DiskError::Foreign { path: disk.path().into(), what });
         }
         let (aside, before) = (dir.join(TEMP_NAME), length(disk.path())?);
-        // Only a full check verifies the list of free pages. btrfs frees an extent only as a
-        // whole, so holes there gain no space, and the store would lose what it has reserved.
+        // Punch holes for free pages only after a full check, which verifies LMDB's free list. Skip
+        // this on copy-on-write file systems: btrfs frees an extent only as a whole, so holes gain
+        // no space, and the store would lose its preallocated blocks.
         if options.check == Check::Rows && filesystem::kind(dir) != Some(Kind::CopyOnWrite) {
             disk.release_free_pages(options.map_size as u64)?;
         }
@@ -79,7 +81,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         file.sync_all().map_err(|why| DiskError::io("sync", path, why))
     }
 
-    /// Writes all rows and the store's records into a new file. Returns the length of its map.
+    /// Writes all rows and the store's metadata into a new data file. Returns the size of the new
+    /// file's memory map.
     fn copy(
         &self,
         to: &Path,
@@ -98,14 +101,14 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             let frames: Vec<_> = (part.iter())
                 .map(|(key, row)| Frame { key, row: Some(row), row_crc: row_crc(key, Some(row)) })
                 .collect();
-            // A map cannot shrink, so it grows in small steps.
+            // LMDB's memory map cannot shrink, so grow it in small steps until the rows fit.
             loop {
                 let env = environment(to, Some(size))?;
                 let written = env.create_databases_and_commit(
                     env.write_txn().map_err(|why| engine_error("write", &path, why))?,
                     |opener, txn| {
-                        // Create this table now, since `open` requires it in both of the last two
-                        // commits.
+                        // Create the `about` table now, since opening a store requires that table
+                        // in each of the last two commits.
                         let _: Database<'_, Bytes, Bytes> =
                             opener.create_database(txn, Some(ABOUT))?;
                         let table = opener.create_database(txn, Some(ROWS))?;
@@ -164,8 +167,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 .map_err(|why| DiskError::io("set the owner of", path, why))
         };
         keep_owner(copy)?;
-        // The copy's commit numbers restart at 1. The lower number is valid for either file after a
-        // crash.
+        // The copy's commit numbers restart at 1. Record the lower of the two files' commit numbers
+        // in `newest`, so that whichever file survives a crash passes the check for lost commits.
         let lower = seen.commit.min(self.engine.env.info().last_txn_id as u64);
         keep_owner(NewestFile::make(dir, self.identity, lower)?.path())?;
         fs::rename(copy, self.path()).map_err(|why| DiskError::io("rename", copy, why))?;

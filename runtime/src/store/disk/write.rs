@@ -2,7 +2,7 @@
 //!
 //! The last write of each key is applied in key order, so each page is copied once. LMDB keeps a
 //! transaction's pages in memory and syncs them together, so journaled writes are split into
-//! *slices*: one transaction per key range. A crash may leave only some slices. Only the last one
+//! *slices*: one transaction per key range. A crash may leave only some slices. Only the last slice
 //! records the journal position, so recovery replays all of the writes, which is idempotent.
 //! Handles see no slice until the last one is committed.
 
@@ -23,24 +23,24 @@ use crate::store::memtable::{FULL, Frame, Span, changes};
 use crate::store::pages::{RECORD, Verified, Verifier};
 use crate::store::{LmdbStore, Position};
 
-/// The slice size that puts all writes into one transaction.
+/// A transaction size limit that means "unlimited": all writes go into one LMDB transaction.
 pub(crate) const UNSLICED: usize = usize::MAX;
-/// For more writes than this, the map grows before the commit. Remapping in the middle would have
-/// to copy the old rows of all their keys into memory.
+/// Number of writes above which LMDB's memory map is grown before the commit starts. Remapping in
+/// the middle of the commit would have to copy the old row of every written key into memory.
 const GROW_AHEAD_WRITES: u64 = 16 << 10;
-/// Bytes of a commit's newest writes that stay in memory for reads.
+/// Maximum bytes of a commit's newest writes that stay cached in memory for reads.
 const CACHED_BYTES: usize = FULL + FULL / 2;
 
 /// Maximum bytes of replaced rows that a snapshot keeps in memory instead of pinning their pages.
 const MAX_UNDO_BYTES: usize = 1 << 30;
 
-/// Size of a slice once the map is full and cannot grow.
+/// Maximum bytes per LMDB transaction once the memory map is full and cannot grow.
 const FULL_DISK_SLICE: usize = 256 << 10;
 
-/// A transaction that was committed.
+/// The result of one committed LMDB transaction, which may cover only part of a save.
 struct Slice {
     commit: u64,
-    /// Number of changes that the transaction has consumed.
+    /// Number of the save's puts and deletes that this transaction covers.
     changes: usize,
     /// Count and digest of all rows after the transaction.
     sum: RowSum,
@@ -49,9 +49,10 @@ struct Slice {
 }
 
 impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
-    /// Commits a save in several transactions, of which the last stores the journal position
-    /// `recorded`. `slice` returns how many bytes of pages the next one may change, given whether
-    /// most writes are deletes. `advanced` receives the completed fraction after each.
+    /// Commits a save in one or more LMDB transactions, the last of which stores the journal
+    /// position `recorded`. `slice` is told whether most writes are deletes, and returns the
+    /// maximum bytes of pages that the next transaction may change. `advanced` is called after each
+    /// transaction with the fraction completed.
     pub(crate) fn advance(
         &mut self,
         save: LmdbStore<K, V>,
@@ -63,7 +64,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         save.check_descent(&self.published, from)?;
         self.published.read(at.stamp);
         let writes = save.since(from.stamp, at.stamp);
-        // The save may pin an older commit, whose pages LMDB could not reuse.
+        // Drop the save early: it may pin an older commit, which would keep LMDB from reusing that
+        // commit's pages.
         drop(save);
         let rebased = self.engine.rebase(&self.recent, MAX_UNDO_BYTES);
         rebased.map_err(|why| disk_error("read", self.path(), why))?;
@@ -99,7 +101,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 self.prune_recent();
                 advanced(done as f64 / changes.len() as f64);
             }
-            // Unlock the memtables, because growing reads them too.
+            // Unlock the memtables, because growing the memory map reads them too.
             drop(changes);
             drop(parts);
             match self.grow(MAX_GROWTH) {
@@ -138,7 +140,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         self.recent.retain(|batch| batch.stamp > oldest);
     }
 
-    /// Grows the map to fit these writes, if the disk has space.
+    /// Grows LMDB's memory map to fit these writes, if the disk has space.
     fn reserve_space(&self, writes: &[Span]) -> Result<(), DiskError> {
         let (mut rows, mut bytes) = (0, 0);
         for span in writes {
@@ -171,7 +173,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 writes.push(*write);
             }
             let length = write.row.map_or(0, |row| write.key.len() + row.len());
-            // A short row reuses the old row's space in its page.
+            // A short row overwrites the old row within its page, so count only the growth.
             let is_short = length < newest.page_size() / 2;
             bytes += length.saturating_sub(old.filter(|_| is_short).map_or(0, <[u8]>::len));
             taken += 1;
@@ -201,7 +203,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         self.engine.committed(&slice.verified).map_err(|fault| unusable(&self.engine.path, fault))
     }
 
-    /// Offers the newest commit, which contains `writes`, to handles as their new base.
+    /// Publishes the newest commit, which contains `writes`, so that store handles can switch to
+    /// reading from it.
     fn publish(&mut self, at: Position, mut writes: Vec<Span>) -> Result<(), DiskError> {
         while writes.iter().map(Span::bytes).sum::<usize>() > CACHED_BYTES {
             writes.remove(0);
@@ -233,7 +236,8 @@ pub(super) fn apply(
                 value.write_all(&row_crc.to_le_bytes())
             };
             // SAFETY: neither key nor row is borrowed from LMDB, and nothing was read through this
-            // transaction. Without the flag `CURRENT` this is a put at any key.
+            // transaction. Without the `CURRENT` flag this is an ordinary put, so the key need not
+            // match the cursor's position.
             #[allow(unsafe_code)]
             unsafe {
                 cursor.put_current_reserved_with_flags(PutFlags::empty(), key, row.len() + 4, write)

@@ -1,8 +1,8 @@
 //! Page checksums, which LMDB's file format lacks.
 //!
-//! They are kept in an in-memory tree of the same shape: each branch has its children's page
-//! numbers and checksums, 12 bytes per page. The numbers are needed because a flipped bit in a
-//! branch may point to an older, intact copy of a leaf.
+//! The checksums are kept in an in-memory tree that mirrors LMDB's B-tree: each branch has its
+//! children's page numbers and checksums, 12 bytes per page. The numbers are needed because a
+//! flipped bit in a branch may point to an older, intact copy of a leaf.
 //!
 //! Checksums are computed at startup, and for new pages right after their commit. Commits share
 //! unchanged subtrees, as in LMDB.
@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::map::{Map, Nodes};
 use super::{BRANCH, Fault, LEAF, NO_PAGE, Tree, bad_page, u16_at};
 
-/// The numbers of pages that were verified for a commit.
+/// The set of pages, by page number, that were verified before a commit.
 pub(in crate::store) type Verified = hashbrown::HashSet<u64>;
 
 /// Page numbers and checksums of a branch's children. The root is the only child of a virtual
@@ -36,7 +36,7 @@ pub(super) struct PageRef<'a> {
     branch: Option<&'a Arc<Branch>>,
 }
 
-/// Returns the checksum of a page, without the unused bytes between its bounds.
+/// Returns the checksum of a page, excluding the free space in its middle.
 pub(super) fn checksum(page: &[u8]) -> u32 {
     let bound = |at| usize::from(u16_at(page, at)).min(page.len());
     let hash = xxh3_64(&page[..bound(12)]) ^ xxh3_64(&page[bound(14)..]).rotate_left(32);
@@ -94,10 +94,10 @@ impl Branch {
         Branch::default().follow(map, 0, tree, &Verified::new(), of)
     }
 
-    /// Builds the checksum tree of the next commit. `depth` is that of the current tree.
+    /// Builds the checksum tree of the next commit. `depth` is the depth of the current tree.
     ///
-    /// Fails if a replaced page is damaged, since the commit has copied the damage. Pages in
-    /// `verified` are not checked again.
+    /// Fails if a page that the commit has replaced is damaged, since the commit has copied the
+    /// damage into the new page. Pages in `verified` are not checked again.
     pub fn next(
         &self,
         map: &Map,
@@ -110,8 +110,9 @@ impl Branch {
         })
     }
 
-    /// Compares the old and new tree level by level, skipping shared subtrees. LMDB reuses no page
-    /// of a tree that is being read, so equal numbers mean the same page.
+    /// Builds the checksum tree for `tree` by comparing it with the old tree level by level,
+    /// reusing shared subtrees. LMDB reuses no page of a tree that is being read, so equal page
+    /// numbers mean the same page.
     fn follow(
         &self,
         map: &Map,
@@ -122,7 +123,8 @@ impl Branch {
     ) -> Result<Self, Fault> {
         let mut was_used = vec![0_u64; map.length / map.page_size / 64 + 1];
         let bit = |page: u64| ((page / 64) as usize, 1 << (page % 64));
-        // The parents of the current level: replaced old branches, and the child lists of new ones.
+        // The parents of the current tree level. `replaced` holds the old branches that the commit
+        // has replaced, and `fresh` holds the child page numbers of each new branch.
         let mut replaced = vec![self];
         let mut fresh = vec![Vec::from_iter(Some(tree.root).filter(|root| *root != NO_PAGE))];
         let mut levels = Vec::new();

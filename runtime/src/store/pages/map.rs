@@ -1,4 +1,4 @@
-//! LMDB's map of its file, read with every offset checked.
+//! Bounds-checked access to LMDB's memory map of its data file.
 
 use std::cmp::Ordering;
 use std::fs::File;
@@ -12,7 +12,8 @@ use super::{
 };
 use crate::filesystem::read_ahead;
 
-/// Values of more pages than this are requested from the disk at once. The map has no read-ahead.
+/// A value that spans more pages than this is prefetched in one request, because read-ahead is
+/// disabled for the memory map.
 const FEW_PAGES: usize = 4;
 
 /// Where LMDB has mapped its file.
@@ -31,8 +32,8 @@ impl Map {
     /// # Safety
     ///
     /// LMDB must have returned `value` from a read transaction on `file`, of which it has mapped
-    /// `length` bytes. The result and its clones may be read only while that map stays, and only
-    /// at pages of a commit that a read transaction keeps from being reused.
+    /// `length` bytes. The result and its clones may be read only while that mapping exists, and
+    /// only at pages that an open read transaction keeps from being reused.
     #[allow(unsafe_code)]
     pub unsafe fn around(
         value: &[u8],
@@ -116,8 +117,8 @@ impl<'a> Nodes<'a> {
         node.map_or_else(|| self.out_of_bounds(offset), Ok)
     }
 
-    /// Returns the index of the first node whose key is not below this one, and whether they are
-    /// equal. The first node of a branch has no key, and is below all.
+    /// Returns the index of the first node whose key is at least `key`, and whether it is an exact
+    /// match. The first node of a branch page has no key, and sorts before all keys.
     pub fn search(&self, key: &[u8]) -> Result<(usize, bool), Fault> {
         let (mut low, mut high) = (usize::from(self.kind != LEAF), self.count);
         while low < high {

@@ -1,12 +1,12 @@
-//! The rows of one commit, read from LMDB's map without trusting it.
+//! Reads the rows of one commit from LMDB's memory map, verifying pages along the way.
 //!
 //! LMDB's own search follows whatever a page says: with one flipped bit it misses a key, finds an
-//! older value, or leaves the map. So reads go through here, and pages are verified by their
-//! [`checksums`](super::checksums):
+//! older value, or reads outside the map. So reads go through this module, and pages are verified
+//! by their [`checksums`](super::checksums):
 //!
-//! - A point read verifies its leaf. Page numbers come from memory, so a damaged branch can only
-//!   lead to another leaf of this commit, where the key is out of range. Only in that case are the
-//!   branches verified.
+//! - A point read verifies its leaf. Page numbers come from the in-memory checksum tree, so a
+//!   damaged branch can only lead to another leaf of this commit, where the key is out of range.
+//!   Only in that case are the branches verified.
 //! - A scan verifies every page that it passes.
 //! - Before a commit, the pages that LMDB will read are verified (`verify`).
 
@@ -27,7 +27,8 @@ use super::{
 };
 use crate::store::rows::{Direction, Row, ScanMode, open};
 
-/// Bytes of the free list that are verified: its oldest part, which LMDB uses first.
+/// Maximum bytes of LMDB's free list to verify. Only the oldest part is verified, which LMDB uses
+/// first.
 const FREE_LIST: usize = 1 << 20;
 
 /// Minimum bytes of adjacent free pages that count as space for a large row.
@@ -42,7 +43,8 @@ pub(in crate::store) struct Commit {
     about: Tree,
     /// Page checksums; `None` in a store that was opened without a full check.
     checksums: Option<Arc<Branch>>,
-    /// Result of [`Commit::bookkeeping`] right after this commit, to detect later damage.
+    /// Checksum of LMDB's metadata ([`Commit::bookkeeping`]), taken right after this commit to
+    /// detect later damage.
     bookkeeping: u64,
     /// Cached result of [`Commit::bytes_in_free_runs`].
     free_runs: Arc<OnceLock<u64>>,
@@ -97,7 +99,7 @@ impl Commit {
                 format_args!("is of commit {}, and not of {number}", meta.commit),
             );
         }
-        // The main tree has three entries, on one page.
+        // The main tree has only three entries, so its root is a leaf page.
         let main = map.page(meta.main.root, LEAF)?;
         let table = |name: &str| match main.search(name.as_bytes())? {
             (at, true) if main.node(at)?.data.len() == TREE => Ok(Tree::read(main.node(at)?.data)),
@@ -132,7 +134,8 @@ impl Commit {
         (self.map.length as u64, used * size, taken * size)
     }
 
-    /// Returns the total size of the runs of freed pages that have at least [`LONG_RUN`] bytes.
+    /// Returns the total bytes in contiguous ranges of freed pages, counting only ranges of at
+    /// least [`LONG_RUN`] bytes.
     pub fn bytes_in_free_runs(&self) -> Result<u64, Fault> {
         if let Some(bytes) = self.free_runs.get() {
             return Ok(*bytes);
@@ -192,7 +195,8 @@ impl Commit {
             return self.open_row(&leaf.node(at)?).map(Some);
         }
         if self.checksums.is_none() {
-            // If the key is missing because of a flipped bit, it is next to where the search ended.
+            // Without page checksums, verify the neighbouring rows: if a flipped bit has hidden the
+            // key, the damaged row is next to where the search ended.
             for beside in at.saturating_sub(1)..leaf.count.min(at + 1) {
                 self.open_row(&leaf.node(beside)?)?;
             }
@@ -251,7 +255,8 @@ impl Commit {
         damaged("its meta pages, its tables or its list of free pages do not match their checksum")
     }
 
-    /// Verifies the header of a run of overflow pages, since LMDB frees as many as it states.
+    /// Verifies the header of a large value's overflow pages, since LMDB trusts the page count in
+    /// that header when it frees them.
     pub(super) fn verify_run(&self, first: u64, head: &[u8], length: usize) -> Result<(), Fault> {
         let needed = (PAGE_HEADER + length).div_ceil(self.map.page_size) as u64;
         let fits = (needed..=(self.meta.last + 1).saturating_sub(first))
@@ -293,8 +298,8 @@ impl Commit {
         Ok(Commit { bookkeeping: self.bookkeeping()?, ..self })
     }
 
-    /// Returns a checksum of both meta pages, the main tree, the identity, and the list of free
-    /// pages.
+    /// Returns a checksum of both meta pages, the main tree, the store's identity record, and the
+    /// list of free pages.
     fn bookkeeping(&self) -> Result<u64, Fault> {
         let (map, mut hash) = (&self.map, Xxh3Default::new());
         for page in [0, 1] {
@@ -331,7 +336,8 @@ pub(super) struct Leaves<'a> {
     direction: Direction,
     /// The root and the key to seek, until the first leaf is found.
     start: Option<(PageRef<'a>, &'a [u8])>,
-    /// The branches above the last leaf, each with the index of the child that was taken.
+    /// The branch pages from the root to the most recently returned leaf, each with the index of
+    /// the child that was followed.
     path: Vec<(PageRef<'a>, Nodes<'a>, usize)>,
 }
 

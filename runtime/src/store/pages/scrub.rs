@@ -12,13 +12,13 @@ use super::read::Commit;
 use super::{Fault, LEAF, MAX_ROW_LEN, OVERFLOW_VALUE, PAGE_HEADER, bad_page, u64_at};
 use crate::store::rows::open;
 
-/// The default rate, in bytes a second.
+/// Default read rate of the scrub, in bytes per second.
 const RATE: u64 = 1 << 20;
 /// Minimum time between the starts of two passes, since a pass over a small store is instant.
 const PAUSE: Duration = Duration::from_secs(5);
-/// The shortest time between two steps.
+/// Minimum time between two incremental scrub steps.
 const BETWEEN: Duration = Duration::from_millis(250);
-/// Time limit of a step, because commits wait for it.
+/// Maximum duration of one scrub step. It is short because commits wait for the step to finish.
 const LONGEST_STEP: Duration = Duration::from_millis(10);
 
 /// Progress of a store's background verification.
@@ -29,7 +29,8 @@ pub(in crate::store) struct Scrub {
     after: Vec<u8>,
     /// When the last pass began.
     began: Instant,
-    /// Time up to which the rate limit's budget has been spent.
+    /// The time from which the rate limiter accrues new read budget. It is in the future after a
+    /// step that read more than its budget.
     spent: Instant,
 }
 
@@ -39,7 +40,8 @@ impl Scrub {
         Scrub { rate: RATE, after: Vec::new(), began: now, spent: now }
     }
 
-    /// Verifies as much of the newest commit as the rate allows by now.
+    /// Verifies the next rows of the newest commit, reading as many bytes as the scrub's rate limit
+    /// allows.
     pub fn step(&mut self, commit: &Commit) -> Result<(), Fault> {
         let now = Instant::now();
         let unspent = now.saturating_duration_since(self.spent).min(Duration::from_secs(1));
@@ -54,7 +56,7 @@ impl Scrub {
         let allowed = (self.rate as f64 * unspent.as_secs_f64()) as u64;
         let is_enough = |read| read >= allowed || now.elapsed() >= LONGEST_STEP;
         let read = verify(commit, &mut self.after, is_enough)?;
-        // A large value may exceed the budget. The excess delays the next step.
+        // A large value may exceed this step's read budget. The excess delays the next step.
         let debt = read.saturating_sub(allowed) as f64 / self.rate as f64;
         self.spent = now + Duration::from_secs_f64(debt);
         Ok(())
@@ -67,8 +69,9 @@ impl Scrub {
     }
 }
 
-/// Verifies at least one row after the key `after`, and advances that key, or clears it at the end.
-/// Returns the bytes read.
+/// Verifies the rows that follow the key `after` (at least one, if any) until `is_enough` returns
+/// `true`. Sets `after` to the last verified key, or clears it if no rows remain. Returns the
+/// number of bytes read.
 fn verify(
     commit: &Commit,
     after: &mut Vec<u8>,

@@ -5,11 +5,13 @@ use super::map::Nodes;
 use super::read::Commit;
 use super::{Fault, LEAF, OVERFLOW_VALUE, PAGE_HEADER, u64_at};
 
-/// Verifies the pages for the keys of the next commit, which must come in ascending order.
+/// Verifies the pages that the next commit will touch, one key at a time. Keys must be passed in
+/// ascending order.
 pub(in crate::store) struct Verifier<'a> {
     commit: &'a Commit,
     pub verified: Verified,
-    /// The previous key's leaf, and a lower bound on its used bytes after the writes.
+    /// The leaf page of the previously verified key, and a lower bound on the bytes that will be in
+    /// use in that page after the commit.
     leaf: Option<(Nodes<'a>, usize)>,
 }
 
@@ -44,7 +46,8 @@ impl<'a> Verifier<'a> {
         let node = leaf.node(at)?;
         let left = left.saturating_sub(node.size());
         *last = Some((leaf, left));
-        // LMDB rebalances a page below a quarter full, so verify its neighbours too.
+        // LMDB rebalances a page that a delete leaves less than a quarter full, so verify its
+        // neighbours too.
         if is_deleted && left < map.page_size / 3 {
             commit.descend(key, |known, branch, at| {
                 let mut beside = at.saturating_sub(1)..branch.count.min(at + 2);

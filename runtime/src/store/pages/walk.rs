@@ -1,7 +1,7 @@
 //! Traverses the trees of one commit, and checks every reference before LMDB follows it.
 //!
-//! Several threads share a deep tree. All visit the pages near the root, and the first to reach a
-//! subtree of [`SUBTREE_DEPTH`] levels checks it.
+//! Several threads check a deep tree in parallel. Every thread visits the pages near the root, and
+//! each subtree of [`SUBTREE_DEPTH`] levels is checked by the first thread to reach it.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -24,7 +24,7 @@ use crate::store::{MAX_KEY_LEN, hex};
 
 /// Depth of the subtrees that are divided among threads: about a hundred leaves each.
 const SUBTREE_DEPTH: u16 = 2;
-/// More threads than this bring no speed-up.
+/// Maximum number of threads that check a tree. More threads bring no speed-up.
 const MAX_THREADS: usize = 8;
 /// Maximum distance between pages that share a read-ahead request.
 const READ_AHEAD_GAP: u64 = 8;
@@ -97,7 +97,8 @@ pub(super) struct Walk<'a> {
     page_size: usize,
     last: u64,
     shared: Arc<Shared>,
-    /// Number of shared subtrees that this thread has reached.
+    /// Number of subtrees that this thread has reached, whether it claimed them or another thread
+    /// did.
     passed: u64,
     /// Whether this thread counts the pages near the root, which all threads visit.
     leads: bool,
@@ -160,7 +161,7 @@ impl<'a> Walk<'a> {
         bits.map(|(at, bit): (u64, u32)| 64 * at + u64::from(bit)).max().unwrap_or(1)
     }
 
-    /// Creates a walk for another thread that shares this one's work.
+    /// Creates a `Walk` for another thread, which shares the traversal with `self`.
     fn fork(&self) -> Self {
         let shared = Arc::clone(&self.shared);
         let (spare, large, found) = (Vec::new(), Vec::new(), Tree::default());
@@ -261,8 +262,8 @@ impl<'a> Walk<'a> {
         gone.map(|()| (self.found, sum))
     }
 
-    /// Checks the free list. Each commit's entry is a count, and its freed pages in descending
-    /// order.
+    /// Checks LMDB's free list. Each entry holds a page count, followed by the pages that one
+    /// commit has freed, in descending order.
     pub fn free(&mut self, meta: &Meta) -> Result<(), Fault> {
         let rules = Rules {
             name: "the list of free pages",
@@ -485,7 +486,8 @@ impl<'a> Walk<'a> {
             );
         }
         for page in first + 1..first + pages {
-            // This fails at the end of the file, so a corrupt count cannot prolong the loop.
+            // This fails for a page past the end of the file, so a corrupt page count cannot
+            // prolong the loop.
             self.mark_page(page, rules.name)?;
         }
         self.found.overflows += pages;
@@ -497,7 +499,7 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// Prefetches runs of pages, given as (first, count), in file order.
+    /// Prefetches page ranges in file order. Each range is a first page number and a page count.
     fn read_ahead(&self, runs: impl Iterator<Item = (u64, u64)>) {
         let runs = runs.filter(|(first, _)| *first <= self.last);
         let mut runs: Vec<_> = runs.collect();
