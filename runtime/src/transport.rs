@@ -3,31 +3,31 @@
 //! A message arrives intact or not at all, possibly duplicated or reordered; the protocols need no
 //! more. The transport also limits the harm that a network or an attacker can do:
 //!
-//! - **Packing.** Messages that one actor releases together for the same peer share datagrams up to
+//! - **Packing.** Messages that one actor sends together to the same peer share datagrams up to
 //!   [`TransportConfig::mtu`]. The datagrams for all peers leave in one system call.
 //! - **Paths.** Probes measure each peer's path MTU and socket buffer, and sending stays within
 //!   both (module `path`).
-//! - **Large messages** are cut into fragments and put together again; only what is missing is
-//!   repeated. This repair is an optimization and no promise: a message of a thousand fragments
-//!   would otherwise hardly ever arrive. One that does not make it within
-//!   [`TransportConfig::patience`] is lost, and counted.
-//! - **Bounds.** Messages on their way in and out are bounded in bytes, per peer and in total.
-//!   Nothing is allocated by a length that was sent.
+//! - **Large messages** are fragmented and reassembled, and only missing fragments are
+//!   retransmitted. Retransmission is best effort; without it, a message of a thousand fragments
+//!   would hardly ever arrive. A message that is not complete within [`TransportConfig::patience`]
+//!   is lost, and counted.
+//! - **Bounds.** Buffered incoming and outgoing messages are bounded in bytes, per peer and in
+//!   total. No allocation is sized by a length that a peer declares.
 //! - **Authentication.** A datagram must be encrypted for this very process with the cluster's
 //!   [`Key`] (module `session`), and a message must come from its source's address in the
 //!   [`AddressBook`]. All else is dropped and counted. Without keys, which is allowed only on
 //!   loopback, a checksum detects accidents but not forgery.
-//! - **A failed send is a loss**, counted like every other.
+//! - **A failed send is a loss**, counted like any other loss.
 //! - **Errors** in sending and receiving are also counted by peer and cause.
 //! - **Greetings.** A node's self-description is sent to each peer every few seconds, and at once
-//!   when it changes. No actor depends on it. A known address may greet with another cluster id,
-//!   since the greeting may explain the mismatch.
-//! - **Requests.** A program that has the key can ask a node something from any address, and gets
-//!   one datagram back (`request` says how). No actor sees them.
+//!   when it changes. No actor depends on it. A greeting from a known address is accepted even with
+//!   a different cluster id, since the greeting may explain the mismatch.
+//! - **Requests.** A program that has the cluster key can query a node from any address, and gets
+//!   one datagram back (module `request`). Requests bypass the actors.
 //!
-//! One socket serves all actors of a node; each sender has a [`UdpOutbox`]. A [`Receiver`] takes
-//! what arrives, on a thread of its own ([`Endpoint::start`]) or on one that has other work, too
-//! ([`Endpoint::attach`]). `wire` describes the bytes.
+//! One socket serves all actors of a node; each sender has a [`UdpOutbox`]. A [`Receiver`] handles
+//! incoming datagrams, either on a dedicated thread ([`Endpoint::start`]) or on the caller's thread
+//! ([`Endpoint::attach`]). The module `wire` describes the datagram format.
 
 mod advice;
 mod book;
@@ -89,40 +89,42 @@ use crate::driver::Routes;
 /// Keys, limits and timeouts of a transport.
 #[derive(Clone, Debug)]
 pub struct TransportConfig {
-    /// A number that the nodes of a cluster share, and no other cluster has: datagrams with another
-    /// one are refused. A program whose messages have changed needs another number, too.
+    /// The cluster id, shared by all nodes of a cluster and unique to it. Datagrams with a
+    /// different id are rejected. A program whose message format has changed must also use a new
+    /// id.
     pub cluster: u64,
     /// Encryption keys, newest first. Without any, traffic is unencrypted and must use a loopback
     /// address.
     pub keys: Vec<Key>,
-    /// The largest datagram that is sent, in bytes of UDP payload. On a path that drops datagrams
-    /// of this size, shorter ones are sent. On a loopback device larger ones are cheaper.
+    /// Maximum size of an outgoing datagram, in bytes of UDP payload. Shorter datagrams are sent if
+    /// path MTU discovery finds a lower limit. On loopback, a larger value is more efficient.
     pub mtu: usize,
-    /// The largest message, in encoded bytes: [`codec::MAX_BYTES`] at the most. A larger one is
-    /// lost, and counted as `not_sendable`.
+    /// Maximum size of an encoded message in bytes, capped at [`codec::MAX_BYTES`]. A larger
+    /// message is dropped, and counted as `not_sendable`.
     pub largest: usize,
-    /// How many bytes of large messages may be in flight to one peer. Never more than an eighth of
-    /// the socket buffer that the system granted, here or at the peer, so that several peers may do
-    /// the same at once.
+    /// Maximum bytes of fragmented messages in flight to one peer. The window is further capped at
+    /// an eighth of the socket buffer on either node, so that several peers can send at the same
+    /// time without overflowing it.
     pub window: usize,
     /// Maximum bytes of fragmented messages kept for retransmission.
     pub kept: usize,
-    /// How many bytes of incomplete messages of one peer are held.
+    /// Maximum bytes of partially reassembled messages to buffer for one peer.
     pub held_per_peer: usize,
-    /// How many bytes of incomplete messages are held.
+    /// Maximum bytes of partially reassembled messages to buffer for all peers together.
     pub held: usize,
-    /// How long a sender retransmits a fragmented message, and a receiver waits for its next
-    /// fragment.
+    /// Timeout for fragmented messages: how long a sender keeps retransmitting a message, and how
+    /// long a receiver waits for the next fragment.
     pub patience: Duration,
     /// Minimum retransmission timeout for fragments.
     pub repeat: Duration,
-    /// The size of socket buffers to ask for. The system may grant less.
+    /// Size in bytes to request for the socket's send and receive buffers. The operating system may
+    /// grant less.
     pub socket_buffer: usize,
-    /// Enables fault injection, for tests. `Some(Faults::default())` injects none until
-    /// [`Transport::lossy`] is used to change that.
+    /// Enables fault injection, for tests. `Some(Faults::default())` injects no faults until they
+    /// are set through [`Transport::lossy`].
     pub faults: Option<Faults>,
-    /// A self-description that is sent to each peer every few seconds, unless it is empty or longer
-    /// than [`LONGEST_GREETING`].
+    /// An opaque description of this node, which is sent to each peer every few seconds, unless it
+    /// is empty or longer than [`LONGEST_GREETING`].
     pub greeting: Vec<u8>,
 }
 
@@ -189,13 +191,13 @@ pub enum TransportError {
     Thread(io::Error),
 }
 
-/// The longest [`TransportConfig::greeting`].
+/// Maximum length of a [`TransportConfig::greeting`], in bytes.
 pub const LONGEST_GREETING: usize = 1024;
 
-/// The smallest [`TransportConfig::mtu`].
+/// Minimum allowed value of [`TransportConfig::mtu`].
 pub const SMALLEST_MTU: usize = 256;
 
-/// A bound socket that does not listen yet, so that a node can learn its port before it fills its
+/// A bound socket that is not receiving yet, so that a node can learn its port before it fills its
 /// address book.
 pub struct Endpoint {
     socket: UdpSocket,
@@ -223,7 +225,8 @@ impl Endpoint {
         let sessions = Sessions::new(config.cluster, u128::from_le_bytes(start), &config.keys);
         let failed = |source| TransportError::Bind { address, source };
         let socket = UdpSocket::bind(address).map_err(failed)?;
-        // A sender that meets a full buffer waits this long; then the datagram is lost.
+        // If the send buffer is full, a send blocks for at most this long, and then drops the
+        // datagram.
         (socket.set_write_timeout(Some(Duration::from_millis(100)))).map_err(failed)?;
         // The system may grant smaller buffers.
         let _ = sockopt::set_socket_recv_buffer_size(&socket, config.socket_buffer);
@@ -237,7 +240,8 @@ impl Endpoint {
         self.address
     }
 
-    /// Starts a thread that receives, for the actors and listeners in `routes`.
+    /// Starts the transport with a receiving thread, which delivers messages to the actors and
+    /// listeners in `routes`.
     ///
     /// # Errors
     /// If the thread cannot start.
@@ -258,8 +262,8 @@ impl Endpoint {
         Ok(transport)
     }
 
-    /// Starts without a thread. The caller must call [`Receiver::turn`] until
-    /// [`Receiver::is_over`].
+    /// Starts the transport without a receiving thread. The caller must call [`Receiver::turn`]
+    /// repeatedly until [`Receiver::is_over`] returns `true`.
     pub fn attach<Msg>(
         self,
         book: AddressBook,
@@ -340,8 +344,8 @@ fn granted(socket: &UdpSocket, asked: usize) -> usize {
     buffer
 }
 
-/// A running transport. Dropping it stops the receiving thread, or sets [`Receiver::is_over`]. Any
-/// remaining [`UdpOutbox`] can still send.
+/// A running transport. Dropping it stops the receiving thread, or, if there is no such thread,
+/// makes [`Receiver::is_over`] return `true`. Any remaining [`UdpOutbox`] can still send.
 #[must_use = "dropping it stops the thread that receives"]
 pub struct Transport {
     shared: Arc<SharedSocket>,
@@ -387,24 +391,25 @@ impl Transport {
         *self.shared.new_greeting() = Some(greeting).filter(|it| it.len() <= LONGEST_GREETING);
     }
 
-    /// Replaces the keys, newest first, without losing a datagram: an older key stays in use for a
-    /// peer that lacks the newest. An unencrypted transport stays unencrypted.
+    /// Replaces the encryption keys, newest first, without losing a datagram: an older key stays in
+    /// use for a peer that lacks the newest. An unencrypted transport stays unencrypted.
     pub fn renew(&self, keys: &[Key]) {
         self.shared.sessions.renew(keys);
     }
 
-    /// Returns the names of the encryption keys, newest first.
+    /// Returns the fingerprints of the encryption keys, newest first.
     pub fn keys(&self) -> Vec<String> {
         self.shared.sessions.keys().iter().map(Key::name).collect()
     }
 
-    /// Returns the peers that have never answered a handshake, or not for about two seconds.
-    /// Without encryption there are no handshakes, and the list is empty.
+    /// Returns the peers that have never answered a handshake, or have not answered one for about
+    /// two seconds. Without encryption there are no handshakes, and the list is empty.
     pub fn silent(&self) -> Vec<SocketAddr> {
         self.shared.sessions.silent()
     }
 
-    /// Returns a requester that uses this transport's keys and IP address.
+    /// Returns a client for sending one-off requests to other nodes, using this transport's
+    /// encryption keys and IP address.
     pub fn requester(&self) -> Requester {
         Requester { keys: self.shared.sessions.keys(), local: Some(self.address.ip()) }
     }
@@ -435,7 +440,7 @@ impl Drop for Transport {
         if let Some(thread) = self.thread.take()
             && thread.thread().id() != thread::current().id()
         {
-            // A panic of the thread was already printed.
+            // Ignore a panic in the receiving thread: the panic hook has already printed it.
             let _ = thread.join();
         }
     }
@@ -445,14 +450,17 @@ impl Drop for Transport {
 const RECEIVE_BATCH: usize = 64;
 /// Interval for checking retransmissions and timeouts.
 const TICK: Duration = Duration::from_millis(5);
-/// Polling interval while a path is being probed, or flow control holds datagrams.
+/// The receiver's polling interval while path MTU discovery is active, or flow control has queued
+/// datagrams.
 const PACE: Duration = Duration::from_millis(20);
-/// Bounds on the number of peers among which the receive buffer is divided. Eight is enough, since
-/// not all send bursts at once.
+/// Minimum and maximum number of shares into which the receive buffer is divided. Each peer may
+/// fill one share. Eight shares are enough for any number of peers, since not all peers send bursts
+/// at once.
 const SHARES: (usize, usize) = (2, 8);
-/// Interval between greetings to the same peer, in a small cluster.
+/// Target interval at which this node's greeting (its self-description) is resent to each peer. In
+/// a large cluster, the actual interval is longer.
 const GREETING_INTERVAL: Duration = Duration::from_secs(2);
-/// Maximum sleep of the receiving thread, which bounds how late it notices a stop.
+/// Maximum sleep of the receiving thread, which bounds how long it takes to notice a stop request.
 const MAX_SLEEP: Duration = Duration::from_millis(50);
 /// Polling interval of an idle receiver, unless a handshake is due sooner.
 const IDLE_INTERVAL: Duration = Duration::from_millis(250);
@@ -468,13 +476,14 @@ pub struct Receiver<Msg> {
     peers: Vec<SocketAddr>,
     /// For each of `peers`, whether it has sent anything since the last tick.
     heard: Vec<bool>,
-    /// Index of the next peer to greet, and when.
+    /// Index in `peers` of the next peer to send this node's greeting to, and the time at which to
+    /// send it.
     next_greeting: (usize, Instant),
     /// When the next handshake is due, if traffic is encrypted.
     next_handshake: Option<Instant>,
     reassembly: Reassembly,
     stop: Arc<AtomicBool>,
-    /// Fragments to acknowledge after this batch, one per message.
+    /// Fragments to acknowledge after the current batch of datagrams, at most one per message.
     to_answer: Vec<(SocketAddr, Fragment)>,
     bitmap: Vec<u8>,
     datagram: Vec<u8>,
@@ -515,7 +524,7 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
     }
 
     /// Receives a batch of datagrams without blocking, and handles timeouts. Returns whether more
-    /// may be waiting.
+    /// datagrams may be waiting.
     pub fn turn(&mut self) -> bool {
         if self.book.refresh() {
             self.update_peers();
@@ -533,7 +542,7 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
     }
 
     /// Returns how long the caller may wait for a datagram before it must call
-    /// [`turn`](Self::turn). This is zero if that is overdue.
+    /// [`turn`](Self::turn). Returns zero if the call is overdue.
     pub fn patience(&self) -> Duration {
         if self.shared.lossy.is_some() {
             return Duration::from_millis(1);
@@ -571,7 +580,8 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         normalize(address) == self.own || self.peers.binary_search(&normalize(address)).is_ok()
     }
 
-    /// Receives up to [`RECEIVE_BATCH`] datagrams without blocking, and returns their number.
+    /// Receives up to [`RECEIVE_BATCH`] datagrams without blocking, and returns how many it
+    /// received.
     fn round(&mut self, buffer: &mut [u8]) -> usize {
         for received in 0..RECEIVE_BATCH {
             match recvfrom(&self.shared.socket, &mut *buffer, RecvFlags::DONTWAIT) {
@@ -606,8 +616,8 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
 
     fn datagram(&mut self, from: SocketAddr, datagram: &mut [u8]) -> Result<(), Rejection> {
         if wire::is_of(Kind::Request, datagram) {
-            // Record no peer error: a peer with the wrong key is already reported for its
-            // handshakes.
+            // If decryption fails, reject the request as `RotatingKey`, which records no per-peer
+            // error. A peer with the wrong key is already reported when its handshakes fail.
             let request = Request::open(&self.shared.sessions.keys(), datagram, from);
             let request = request.ok_or(Rejection::RotatingKey)?;
             if let Some(listener) = self.shared.listener.get() {
@@ -677,7 +687,8 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         }
     }
 
-    /// Answers a probe, or processes an echo. Unknown addresses are ignored.
+    /// Replies to a peer's path probe, or processes the peer's reply to a probe from this node.
+    /// Datagrams from unknown addresses are ignored.
     fn probed(&self, from: SocketAddr, probe: &Probe) {
         let shared = &*self.shared;
         if !probe.is_echo && self.is_known(from) {
@@ -688,7 +699,7 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         }
     }
 
-    /// Stores a peer's greeting. Unknown addresses are ignored.
+    /// Stores the self-description (greeting) that a peer has sent. Unknown addresses are ignored.
     fn greeted(&mut self, from: SocketAddr, greeting: &[u8]) {
         let from = normalize(from);
         if greeting.len() <= LONGEST_GREETING && self.peers.binary_search(&from).is_ok() {
@@ -706,8 +717,9 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         self.next_handshake = shared.sessions.next_handshake();
     }
 
-    /// Greets the peers round-robin, spread over [`GREETING_INTERVAL`]. A changed greeting goes to
-    /// all at once.
+    /// Sends this node's greeting (its self-description) to the peers in round-robin order, spread
+    /// over [`GREETING_INTERVAL`]. If the greeting has changed, it is sent to all peers
+    /// immediately.
     fn greet(&mut self, now: Instant) {
         let mut count = usize::from(now >= self.next_greeting.1).min(self.peers.len());
         let new_greeting = self.shared.new_greeting().take();
@@ -803,13 +815,14 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         }
     }
 
-    /// Returns whether `from` is the address of `src`, and counts a mismatch.
+    /// Returns whether `from` is the address book's address for `src`. If not, counts a
+    /// wrong-source error.
     fn is_from(&self, src: Id, from: SocketAddr) -> bool {
         let address = self.book.address(src);
         let right = address.is_some_and(|address| normalize(address) == normalize(from));
         if !right {
             add(&self.shared.counters.wrong_source, 1);
-            // Attribute the error to the claimed sender, if that is known.
+            // Attribute the error to the claimed sender, if it is in the address book.
             self.shared.troubles.note(address.unwrap_or(from), PeerErrorKind::WrongSource, from);
         }
         right

@@ -5,8 +5,9 @@
 //! refers to a complete save. The next commit overwrites the old file, so a save that needs no more
 //! blocks succeeds on a full disk. This suits storages of kilobytes.
 //!
-//! The file does not record the value's type. After a change of type it seems damaged, or decodes
-//! to a wrong value. So make an evolving storage an enum, and append a variant for each version.
+//! The file does not record the value's type. If the type changes, the file is reported as damaged
+//! or decodes to a wrong value. So if the storage type may evolve, make it an enum, and append a
+//! variant for each version.
 //!
 //! # The file
 //!
@@ -36,7 +37,7 @@ const MAGIC: &[u8; 8] = b"CHRWHOLE";
 const VERSION: u32 = 1;
 const HEADER: usize = 24;
 
-/// Saves a serde value whole, in one file.
+/// A disk that stores one serde value in a file, and rewrites the whole file at each commit.
 #[derive(Debug)]
 pub struct WholeDisk<T> {
     path: PathBuf,
@@ -47,7 +48,7 @@ pub struct WholeDisk<T> {
 }
 
 impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
-    /// Creates the store of an actor that has never run. Refuses when the file is there already.
+    /// Creates the store of an actor that has never run. Fails if the file already exists.
     pub fn init(path: impl Into<PathBuf>) -> Result<Self, DiskError> {
         let mut disk = Self::at(path.into());
         if fs::symlink_metadata(&disk.path).is_ok() {
@@ -57,11 +58,10 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
         Ok(disk)
     }
 
-    /// Opens the store of an actor that was initialised before. Refuses when it is missing or
-    /// damaged.
+    /// Opens an existing store. Fails if the file is missing or damaged.
     ///
-    /// What it holds is durable when this returns, also if the last process was killed in the
-    /// middle of a commit.
+    /// The store's contents are durable when this returns, even if the previous process was killed
+    /// in the middle of a commit.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self, DiskError> {
         let disk = Self::at(path.into());
         disk.read()?;
@@ -147,8 +147,8 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
         beside.push(".new");
         let beside = PathBuf::from(beside);
         if self.is_renamed {
-            // Otherwise a power cut could undo the rename, and expose the file that is overwritten
-            // next.
+            // Make the previous rename durable first. Otherwise a power cut could undo it, and the
+            // store's path would refer to the file that is about to be overwritten.
             self.sync_name()?;
         }
         let mut options = OpenOptions::new();
@@ -181,8 +181,9 @@ impl<T: Serialize + DeserializeOwned> WholeDisk<T> {
     }
 }
 
-/// Swaps two files' names. Falls back to a plain rename if that is unsupported, or if `old` is
-/// linked: the next commit would overwrite the linked copy.
+/// Atomically swaps two files' names. Falls back to a plain rename if swapping is unsupported, or
+/// if `old` is a symlink or has other hard links, because the next commit would then overwrite the
+/// linked file.
 fn exchange(new: &Path, old: &Path) -> io::Result<()> {
     let is_alone = fs::symlink_metadata(old).is_ok_and(|old| old.is_file() && old.nlink() == 1);
     if is_alone && renameat_with(CWD, new, CWD, old, RenameFlags::EXCHANGE).is_ok() {

@@ -27,12 +27,12 @@ enum Msg {
     Say(u32),
     /// Set timer `.0` to `.1` milliseconds.
     Set(u8, u64),
-    /// Set timer `.0` to any moment from `.1` to `.2` milliseconds.
+    /// Set timer `.0` with a delay between `.1` and `.2` milliseconds.
     Between(u8, u64, u64),
     Cancel(u8),
     /// Make a random choice among the numbers, under this key.
     Choose(&'static str, Vec<u32>),
-    /// Send the number to yourself, and reply when it arrives.
+    /// Make the actor send the number to itself, and reply when that message arrives.
     Echo(u32),
     Panic,
     /// The actor's reply.
@@ -81,7 +81,8 @@ impl Actor for Probe {
     fn on_timeout(&self, _: Id, _: &mut Cow<Vec<u32>>, timer: &u8, o: &mut Out<Self>) {
         o.send(Id::from(PEER), Msg::Fired(*timer));
         if *timer == 9 {
-            // A zero delay fires in the next loop iteration.
+            // Timer 9 rearms itself with a zero delay, so it fires again in the next loop
+            // iteration.
             o.set_timer(9, Duration::ZERO..Duration::ZERO);
         }
     }
@@ -181,14 +182,14 @@ fn no_message_leaves_before_the_saves_of_its_actor_are_durable_nor_one_of_a_step
     for n in [1, 2] {
         assert_eq!(next(&said), Msg::Said(n));
     }
-    // The pending saves become one commit, of the newest.
+    // The two pending saves are merged into one commit, which writes only the newest save.
     assert_eq!(next(&commits), [1, 3, 4]);
     assert!(said.try_recv().is_err());
     verdict.send(true).unwrap();
     for n in [3, 4] {
         assert_eq!(next(&said), Msg::Said(n));
     }
-    // A step without a save needs no commit once the earlier ones are durable.
+    // A step without a save needs no commit once the earlier saves are durable.
     inbox.try_deliver(peer, Msg::Say(5));
     assert_eq!(next(&said), Msg::Said(5));
     assert_eq!(handle.counters().commits, 2);
@@ -255,7 +256,7 @@ fn a_panic_keeps_what_went_before_and_sends_nothing_of_its_turn() {
 fn a_panicking_turn_says_nothing_of_what_it_did_before() {
     let (out, said) = wire();
     let driver = me(MemoryDisk::new());
-    // Queue the messages before the start, so that they form one batch.
+    // Queue the messages before the driver starts, so that they form one batch.
     for msg in [Msg::Write(1), Msg::Say(2), Msg::Panic, Msg::Say(3)] {
         assert!(driver.inbox().try_deliver(Id::from(PEER), msg));
     }
@@ -311,10 +312,11 @@ fn a_timer_that_waits_for_company_fires_with_the_first_turn_of_its_range() {
         Ok(Next::Wait(Some(pause))) => pause.as_millis(),
         next => panic!("{next:?}"),
     };
-    // On an idle loop, the timer fires in the last quarter of its range.
+    // If nothing else wakes the loop, a coalesced timer fires in the last quarter of its delay
+    // range.
     tell(Msg::Between(1, 40, 80));
     assert!((70..80).contains(&turn()));
-    // An ordinary timer waits for its random deadline.
+    // Timer 2 is not coalesced, so it waits for its random deadline even if the loop runs earlier.
     tell(Msg::Between(2, 40, 3_600_000));
     turn();
     for (pause, msg) in [(39, Msg::Say(7)), (1, Msg::Say(8))] {
@@ -327,7 +329,7 @@ fn a_timer_that_waits_for_company_fires_with_the_first_turn_of_its_range() {
 
 #[test]
 fn deadlines_count_from_the_reading_of_the_turn() {
-    /// Moves the clock while its handler runs.
+    /// An actor that advances the clock inside its handler, to simulate a slow handler.
     struct Slow(ManualClock);
 
     impl Actor for Slow {
@@ -358,7 +360,8 @@ fn deadlines_count_from_the_reading_of_the_turn() {
         .unwrap();
     handle.inbox().try_deliver(Id::from(PEER), Msg::Say(0));
     assert_eq!(next(&said), Msg::Said(0));
-    // The 50 ms count from before the handler, which took 100 ms, so the timer is already due.
+    // The timer's 50 ms delay is measured from before the handler ran. The handler took 100 ms, so
+    // the timer is already due.
     assert_eq!(next(&said), Msg::Fired(1));
 }
 
@@ -453,7 +456,7 @@ fn an_actor_without_a_disk_is_a_refusal() {
     assert!(error.to_string().contains(&format!("actor {PEER} cannot start")), "{error}");
 }
 
-/// Writes one line for each step.
+/// An observer that writes one line of text to the trace for each step.
 struct Lines;
 
 impl Observer<Probe> for Lines {
@@ -532,7 +535,8 @@ fn what_leaves_at_once_waits_for_no_sync_and_nothing_passes_a_barrier() {
     run_barrier(false);
 }
 
-/// Sends messages around a barrier, whose commit succeeds only if `syncs`.
+/// Sends messages before and after a barrier message, which forces a disk sync. The commit of the
+/// barrier's save succeeds only if `syncs` is true.
 fn run_barrier(syncs: bool) {
     let (disk, commits, verdict) = gate();
     let (out, said) = wire();
@@ -544,7 +548,7 @@ fn run_barrier(syncs: bool) {
     let handle = me(disk).releases(releases).spawn(out).unwrap();
     let inbox = handle.inbox();
     inbox.try_deliver(Id::from(PEER), Msg::Write(1));
-    // No message waits for this save, and it is stored all the same.
+    // The reply is sent without waiting for the save, but the save must still be committed.
     assert_eq!(next(&said), Msg::Said(1));
     assert_eq!(next(&commits), [1]);
     verdict.send(true).unwrap();
@@ -558,7 +562,8 @@ fn run_barrier(syncs: bool) {
     verdict.send(true).unwrap();
     assert_eq!(next(&commits), [1, 2, 3]);
     assert_eq!(next(&said), Msg::Said(2));
-    // The barrier's own message waits too, although its kind is otherwise sent at once.
+    // The reply to the barrier message also waits for the commit, even though `leaves_at_once` is
+    // true for that reply.
     verdict.send(syncs).unwrap();
     if syncs {
         assert_eq!([next(&said), next(&said)], [3, 4].map(Msg::Said));
@@ -577,7 +582,7 @@ fn of_what_is_said_in_a_turn_only_the_newest_is_sent_where_it_covers_the_rest() 
         _ => false,
     };
     let driver = me(MemoryDisk::new()).releases(SendRules { covers, ..SendRules::default() });
-    // Queue the messages before the start, so that they form one batch.
+    // Queue the messages before the driver starts, so that they form one batch.
     for n in [11, 21, 12, 13, 22] {
         assert!(driver.inbox().try_deliver(Id::from(PEER), Msg::Say(n)));
     }
@@ -638,7 +643,7 @@ fn actors_that_are_led_do_what_is_chosen_and_nothing_else() {
     for msg in [Msg::Set(7, 3_600_000), Msg::Say(1), Msg::Write(2)] {
         inbox.try_deliver(Id::from(PEER), msg);
     }
-    // Deliver the last message first and twice, then fire a timer an hour early.
+    // Deliver the last queued message out of order and twice, then fire a timer an hour early.
     for (what, is_last, heard) in [
         ("Write(2)", false, Some(Msg::Said(2))),
         ("Write(2)", true, Some(Msg::Said(2))),
@@ -655,7 +660,8 @@ fn actors_that_are_led_do_what_is_chosen_and_nothing_else() {
     assert_eq!(running.counters().steps, 5, "a start, and what was chosen");
 }
 
-/// Drops reply 0, lets a `Say` replace a lower one, and defers `Echo` until something is written.
+/// A shaper that drops `Said(0)`, lets a `Say` supersede a queued `Say` with the same or a lower
+/// number, and defers `Echo` until the actor has handled a `Write`.
 struct Deduplicator;
 
 impl Shaper<Probe> for Deduplicator {
@@ -705,7 +711,8 @@ fn a_shaper_drops_repeated_requests_and_defers_others_for_a_bounded_time() {
     assert_eq!(answers, [6, 4].map(Msg::Said));
 }
 
-/// Batches `Echo`, whose number is its cost. The last written number is the work in flight.
+/// A shaper that batches `Echo(n)` messages, each with cost `n`. It treats the number in the last
+/// `Write` as the actor's amount of work in flight.
 struct Pacer;
 
 impl Shaper<Probe> for Pacer {
@@ -744,7 +751,7 @@ fn paced_messages_wait_for_as_much_work_as_is_under_way_but_not_for_long() {
     clock.advance(longest);
     assert_eq!(turn(&[]).1, [Msg::Said(4)]);
 
-    // Less work in flight releases the waiting message.
+    // A held message is released once the work in flight drops to its cost or below.
     assert_eq!(turn(&[Msg::Echo(3)]).1, []);
     let mut answers = turn(&[Msg::Write(2)]).1;
     until("both are answered, with the clock standing still", || {

@@ -74,7 +74,7 @@ impl Node {
         }
     }
 
-    /// Returns the next message's number, skipping the zeros of `until_heard`.
+    /// Returns the next message's number, skipping leftover copies of message 0 from `until_heard`.
     fn next(&self) -> u64 {
         loop {
             match self.arrived.recv_timeout(TIMEOUT).expect("nothing came") {
@@ -138,7 +138,8 @@ impl Tapped {
         }
     }
 
-    /// Sends a message of each kind both ways, until both have arrived.
+    /// Sends a small message and a fragmented message in both directions, until all four have
+    /// arrived.
     fn talk(&mut self) {
         let start = Instant::now();
         let mut arrived = [false; 4];
@@ -158,8 +159,8 @@ impl Tapped {
         }
         // Let retransmissions and acknowledgements finish.
         (0..50).for_each(|_| self.pass());
-        // Datagrams are processed in order, so once this empty one is rejected, all earlier ones
-        // are done.
+        // Send each node an empty datagram as a marker. Datagrams are processed in order, so once
+        // the marker is rejected, all earlier datagrams have been handled.
         for (node, it) in self.nodes.iter().enumerate() {
             let count = refused(&it.transport.counters());
             self.hit(node, b"");
@@ -240,9 +241,11 @@ fn a_datagram_opens_as_it_was_sealed_or_not_at_all() {
     assert!(victim.arrived.try_recv().is_err(), "one that was changed was taken");
     let TransportCounters { forged, damaged, .. } = victim.transport.counters();
     assert!(forged > 500, "{forged}");
-    // Only unknown kinds and handshakes of the wrong length count as damaged.
+    // Only datagrams with an unknown kind byte, and handshakes of the wrong length, are counted as
+    // `damaged`.
     assert!(damaged < 60, "{damaged}");
-    // An unchanged replay is accepted, as in the models' network.
+    // An unmodified replayed datagram is accepted, because the protocols are model-checked on a
+    // network that duplicates messages.
     tapped.hit(1, &samples[0]);
     victim.next();
 }
@@ -282,7 +285,7 @@ fn a_datagram_is_good_for_its_receiver_alone_and_for_one_life_of_it() {
     tapped.talk();
 }
 
-/// The forger uses a stopped node's address, with no key or with another cluster's.
+/// The forger uses a stopped node's address, with no key or with another cluster's key.
 #[test]
 fn a_forger_at_the_address_of_a_node_is_not_that_node() {
     let book = AddressBook::new();
@@ -321,8 +324,8 @@ fn keys_are_renewed_without_losing_a_datagram() {
     let mut number = 0;
     for (node, keys) in [(0, &both[..]), (1, &both), (0, &both[..1]), (1, &both[..1])] {
         nodes[node].transport.renew(keys);
-        // Send long enough for handshakes with the new key. Short intervals keep a stalled node
-        // from using up the whole time.
+        // Keep sending long enough for handshakes with the new key to complete. The time is split
+        // into short intervals, so that a single scheduling stall cannot consume all of it.
         for _ in 0..30 {
             let start = Instant::now();
             while start.elapsed() < Duration::from_millis(10) {

@@ -1,5 +1,5 @@
-//! Stores on real file systems that run full. Each is an image, which a child process mounts in a
-//! namespace of its own. That takes root.
+//! Tests stores on real file systems that fill up. A child process mounts each file system in a
+//! private mount namespace, which requires root.
 
 #![cfg(target_os = "linux")]
 
@@ -54,7 +54,7 @@ fn on(system: &str, test: &str) {
         );
         let is_needed = std::env::var_os("CHAINRING_ALL_TOOLS").is_some();
         assert!(!is_needed, "CHAINRING_ALL_TOOLS asks for this test, but {why}");
-        // Unlike `eprintln!`, this is also shown for a test that passes.
+        // Write to stderr directly: unlike `eprintln!`, this is shown even if the test passes.
         let _ = writeln!(std::io::stderr(), "\nNOT TESTED: {why}");
         return;
     }
@@ -96,10 +96,11 @@ fn child_deletes_on_a_full_disk() {
         (0..400).for_each(|n| store.put(Key(n), "x".repeat(1000)));
     })
     .unwrap();
-    // A node also commits to a `WholeDisk` before it serves.
+    // Create a `WholeDisk` too, because a real node must commit to such a file before it serves
+    // clients.
     WholeDisk::init(node.join("past")).unwrap().commit(Vec::<u8>::new()).unwrap();
-    // The disk fills under a running store. Later rounds start on a full disk, one with emptied
-    // lock files.
+    // In the first round, the disk fills up while the store is open. Later rounds open the store on
+    // an already full disk, and one round first truncates the lock files.
     for start in 0..4 {
         if start == 2 {
             fs::write(node.join("replica/owner.lock"), "").unwrap();
@@ -120,7 +121,7 @@ fn child_deletes_on_a_full_disk() {
                 journal.commit(&mut vec![(0, store.clone())]).unwrap();
             }
         }
-        // This is too large for the journal, so the commit waits for LMDB.
+        // This save is too large for the journal, so the commit waits for LMDB.
         (0..400).for_each(|_| store.put(Key(999), "x".repeat(100_000)));
         journal.commit(&mut vec![(0, store)]).unwrap();
         journal.tend().unwrap();
@@ -176,7 +177,7 @@ fn nearly_full_store(disk: &Path, rows: u32, length: usize) -> Journal<Key, Stri
     (0..rows).for_each(|n| store.put(Key(n), "x".repeat(length)));
     lmdb.commit(store).unwrap();
     drop(lmdb);
-    // This is enough for the journal, and too little for the store to grow.
+    // Leave enough free space to create the journal, but too little for the store to grow.
     fill(disk, 5 << 20);
     let journal = open(disk).unwrap();
     fill(disk, 0);
@@ -246,7 +247,8 @@ fn child_compacts() {
         journal = open(disk).unwrap();
     }
     drop(journal);
-    // The first copy does not fit, which must leave the store intact and its space reserved.
+    // The first compaction's copy does not fit on the disk. That failure must leave the store
+    // intact, with its disk space still allocated.
     let is_btrfs = rustix::fs::statfs(disk).unwrap().f_type as u32 == 0x9123_683e;
     for (map_size, fits) in [(23 << 20, false), (8 << 20, !is_btrfs)] {
         let result = TheDisk::compact(&dir, LmdbOptions { map_size, ..LmdbOptions::default() });
@@ -284,7 +286,8 @@ fn child_opens_after_an_interrupted_compaction() {
     let Some(disk) = std::env::var_os("FULL_DISK") else { return };
     let (disk, dir) = (Path::new(&disk), Path::new(&disk).join("replica"));
     drop(nearly_full_store(disk, 220, 100_000));
-    // The copy has taken the blocks of the store's free pages.
+    // Simulate an interrupted compaction, whose temporary copy has taken the disk blocks of the
+    // store's free pages.
     let lmdb = TheDisk::open(&dir, 1, "replica", LmdbOptions::default());
     let stats = lmdb.and_then(|lmdb| lmdb.stats()).unwrap();
     let file = File::options().write(true).open(dir.join("data.mdb")).unwrap();

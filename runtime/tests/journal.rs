@@ -35,7 +35,7 @@ type Rows = BTreeMap<Key, String>;
 
 const NAMES: [&str; 3] = ["replica", "gateway", "coordinator"];
 const STORES: LmdbOptions = LmdbOptions { map_size: 256 << 10, check: Check::Rows };
-/// Small files that switch often, and no checkpoints by time.
+/// Options with small journal files that rotate often, and effectively no time-based checkpoints.
 const SMALL: JournalOptions =
     JournalOptions { least: 64 << 10, most: 256 << 10, lag: Duration::from_secs(3600) };
 
@@ -81,7 +81,7 @@ fn all_rows(dir: &Path) -> Vec<Rows> {
 
 /// Copies the files as a killed process would leave them.
 ///
-/// It rereads until they are stable, because the checkpoint thread may be writing.
+/// The files are reread until they stop changing, because the checkpoint thread may be writing.
 fn copy(dir: &Path) -> TempDir {
     let read = || {
         let places = NAMES.iter().chain(&["journal"]).flat_map(|place| {
@@ -155,7 +155,7 @@ fn what_was_committed_is_there_after_a_stop_and_after_a_kill() {
         drop(node);
         assert_eq!(all_rows(killed.path()), now, "round {round}, killed");
         assert_eq!(all_rows(dir.path()), now, "round {round}, stopped");
-        // A node also continues from the files of a killed one.
+        // A node must also be able to keep writing after recovering from a killed node's files.
         let mut node = Node::start(killed.path(), round);
         node.run(20);
         let now = node.rows();
@@ -164,7 +164,7 @@ fn what_was_committed_is_there_after_a_stop_and_after_a_kill() {
     }
 }
 
-/// Reads one store with its journaled writes, without opening the others.
+/// Reads one store with its journaled writes, without opening the other stores.
 fn look(dir: &Path, name: &str) -> Result<Rows, DiskError> {
     let place = dir.join(name);
     let (cluster, kind) = whose(&place)?;
@@ -246,7 +246,8 @@ fn stores_follow_after_a_while_without_being_asked() {
     journal.commit(&mut vec![(0, store.clone())]).unwrap();
     let start = Instant::now();
     loop {
-        // A handle notices a checkpoint only when it writes.
+        // Write through a clone, because a store handle drops checkpointed writes from memory only
+        // at its next write.
         let mut copy = store.clone();
         copy.put(Key(2), "b".into());
         if copy.held() == 1 {
@@ -273,10 +274,11 @@ fn a_save_of_any_size_is_committed() {
     }
 }
 
-/// After how many writes a file counts as full, at most.
+/// Maximum number of writes in a journal file before it counts as full.
 const WRITES: u32 = 128 << 10;
 
-/// Creates the stores. With 4 KiB pages, the first is large enough to throttle commits.
+/// Creates the stores. With 4 KiB pages, the first store is large enough for the journal to
+/// throttle commits.
 fn init_large(path: &Path) {
     let fill = |store: &mut TheStore| {
         (0..20_000).for_each(|key| store.put(Key(key), "x".repeat(1900)));
@@ -287,7 +289,7 @@ fn init_large(path: &Path) {
     }
 }
 
-/// Only the limit on the number of writes triggers checkpoints here.
+/// In this test, checkpoints are triggered only by the limit on writes per journal file.
 #[test]
 fn short_writes_do_not_pile_up_in_memory() {
     const BATCH: u32 = 1024;
@@ -299,13 +301,14 @@ fn short_writes_do_not_pile_up_in_memory() {
     for first in (0..4 * WRITES).step_by(BATCH as usize) {
         (first..first + BATCH).for_each(|key| store.put(Key(20_000 + key), String::new()));
         journal.commit(&mut vec![(0, store.clone())]).unwrap();
-        // Allow for two journal files, and for earlier writes in the same memtable.
+        // Memory may hold the writes of both journal files, plus older writes that share a memtable
+        // with them.
         assert!(store.held() <= (3 * (WRITES + BATCH)) as usize, "{}", store.held());
     }
 }
 
-/// A checkpoint takes several transactions, with remaps between them. No handle sees a partial one,
-/// and the last records the journal position.
+/// A checkpoint takes several LMDB transactions, and the memory map grows between them. No store
+/// handle may see a partial checkpoint, and the last transaction records the journal position.
 #[test]
 fn a_store_follows_in_slices_that_no_handle_sees() {
     let dir = quick_dir();
@@ -316,7 +319,8 @@ fn a_store_follows_in_slices_that_no_handle_sees() {
     let mut snapshots = Vec::new();
     for round in 1..4 {
         snapshots.push((stores[0].clone(), rows(&stores[0])));
-        // These writes need more than three transactions, and a larger map.
+        // Checkpointing these writes takes more than three LMDB transactions, and forces the memory
+        // map to grow.
         (0..3000).for_each(|key| stores[0].put(Key(key * round), format!("{round:300}")));
         (0..3000).step_by(7).for_each(|key| stores[0].delete(&Key(key + round)));
         let now = rows(&stores[0]);
@@ -340,10 +344,10 @@ fn a_store_follows_in_slices_that_no_handle_sees() {
 /// The file size limit that simulates a small disk.
 const DISK: u64 = 4 << 20;
 
-/// Enough one-page rows to exceed a journal file.
+/// A number of page-sized rows that together do not fit in a journal file.
 const ROWS: u32 = 100;
 
-/// Runs a test that limits the length of its files, in a process of its own.
+/// Runs a test in a child process, because the test sets a process-wide file size limit.
 fn run_child(test: &str, dir: &Path) {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(["--exact", test, "--ignored", "--nocapture"]);
@@ -464,7 +468,8 @@ fn set_format(dir: &Path, name: &str, to: u32) -> Vec<u32> {
     said
 }
 
-/// An older program must not find new kinds of rows in the journal of stores that it accepts.
+/// Stores must be upgraded to the current format before their journal accepts writes. Otherwise an
+/// older release would open the stores, and find rows in the journal that it cannot read.
 #[test]
 fn stores_of_an_older_format_are_marked_before_their_journal_takes_a_write() {
     let dir = quick_dir();
@@ -508,7 +513,7 @@ fn an_older_copy_of_a_store_or_of_the_log_alone_is_refused() {
     let new = copy(dir.path());
     assert_eq!(all_rows(new.path()), now);
 
-    // Roll back a store together with its `newest` file.
+    // Roll back a store together with its `newest` file, which records its last commit number.
     put_back(old.path(), dir.path(), &["replica/data.mdb", "replica/newest"]);
     let refused = refusal(dir.path());
     assert!(refused.contains("replica") && refused.contains("older copy"), "{refused}");

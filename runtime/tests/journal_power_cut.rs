@@ -1,10 +1,10 @@
 //! Simulates a power cut at every write and sync of a journal and its stores.
 //!
-//! Each possible result ([`power`]) must recover to the last completed commit or the one in
-//! progress. Cuts also fall between all steps of switching, growing, checkpointing and recycling
-//! files.
+//! Each possible disk image ([`power`]) must recover to the last completed commit or the one in
+//! progress. Power is also cut between all steps of rotating, growing, checkpointing and recycling
+//! journal files.
 //!
-//! A control run ignores the syncs, and must detect lost data.
+//! As a negative control, one test treats syncs as no-ops, and must detect lost data.
 
 mod power;
 
@@ -60,7 +60,8 @@ const FILES: [&str; 7] = [
     "gateway/newest",
 ];
 const SMALL: LmdbOptions = LmdbOptions { map_size: 256 << 10, check: Check::Rows };
-/// These sizes give LMDB transactions of eight pages, so cuts also fall within a checkpoint.
+/// These file sizes limit each LMDB transaction to eight pages, so some power cuts happen in the
+/// middle of a checkpoint.
 const OPTIONS: JournalOptions =
     JournalOptions { least: 64 << 10, most: 128 << 10, lag: Duration::from_millis(200) };
 
@@ -88,7 +89,7 @@ fn load(journal: &mut TheJournal) -> [LmdbStore<Key, String>; 2] {
     [0, 1].map(|place| journal.load(place).unwrap().unwrap())
 }
 
-/// Returns the number of writes in a run. A commit has about five.
+/// Returns the number of puts and deletes that the test performs. Each commit contains about five.
 fn operations() -> usize {
     std::env::var("CUT_OPERATIONS").ok().and_then(|n| n.parse().ok()).unwrap_or(1000)
 }
@@ -129,12 +130,13 @@ fn history() -> (Vec<Vec<u8>>, Vec<Event>, Vec<State>) {
         journal.commit(&mut saves).unwrap();
         watch().events.push(Event::Returned(states.len() - 1));
     }
-    // Also record the last checkpoint at shutdown.
+    // Shut down while I/O is still being recorded, so that the final checkpoint is included.
     drop((journal, stores));
     (before, std::mem::take(&mut watch().events), states)
 }
 
-/// Cuts the power after each event. Returns the numbers of disk images tried and of wrong ones.
+/// Simulates a power cut after each I/O event. Returns how many disk images were tried, and how
+/// many of them failed to recover correctly.
 fn cut(syncs_count: bool) -> (usize, usize) {
     let (before, events, states) = history();
     let turns = [0, 1].map(|of| {
@@ -181,7 +183,8 @@ fn every_power_cut_leaves_what_was_committed() {
     assert_eq!(wrong, 0, "of {cuts} cuts");
 }
 
-/// Without syncs LMDB may crash on the file, so this runs in a child process.
+/// Without syncs, a power cut may corrupt the data file badly enough to crash LMDB, so this test
+/// runs in a child process.
 #[test]
 fn without_syncs_a_power_cut_loses_what_was_committed() {
     let control = Command::new(std::env::current_exe().unwrap())
@@ -253,8 +256,8 @@ fn a_full_disk_ends_the_node_and_loses_nothing() {
     }
 }
 
-/// Fails each write and sync in turn with EIO: in recovery, records, file switches, LMDB commits
-/// and map growth.
+/// Fails each write and sync in turn with EIO: during recovery, journal appends, file rotation,
+/// LMDB commits and growth of the memory map.
 #[test]
 fn after_one_failed_write_or_sync_everything_that_was_acknowledged_is_there() {
     let _turn = turn();
@@ -265,7 +268,8 @@ fn after_one_failed_write_or_sync_everything_that_was_acknowledged_is_there() {
     }
 }
 
-/// Runs with I/O call number `call` failing. Returns whether that call was reached.
+/// Runs a workload in which I/O call number `call` fails, and checks recovery. Returns whether the
+/// workload reached that call.
 fn fails_once(call: usize, works: bool) -> bool {
     let dir = power::quick_dir();
     init(dir.path());
@@ -286,7 +290,7 @@ fn fails_once(call: usize, works: bool) -> bool {
         }
     }
     let has_failed = watch().fail_once.take().is_none();
-    // The second start must see the first one's repairs and later writes.
+    // Restart twice: the second restart must see the repairs and the writes made after the first.
     for start in 0..2 {
         let opened = open(dir.path());
         let mut journal = opened.unwrap_or_else(|why| panic!("call {call}, {works}: {why}"));
@@ -301,7 +305,8 @@ fn fails_once(call: usize, works: bool) -> bool {
     has_failed
 }
 
-/// The process before may have been killed between a rename and the sync of its directory.
+/// Opening must sync the directories, because the previous process may have been killed between a
+/// rename and the directory sync.
 #[test]
 fn what_is_opened_has_a_durable_name() {
     let _turn = turn();

@@ -21,12 +21,13 @@ use stateright::{Checker, Expectation, Model};
 /// How many nodes run.
 const NODES: usize = 3;
 
-/// The id of the host program: a listener in a process, and absent in the model.
+/// The id under which the host program talks to the actors. At run time it is a listener callback;
+/// the model has no actor with this id.
 const PROGRAM: usize = 99;
 
 // The actor.
 
-/// The only key of a node's store: the highest number that the node has heard.
+/// The only key in a node's store. Its value is the highest number that the node has received.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 struct Highest;
 
@@ -40,12 +41,14 @@ impl OrderedKey for Highest {
     }
 }
 
-/// A node that keeps the highest number received, and sends it to its peers and its program.
+/// A node that keeps the highest number received, and sends it to its peers and the host program.
 ///
-/// Its storage is any `Store`: a [`MapStore`] where it is checked, an [`LmdbStore`] where it runs.
+/// Its storage is any `Store`: a [`MapStore`] in the model checker, and an [`LmdbStore`] at run
+/// time.
 struct Node<S> {
     others: Vec<Id>,
-    /// The initial store in the model, where there is no `init`.
+    /// The store to start with if nothing was saved. The model needs it, because it has no `init`
+    /// step that creates a store.
     first: S,
 }
 
@@ -125,7 +128,7 @@ const OPTIONS: LmdbOptions = LmdbOptions { map_size: 1 << 20, check: Check::Rows
 /// A node that runs in this process.
 struct Running {
     node: Handle<u64>,
-    /// The numbers that the node sends to its program.
+    /// The numbers that the node sends to the host program.
     told: Receiver<u64>,
     _transport: Transport,
 }
@@ -169,7 +172,8 @@ fn trace_of(directory: &Path, id: usize) -> PathBuf {
     directory.join(format!("trace-{id}"))
 }
 
-/// Waits until every node has told its program this number, and no other; then stops them.
+/// Asserts that the first number each node sends to the host program is `number`, then stops the
+/// nodes.
 fn all_know(number: u64, nodes: Vec<Running>) {
     for Running { told, .. } in &nodes {
         assert_eq!(told.recv_timeout(Duration::from_secs(60)), Ok(number));

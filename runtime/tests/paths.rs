@@ -1,4 +1,5 @@
-//! Paths that drop long datagrams, peers that answer no probes, and small socket buffers.
+//! Tests the transport with network paths that drop long datagrams, peers that answer no probes,
+//! and small socket buffers.
 //!
 //! One thread drives both nodes and the relay between them.
 
@@ -27,7 +28,7 @@ struct Pair {
     nodes: [Node; 2],
     /// The relay socket that each node sends to.
     relay: [UdpSocket; 2],
-    /// The largest datagram that the relay forwards from each node.
+    /// The simulated path MTU: the maximum datagram size that the relay forwards from each node.
     passes: [usize; 2],
     drops_probes: bool,
     /// The largest datagram forwarded so far from each node, excluding probes.
@@ -65,7 +66,7 @@ impl Pair {
         for n in 0..2 {
             while self.nodes[n].receiver.turn() {}
             while let Ok(length) = self.relay[n].recv(&mut buffer) {
-                // Probes are disguised as acknowledgements (3) or greetings (4).
+                // On the wire, probes use the kind byte of acknowledgements (3) or greetings (4).
                 let may_be_probe = matches!(buffer[5], 3 | 4);
                 let is_probe = buffer[..length].get(58..66) == Some(b"CHRPROBE");
                 if length <= self.passes[n] && !(self.drops_probes && is_probe) {
@@ -113,8 +114,8 @@ fn config(mtu: usize, keys: Vec<Key>) -> TransportConfig {
 fn finds_what_passes(config: TransportConfig) {
     let mtu = config.mtu;
     let mut pair = Pair::new([config.clone(), config], false);
-    // Limit one direction to IPv6's minimum MTU. The first message must arrive even before
-    // discovery.
+    // Limit one direction to IPv6's minimum MTU. The first message must arrive even before path MTU
+    // discovery has finished.
     pair.passes[0] = 1232;
     pair.carries(0, 100_000);
     pair.until_longest([1232, mtu]);
@@ -169,7 +170,7 @@ fn loses_nothing_of_a_burst(mtu: usize) -> bool {
     // Only the receiver is limited to Linux's default `net.core.rmem_max`.
     let small = TransportConfig { socket_buffer: 212_992, ..config(mtu, vec![]) };
     let mut pair = Pair::new([config(mtu, vec![]), small], true);
-    // Wait until the nodes have exchanged a message, a probe and an echo.
+    // Wait until the nodes have exchanged a message, a path probe and the probe's reply.
     (0..2).for_each(|from| pair.send(from, [String::new()]));
     while pair.nodes[0].transport.counters().datagrams_received < 4 {
         pair.turn();

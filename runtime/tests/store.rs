@@ -78,7 +78,7 @@ fn failure(f: impl FnOnce()) -> Failed {
 }
 
 /// Applies the same random writes to a disk store, a memory store and a map. Their snapshots and
-/// forks are compared across commits and remaps.
+/// diverged clones are compared across commits and remaps.
 #[test]
 fn behaves_as_the_map_does() {
     for seed in 0..6 {
@@ -140,7 +140,7 @@ fn behaves_as_the_map_does() {
                 }
                 82..90 => snapshots.push((store.clone(), map.clone())),
                 90..94 => {
-                    // A handler that writes to a copy; the copy is kept, and never saved.
+                    // Simulate a handler that writes to a clone, which is kept but not committed.
                     let (mut fork, mut fork_map) = (store.clone(), map.clone());
                     for _ in 0..rng.usize(..4) {
                         let key = name(rng.usize(..200));
@@ -181,8 +181,8 @@ fn behaves_as_the_map_does() {
     }
 }
 
-/// Runs of rows are deleted and written again, over a tree of three levels, while older handles and
-/// forks scan too.
+/// Ranges of consecutive rows are deleted and rewritten in a three-level B-tree, while older
+/// snapshots and diverged clones of the store are scanned too.
 #[test]
 fn short_scans_among_runs_of_deleted_rows_are_those_of_the_map() {
     const KEYS: usize = 1500;
@@ -219,8 +219,8 @@ fn short_scans_among_runs_of_deleted_rows_are_those_of_the_map() {
     }
 }
 
-/// Such scans pause and resume. An older snapshot must not skip ranges that are empty only in a
-/// newer one.
+/// A scan over thousands of deleted rows pauses and resumes. An older snapshot must not skip key
+/// ranges that are empty only in a newer snapshot.
 #[test]
 fn scans_over_thousands_of_deleted_rows_are_those_of_the_map() {
     let name = |n: usize| Name(format!("{n:04}"));
@@ -282,7 +282,8 @@ fn a_dropped_copy_changes_nothing() {
     assert_eq!(disk.store().get(&name(1)), Some("a".into()));
 }
 
-/// A handler repeatedly writes to a clone and drops it, which forks the history each time.
+/// A handler repeatedly writes to a clone and drops it, which forks the store's write history each
+/// time.
 #[test]
 fn what_is_kept_in_spite_of_a_thousand_dropped_copies_is_the_store() {
     let (_dir, mut disk) = fresh();
@@ -305,7 +306,7 @@ fn what_is_kept_in_spite_of_a_thousand_dropped_copies_is_the_store() {
     assert_eq!(disk.store().get(&name(69)), Some("979".into()));
 }
 
-/// The writes fill several memtables, with snapshots in each.
+/// The writes fill several memtables, and snapshots are taken along the way.
 #[test]
 fn many_bytes_between_two_commits_make_no_difference() {
     let (_dir, mut disk) = fresh();
@@ -339,7 +340,7 @@ fn what_is_committed_leaves_memory() {
     for n in 0..2000 {
         store.put(name(n % 700), format!("{n}"));
         if n % 10 == 9 {
-            // The next batch is computed while this one commits.
+            // Simulate an actor that keeps writing while its previous save is being committed.
             let save = store.clone();
             store.put(name(1000), "meanwhile".into());
             disk.commit(save).unwrap();
@@ -413,7 +414,7 @@ fn the_map_grows_under_readers() {
             store.delete(&name(round));
             disk.commit(store.clone()).unwrap();
         }
-        // This commit makes the map grow several times.
+        // This commit makes LMDB's memory map grow several times.
         store.put(name(0), "x".repeat(12 << 20));
         disk.commit(store.clone()).unwrap();
         done.store(true, Ordering::Relaxed);
@@ -651,7 +652,7 @@ fn a_truncated_file_is_refused() {
         assert!(length < 8192 || refused.contains("truncated"), "{length}: {refused}");
         assert_eq!(fs::metadata(&data).unwrap().len(), length, "a refused file was changed");
     }
-    // A copy that ends after the last used page is valid.
+    // A data file that is truncated right after its last used page is still valid.
     fs::write(&data, &whole[..used as usize]).unwrap();
     let disk = reopen(dir.path()).unwrap();
     assert_eq!(everything(&disk.store()), now);
@@ -737,7 +738,8 @@ fn a_store_has_one_owner_without_its_lock_file_too() {
     reopen(dir.path()).unwrap();
 }
 
-/// A commit to a file that a restart would not find must fail.
+/// A commit must fail if the data file was removed, moved or replaced, because a restart would not
+/// find the committed data.
 #[test]
 fn a_store_that_was_taken_away_commits_nothing() {
     for taken in ["removed", "moved", "replaced"] {
@@ -777,8 +779,8 @@ fn another_process_is_refused_while_the_first_lives() {
     reopen(dir.path()).unwrap();
 }
 
-/// The page cache outlives the process, so this shows that a commit is whole, not that it is
-/// synced. `store_power_cut` shows that.
+/// The page cache outlives a killed process, so this test shows that commits are atomic, but not
+/// that they are synced. `store_power_cut` tests syncing.
 #[test]
 fn what_a_killed_process_reported_is_there() {
     let dir = tempfile::tempdir().unwrap();
@@ -799,7 +801,7 @@ fn what_a_killed_process_reported_is_there() {
     }
 }
 
-/// A process that commits, reports, and goes on until it is killed.
+/// A child process that commits in a loop and prints each commit's number, until it is killed.
 struct Child(std::process::Child, BufReader<std::process::ChildStdout>);
 
 impl Child {
@@ -843,10 +845,11 @@ fn child_commits_until_it_is_killed() {
     }
 }
 
-/// The child's file size limit, between a map of 1 MiB and its doubled size.
+/// The child process's file size limit. It allows a memory map of 1 MiB, but not of 2 MiB.
 const FILE_LIMIT: u64 = 1_500_000;
 
-/// A map that cannot double takes the remaining space. A file size limit simulates the disk.
+/// If the disk lacks the space to double LMDB's memory map, the map grows by the space that
+/// remains. A file size limit simulates a small disk.
 #[test]
 fn a_store_uses_the_room_that_there_is() {
     let dir = tempfile::tempdir().unwrap();
@@ -904,7 +907,8 @@ fn a_handle_can_move_to_the_commit_thread() {
 #[test]
 fn a_long_lived_snapshot_does_not_inflate_the_file() {
     let dir = tempfile::tempdir().unwrap();
-    // The map must not grow, since that also releases the snapshot's pages.
+    // Use a memory map large enough that it never grows: remapping also releases the snapshot's
+    // pages, which would hide the bug that this test looks for.
     let options = LmdbOptions { map_size: 32 << 20, ..SMALL };
     let fill = |store: &mut LStore| (0..400).for_each(|n| store.put(name(2 * n), "x".repeat(900)));
     LDisk::init(dir.path(), CLUSTER, "replica", options, fill).unwrap();
@@ -918,7 +922,8 @@ fn a_long_lived_snapshot_does_not_inflate_the_file() {
         disk.commit(store.clone()).unwrap();
         assert_eq!(everything(&snapshot), rows);
     }
-    // Each commit copies every leaf.
+    // Each commit copies every leaf page, so usage would grow with each commit if the snapshot kept
+    // old pages from being reused.
     let after = disk.stats().unwrap().used_bytes;
     assert!(after < 5 * before, "from {before} to {after} bytes");
 }

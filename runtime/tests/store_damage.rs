@@ -3,10 +3,11 @@
 //! A child process damages and opens the file, so that crashes are detected. The store must be
 //! refused with an error that locates the damage, or have exactly its committed rows.
 //!
-//! The same is done to a store that is open: then each read gives the right value, or fails.
+//! Files are also damaged while their store is open. Each read must then either return the right
+//! value or fail.
 //!
 //! `DAMAGE_CASES=20000 DAMAGE_SEED=7 cargo test --release -p chainring-runtime --test store_damage`
-//! does more of it.
+//! runs more cases.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -41,7 +42,7 @@ type Rows = BTreeMap<Key, String>;
 type TheDisk = LmdbDisk<Key, String>;
 
 const PAGE: usize = 4096;
-/// Bytes that cover a page's header and its first entry offsets.
+/// Length of the page prefix that holds the page header and the first few entry offsets.
 const HEAD: usize = 64;
 /// Where the fields of a meta page end.
 const META: usize = 152;
@@ -66,7 +67,7 @@ struct Fixture {
     image: Vec<u8>,
     /// The data file's contents before the last commit.
     before: Vec<u8>,
-    /// How many of its pages are in use.
+    /// How many of the data file's pages are in use.
     pages: usize,
     rows: Rows,
 }
@@ -108,13 +109,13 @@ enum Damage {
     Bit(usize, u8),
     /// A page is full of zeros.
     Zero(usize),
-    /// A page is full of noise.
+    /// A page is overwritten with random bytes.
     Noise(usize),
-    /// Two pages have changed places.
+    /// Two pages are swapped.
     Swap(usize, usize),
-    /// The file ends before this page.
+    /// The file is truncated at the start of this page.
     Cut(usize),
-    /// A page is as it was before the last commit.
+    /// A lost write: a page reverts to its contents from before the last commit.
     Lost(usize),
 }
 
@@ -162,7 +163,7 @@ impl Damage {
     }
 }
 
-/// Generates the damage cases for a run.
+/// Generates the list of corruptions to test.
 fn damages(fixture: &Fixture, cases: usize, seed: u64) -> Vec<Damage> {
     let mut rng = fastrand::Rng::with_seed(seed);
     let pages = fixture.pages;
@@ -187,7 +188,8 @@ fn damages(fixture: &Fixture, cases: usize, seed: u64) -> Vec<Damage> {
     all
 }
 
-/// Checks scans, reads of every key and, optionally, writes.
+/// Checks that a full scan and a read of every key match `expected`. If `writes` is set, also
+/// checks that new writes survive reopening the store.
 fn is_right(dir: &Path, mut disk: TheDisk, mut expected: Rows, writes: bool) -> Result<(), String> {
     if rows(&disk) != expected {
         return Err("a scan is wrong".to_string());
@@ -211,7 +213,7 @@ fn is_right(dir: &Path, mut disk: TheDisk, mut expected: Rows, writes: bool) -> 
     if rows(&again) == expected { Ok(()) } else { Err("later writes are wrong".to_string()) }
 }
 
-/// Damages the file and opens it. Returns whether it was refused.
+/// Damages the data file and tries to open the store. Returns whether opening rejected the file.
 fn try_one(dir: &Path, fixture: &Fixture, damage: Damage, writes: bool) -> Result<bool, String> {
     let data = File::options().write(true).open(dir.join("data.mdb")).unwrap();
     damage.apply(fixture, &data);
@@ -291,7 +293,8 @@ fn attempt<T>(read: impl FnOnce() -> T) -> Option<T> {
     catch_unwind(AssertUnwindSafe(read)).map_err(failed).ok()
 }
 
-/// Returns whether any read failed, or an error if one gave a wrong result.
+/// Reads the whole store in several ways. Returns whether any read reported a failure, or an error
+/// if a read returned wrong data.
 fn reads_fail(disk: &TheDisk, expected: &Rows) -> Result<bool, String> {
     let store = disk.store();
     let mut failed = false;
@@ -316,7 +319,8 @@ fn reads_fail(disk: &TheDisk, expected: &Rows) -> Result<bool, String> {
     Ok(failed)
 }
 
-/// Damages an open store, then reads, writes and reads. Returns whether the damage was detected.
+/// Damages an open store, then reads it, commits some writes and reads it again. Returns whether
+/// the damage was detected.
 fn try_open(dir: &Path, fixture: &Fixture, damage: Damage) -> Result<bool, String> {
     fs::write(dir.join("data.mdb"), &fixture.image).unwrap();
     let _ = fs::remove_file(dir.join("newest"));
@@ -344,7 +348,8 @@ fn try_open(dir: &Path, fixture: &Fixture, damage: Damage) -> Result<bool, Strin
     }
 }
 
-/// Generates bit flips in branches' child pointers. Some lead to an older copy of the child.
+/// Generates bit flips in branch pages' child pointers, some of which redirect the pointer to a
+/// stale copy of the child page.
 fn misled(fixture: &Fixture) -> Vec<Damage> {
     let number =
         |at: usize| usize::from(u16::from_ne_bytes([fixture.image[at], fixture.image[at + 1]]));
@@ -421,7 +426,7 @@ fn the_scrub_finds_damage_in_a_row_that_nobody_reads() {
     assert!(found.contains("is damaged") && found.contains("checksum"), "{found}");
 }
 
-/// The checks must accept every intact store, whatever its history.
+/// The integrity checks must accept every intact store, whatever its history.
 #[test]
 fn whole_stores_of_many_shapes_are_opened() {
     for seed in 0..setting("DAMAGE_SHAPES", 4) {
@@ -463,7 +468,8 @@ fn whole_stores_of_many_shapes_are_opened() {
     }
 }
 
-/// Only the file `newest` reveals that the last write of a meta page was lost.
+/// If the last write of a meta page is lost, only the commit number in the file `newest` reveals
+/// the loss.
 #[test]
 fn a_store_that_has_lost_its_newest_commit_is_refused() {
     let dir = tempfile::tempdir().unwrap();
@@ -475,7 +481,7 @@ fn a_store_that_has_lost_its_newest_commit_is_refused() {
     assert!(refused.contains("31") && refused.contains("30"), "{refused}");
     assert!(refused.contains("commits are lost"), "{refused}");
 
-    // Damage to `newest` itself is detected.
+    // Damage to the `newest` file itself is detected.
     let mut other = newest.clone();
     other[24] ^= 1;
     fs::write(&data, &fixture.image).unwrap();
@@ -483,7 +489,8 @@ fn a_store_that_has_lost_its_newest_commit_is_refused() {
     let refused = open(dir.path()).unwrap_err().to_string();
     assert!(refused.contains("remove that file"), "{refused}");
 
-    // A missing `newest` is recreated. An older one is accepted, since a power cut may leave that.
+    // A missing `newest` file is recreated. A `newest` file with an older commit number is
+    // accepted, since a power cut can leave it stale.
     fs::remove_file(dir.path().join("newest")).unwrap();
     drop(open(dir.path()).unwrap());
     assert_eq!(fs::read(dir.path().join("newest")).unwrap(), newest);
@@ -494,7 +501,7 @@ fn a_store_that_has_lost_its_newest_commit_is_refused() {
     assert_eq!(rows(&open(dir.path()).unwrap()), fixture.rows);
 }
 
-/// Creates a store of format 1, which has no commit records.
+/// Creates a store of format 1, which has no per-commit integrity records.
 fn make_old(dir: &Path, content: &Rows) {
     // SAFETY: no other process or environment uses this directory.
     #[allow(unsafe_code)]
@@ -534,7 +541,7 @@ fn a_store_of_the_version_before_is_opened_and_is_new_after_a_commit() {
     assert_eq!((rows(&disk), disk.identity().0), (content.clone(), 7));
     assert_eq!(fs::read(&data).unwrap()[..old.len()], old, "looking changed it");
 
-    // The pages of an old store are verified too.
+    // The pages of a store in the old format are verified too.
     let mut store = disk.store();
     store.put(Key(5), "new".into());
     disk.commit(store.clone()).unwrap();
@@ -548,7 +555,8 @@ fn a_store_of_the_version_before_is_opened_and_is_new_after_a_commit() {
     let refused = open(dir.path()).unwrap_err().to_string();
     assert!(refused.contains("page 7"), "{refused}");
 
-    // After its first commit, the store must have a commit record.
+    // The first commit upgrades the store's format, after which a missing integrity record is an
+    // error.
     fs::write(&data, &new).unwrap();
     assert_eq!(rows(&open(dir.path()).unwrap()), now);
     let record = new.windows(6).position(|bytes| bytes == b"digest").unwrap();

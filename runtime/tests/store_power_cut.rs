@@ -2,9 +2,9 @@
 //!
 //! A killed process leaves its page cache behind, so killing shows nothing about syncs. Here every
 //! file that a power cut could have left ([`power`]) is opened, and must hold the last commit that
-//! had returned, or the one under way.
+//! had returned, or the commit in progress.
 //!
-//! A control run ignores the syncs, and must detect lost data.
+//! As a negative control, one test treats syncs as no-ops, and must detect lost data.
 
 mod power;
 
@@ -52,7 +52,7 @@ fn start_watching(dir: &Path) {
     power::start_watching(&[dir.join("data.mdb")]);
 }
 
-/// The initial contents of `data.mdb` and `newest`.
+/// The initial contents of the files `data.mdb` and `newest`.
 struct Before {
     data: Vec<u8>,
     newest: Vec<u8>,
@@ -93,7 +93,8 @@ fn history(commits: u32) -> (Before, Vec<Event>, Vec<Content>) {
     (before, events, states)
 }
 
-/// Cuts the power after each event. Returns the numbers of disk images tried and of wrong ones.
+/// Simulates a power cut after each I/O event. Returns how many disk images were tried, and how
+/// many of them failed to recover correctly.
 fn cut(syncs_count: bool, commits: u32) -> (usize, usize) {
     let (Before { data, newest }, events, states) = history(commits);
     let syncs = events.iter().filter(|event| matches!(event, Event::Sync { .. })).count();
@@ -104,7 +105,8 @@ fn cut(syncs_count: bool, commits: u32) -> (usize, usize) {
     let cuts = power::each_cut(vec![data], &events, syncs_count, |cut| {
         let dir = power::quick_dir();
         cut.write(dir.path(), &["data.mdb"]);
-        // Commits do not sync `newest`, so a power cut may leave an old one.
+        // Commits do not sync the `newest` file, so a power cut may leave an old commit number in
+        // it.
         fs::write(dir.path().join("newest"), &newest).unwrap();
         let found = open(dir.path()).map(|disk| content(&disk));
         let mut allowed = states.iter().skip(cut.returned).take(2);
@@ -128,7 +130,8 @@ fn every_power_cut_leaves_what_was_committed() {
     assert_eq!(wrong, 0, "of {cuts} cuts");
 }
 
-/// Without syncs LMDB may crash on the file, so this runs in a child process.
+/// Without syncs, a power cut may corrupt the data file badly enough to crash LMDB, so this test
+/// runs in a child process.
 #[test]
 fn without_syncs_a_power_cut_breaks_the_store() {
     let control = Command::new(std::env::current_exe().unwrap())
@@ -170,7 +173,8 @@ fn a_failed_sync_is_returned_and_never_retried() {
     assert_eq!(syncs, 0, "a failed sync was tried again");
 }
 
-/// With 2,000 times as many rows, a commit writes only two more tree levels.
+/// In a store with 2,000 times as many rows, a one-row commit writes only the pages for two more
+/// B-tree levels.
 #[test]
 fn a_commit_costs_what_changed() {
     let _turn = turn();

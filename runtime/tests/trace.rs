@@ -13,7 +13,7 @@ use std::borrow::Cow;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// The only key.
+/// The only key in the test store. Its value is the running sum.
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 struct Sum;
 
@@ -61,8 +61,8 @@ impl Actor for Adder {
     }
 }
 
-/// Rebuilds an `Adder` from the factor in the trace header. `OTHERWISE` alters it, to simulate a
-/// changed program.
+/// Rebuilds an `Adder` from the factor in the trace header. `OTHERWISE` is added to the factor, to
+/// simulate a changed program.
 struct Adders<const OTHERWISE: u64>;
 
 impl<const OTHERWISE: u64> Traced for Adders<OTHERWISE> {
@@ -91,7 +91,8 @@ impl<const OTHERWISE: u64> Traced for Adders<OTHERWISE> {
     }
 }
 
-/// Writes the trace of an adder, by a clock that may be wrong.
+/// An observer that records an `Adder`'s trace. It passes each timestamp through `clock`, so that a
+/// test can simulate a faulty clock.
 struct Watch {
     tracer: Tracer,
     clock: fn(Duration) -> Duration,
@@ -136,7 +137,7 @@ fn tell(actor: Handle<u64>, numbers: u64) {
 fn any_actor_does_again_what_it_did_and_another_one_does_not() {
     let directory = tempfile::tempdir().expect("a directory can be made");
     let file = directory.path().join("trace");
-    // Record two runs in one file.
+    // Run the actor twice, appending both executions to the same trace file.
     run(&file, 1, 100, |now| now);
     run(&file, 1, 10, |now| now);
     assert_eq!(trace::about(&file).expect("it has a header"), "3");
@@ -164,7 +165,7 @@ fn a_client_that_calls_wrongly_is_found_out() {
     let file = directory.path().join("trace");
     run(&file, 7, 101, |now| now);
     let found = trace::replay::<Adders<0>>(&[file], None).expect_err("the last number is too much");
-    // The step number includes the actor's start.
+    // The actor's startup counts as step 1, so message 101 is step 102.
     assert!(matches!(found, ReplayError::WrongCall { step: 102, node: 7, .. }), "{found}");
 }
 
@@ -219,7 +220,8 @@ fn an_actor_whose_storage_is_a_value_does_again_what_it_did() {
     let directory = tempfile::tempdir().expect("a directory can be made");
     let (file, disk) = (directory.path().join("trace"), directory.path().join("disk"));
     WholeDisk::<u64>::init(&disk).expect("a disk can be made");
-    // The second start finds what the first one has saved.
+    // Start the actor twice, so that the second execution begins with the value that the first has
+    // saved.
     for numbers in [10, 5] {
         let disk = WholeDisk::open(&disk).expect("the disk is there");
         let trace = TraceFile::append(&file, 1, "").expect("a trace can be written");

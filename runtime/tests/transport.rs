@@ -89,8 +89,8 @@ fn bad_link(seed: u64) -> Faults {
 
 #[test]
 fn a_mebibyte_survives_loss_duplication_and_reordering() {
-    // Only fragments that seem lost may be resent. Retry, because a descheduled thread looks like
-    // loss.
+    // Only fragments that appear lost may be retransmitted. Allow several attempts, because a
+    // descheduled thread looks like packet loss.
     assert!((0..5).any(|_| repeats_what_was_lost()));
 }
 
@@ -123,7 +123,7 @@ fn repeats_what_was_lost() -> bool {
     counters.fragments_repeated < counters.fragments_sent / 4
 }
 
-/// Four million empty lists take 4 MB on the wire and a hundred in memory.
+/// Four million empty lists take 4 MB on the wire and 100 MB in memory.
 #[test]
 fn what_swells_when_it_is_decoded_is_dropped() {
     let nodes = nodes(vec![config(), config()]);
@@ -169,7 +169,7 @@ fn messages_for_one_node_share_datagrams() {
     let nodes = nodes(vec![config(), config(), config()]);
     let mut post = nodes[0].0.post();
     for n in 0..1000 {
-        // Two actors of one node, and one of another.
+        // Actors 10 and 11 are on the same node, and actor 20 is on another.
         for dst in [10, 11, 20] {
             post.send(Id::from(1), Id::from(dst), Msg::Small(n));
         }
@@ -184,7 +184,7 @@ fn messages_for_one_node_share_datagrams() {
     }
     let counters = nodes[0].0.counters();
     assert_eq!(counters.messages_sent, 3000);
-    // A record has 6 to 8 bytes, so about 180 fit in a datagram.
+    // Each message takes 6 to 8 bytes including its header, so about 180 fit in a datagram.
     assert!(counters.datagrams_sent < 25, "{counters:?}");
     assert!(counters.bytes_sent < 25 * 1400);
     assert_eq!(counters.large_sent, 0);
@@ -230,13 +230,14 @@ fn losses_at_the_sender_are_counted() {
         |post: &mut dyn Outbox<Msg>, dst: usize, msg| post.send(Id::from(0), Id::from(dst), msg);
     send(&mut post, 77, Msg::Small(1));
     send(&mut post, 10, Msg::Large(1, text(100_001, 0)));
-    // No node answers: the first message times out, and the second overflows the buffer.
+    // Nothing acknowledges messages to id 99: the first message times out, and the second overflows
+    // the retransmission buffer.
     send(&mut post, 99, Msg::Large(2, text(90_000, 0)));
     send(&mut post, 99, Msg::Large(3, text(90_000, 0)));
     until(&nodes[0].0, |counters| {
         (counters.no_address, counters.not_sendable, counters.large_given_up) == (1, 1, 2)
     });
-    // The timeout has freed the buffer.
+    // The first message has timed out, so the retransmission buffer has space again.
     send(&mut post, 10, Msg::Large(4, text(90_000, 0)));
     assert!(matches!(next(&nodes[1].1).2, Msg::Large(4, _)));
 }
@@ -299,7 +300,8 @@ fn genuine() -> Vec<Vec<u8>> {
     let mut buffer = [0; 2000];
     (0..4)
         .map(|_| {
-            // Suspending and resuming the process interrupts a read with a timeout.
+            // Retry on `EINTR`: a socket read that has a timeout is interrupted if the process is
+            // suspended and resumed.
             let length = loop {
                 match ear.recv(&mut buffer) {
                     Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -324,7 +326,7 @@ fn what_strangers_send_is_counted_and_dropped() {
         stranger.send_to(datagram, victim.address()).unwrap();
     };
 
-    // Valid datagrams of `Id` 0 come from the wrong address.
+    // Send otherwise valid datagrams from `Id` 0, but from the wrong source address.
     let before = victim.counters();
     for datagram in &genuine {
         hit(datagram);
@@ -348,7 +350,7 @@ fn what_strangers_send_is_counted_and_dropped() {
             0 => (0..rng.usize(..200)).map(|_| rng.u8(..)).collect(),
             // Corrupt a datagram and keep its old checksum.
             1 => mutate(good.clone(), 0, &mut rng),
-            // Corrupt it and fix the checksum, so that it reaches the decoders.
+            // Corrupt a datagram and fix the checksum, so that it reaches the decoders.
             _ => reseal(good, |datagram| {
                 *datagram = mutate(std::mem::take(datagram), HEADER, &mut rng);
             }),
@@ -396,7 +398,8 @@ fn mutate(mut datagram: Vec<u8>, from: usize, rng: &mut fastrand::Rng) -> Vec<u8
 /// Size of a datagram's header, whose last 16 bytes are the tag.
 const HEADER: usize = 42;
 
-/// Changes a datagram and gives it a right checksum: the tag holds the CRC-32 of all other bytes.
+/// Applies `change` to a copy of a datagram, and recomputes its checksum: the header's tag field
+/// holds the CRC-32 of all other bytes.
 fn reseal(datagram: &[u8], change: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     let mut datagram = datagram.to_vec();
     change(&mut datagram);

@@ -93,8 +93,7 @@ impl Generation {
         Ok(Some(Generation { first, last, names, parts, bytes }))
     }
 
-    /// Discards the entries and writes of all stores except `store`, which is renumbered to index
-    /// 0.
+    /// Discards the entries and writes of all stores except `store`, whose index becomes zero.
     fn of(mut self, store: Identity) -> Self {
         let index = self.names.iter().position(|named| named.identity == store);
         self.names = index.map(|index| self.names[index]).into_iter().collect();

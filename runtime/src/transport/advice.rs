@@ -2,7 +2,8 @@
 
 use std::io::{self, ErrorKind};
 
-/// Returns advice for an operator on a `bind` error, except for an address in use.
+/// Returns advice for an operator on how to fix a `bind` error. Returns `None` if there is no
+/// general advice, as for an address that is already in use.
 pub fn bind_advice(error: &io::Error) -> Option<&'static str> {
     match error.kind() {
         ErrorKind::AddrNotAvailable => Some(

@@ -1,4 +1,4 @@
-//! The address book.
+//! The address book, which maps actor ids to network addresses.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,10 +7,10 @@ use std::sync::{Arc, PoisonError, RwLock};
 use hashbrown::HashMap;
 use stateright::actor::Id;
 
-/// Maps each [`Id`] to its node's address. Several ids may share one.
+/// Maps each [`Id`] to its node's address. Several ids may share an address.
 ///
-/// It must list the ids of all nodes, including this one, since a message is accepted only from its
-/// sender's address.
+/// The book must list the ids on all nodes, including the local node, since a message is accepted
+/// only from its sender's address.
 ///
 /// Clones share the same book, which may change while in use: readers refresh their copies when its
 /// version changes.
@@ -36,7 +36,7 @@ impl AddressBook {
         });
     }
 
-    /// Forgets an address: messages to and from this `Id` are lost from now on.
+    /// Removes the address of `id`. Messages to and from that id are dropped from now on.
     pub fn remove(&self, id: Id) {
         self.change(|addresses| {
             addresses.remove(&id);
@@ -50,7 +50,8 @@ impl AddressBook {
 
     /// Returns a cached copy that can be read without locking.
     pub(super) fn reader(&self) -> Reader {
-        // Read the version first, so that the copy is never older than its version.
+        // Read the version before the addresses, so that a concurrent update cannot leave stale
+        // addresses labelled with the new version.
         let version = self.0.version.load(Ordering::Acquire);
         Reader { book: self.clone(), version, addresses: self.snapshot() }
     }
@@ -83,7 +84,8 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    /// Reloads the copy if the book has changed, and returns whether it had.
+    /// Reloads the cached addresses if the address book has changed. Returns whether they were
+    /// reloaded.
     pub fn refresh(&mut self) -> bool {
         if self.book.0.version.load(Ordering::Acquire) == self.version {
             return false;
@@ -100,7 +102,7 @@ impl Reader {
         self.addresses.keys().copied()
     }
 
-    /// Returns all addresses, once for each `Id`.
+    /// Returns the address of every `Id`. An address that several ids share appears several times.
     pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
         self.addresses.values().copied()
     }

@@ -25,8 +25,8 @@ impl Bundle {
         self.datagrams.len() >= MAX_BATCH
     }
 
-    /// Sends all datagrams in order, and reports each result to `report`. A failed one is dropped
-    /// without blocking the others.
+    /// Sends all datagrams in order, and reports each result to `report`. A datagram that cannot be
+    /// sent is dropped without blocking the others.
     pub fn send(
         &mut self,
         socket: &UdpSocket,
@@ -51,7 +51,8 @@ impl Bundle {
     }
 }
 
-/// Sends at least one of the datagrams, and returns how many. An error concerns the first.
+/// Sends a non-empty prefix of `datagrams`, and returns how many were sent. An error means that the
+/// first datagram could not be sent.
 #[cfg(target_os = "linux")]
 fn send_some(
     socket: &UdpSocket,

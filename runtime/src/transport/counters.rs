@@ -50,9 +50,9 @@ counters! {
     not_sendable,
     /// Messages too large for one datagram.
     large_sent,
-    /// Fragments sent, repetitions included.
+    /// Fragments sent, including retransmissions.
     fragments_sent,
-    /// Fragments sent again.
+    /// Fragments retransmitted.
     fragments_repeated,
     /// Fragmented messages abandoned because of a timeout or a full retransmission buffer.
     large_given_up,
@@ -60,13 +60,13 @@ counters! {
     datagrams_received,
     /// Total bytes of the received datagrams.
     bytes_received,
-    /// Messages received and passed on.
+    /// Messages received and handed to a local actor or listener.
     messages_received,
     /// Messages reassembled from fragments.
     large_received,
-    /// Datagrams of another protocol or version.
+    /// Datagrams rejected because they use a different protocol or wire version.
     foreign,
-    /// Datagrams of another cluster.
+    /// Datagrams rejected because they carry a different cluster id.
     other_cluster,
     /// Datagrams with an unknown key, or without the required encryption.
     other_key,
@@ -76,7 +76,8 @@ counters! {
     of_no_link,
     /// Malformed datagrams and messages.
     damaged,
-    /// Datagrams or messages that did not come from their sender's address.
+    /// Datagrams or messages whose source address differs from the claimed sender's entry in the
+    /// address book.
     wrong_source,
     /// Messages for an `Id` that is not in this process.
     nobody_here,
@@ -86,7 +87,7 @@ counters! {
     fragments_refused,
     /// Fragmented messages whose reassembly timed out.
     large_incomplete,
-    /// Times that receiving failed.
+    /// Failed receive calls on the socket.
     receive_failed,
 }
 

@@ -1,15 +1,16 @@
 //! Fragments and retransmits messages that do not fit in a datagram.
 //!
-//! The receiver acknowledges fragments selectively. A missing one is retransmitted once enough
-//! later ones have arrived, or after a timeout that doubles each time. A message is kept until it
-//! is fully acknowledged, or expires and is lost.
+//! The receiver acknowledges fragments selectively. A missing fragment is retransmitted once enough
+//! later fragments have arrived, or after a timeout that doubles each time. A message is kept until
+//! it is fully acknowledged, or expires and is lost.
 //!
 //! Each peer has one window, in bytes, which keeps bursts from overflowing its socket buffer.
-//! Messages share it in order, except that short ones overtake long ones, so that values of 1 MiB
-//! do not block them. [`OVERTAKES`] limits how long a message can be overtaken.
+//! Messages use the window in FIFO order, except that short messages overtake long messages, to
+//! avoid head-of-line blocking by values of 1 MiB. [`OVERTAKES`] limits how long a message can be
+//! overtaken.
 //!
 //! Fragment size and window depend on the [path](super::path). If a message's fragments turn out
-//! too large, it restarts under a new number.
+//! too large, the message is fragmented again and resent under a new message number.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::net::SocketAddr;
@@ -20,17 +21,20 @@ use stateright::actor::Id;
 use super::counters::{AtomicCounters, add};
 use super::wire::{self, Acknowledgement, BITMAP, FRAGMENT_HEADER, Fragment, Kind};
 
-/// A fragment is taken for lost when this many that were sent after it have arrived.
+/// Reordering threshold: a fragment is considered lost once the peer acknowledges a fragment that
+/// was sent more than this many fragments later.
 const OVERTAKEN: u64 = 16;
-/// Messages up to this size overtake longer ones.
+/// Messages of at most this many bytes may skip ahead of longer messages in a peer's send queue.
 const SHORT: usize = 64 << 10;
-/// A long message can be overtaken during the first 1/N of its timeout.
+/// Short messages may skip ahead of a long message only during the first `1 / OVERTAKES` of the
+/// long message's timeout, so that it cannot starve.
 const OVERTAKES: u32 = 4;
-/// An unresponsive peer may fill 1/N of the retransmission buffer, and any other all but 1/N. So no
-/// peer can exhaust it.
+/// Keeps a single peer from exhausting the retransmission buffer. Messages to an unresponsive peer
+/// may fill at most `1 / SHARE` of the buffer, and messages to a responsive peer at most
+/// `1 - 1 / SHARE`.
 const SHARE: usize = 4;
-/// Age at which an unacknowledged fragment counts as lost, even if others arrive. It is far above a
-/// round trip, and far below an operation's deadline.
+/// Age at which an unacknowledged fragment counts as lost, even if other fragments are being
+/// acknowledged. It is far above a round trip, and far below a client operation's deadline.
 const LOST: Duration = Duration::from_millis(200);
 /// How long an idle peer's round-trip estimate is kept.
 const REMEMBERED: Duration = Duration::from_secs(60);
@@ -43,7 +47,7 @@ pub(super) struct Limits {
     pub cluster: u64,
     /// Payload bytes per fragment, until the path MTU is known.
     pub fragment: u16,
-    /// Bytes in flight to one peer, at most.
+    /// Maximum bytes in flight to one peer.
     pub window: usize,
     /// Maximum bytes of fragmented messages kept for retransmission.
     pub kept: usize,
@@ -60,7 +64,7 @@ pub(super) struct Fragmenter {
     started: u64,
     kept: usize,
     peers: HashMap<SocketAddr, Peer>,
-    /// The limits for each peer whose path is known.
+    /// Per-peer overrides of `limits`, for peers whose path MTU or window has been measured.
     peer_limits: HashMap<SocketAddr, Limits>,
     datagram: Vec<u8>,
 }
@@ -73,7 +77,7 @@ struct Peer {
     in_flight: usize,
     /// How many fragments were sent to this peer so far.
     sent: u64,
-    /// The time that an acknowledgement takes, smoothed.
+    /// Smoothed round-trip time, from sending a fragment to receiving its acknowledgement.
     round_trip: Duration,
     rto: Duration,
     /// Start of the retransmission timer: the last acknowledgement or timeout.
@@ -147,7 +151,7 @@ impl Fragmenter {
     }
 
     /// Queues a message, and sends what the window allows. A duplicate of a queued message is
-    /// dropped, since protocols may retry before a large message is through.
+    /// dropped, since protocols may retry while a large message is still being transferred.
     pub fn start(
         &mut self,
         to: SocketAddr,
@@ -259,7 +263,8 @@ impl Fragmenter {
                     acked = true;
                     landed += length(&whole, flying.index);
                     // The acknowledgement of a retransmitted fragment may be for its first copy, so
-                    // it shows neither the round trip nor reordering.
+                    // it cannot be used to measure the round trip or to infer that earlier
+                    // fragments were lost.
                     if !flying.again {
                         newest = newest.max(flying.order);
                         round_trip = Some(now.saturating_duration_since(flying.at));
@@ -325,8 +330,9 @@ impl Fragmenter {
         });
     }
 
-    /// Resends all messages from the start, because the peer has restarted and lost their
-    /// fragments. (Without encryption, restarts go unnoticed and these messages expire.)
+    /// Resends every pending message to a peer from its first fragment, because the peer has
+    /// restarted and lost the fragments that it had received. (Without encryption, restarts go
+    /// unnoticed and these messages expire.)
     pub fn restart(&mut self, peer: SocketAddr) {
         let Some(peer) = self.peers.get_mut(&peer) else { return };
         (peer.in_flight, peer.rto) = (0, self.limits.repeat);
@@ -352,7 +358,8 @@ impl Peer {
     ) {
         let window = if self.is_backing_off { limits.window / 4 } else { limits.window };
         for message in &mut self.messages {
-            // The window must fit in an acknowledgement's bitmap.
+            // Limit the window to the number of fragments that an acknowledgement's bitmap can
+            // cover.
             let window = window.clamp(1, usize::from(message.whole.size) * BITMAP * 8);
             loop {
                 if self.in_flight >= window {
@@ -398,9 +405,9 @@ impl Peer {
         }
     }
 
-    /// Updates the retransmission timeout after an acknowledgement. Without a round-trip sample, it
-    /// stays backed off (Karn & Partridge, SIGCOMM '87). Otherwise a slow peer would get everything
-    /// twice, and slow down further.
+    /// Updates the retransmission timeout after an acknowledgement. Without a round-trip sample,
+    /// the timeout keeps its backed-off value (Karn & Partridge, SIGCOMM '87). Otherwise a slow
+    /// peer would get everything twice, and slow down further.
     fn on_ack(&mut self, now: Instant, round_trip: Option<Duration>, limits: &Limits) {
         (self.acked, self.is_backing_off) = (now, false);
         if let Some(round_trip) = round_trip {
@@ -455,7 +462,8 @@ mod tests {
 
     const FRAGMENT: usize = 1000;
 
-    /// Returns the message number of each fragment in sending order, acknowledging each at once.
+    /// Sends messages, each given as its length and its start time in milliseconds, and
+    /// acknowledges every fragment. Returns the message number of each fragment, in sending order.
     fn order(lengths: &[(usize, u64)]) -> Vec<u64> {
         let limits = Limits {
             cluster: 1,
@@ -604,7 +612,8 @@ mod tests {
 
     #[test]
     fn a_peer_that_is_down_leaves_room_for_others() {
-        // Three seconds of messages to the dead peer would fill this buffer.
+        // Three seconds of messages to the dead peer would fill a retransmission buffer of this
+        // size.
         let limits = Limits { kept: 400 * FRAGMENT, ..limits() };
         let (mut large, counters) = (Fragmenter::new(limits, 7), AtomicCounters::default());
         let now = Instant::now();

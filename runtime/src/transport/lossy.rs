@@ -1,8 +1,8 @@
 //! Network fault injection.
 //!
-//! Loopback hardly ever loses or reorders datagrams, so it would not test a protocol's tolerance. A
-//! transport with [`Faults`] randomly drops, duplicates and delays the datagrams that it *sends*.
-//! Other transports are unaffected.
+//! Loopback hardly ever loses or reorders datagrams, so it would not test a protocol's tolerance of
+//! those faults. A transport with [`Faults`] randomly drops, duplicates and delays the datagrams
+//! that it *sends*. Other transports are unaffected.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashSet};
@@ -14,11 +14,11 @@ use std::time::{Duration, Instant};
 /// How often, and how, a lossy link misbehaves. Probabilities are between 0 and 1.
 #[derive(Clone, Debug, Default)]
 pub struct Faults {
-    /// How likely a datagram is lost.
+    /// Probability that a datagram is dropped.
     pub drop: f64,
-    /// How likely a datagram arrives twice.
+    /// Probability that a datagram is duplicated.
     pub duplicate: f64,
-    /// How likely a datagram is held back, so that later ones overtake it.
+    /// Probability that a datagram is delayed, so that later datagrams may overtake it.
     pub delay: f64,
     /// Range of the added delay.
     pub delay_for: Range<Duration>,
@@ -26,8 +26,8 @@ pub struct Faults {
     pub seed: u64,
 }
 
-/// The handle to a transport's lossy link: changes its faults, or cuts it, while it runs. Clones
-/// are the same link.
+/// A handle to a transport's fault injector. It can change the fault rates or cut off peers while
+/// the transport runs. Clones control the same injector.
 #[derive(Clone)]
 pub struct LossyLink(Arc<Mutex<State>>);
 
@@ -40,7 +40,7 @@ struct State {
     held_so_far: u64,
 }
 
-/// A datagram that is held back. Ordered by when it is due, then by age.
+/// A delayed datagram. Ordered by release time, and then by the order of sending.
 #[derive(Eq, Ord, PartialEq, PartialOrd)]
 struct Held {
     due: Instant,
@@ -62,12 +62,13 @@ impl LossyLink {
         })))
     }
 
-    /// Replaces the faults. The new seed is ignored.
+    /// Replaces the fault settings. `faults.seed` is ignored: the random number generator is not
+    /// reseeded.
     pub fn set(&self, faults: Faults) {
         self.lock().faults = faults;
     }
 
-    /// Loses everything that is sent to this address from now on.
+    /// Drops all datagrams sent to this address from now on.
     pub fn cut(&self, to: SocketAddr) {
         self.lock().cut.insert(to);
     }
@@ -77,12 +78,14 @@ impl LossyLink {
         self.lock().cut.remove(&to);
     }
 
-    /// Drops all datagrams longer than `longest` from now on, as a tunnel may.
+    /// Drops all datagrams longer than `longest` from now on, to simulate a path with a small MTU,
+    /// such as a tunnel.
     pub fn narrow(&self, longest: usize) {
         self.lock().longest = longest;
     }
 
-    /// Sends a datagram, or loses it, or holds it back.
+    /// Sends a datagram, randomly dropping, duplicating or delaying it according to the fault
+    /// settings.
     ///
     /// # Errors
     /// If sending on the socket fails.

@@ -1,4 +1,4 @@
-//! The sending end: packs messages for one peer into common datagrams.
+//! The sending side of the transport, which packs messages for the same peer into shared datagrams.
 
 use std::collections::HashMap;
 use std::io;
@@ -35,15 +35,16 @@ pub(super) struct SharedSocket {
     /// Size of the socket's receive buffer.
     pub buffer: usize,
     pub paths: Paths,
-    /// Whether any path has pending probes or queued datagrams.
+    /// Whether path MTU discovery is active for any peer, or flow control has queued datagrams.
     pub is_pacing: AtomicBool,
     pub sessions: Sessions,
     pub lossy: Option<LossyLink>,
     pub counters: AtomicCounters,
     pub troubles: ErrorTable,
-    /// The latest greeting of each peer.
+    /// The latest greeting (self-description) received from each peer.
     pub greetings: Mutex<HashMap<SocketAddr, Vec<u8>>>,
-    /// This node's new greeting, until the receiver picks it up.
+    /// A pending replacement for this node's greeting (its self-description). The local `Receiver`
+    /// takes it and sends it to the peers.
     pub new_greeting: Mutex<Option<Vec<u8>>>,
     pub large: Mutex<Fragmenter>,
     pub listener: OnceLock<Listener>,
@@ -84,8 +85,8 @@ impl SharedSocket {
         self.count(to, self.transmit(datagram, to));
     }
 
-    /// Sends a probe or an echo. Errors are not counted, since an oversized probe is expected to
-    /// fail.
+    /// Sends a path probe, or a reply to a probe. Errors are not counted, since an oversized probe
+    /// is expected to fail.
     pub fn probe(&self, probe: &Probe, to: SocketAddr) {
         let mut datagram = probe.datagram(self.cluster);
         if self.sessions.seal(&mut datagram, to)
@@ -162,40 +163,45 @@ impl SharedSocket {
         self.troubles.note(from, trouble, from);
     }
 
-    /// Ignores lock poisoning, since a greeting is replaced in one assignment.
+    /// Locks the peers' greetings, ignoring poisoning, since a greeting is replaced in one
+    /// assignment.
     pub fn greetings(&self) -> MutexGuard<'_, HashMap<SocketAddr, Vec<u8>>> {
         self.greetings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Ignores lock poisoning, since a greeting is replaced in one assignment.
+    /// Locks this node's pending greeting, ignoring poisoning, since it is replaced in one
+    /// assignment.
     pub fn new_greeting(&self) -> MutexGuard<'_, Option<Vec<u8>>> {
         self.new_greeting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Ignores lock poisoning, since no update can panic halfway.
+    /// Locks the fragmenter, ignoring poisoning, since no update can panic halfway.
     pub fn large(&self) -> MutexGuard<'_, Fragmenter> {
         self.large.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The request handler. A [`UdpOutbox`] never calls it, and so stays unwind safe.
+/// The callback for incoming requests. It is wrapped in `AssertUnwindSafe` so that [`UdpOutbox`],
+/// which never calls it, stays unwind safe.
 type Listener = AssertUnwindSafe<Box<dyn Fn(Request) + Send + Sync>>;
 
 /// An outbox that sends over UDP. Each actor has its own, and all share the node's socket.
 ///
-/// Messages are encoded straight into their peer's datagram. That is sent at the next flush,
-/// earlier if a batch fills up, or later if flow control holds it.
+/// Messages are encoded straight into their peer's datagram. The datagram is normally sent at the
+/// next flush. It is sent earlier if the batch of outgoing datagrams fills up, or later if flow
+/// control queues it.
 pub struct UdpOutbox<Msg> {
     shared: Arc<SharedSocket>,
     book: Reader,
-    /// Where each `Id`'s peer is in `peers`.
+    /// Maps each destination `Id` to the index of its node in `peers`.
     indexes: hashbrown::HashMap<Id, usize>,
     peers: Vec<Peer>,
     bundle: Bundle,
     msg: PhantomData<fn(Msg)>,
 }
 
-/// Invariant: `datagram` is empty, or a header and at least one record, no longer than the MTU.
+/// The datagram being assembled for one peer. Invariant: `datagram` is either empty, or holds a
+/// header and at least one message and is no longer than the MTU.
 struct Peer {
     path: Arc<Path>,
     datagram: Vec<u8>,
@@ -250,8 +256,8 @@ impl<Msg: Serialize> Outbox<Msg> for UdpOutbox<Msg> {
         }
         add(&shared.counters.messages_sent, 1);
         if HEADER + (datagram.len() - record) > size {
-            // The message needs fragments. Send the earlier messages first, to mostly keep the
-            // order.
+            // The message is too large for one datagram and must be fragmented. Send the earlier
+            // messages first, to preserve the order where possible.
             let bytes = datagram[message..].to_vec();
             datagram.truncate(record);
             dispatch(shared, &mut self.bundle, path, datagram, ids, false);
@@ -267,7 +273,8 @@ impl<Msg: Serialize> Outbox<Msg> for UdpOutbox<Msg> {
         }
         wire::end_record(datagram, message);
         if datagram.len() > size {
-            // The new message does not fit: send the others, and start the next datagram with it.
+            // The new message does not fit: send the earlier messages, and start the next datagram
+            // with the new message.
             let end = datagram.len();
             dispatch(shared, &mut self.bundle, path, &mut datagram[..record], ids, true);
             datagram.copy_within(record..end, HEADER);
@@ -310,7 +317,8 @@ fn dispatch(
     match path.admit(datagram, ids, is_full) {
         Admitted::Now => shared.send_with(bundle, datagram, path.to),
         Admitted::Later => {
-            // Flush the batch, so that the queued datagram cannot overtake it.
+            // Send the batched datagrams now, so that the datagram that flow control has just
+            // queued cannot overtake them.
             shared.send_all(bundle);
             shared.is_pacing.store(true, Ordering::Relaxed);
         }

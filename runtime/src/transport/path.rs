@@ -1,11 +1,12 @@
 //! Path MTU discovery ([`size`]) and flow control ([`flow`]) for one peer.
 //!
 //! Both use *probes*, which the peer answers at once with an *echo*. A short probe marks a position
-//! in the sent data; a padded one also tests a size. Probes are sent at first contact, and then
-//! only for large or many datagrams, so an idle path costs nothing.
+//! in the sent data; a padded probe also tests whether a datagram of that size gets through. Probes
+//! are sent at first contact, and then only for large or many datagrams, so an idle path costs
+//! nothing.
 //!
-//! Chainring 0.1.0 ignores probes. A live peer that answers none gets the full MTU, without flow
-//! control.
+//! Chainring 0.1.0 ignores probes. If a peer is alive but answers no probes, it is sent datagrams
+//! of the full configured MTU, without flow control.
 
 mod flow;
 mod size;
@@ -26,46 +27,47 @@ use self::size::Search;
 use super::peer_errors::normalize;
 use super::probe::Probe;
 
-/// The socket operations that a path needs.
+/// The socket operations needed for path MTU discovery and flow control.
 pub(super) trait Sender {
-    /// Returns the longest datagram that may be sent.
+    /// Returns the configured maximum datagram size, in bytes.
     fn mtu(&self) -> usize;
     /// Returns the size of the socket's receive buffer.
     fn buffer(&self) -> usize;
     /// Encrypts a datagram in place, and sends it.
     fn send(&self, datagram: &mut [u8], to: SocketAddr);
-    /// Sends a probe or an echo.
+    /// Sends a path probe, or a reply to a probe.
     fn probe(&self, probe: &Probe, to: SocketAddr);
     /// Sets the datagram size and window for fragmented messages to a peer.
     fn set_limits(&self, to: SocketAddr, size: usize, window: usize);
 }
 
-/// Delay before MTU discovery starts on a new path, since a few messages are not worth it.
+/// Delay before MTU discovery starts on a new path, since probing is not worthwhile for only a few
+/// messages.
 const DISCOVERY_DELAY: Duration = Duration::from_millis(250);
 /// How long the path MTU keeps being probed after the last large datagram.
 const IN_USE: Duration = Duration::from_secs(10);
-/// How long to wait for a padded probe's echo, beyond a round trip, once the next probe is
-/// answered.
+/// Reordering allowance for MTU probes. If a later probe has been answered, an MTU probe counts as
+/// lost one round trip plus this long after it was sent.
 const OVERTAKEN: Duration = Duration::from_millis(10);
-/// How long an echo is waited for, beyond two round trips.
+/// A probe times out if no reply arrives within two round trips plus this long.
 const ECHO_TIMEOUT: Duration = Duration::from_millis(200);
-/// Probe interval while flow control holds datagrams.
+/// Interval between probes while flow control has datagrams queued. The replies reopen the window.
 const PROBE_INTERVAL: Duration = Duration::from_millis(20);
-/// Echoes that take longer than this are ignored.
+/// A probe reply is ignored if its round trip took longer than this.
 const STALE: Duration = Duration::from_secs(5);
-/// Unanswered probes after which a live peer is assumed not to support them.
+/// Number of unanswered probes after which a live peer is assumed not to support probing.
 const IGNORED: u8 = 5;
-/// The round trip that windows are sized for. They scale up with a longer one, where most data is
-/// in transit and not in the peer's buffer.
+/// The round-trip time that flow control windows are sized for. On a slower path the window grows
+/// in proportion, because most data is then in transit rather than in the peer's buffer.
 const BASE_ROUND_TRIP: Duration = Duration::from_millis(2);
 
-/// A node's paths, by normalized peer address.
+/// The MTU and flow control state for each peer, by normalized peer address.
 #[derive(Default)]
 pub(super) struct Paths(Mutex<HashMap<SocketAddr, Arc<Path>>>);
 
 pub(super) struct Path {
     pub to: SocketAddr,
-    /// The longest datagram to send.
+    /// Current maximum datagram size for this peer, in bytes.
     size: AtomicUsize,
     /// Bytes of the peer's socket buffer that this node may fill.
     share: AtomicUsize,
@@ -77,9 +79,10 @@ struct State {
     ids: (Id, Id),
     search: Search,
     flow: Flow,
-    /// Start time and random offset. A probe's number is the offset plus the elapsed microseconds.
+    /// The path's creation time and a random offset. A probe's number is the offset plus the
+    /// microseconds since creation, so a reply reveals the round-trip time.
     origin: (Instant, u64),
-    /// When the last probe left.
+    /// When the last probe was sent.
     asked: Instant,
     trial: Option<Trial>,
     /// When traffic last needed datagrams larger than [`BASE`].
@@ -94,12 +97,12 @@ struct State {
     round_trip: Option<Duration>,
 }
 
-/// An MTU test: a padded probe followed by a short one. An unresponsive peer gets only the short
-/// one.
+/// A test of one datagram size: a probe padded to that size, followed by a short control probe. An
+/// unresponsive peer is sent only the short probe.
 struct Trial {
     size: Option<usize>,
     at: Instant,
-    /// Whether a short probe sent after the padded one was answered.
+    /// Whether the peer has answered a short probe that was sent after the padded MTU probe.
     is_overtaken: bool,
 }
 
@@ -124,14 +127,15 @@ impl Paths {
         self.lock().retain(|to, _| is_known(*to));
     }
 
-    /// Ignores lock poisoning, since no update can panic halfway.
+    /// Locks the table of paths, ignoring poisoning, since no update can panic halfway.
     fn lock(&self) -> MutexGuard<'_, HashMap<SocketAddr, Arc<Path>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Path {
-    /// Creates a path, assuming until the first echo that the peer's buffer is as large as ours.
+    /// Creates the state for a new peer. Until the first probe reply arrives, the peer's socket
+    /// buffer is assumed to be as large as the local buffer.
     fn new(to: SocketAddr, ids: (Id, Id), shared: &impl Sender) -> Self {
         let (now, share) = (Instant::now(), shared.buffer() / 2);
         let state = State {
@@ -151,19 +155,20 @@ impl Path {
         Path { to, size, share: share.into(), state: Mutex::new(state) }
     }
 
-    /// Returns the longest datagram to send.
+    /// Returns the current maximum datagram size for this peer, in bytes.
     pub fn size(&self) -> usize {
         self.size.load(Relaxed)
     }
 
-    /// Returns how many bytes of fragments may be in flight. They use up to twice that in the
-    /// peer's buffer, which leaves half of our share for other messages.
+    /// Returns the maximum bytes of fragments in flight: a quarter of this node's share of the
+    /// peer's socket buffer. With kernel overhead, fragments take up to twice their size, which
+    /// leaves half of the share for other messages.
     pub fn window(&self) -> usize {
         self.share.load(Relaxed) / 4
     }
 
-    /// Applies flow control to a datagram. `ids` belong to its last message, and `is_full` says
-    /// that the next message did not fit.
+    /// Applies flow control to a datagram. `ids` are the source and destination of the most recent
+    /// message. `is_full` means that another message did not fit in the datagram.
     pub fn admit(&self, datagram: &[u8], ids: (Id, Id), is_full: bool) -> Admitted {
         let (mut state, now) = (self.lock(), Instant::now());
         state.ids = ids;
@@ -184,13 +189,15 @@ impl Path {
         self.lock().pump(self.to, shared, Instant::now());
     }
 
-    /// Sends all queued datagrams at shutdown, since no more echoes will be received.
+    /// Sends all queued datagrams at shutdown, since no more probe replies will arrive to open the
+    /// flow control window.
     pub fn close(&self, shared: &impl Sender) {
         self.lock().flow.stop_waiting();
         self.pump(shared);
     }
 
-    /// Updates the round trip, window and MTU from a probe's echo.
+    /// Updates the round-trip time, the flow control window and the path MTU from the peer's reply
+    /// to a probe.
     pub fn echoed(&self, echo: &Probe, shared: &impl Sender) {
         let (mut state, now) = (self.lock(), Instant::now());
         let round_trip = Duration::from_micros(state.number(now).wrapping_sub(echo.number));
@@ -254,7 +261,7 @@ impl Path {
         }
     }
 
-    /// Ignores lock poisoning, since no update can panic halfway.
+    /// Locks the path's state, ignoring poisoning, since no update can panic halfway.
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -273,8 +280,8 @@ impl State {
         }
     }
 
-    /// Finishes a timed-out MTU test, and starts the next if due. Returns whether discovery is
-    /// active.
+    /// Finishes a timed-out MTU test, and starts the next test if it is due. Returns whether
+    /// discovery is active.
     fn try_sizes(&mut self, to: SocketAddr, shared: &impl Sender, now: Instant) -> bool {
         if let Some(Trial { size, at, is_overtaken }) = self.trial {
             let round_trip = self.round_trip.unwrap_or_default();

@@ -2,7 +2,7 @@
 //!
 //! The global counters do not show which peer is cut off, so errors are also counted for each
 //! address in the [`AddressBook`](super::AddressBook). All other addresses share one entry, so that
-//! forged ones cannot fill memory.
+//! spoofed addresses cannot fill memory.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt::{self, Display, Formatter};
@@ -30,7 +30,7 @@ pub enum PeerErrorKind {
     NoLink,
     /// A message arrived intact, but this program cannot decode it.
     Undecodable,
-    /// The datagram did not come from its sender's address.
+    /// The datagram's source address differs from the claimed sender's entry in the address book.
     WrongSource,
     /// There is no route to the peer.
     Unreachable,
@@ -109,8 +109,7 @@ impl Display for PeerErrorKind {
     }
 }
 
-/// The error table: at most one entry per kind for each peer, and for all unknown addresses
-/// together.
+/// Error counts by peer and kind of error. All unknown addresses count as a single peer.
 #[derive(Default)]
 pub(super) struct ErrorTable(Mutex<State>);
 

@@ -1,27 +1,29 @@
-//! Wire format of the probes and echoes that measure a [path](super::path).
+//! Wire format of the probes and probe replies (*echoes*) used for MTU discovery and flow control
+//! on a [path](super::path).
 //!
-//! So that Chainring 0.1.0 ignores them, they have the usual [header](super::wire) and look like an
-//! acknowledgement with an unknown nonce. Long ones look like an oversized greeting.
+//! So that Chainring 0.1.0 ignores them, probes and replies have the usual [header](super::wire)
+//! and look like an acknowledgement with an unknown nonce. Long probes look like an oversized
+//! greeting.
 //!
 //! | bytes | meaning |
 //! |---|---|
-//! | 8, 8 | an `Id` that lives at the sender, and one at the receiver |
+//! | 8, 8 | the `Id` of an actor on the sending node, and of an actor on the receiving node |
 //! | 8 | `CHRPROBE` or `CHR-ECHO` |
 //! | 8 | number of the probe |
 //! | 8 | how much had been sent before the probe |
 //! | 4 | length of the probe's datagram |
-//! | 4 | of an echo: how many bytes of the socket buffer are for the sender of the probe |
-//! | rest | of a probe: zeros |
+//! | 4 | in a reply: how many bytes of the replier's socket buffer the prober may fill |
+//! | rest | in a probe: zero padding |
 
 use stateright::actor::Id;
 
 use super::LONGEST_GREETING;
 use super::wire::{self, HEADER, Kind};
 
-/// Magic numbers of a probe and of an echo.
+/// Magic numbers that identify a probe and a probe reply, respectively.
 const NAMES: [u64; 2] = [u64::from_le_bytes(*b"CHRPROBE"), u64::from_le_bytes(*b"CHR-ECHO")];
 
-/// The fields of a probe, or of its echo.
+/// A probe for MTU discovery and flow control, or the reply to such a probe (an *echo*).
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) struct Probe {
     pub src: Id,
@@ -34,7 +36,7 @@ pub(super) struct Probe {
 }
 
 impl Probe {
-    /// The length of a datagram that is not padded.
+    /// Length in bytes of a probe datagram without padding.
     pub const SHORT: usize = HEADER + 48;
 
     /// Encodes the probe as an unencrypted datagram.
@@ -51,7 +53,7 @@ impl Probe {
         datagram
     }
 
-    /// Parses a datagram's body. Returns `None` if it is neither a probe nor an echo.
+    /// Parses a datagram's body. Returns `None` if it is neither a probe nor a probe reply.
     pub fn read(kind: Kind, body: &[u8]) -> Option<Self> {
         if kind != kind_of(body.len()) {
             return None;
@@ -65,7 +67,8 @@ impl Probe {
         is_whole.then_some(Probe { src, dst, is_echo, number, mark, length, share })
     }
 
-    /// Returns the answer to this probe.
+    /// Returns the reply to this probe. `share` is how many bytes of this node's socket buffer the
+    /// probing node may fill.
     pub fn echo(&self, share: usize) -> Self {
         let share = u32::try_from(share).unwrap_or(u32::MAX);
         Probe { src: self.dst, dst: self.src, is_echo: true, share, ..*self }

@@ -1,8 +1,8 @@
 //! Reassembles fragmented messages.
 //!
-//! Declared lengths are not trusted: a message grows only as its fragments arrive. Those in order
-//! are appended, and the others wait in a map. Memory is bounded per peer and in total. A fragment
-//! beyond the bound is not acknowledged, so its sender retransmits it.
+//! Declared lengths are not trusted: a message grows only as its fragments arrive. In-order
+//! fragments are appended, and out-of-order fragments wait in a map. Memory is bounded per peer and
+//! in total. A fragment beyond the bound is not acknowledged, so its sender retransmits it.
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::net::SocketAddr;
@@ -12,11 +12,13 @@ use stateright::actor::Id;
 
 use super::wire::{BITMAP, Fragment};
 
-/// Estimated memory overhead of an incomplete message, so that many tiny ones are bounded too.
+/// Estimated memory overhead of an incomplete message. Counting it keeps a flood of tiny messages
+/// within the memory limit too.
 const OVERHEAD: usize = 512;
 /// Memory overhead of an out-of-order fragment.
 const AHEAD: usize = 64;
-/// How many completed messages of a peer are remembered, to acknowledge late repetitions.
+/// Maximum number of completed messages remembered per peer, so that late retransmissions can still
+/// be acknowledged.
 const REMEMBERED: usize = 4096;
 
 /// Identifies a fragmented message by its sender's per-process nonce and a sequence number.
@@ -38,8 +40,8 @@ struct Peer {
     in_order: VecDeque<Name>,
 }
 
-/// An incomplete message. `head` has its first `next` fragments, `ahead` has later ones, and `held`
-/// is its memory use.
+/// A partially reassembled message. `head` holds its first `next` fragments, `ahead` holds
+/// fragments that arrived out of order, and `held` is its memory use in bytes.
 struct Partial {
     fragment: Fragment,
     head: Vec<u8>,
@@ -60,7 +62,8 @@ pub(super) enum FragmentOutcome {
     Damaged,
     /// The fragment is a duplicate.
     Duplicate,
-    /// The buffer is full, or the fragment contradicts earlier ones.
+    /// The reassembly buffer is full, or the fragment's header contradicts earlier fragments of the
+    /// same message.
     Refused,
 }
 
@@ -138,7 +141,7 @@ impl Reassembly {
     }
 
     /// Builds the acknowledgement for a fragment's message. Returns the index of the first missing
-    /// fragment, and marks later arrivals in `bitmap`.
+    /// fragment, and sets a bit in `bitmap` for each later fragment that has arrived.
     pub fn progress(
         &self,
         from: SocketAddr,
@@ -165,7 +168,7 @@ impl Reassembly {
         Some(partial.next)
     }
 
-    /// Drops incomplete messages that have timed out, and returns their number.
+    /// Drops incomplete messages that have timed out, and returns how many were dropped.
     pub fn expire(&mut self, now: Instant) -> u64 {
         let mut expired = 0;
         for peer in self.peers.values_mut() {

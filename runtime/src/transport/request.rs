@@ -1,9 +1,9 @@
-//! Requests from any address: how a program that has the cluster's key, and is not in the address
-//! book, asks a node something.
+//! One-off requests from any address. They let a program that has the cluster key query a node
+//! without being in the node's address book.
 //!
-//! A request and its reply are one datagram each, and the node keeps no state. Each has its own
-//! key, derived from the cluster key and a random salt. A reply's key also depends on the request's
-//! salt, which binds the two.
+//! A request and its reply are one datagram each, and the node keeps no state. Each datagram has
+//! its own encryption key, derived from the cluster key and a random salt. A reply's key also
+//! depends on the request's salt, which binds the reply to its request.
 //!
 //! An attacker can replay a request from any address. So requests must be idempotent, and a reply
 //! is never longer than its request.
@@ -15,13 +15,14 @@ use std::time::{Duration, Instant};
 use super::session::{Key, SessionKey};
 use super::wire::{self, HEADER, Kind, LARGEST_DATAGRAM};
 
-/// Maximum length of a reply, to which requests are padded. It fits any IPv6 path.
+/// Maximum length of a reply's payload, small enough for any IPv6 path. Requests are padded to this
+/// length, so that a reply is never longer than its request.
 pub const LONGEST_REPLY: usize = 1100;
 
 /// Length of the salt at the end of the datagram.
 const SALT: usize = 16;
 
-/// After how long a request is sent again.
+/// Interval at which an unanswered request is retransmitted.
 const REPEAT: Duration = Duration::from_millis(200);
 
 /// A request that a node has received: see [`Transport::on_request`](super::Transport::on_request).
@@ -58,7 +59,7 @@ impl Request {
 #[derive(Clone, Debug)]
 pub struct Requester {
     pub(super) keys: Vec<Key>,
-    /// The address to send from, if the system is not to choose it.
+    /// The local IP address to send from; `None` lets the operating system choose.
     pub(super) local: Option<IpAddr>,
 }
 
@@ -68,11 +69,12 @@ impl Requester {
         Requester { keys, local: None }
     }
 
-    /// Sends a request until it is answered, and returns the reply. It blocks meanwhile.
+    /// Sends a request, retransmitting it as needed, and blocks until the reply arrives or
+    /// `timeout` expires.
     ///
     /// # Errors
-    /// When the request cannot be sent, nothing listens at that port, or no reply comes in time. A
-    /// node with another key does not reply.
+    /// When the request cannot be sent, nothing listens at that port, or no reply arrives in time.
+    /// A node with another key does not reply.
     pub fn ask(&self, to: SocketAddr, bytes: &[u8], timeout: Duration) -> io::Result<Vec<u8>> {
         if HEADER + 2 + bytes.len() + SALT > LARGEST_DATAGRAM {
             return Err(io::Error::other("the request does not fit into a datagram"));

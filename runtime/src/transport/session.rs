@@ -1,8 +1,8 @@
 //! Authenticated encryption between the nodes of a cluster.
 //!
 //! The models let a network lose, delay, reorder and repeat messages, but not forge them. This
-//! module ensures that. All nodes share a [`Key`]. Each datagram is encrypted in place with
-//! AES-256-GCM (by `ring`), and is authenticated before its body is parsed.
+//! module enforces that assumption. All nodes share a [`Key`]. Each datagram is encrypted in place
+//! with AES-256-GCM (by `ring`), and is authenticated before its body is parsed.
 //!
 //! # Sessions
 //!
@@ -13,9 +13,9 @@
 //!
 //! # Learning boot ids
 //!
-//! Nodes run a three-message [`handshake`] first, and repeat it every few seconds. Its messages are
-//! signed with HMAC-SHA256, and hold no secret. Datagrams sent before it completes are dropped and
-//! counted, like any loss.
+//! Nodes learn each other's boot ids in a three-message [`handshake`], and repeat it every few
+//! seconds. Its messages are signed with HMAC-SHA256, and hold no secret. Datagrams sent before it
+//! completes are dropped and counted, like any loss.
 //!
 //! # Nonces are unique
 //!
@@ -37,22 +37,23 @@
 //! - *After the sender has restarted*, it is accepted until the receiver learns the new boot id. In
 //!   the models too, a message may arrive after its sender has crashed.
 //! - *After a whole cluster was restored from older disks*, it is rejected, since all nodes have
-//!   restarted. The models do not cover this case, in which an `Install` or a vote from the undone
-//!   future would do harm. So epochs and boot counts need not guard against it.
+//!   restarted. The models do not cover this case, in which an `Install` message or a vote from the
+//!   rolled-back history would do harm. So epochs and boot counts need not guard against it.
 //!
 //! A node whose store was lost and recreated also has a new boot id, whatever its name.
 //!
 //! # Key rotation
 //!
 //! Each key has its own sessions. A node with two keys ([`Sessions::renew`]) runs handshakes with
-//! both, and uses the newest that the peer has answered. So no datagram is lost while nodes get the
-//! new key one by one.
+//! both, and encrypts with the newest key for which the peer has answered a handshake. So no
+//! datagram is lost while nodes get the new key one by one.
 //!
 //! # Cost of rejecting a datagram
 //!
-//! A wrong magic, version, cluster, session or key id costs a comparison. Cryptography runs only
-//! for a session of the sender's address, or a handshake or request with a known key id. An
-//! observer can copy those ids, and then causes as much work as a genuine datagram.
+//! A wrong magic, version, cluster, session or key id is rejected by a simple comparison.
+//! Cryptography runs only for a session of the sender's address, or a handshake or request with a
+//! known key id. An observer can copy those ids, and then causes as much work as a genuine
+//! datagram.
 
 mod handshake;
 mod key;
@@ -93,7 +94,8 @@ pub(super) struct Sessions {
     state: RwLock<State>,
 }
 
-/// Invariant: each peer has one session per key, in the order of `keys`.
+/// The cluster keys and the sessions with each peer. Invariant: each peer has one session per key,
+/// in the order of `keys`.
 struct State {
     /// The cluster keys, newest first. Empty if traffic is unencrypted.
     keys: Vec<ClusterKey>,
@@ -115,7 +117,8 @@ pub(super) struct HandshakeOutcome {
     pub answer: Option<Vec<u8>>,
     /// Whether a session was established.
     pub is_established: bool,
-    /// Whether the peer's boot id was unknown under every key, as after a restart.
+    /// Whether the peer's boot id is new to all of this node's sessions with it, as happens after
+    /// the peer restarts.
     pub is_new: bool,
 }
 
@@ -142,12 +145,14 @@ impl Session {
         Self { side, ciphers: None, since: now, next: (now, FIRST_RETRY) }
     }
 
-    /// Returns whether the peer is responsive: at most two consecutive handshakes were lost.
+    /// Returns whether the peer is responsive: the session is established, and at most two
+    /// consecutive handshakes are unanswered.
     fn answers(&self) -> bool {
         self.ciphers.is_some() && self.next.1 <= FIRST_RETRY * 4
     }
 
-    /// Schedules the next handshake, given the state `before` the peer's latest message.
+    /// Schedules the next handshake. `before` is the handshake state from before the peer's latest
+    /// message was processed.
     fn reschedule(&mut self, before: HandshakeState, now: Instant) {
         self.next = match (before.challenge, self.side.challenge) {
             (0, 0) => self.next,
@@ -224,8 +229,8 @@ impl Sessions {
         state.caller = caller;
     }
 
-    /// Replaces the keys, newest first, and keeps the sessions of those that remain. It cannot turn
-    /// encryption on or off.
+    /// Replaces the cluster keys, given newest first. Sessions under keys that are still listed are
+    /// kept. This cannot turn encryption on or off.
     pub fn renew(&self, keys: &[Key]) {
         let (mut state, now) = (self.write(), Instant::now());
         let State { keys: known, peers, .. } = &mut *state;
@@ -248,7 +253,7 @@ impl Sessions {
         self.read().keys.iter().map(|known| known.key.clone()).collect()
     }
 
-    /// Returns the peers that have not answered lately, under any key.
+    /// Returns the peers that have not recently answered a handshake under any cluster key.
     pub fn silent(&self) -> Vec<SocketAddr> {
         let state = self.read();
         let is_silent =
@@ -298,11 +303,13 @@ impl Sessions {
         if handshake.boot_id != before.peer_boot_id {
             link.since = now;
             if link.side.challenge != 0 {
-                // The peer has restarted or just got this key, so reset the backoff.
+                // The peer has restarted or has just loaded this cluster key, so reset the
+                // handshake retry backoff.
                 link.next = (link.next.0.min(now + FIRST_RETRY), FIRST_RETRY);
             }
         }
-        // Also derive the keys again if a handshake under another cluster key has cleared them.
+        // Derive the session keys if the peer's boot id has changed, or if they were cleared by a
+        // handshake under another cluster key.
         let is_answered = before.challenge != 0 && link.side.challenge == 0;
         let is_established =
             link.side.peer_boot_id != before.peer_boot_id || is_answered && link.ciphers.is_none();
@@ -310,7 +317,8 @@ impl Sessions {
             let (mine, peer_boot_id) = (self.boot_id, link.side.peer_boot_id);
             let cipher = |from, to| SessionKey::new(&known.key, from, to);
             link.ciphers = Some((cipher(mine, peer_boot_id), cipher(peer_boot_id, mine)));
-            // Sessions with a different boot id under other keys are now obsolete.
+            // Invalidate this peer's sessions under other cluster keys if they were established
+            // with a different boot id.
             for other in links.iter_mut().filter(|other| other.side.peer_boot_id != peer_boot_id) {
                 (other.ciphers, other.next) = (None, (now, FIRST_RETRY));
             }
@@ -329,12 +337,12 @@ impl Sessions {
         datagram
     }
 
-    /// Returns a number that this transport has never used.
+    /// Returns a number that this transport has never used, for a nonce or a handshake challenge.
     fn number(&self) -> u64 {
         self.numbers.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Ignores lock poisoning, since no update can panic halfway.
+    /// Locks the session state for reading, ignoring poisoning, since no update can panic halfway.
     fn read(&self) -> RwLockReadGuard<'_, State> {
         self.state.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -388,7 +396,8 @@ mod tests {
         nodes
     }
 
-    /// Nodes reload their key files at different times. That is no error while they share a key.
+    /// Nodes reload their key files at different times. A handshake with an unknown key is
+    /// therefore not reported as a peer error, as long as the two nodes still share another key.
     #[test]
     fn a_question_with_a_key_of_its_own_is_no_wonder_while_another_key_is_shared() {
         let rejection = |receiver: &Sessions, from, key| {
@@ -404,7 +413,8 @@ mod tests {
         assert_eq!(rejection(&receiver, at, 2), Err(Rejection::RotatingKey));
         let elsewhere = SocketAddr::from(([127, 0, 0, 1], 9));
         assert_eq!(rejection(&receiver, elsewhere, 2), Err(Rejection::OtherKey));
-        // Once the peer drops the shared key, its unanswered handshakes are soon noticed.
+        // Once the peer drops the shared key, it stops answering handshakes, and its unknown key is
+        // then reported as an error.
         let mut now = Instant::now() + REFRESH_INTERVAL;
         for _ in 0..4 {
             receiver.handshake(now, &mut |_, _| {});

@@ -14,25 +14,25 @@
 //!
 //! The body is [encrypted](super::session). Its plaintext depends on the kind:
 //!
-//! *Messages*: any number of records, one after the other, to the end of the datagram: source and
-//! destination (variable integers of 7 bits a byte, least significant first), length (2 bytes), and
-//! that many bytes of [`codec`](crate::codec).
+//! *Messages*: a sequence of records that fills the rest of the datagram. Each record has a source
+//! and a destination (LEB128 varints), a length (2 bytes), and a message of that length in the
+//! [`codec`](crate::codec) format.
 //!
 //! *Fragment*: a part of one message that is too large for a datagram, after these fields:
 //!
 //! | bytes | meaning |
 //! |---|---|
 //! | 8, 8 | source and destination of the message |
-//! | 8 | nonce: drawn at each start of the sender |
-//! | 8 | number of the message among those of that start |
+//! | 8 | nonce: chosen at random each time the sending process starts |
+//! | 8 | sequence number of the message since the sending process started |
 //! | 4 | length of the whole message |
 //! | 4 | CRC-32 of the whole message |
 //! | 2 | length of every fragment but the last |
 //! | 4 | index of this fragment, from 0 |
 //!
 //! *Acknowledgement*: its own source and destination, and the message's nonce and number, 8 bytes
-//! each; the index of the first missing fragment (4 bytes); then a bitmap of arrivals from that
-//! index on, lowest bit first.
+//! each; the index of the first missing fragment (4 bytes); then a bitmap of received fragments
+//! from that index on, lowest bit first.
 //!
 //! *Greeting*: the sender's self-description. It is accepted with any cluster id.
 //!
@@ -41,7 +41,7 @@
 //!
 //! | bytes | meaning |
 //! |---|---|
-//! | 8 | an `Id` that lives at the sender |
+//! | 8 | the `Id` of an actor on the sending node |
 //! | 4 | key id |
 //! | 16 | the sender's boot id |
 //! | 8 | challenge; 0 for none |
@@ -60,9 +60,10 @@ pub(super) const CLEAR: usize = 14;
 pub(super) const FRAGMENT_HEADER: usize = HEADER + 46;
 /// The largest payload of a UDP datagram over IPv4.
 pub(super) const LARGEST_DATAGRAM: usize = 65_507;
-/// Minimum size of all fragments but the last, which bounds their number.
+/// Minimum size of every fragment of a message except the last. This bounds the number of fragments
+/// per message.
 pub(super) const SMALLEST_FRAGMENT: u16 = 128;
-/// How many bytes of bitmap an acknowledgement has at most.
+/// Maximum length in bytes of an acknowledgement's bitmap of received fragments.
 pub(super) const BITMAP: usize = 128;
 
 const MAGIC: [u8; 4] = *b"CHRG";
@@ -99,8 +100,8 @@ pub(super) enum Rejection {
     NoLink,
     /// The session is unknown, which is expected just after either node has started.
     Late,
-    /// The key is unknown, but that is not reported as a peer error: during a key rotation, the
-    /// peer still answers under a shared key.
+    /// The datagram uses an unknown key, but the peer still answers handshakes under a shared key,
+    /// as during a key rotation. This is not reported as a peer error.
     RotatingKey,
 }
 
@@ -171,7 +172,8 @@ pub(super) fn checksum(datagram: &[u8]) -> [u8; 16] {
     tag
 }
 
-/// Writes a record's header. Append the message, and pass the returned offset to [`end_record`].
+/// Writes the header for one message in a datagram. The caller must then append the message, and
+/// pass the returned offset to [`end_record`].
 pub(super) fn begin_record(datagram: &mut Vec<u8>, src: Id, dst: Id) -> usize {
     variable(datagram, src);
     variable(datagram, dst);
@@ -185,7 +187,7 @@ pub(super) fn end_record(datagram: &mut [u8], message: usize) {
     datagram[message - 2..message].copy_from_slice(&length.to_le_bytes());
 }
 
-/// One message among those of a datagram.
+/// One of the messages packed into a datagram, with its source and destination.
 pub(super) struct Record<'a> {
     pub src: Id,
     pub dst: Id,
@@ -262,7 +264,7 @@ pub(super) struct Acknowledgement<'a> {
     pub dst: Id,
     pub nonce: u64,
     pub number: u64,
-    /// All fragments with a lower index have arrived.
+    /// Cumulative acknowledgement: all fragments with an index below this have arrived.
     pub below: u32,
     pub bitmap: &'a [u8],
 }

@@ -1,7 +1,8 @@
 //! Simulates power cuts after each write and sync of some files.
 //!
-//! The C library's write and sync calls are intercepted and recorded. The record gives the possible
-//! disk images: all synced data, plus none, all or random sectors of the rest.
+//! The C library's write and sync calls are intercepted and recorded. The possible disk images are
+//! built from that recording. Each has all synced data, plus none, all, or a random subset of the
+//! unsynced sectors.
 
 use std::ffi::{c_int, c_void};
 use std::os::fd::BorrowedFd;
@@ -15,26 +16,29 @@ use tempfile::TempDir;
 /// A recorded I/O event.
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// Bytes were written to a file; `through` if the call returned only when they were durable.
+    /// Bytes were written to a file. `through` is true for a synchronous (`O_DSYNC`) write.
     Write { file: usize, at: u64, bytes: Vec<u8>, through: bool },
-    /// Everything that was written before to a file became durable.
+    /// A file was synced, which made all earlier writes to it durable.
     Sync { file: usize },
-    /// A commit returned, and made the state with this number durable.
+    /// A commit has returned successfully. The number is the index of the resulting state in the
+    /// test's history.
     Returned(usize),
 }
 
-/// The files that are watched, by their inodes, and what happened to them.
+/// The I/O recorder: the inodes of the watched files, their recorded events, and the faults to
+/// inject.
 #[derive(Default)]
 pub struct Watch {
     files: Vec<u64>,
     pub events: Vec<Event>,
-    /// The error that the next sync of a file returns.
+    /// An error to inject into the next sync of a watched file.
     pub fail_sync: Option<rustix::io::Errno>,
-    /// The error that each write to this file returns.
+    /// The index of a watched file, and an error to inject into each write to it.
     pub fail_writes: Option<(usize, rustix::io::Errno)>,
-    /// Number of writes and syncs until one returns EIO, and whether that one still takes effect.
+    /// A one-time fault: the number of writes and syncs that succeed before a call returns EIO, and
+    /// whether the failing call still takes effect.
     pub fail_once: Option<(usize, bool)>,
-    /// The files and directories that were synced, watched or not, by their inodes.
+    /// Inodes of all files and directories that were synced, whether or not they are watched.
     pub synced: Vec<u64>,
 }
 
@@ -58,7 +62,7 @@ pub fn turn() -> MutexGuard<'static, ()> {
     TURN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Watches these files from now on.
+/// Resets the recorder, and starts recording I/O on these files.
 pub fn start_watching(files: &[PathBuf]) {
     let inode = |file: &PathBuf| rustix::fs::stat(file).unwrap().st_ino;
     *watch() = Watch { files: files.iter().map(inode).collect(), ..Watch::default() };
@@ -78,7 +82,8 @@ impl Watch {
         self.files.iter().position(|&file| file == inode)
     }
 
-    /// Returns `Some` if this call must fail, with whether it takes effect first.
+    /// Returns `Some` if the current I/O call must fail. The flag says whether the call takes
+    /// effect despite the error.
     fn fails_now(&mut self, fd: BorrowedFd<'_>) -> Option<bool> {
         self.file(fd)?;
         let (calls, works) = self.fail_once.take()?;
@@ -98,7 +103,8 @@ enum Lost {
 /// The disk image after a power cut.
 pub struct Cut {
     pub number: usize,
-    /// Number of the last state whose commit had returned.
+    /// Index, in the test's history of states, of the last commit that had returned before the
+    /// power cut.
     pub returned: usize,
     pub files: Vec<Vec<u8>>,
 }
@@ -112,8 +118,8 @@ impl Cut {
     }
 }
 
-/// Cuts the power after each event: calls `check` for each content of the files that this could
-/// leave, and returns how many there were.
+/// Simulates power cuts after each I/O event, and calls `check` with each resulting disk image.
+/// Returns the number of images.
 pub fn each_cut(
     mut durable: Vec<Vec<u8>>,
     events: &[Event],
@@ -183,7 +189,8 @@ fn apply(image: &mut Vec<u8>, at: usize, bytes: &[u8]) {
     image[at..at + bytes.len()].copy_from_slice(bytes);
 }
 
-/// Replacements for the C library's write and sync calls, which the linker prefers.
+/// Replacements for the C library's write and sync functions. The linker picks these definitions
+/// over the C library's.
 #[allow(unsafe_code)]
 mod calls {
     use super::*;
@@ -196,8 +203,8 @@ mod calls {
         match result {
             Ok(value) => number(value),
             Err(why) => {
-                // SAFETY: the C library gives each thread a place for its last error, valid as long
-                // as the thread.
+                // SAFETY: `__errno_location` returns a pointer to this thread's `errno`, which is
+                // valid for the thread's lifetime.
                 unsafe { *__errno_location() = why.raw_os_error() };
                 -1
             }
@@ -235,7 +242,8 @@ mod calls {
     }
 
     fn note(fd: BorrowedFd<'_>, bytes: &[u8], at: u64) {
-        // Linux's value. rustix's constant of this name includes further bits.
+        // The value of `O_DSYNC` on Linux. rustix's `DSYNC` constant cannot be used, because it
+        // includes additional bits.
         const O_DSYNC: u32 = 0o10000;
         let mut watch = watch();
         if let Some(file) = watch.file(fd) {
@@ -254,16 +262,16 @@ mod calls {
 
     /// # Safety
     ///
-    /// As in POSIX.
+    /// The caller must meet the requirements of POSIX `pwrite`.
     #[unsafe(no_mangle)]
     unsafe extern "C" fn pwrite64(fd: c_int, from: *const c_void, n: usize, at: i64) -> isize {
-        // SAFETY: the caller of `pwrite` says that there are `n` bytes.
+        // SAFETY: the caller guarantees that `from` points to `n` readable bytes.
         write(fd, unsafe { slice::from_raw_parts(from.cast(), n) }, at as u64)
     }
 
     /// # Safety
     ///
-    /// As in POSIX.
+    /// The caller must meet the requirements of POSIX `pwrite`.
     #[unsafe(no_mangle)]
     unsafe extern "C" fn pwrite(fd: c_int, from: *const c_void, n: usize, at: i64) -> isize {
         // SAFETY: `pwrite64` has the same contract.
@@ -272,11 +280,12 @@ mod calls {
 
     /// # Safety
     ///
-    /// As in POSIX. LMDB seeks and calls this for pages that follow each other.
+    /// The caller must meet the requirements of POSIX `writev`. (LMDB writes consecutive pages with
+    /// a seek followed by this call.)
     #[unsafe(no_mangle)]
     unsafe extern "C" fn writev(fd: c_int, parts: *const Part, n: c_int) -> isize {
-        // SAFETY: the caller says that there are `n` parts, each of as many bytes as it says; the
-        // descriptor is its own.
+        // SAFETY: the caller guarantees that `parts` points to `n` valid entries, and that `fd`
+        // stays open during the call.
         let (parts, file) =
             unsafe { (slice::from_raw_parts(parts, n as usize), BorrowedFd::borrow_raw(fd)) };
         let parts = parts.iter().map(|part| {
@@ -296,7 +305,8 @@ mod calls {
     fn sync(fd: c_int, call: impl Fn(BorrowedFd<'_>) -> rustix::io::Result<()>) -> c_int {
         // SAFETY: the descriptor is the caller's, open for the duration of its call.
         let fd = unsafe { BorrowedFd::borrow_raw(fd) };
-        // Hold the lock during the sync, so that it covers every write recorded before it.
+        // Hold the lock during the sync, so that the sync really covers every write that is
+        // recorded before its event.
         let mut watch = watch();
         let mut result = call(fd);
         watch.synced.extend(rustix::fs::fstat(fd).map(|about| about.st_ino));

@@ -1,15 +1,17 @@
 //! Keeps datagrams of packed messages from overflowing a peer's socket buffer.
 //!
-//! Each probe carries the amount sent before it, and its echo shows that this much has left the
-//! peer's buffer or was lost. Datagrams more than a window beyond that are queued here, in order.
-//! Nothing is retransmitted.
+//! Each probe carries the total amount of data sent before it. The peer's reply shows that all of
+//! that data has left the peer's buffer or was lost. While more than a window of data is
+//! unacknowledged in this way, new datagrams are queued here, in order. Nothing is retransmitted.
 //!
-//! Flow control is off before the first echo, and after [`STALLED`] without one.
+//! Flow control is off until the first probe reply arrives, and turns off again after [`STALLED`]
+//! without a reply.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// How long datagrams wait for a peer that does not answer.
+/// How long queued datagrams wait for a probe reply before flow control is turned off and they are
+/// sent anyway.
 const STALLED: Duration = Duration::from_millis(500);
 /// Capacity of the send queue in bytes.
 const WAITING: usize = 8 << 20;
@@ -20,26 +22,28 @@ pub(super) struct Flow {
     sent: u64,
     /// Value of `sent` at the last probe.
     marked: u64,
-    /// Amount that echoes have confirmed; `None` while the peer does not answer.
+    /// The highest value of `sent` that the peer has acknowledged in a probe reply; `None` while
+    /// the peer does not answer probes.
     taken: Option<u64>,
     waiting: VecDeque<Vec<u8>>,
     waiting_bytes: usize,
-    /// Time of the last echo, or at which the queue became non-empty, whichever is later.
+    /// When the last probe reply arrived or the queue last became non-empty, whichever is later.
     moved: Instant,
 }
 
 /// Flow control's decision on a datagram.
 #[derive(Debug, Eq, PartialEq)]
 pub(in crate::transport) enum Admitted {
-    /// The caller should send it now.
+    /// The caller should send the datagram now.
     Now,
-    /// A copy was queued.
+    /// A copy of the datagram was queued, and will be sent when the window opens.
     Later,
-    /// It is dropped, because the queue is full.
+    /// The datagram is dropped, because the queue is full.
     Never,
 }
 
-/// Estimates what Linux charges a socket buffer for a datagram of this length.
+/// Estimates how many bytes of a Linux socket buffer a datagram of this length occupies, including
+/// kernel overhead.
 fn cost(length: usize) -> u64 {
     (length + length / 2 + 768) as u64
 }
@@ -77,7 +81,7 @@ impl Flow {
         Some(datagram)
     }
 
-    /// Turns flow control off until the next echo.
+    /// Turns flow control off until the next probe reply arrives.
     pub fn stop_waiting(&mut self) {
         self.taken = None;
     }
@@ -86,18 +90,21 @@ impl Flow {
         !self.waiting.is_empty()
     }
 
-    /// Returns whether so much was sent since the last probe that it is time for another.
+    /// Returns whether another probe is due, because more than a quarter of a window was sent since
+    /// the last probe.
     pub fn wants_mark(&self) -> bool {
         self.sent - self.marked > self.window / 4
     }
 
-    /// Records that a probe is sent, and returns the amount sent so far for it to carry.
+    /// Records that a probe is being sent. Returns the total amount sent so far, which the probe
+    /// carries to the peer.
     pub fn mark(&mut self) -> u64 {
         self.marked = self.sent;
         self.sent
     }
 
-    /// Records that the peer has confirmed `mark`, and sets the new window.
+    /// Handles a probe reply, which acknowledges everything sent up to the offset `mark`, and sets
+    /// the new window size.
     pub fn echoed(&mut self, mark: u64, window: usize, now: Instant) {
         self.taken = self.taken.max(Some(mark.min(self.sent)));
         (self.window, self.moved) = (window as u64, now);

@@ -1,4 +1,4 @@
-//! Path MTU discovery, after RFC 8899.
+//! Path MTU discovery, based on RFC 8899.
 //!
 //! A tunnel may drop large datagrams silently. So a size above [`BASE`] is used only if a padded
 //! probe has confirmed it within [`VALID`]. The search tries the full MTU first, and then bisects.
@@ -9,14 +9,15 @@ use std::time::{Duration, Instant};
 
 /// The UDP payload that fits IPv6's minimum MTU of 1280.
 pub(in crate::transport) const BASE: usize = 1232;
-/// Lower bound of the search, which every IPv4 host accepts.
+/// Smallest datagram size that the MTU search considers. Every IPv4 host accepts this size.
 const MIN_SIZE: usize = 512;
 const TRIES: u8 = 5;
-/// How often the size in use is probed again.
+/// Interval at which the current datagram size is probed again, to check that it still gets
+/// through.
 const CONFIRM: Duration = Duration::from_millis(200);
-/// For how long a size above [`BASE`] is used after a probe of it was answered.
+/// How long a datagram size above [`BASE`] stays in use after a probe of that size was answered.
 const VALID: Duration = Duration::from_millis(700);
-/// Delay before a path with a reduced MTU is searched again.
+/// Delay before a path with a reduced MTU is probed again to see whether its MTU has increased.
 const RAISE: Duration = Duration::from_secs(60);
 
 /// A binary search for the path MTU. Invariant: `good < bad <= mtu + 1`.
@@ -24,15 +25,15 @@ pub(super) struct Search {
     mtu: usize,
     /// The largest size that is known or assumed to get through.
     good: usize,
-    /// When a probe last confirmed `good`.
+    /// When a probe of size `good` was last answered.
     confirmed: Option<Instant>,
     /// The smallest size that the path is known to drop.
     bad: usize,
     /// Size of the last lost probe, and its number of consecutive losses.
     lost: (usize, u8),
-    /// Result of the last completed search.
+    /// The path MTU that the last completed search found.
     found: Option<usize>,
-    /// When the next search may begin.
+    /// When the next search for a larger MTU may begin.
     raise: Option<Instant>,
 }
 
@@ -42,7 +43,7 @@ impl Search {
         Search { mtu, good, confirmed: None, bad: mtu + 1, lost: (0, 0), found: None, raise: None }
     }
 
-    /// Returns the longest datagram to send.
+    /// Returns the current maximum datagram size, in bytes.
     pub fn size(&self, now: Instant) -> usize {
         if self.is_confirmed(now, VALID) { self.good } else { self.good.min(BASE) }
     }
@@ -85,7 +86,8 @@ impl Search {
         }
     }
 
-    /// Records that a probe of this size was lost, while the short one after it was answered.
+    /// Records that a probe of this size was lost, although the short control probe sent after it
+    /// was answered.
     pub fn was_lost(&mut self, size: usize) {
         self.lost = (size, if self.lost.0 == size { self.lost.1 + 1 } else { 1 });
         if self.lost.1 < TRIES {
@@ -121,7 +123,8 @@ impl Search {
 mod tests {
     use super::*;
 
-    /// Probes a simulated path with MTU `passes`, and returns the reported changes.
+    /// Probes a simulated path with MTU `passes`, and returns the MTU changes that the search
+    /// reports.
     fn probe(search: &mut Search, now: &mut Instant, passes: usize, seconds: u32) -> Vec<usize> {
         let mut take_change = Vec::new();
         for _ in 0..seconds * 100 {

@@ -1,8 +1,8 @@
 //! The handshake by which a node learns a peer's current boot id.
 //!
 //! A node sends a unique number as a *challenge*, and the peer returns it with its boot id. That
-//! proves the id fresh, whatever old datagrams still arrive. Only such a response changes the known
-//! id; any other message with a different id just triggers a challenge.
+//! proves that the id is current, even if old datagrams are still arriving. Only such a response
+//! changes the known id; any other message with a different id just triggers a challenge.
 //!
 //! A node sends a challenge:
 //! - when it does not know the peer yet;
@@ -11,17 +11,17 @@
 //!   response, and its own handshakes may be lost.
 //!
 //! A challenge is repeated until it is answered. One message can carry a response and a challenge,
-//! so three establish both directions. The tests check this exhaustively for two restarting nodes,
-//! on a network that loses, reorders and repeats messages.
+//! so three messages establish both directions. The tests check this exhaustively for two
+//! restarting nodes, on a network that loses, reorders and repeats messages.
 
 use crate::transport::wire::Handshake;
 
 /// One node's handshake state for a peer.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub(super) struct HandshakeState {
-    /// The peer's boot id from its latest response; 0 before the first.
+    /// The peer's boot id from its latest response; 0 until the first response arrives.
     pub peer_boot_id: u128,
-    /// The unanswered challenge; 0 for none.
+    /// The challenge that this node has sent and the peer has not answered yet; 0 if there is none.
     pub challenge: u64,
 }
 
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
     use std::collections::{BTreeSet, HashMap, VecDeque};
 
-    /// How many times each node boots.
+    /// Maximum number of times that each node boots.
     const BOOTS: u128 = 2;
     /// Maximum challenges per boot.
     const CHALLENGES: u64 = 2;
@@ -73,9 +73,10 @@ mod tests {
     #[derive(Clone, Copy, Eq, PartialEq)]
     enum Lacks {
         Nothing,
-        /// Every challenge has the same number.
+        /// A faulty protocol variant in which every challenge has the same number.
         NewNumbers,
-        /// A node never repeats a successful handshake on its own.
+        /// A faulty protocol variant in which a node does not periodically repeat a successful
+        /// handshake.
         AskingAgain,
     }
 
@@ -91,7 +92,8 @@ mod tests {
     #[derive(Clone, Debug, Eq, Hash, PartialEq)]
     struct Pair {
         nodes: [Node; 2],
-        /// Sent messages as (boot id, challenge, response). One with both is modelled as two.
+        /// Sent messages as (boot id, challenge, response). A message that carries both a challenge
+        /// and a response is modelled as two messages.
         calls: BTreeSet<(u128, u64, (u128, u64))>,
     }
 
@@ -178,7 +180,8 @@ mod tests {
         states: usize,
         /// Whether a node ever reverted to an older boot id of its peer.
         goes_back: bool,
-        /// Whether some state cannot reach a session, although both nodes have challenges left.
+        /// Whether there is a state from which no session can be established, although neither node
+        /// has reached the model's limit on challenges.
         is_stuck: bool,
     }
 

@@ -19,7 +19,7 @@ impl Key {
     /// Generates a random key.
     ///
     /// # Errors
-    /// When the system gives no random numbers.
+    /// If the system's random number generator fails.
     pub fn generate() -> io::Result<Self> {
         let mut bytes = [0; 32];
         getrandom::fill(&mut bytes).map_err(io::Error::other)?;
@@ -87,7 +87,8 @@ impl SessionKey {
         Self::derived(key, b"chainring link", from, to)
     }
 
-    /// Derives the key for one request, or for the reply to the request with salt `answered`.
+    /// Derives a single-use key for a request or a reply from its random `salt`. For a reply,
+    /// `answered` is the salt of the request; for a request, it is zero.
     pub fn once(key: &Key, salt: u128, answered: u128) -> Self {
         Self::derived(key, b"chainring once", salt, answered)
     }
