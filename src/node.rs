@@ -1,28 +1,28 @@
 //! A node: a replica, its gateways and perhaps a coordinator, their stores, a UDP socket and a
 //! Redis server, in one process.
 //!
-//! One thread computes for all of them: actors, datagrams and clients' connections take turns on it
-//! (`turns`), so that what a client asks passes from its connection to the gateway, the replica and
-//! back without waking another thread. A second thread makes stores durable. The cluster file can
-//! give the connections threads of their own (`loops`).
+//! The actors, the UDP socket and client connections share one event-loop thread (`turns`), so a
+//! request passes from its connection to the gateway, the replica and back without waking another
+//! thread. A second thread syncs the stores. The cluster file can give connections their own
+//! threads (`loops`).
 //!
 //! The actors are the values that the proofs check, over a [`Store`]; here the store is LMDB, the
 //! interpreter is the [driver](chainring_runtime::driver), and a gateway's client is a
 //! `GatewayClient`. A node has one replica, in one chain or in the ring; a gateway to each chain,
 //! so that it serves every key; and a coordinator of its replica's chain, which may be a standby. A
-//! node of a ring may also have a member, which takes part in detecting failures. This file puts
-//! the parts together. They are, lowest layer first:
+//! node of a ring may also have a SWIM failure detector, called a member. This file puts the parts
+//! together. They are, lowest layer first:
 //!
 //! | module | job |
 //! |---|---|
 //! | `protocol` | the types and pure functions that a node needs of a protocol |
 //! | [`shard`] | which chain a key belongs to |
 //! | `session` | carries a client's operation to a gateway, and its outcome back |
-//! | `topics` | what nodes say to each other outside their actors |
+//! | `topics` | messages between nodes that bypass the actors |
 //! | `shaper` | which messages are dropped or delayed on purpose |
 //! | `board` | the status that each actor publishes after its steps |
 //! | `members`, `level` | which nodes there are and where; which feature level all of them support |
-//! | `time` | the agreed time, as batches read it |
+//! | `time` | the cluster-wide clock that commands read |
 //! | `operate` | answers operators' commands, and listings of keys |
 //! | `chain`, `ring` | each protocol's implementation of `protocol`, `board` and `operate` |
 //! | [`stores`], [`trace`] | create and open a node's stores; replay its recorded steps |
@@ -103,13 +103,14 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use topics::{AUDIT, CLOCKS, FIGURES, STOPPING, dispatch};
 
-/// How many messages may wait for a node's auditor. Each other member sends two a second.
+/// Capacity of the message queue of the auditor, the task that compares replicas' data. Each other
+/// chain member sends two messages per second.
 const AUDIT_QUEUE: usize = 32;
 
-/// How long a message for the auditor is at the most: two keys, or a digest of each bucket.
+/// Maximum size of an audit message, which holds two keys or one digest per hash bucket.
 const AUDIT_BYTES: usize = 4096;
 
-/// Why a node did not start, or ended.
+/// The reason why a node failed to start or stopped running.
 #[derive(Debug, Error)]
 pub enum NodeError {
     /// A store is missing, or belongs to another node or cluster.
@@ -138,9 +139,10 @@ pub enum NodeError {
     /// The threads for connections cannot be started.
     #[error("could not start the node's threads: {0}. Lower `threads` in the cluster file")]
     Loops(#[source] io::Error),
-    /// The cluster file has no users and needs some, the certificate cannot be used, `hash-tags` is
-    /// not what the stores were created with, the node's name has no address, it was forgotten, or
-    /// the address in `http` cannot be bound.
+    /// The node cannot serve with its configuration. Possible causes: the cluster file lacks
+    /// required users, the certificate is unusable, `hash-tags` has changed since the stores were
+    /// created, the host name does not resolve, the node was removed from the cluster, or the
+    /// `http` address cannot be bound.
     #[error("{0}")]
     Door(String),
     /// This node's disk was rolled back: another node has seen a newer state of it.
@@ -156,7 +158,8 @@ pub enum NodeError {
         /// The number of the node that has seen the newer disk.
         witness: u32,
     },
-    /// Another node knows this node's number with different stores.
+    /// This node's stores were recreated: another node has recorded different stores for the same
+    /// node number.
     #[error(
         "node {node} refuses to serve: node {witness} knows it with other stores. Recreated \
          stores lack data that other nodes rely on. Restore the original ones; or leave the node \
@@ -217,8 +220,8 @@ enum Kind {
 
 /// A node that runs a protocol.
 struct Running<P: Operate> {
-    /// The tasks that run the actors, detect a rollback and audit the replica. The node ends with
-    /// the first of them.
+    /// The tasks that run the actors, detect a rollback and audit the replica. The node stops as
+    /// soon as any of these tasks exits.
     actors: JoinSet<Result<(), NodeError>>,
     inboxes: Vec<(Id, Inbox<P::Msg>)>,
     context: Arc<Context<P>>,
@@ -226,7 +229,7 @@ struct Running<P: Operate> {
     farewell: witness::ShutdownNotifier,
     server: Option<Server<NodeService<P>>>,
     loops: Loops,
-    /// Tasks beside the actors; they end with the node.
+    /// Background tasks, which are aborted when the node stops.
     beside: JoinSet<()>,
     resp: SocketAddr,
     http: http::Port,
@@ -234,24 +237,26 @@ struct Running<P: Operate> {
 
 impl Node {
     /// Opens the node's stores, starts its actors, and returns when clients can connect. The
-    /// process may exit before that, since the stores survive a crash at any moment.
+    /// process may exit safely during startup, since the stores survive a crash at any moment.
     ///
     /// # Errors
-    /// When any part of the node cannot start. No part runs then.
+    /// When any part of the node cannot start. Nothing is left running in that case.
     pub async fn start(
         cluster: &Cluster,
         node: &NodeConfig,
         base: &Path,
         options: NodeOptions,
     ) -> Result<Self, NodeError> {
-        // A file that cannot be read or is wrong is not followed either, and the log says so.
+        // Use the default tuning if the cluster file is unreadable or invalid. The task that
+        // watches the file logs the error.
         let text = options.follow.as_deref().and_then(|file| crate::files::read_text(file).ok());
         let tuning = text.and_then(|text| Tuning::parse(&text).ok()).unwrap_or_default();
         Self::start_with(cluster, &tuning, node, base, options).await
     }
 
-    /// Starts a node with this tuning. [`start`](Self::start) takes that of the file that the node
-    /// [follows](NodeOptions::follow), and the default where there is none.
+    /// Starts a node with the given tuning. In contrast, [`start`](Self::start) reads the tuning
+    /// from the [watched cluster file](NodeOptions::follow), or uses the default if there is no
+    /// such file.
     ///
     /// # Errors
     /// As for [`start`](Self::start).
@@ -265,8 +270,9 @@ impl Node {
         Self::start_boxed(cluster, tuning, node, base, options).await
     }
 
-    /// An `async fn` is compiled in each crate that awaits it, with all the generic code that it
-    /// reaches: here both protocols. Behind a box, that code is compiled once, in this crate.
+    /// Starts the node in a boxed future. An `async fn` is compiled in each crate that awaits it,
+    /// with all the generic code that it calls, which here includes both protocols. Boxing compiles
+    /// that code only once, in this crate.
     #[inline(never)]
     fn start_boxed<'a>(
         cluster: &'a Cluster,
@@ -312,13 +318,14 @@ impl Node {
         transport.map(Transport::counters).unwrap_or_default()
     }
 
-    /// Serves until `shutdown` completes; then answers what is under way, and stops the actors,
-    /// with everything committed that they have computed. If an actor ends by itself, all
-    /// connections are closed at once, and the node ends.
+    /// Serves until `shutdown` completes, then answers the requests in flight, persists the actors'
+    /// state and stops them. If an actor exits unexpectedly, the node closes all connections
+    /// immediately and stops.
     ///
-    /// A member of a chain that stops alone leaves the chain first, which takes about as long as a
-    /// lease. If another node stops too, the coordinator stops at once. Otherwise the slower nodes
-    /// would remove those that have ended from the view, and these would have to join anew.
+    /// If this is the only node that is stopping, it first leaves its chain, which takes about one
+    /// lease period. If another node is stopping too, the local coordinator stops immediately.
+    /// Otherwise the slower nodes would remove the already stopped nodes from the view, forcing
+    /// them to rejoin.
     ///
     /// # Errors
     /// When an actor has failed.
@@ -332,7 +339,8 @@ impl Node {
         serving.await
     }
 
-    /// Serves until the sender of `stopped` is dropped. Boxed as [`Self::start_boxed`] is.
+    /// Serves until the sender of `stopped` is dropped. The future is boxed to save compile time,
+    /// as in [`Self::start_boxed`].
     #[inline(never)]
     fn serve_boxed(
         self,
@@ -394,7 +402,8 @@ impl<P: Operate> Running<P> {
         let topics =
             [(AUDIT, of_audit), (CLOCKS, of_clocks), (FIGURES, of_peers), (STOPPING, of_stops)];
         let routes = routes.beside(node.witness(), dispatch(topics, witness.listener()));
-        // Actors under a scheduler must not lose a message.
+        // Skip the rollback detector's message filter when a test scheduler drives the actors,
+        // because the schedule relies on every message being delivered.
         let routes = Arc::new(if is_led { routes } else { routes.filter(witness.filter()) });
 
         let (attached, mut receiver) = endpoint.attach(members.book.clone(), Arc::clone(&routes));
@@ -405,7 +414,7 @@ impl<P: Operate> Running<P> {
         admit(&members, || _ = receiver.turn()).await?;
         let witness = witness.start(transport_ref.post())?;
         witness.await_verdict(&mut receiver).await?;
-        admit(&members, || ()).await?; // a peer that was silent may have removed this node
+        admit(&members, || ()).await?; // a late reply may report that this node was removed
         let turns = driver.start(Router::new(routes, transport_ref.post()))?;
         let (mut actors, farewell) = (JoinSet::new(), witness.farewell());
         actors.spawn(time.scope(is_traced, async { Ok(turns::turn(turns, receiver).await?) }));
@@ -486,8 +495,8 @@ impl<P: Operate> Running<P> {
             tokio::select! {
                 _ = join(serves, hands_over) => {}
                 failed = ended(&mut self.actors) => {
-                    // The server is gone, and each connection with it: a client that waited would
-                    // wait in vain.
+                    // Dropping the server has closed all connections, so no client is left waiting
+                    // for a reply that cannot arrive.
                     let why = failed.err().unwrap_or(NodeError::EndedEarly);
                     tracing::error!("{why}");
                     return Err(why);
@@ -503,10 +512,10 @@ impl<P: Operate> Running<P> {
     }
 }
 
-/// The actors of a node that runs a protocol, before they run.
+/// A node's actors with their configurations, before they are started.
 type ActorsOf<P> = Vec<(ActorConfig, <P as Protocol>::Actor)>;
 
-/// Waits until the node may serve, as far as its list of nodes goes.
+/// Waits until the cluster's node list allows this node to serve.
 async fn admit(members: &Membership, receive: impl FnMut()) -> Result<(), NodeError> {
     match members.admit(receive).await.map_err(NodeError::Door)? {
         Some(witness) => Err(NodeError::OtherStores { node: members.own.id, witness }),
@@ -514,12 +523,12 @@ async fn admit(members: &Membership, receive: impl FnMut()) -> Result<(), NodeEr
     }
 }
 
-/// Ends the node when it learns of its removal.
+/// Waits until this node is removed from the cluster, and returns the error that stops it.
 async fn until_removed(members: Arc<Membership>) -> Result<(), NodeError> {
     Err(NodeError::Door(members.until_removed().await))
 }
 
-/// Starts the tasks that follow the cluster file, the key file and the certificate.
+/// Starts the tasks that watch for changes to the cluster file, the key file and the certificate.
 fn follow_files(
     file: Option<PathBuf>,
     base: &Path,
@@ -542,8 +551,8 @@ fn follow_files(
     access
 }
 
-/// Opens a node's stores on another thread: with many keys that takes seconds, in which the node
-/// may be told to end.
+/// Opens a node's stores on another thread. Opening large stores takes seconds, during which the
+/// node must still react to a shutdown request.
 async fn open_stores<P: Protocol>(
     cluster: &Cluster,
     hash_tags: bool,
@@ -563,7 +572,8 @@ async fn open_stores<P: Protocol>(
     }
 }
 
-/// Starts the tasks that need only the node's context. Returns the chains, if there are any.
+/// Starts the background tasks that need only the node's context. Returns the handle for sending
+/// batches to the chains, or `None` in a ring or under a test scheduler.
 fn start_tasks<P: Operate>(
     context: &Arc<Context<P>>,
     beside: &mut JoinSet<()>,
@@ -572,7 +582,8 @@ fn start_tasks<P: Operate>(
     context.check_removals();
     beside.spawn(links::watch(Arc::clone(context)));
     beside.spawn(watch_disks(Arc::clone(context)));
-    // A scheduler replays a model of single operations, so no batch or other task may interfere.
+    // A test scheduler replays a model's single-key operations, so disable command batches and the
+    // background tasks that could interfere with the schedule.
     let chains = if is_led { None } else { P::chains(context, beside) };
     if !is_led {
         beside.spawn(watch_contact(Arc::clone(context)));
@@ -582,7 +593,7 @@ fn start_tasks<P: Operate>(
     chains
 }
 
-/// Queues the messages for the node's auditor.
+/// Creates a listener that queues incoming audit messages, and the queue's receiver.
 fn audit_listener() -> (topics::Listener, mpsc::Receiver<(Id, Vec<u8>)>) {
     let (auditor, heard) = mpsc::channel(AUDIT_QUEUE);
     let listener = move |src, bytes: &[u8]| {
@@ -593,8 +604,9 @@ fn audit_listener() -> (topics::Listener, mpsc::Receiver<(Id, Vec<u8>)>) {
     (Box::new(listener), heard)
 }
 
-/// Audits the node's replica. Ends if another replica shows that this node's disk was rolled back,
-/// or if the cluster uses a feature level that this release does not support.
+/// Continuously compares the replica's data with its peers'. Returns an error if another replica
+/// shows that this node's disk was rolled back, or if the cluster uses a feature level that this
+/// release does not support.
 fn audit<P: Operate>(
     context: Arc<Context<P>>,
     inboxes: &[(Id, Inbox<P::Msg>)],
@@ -615,7 +627,7 @@ fn audit<P: Operate>(
     }
 }
 
-/// Waits until a node's actors have ended, and says how.
+/// Waits for the first task in `actors` to exit, and returns its result.
 async fn ended(actors: &mut JoinSet<Result<(), NodeError>>) -> Result<(), NodeError> {
     match actors.join_next().await {
         Some(Ok(result)) => result,
@@ -715,8 +727,8 @@ fn routes<P: Operate>(
 /// A router for senders that are not actors. It reaches local actors and the network.
 type Out<Msg> = Router<Msg, Post<Msg>>;
 
-/// Returns the function through which gateways' clients send, once `out` is set. The lock is rarely
-/// taken, since operations go straight to the gateway.
+/// Returns the function that gateway clients use to send messages. It drops them until `out` is
+/// set. The lock is rarely taken, since operations go straight to the gateway's inbox.
 fn courier<Msg>(out: Arc<OnceLock<Mutex<Out<Msg>>>>) -> Arc<MessageSender<Msg>>
 where
     Msg: Serialize + Send + 'static,
@@ -724,7 +736,7 @@ where
     Arc::new(move |src, dst, msg| {
         let Some(out) = out.get() else { return };
         let mut out = out.lock().unwrap_or_else(PoisonError::into_inner);
-        out.flush(); // looks for newer addresses
+        out.flush(); // picks up changed peer addresses
         out.send(src, dst, msg);
         out.flush();
     })

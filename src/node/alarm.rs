@@ -24,8 +24,9 @@ mod system {
     /// A new deadline this close to the current one does not reset the timer.
     const SLACK: Duration = Duration::from_micros(100);
 
-    /// Time after a reset during which the timer is not postponed, so it may fire early. Under load
-    /// the next deadline changes in each iteration, and each reset is a system call.
+    /// Minimum time after a reset before the timer is moved to a later deadline, so the timer may
+    /// fire early. Under load the deadline changes in every event-loop iteration, and each reset is
+    /// a system call.
     const MIN_POSTPONE_INTERVAL: Duration = Duration::from_millis(4);
 
     /// A one-shot timer that can be set again.
@@ -124,7 +125,7 @@ mod tests {
     use std::time::{Duration, Instant};
     use tokio::time::timeout;
 
-    /// Includes deadlines right after the last one, and deadlines that move earlier.
+    /// Covers a deadline just after the previous deadline, and a deadline that is moved earlier.
     #[tokio::test]
     async fn an_alarm_rings_each_time_that_it_is_set() {
         let mut alarm = Alarm::new().unwrap();

@@ -1,7 +1,8 @@
 //! The status of a node's actors, for `INFO`, `CHAINRING STATUS` and client connections.
 //!
-//! No other thread can read a running actor's state. So an observer on the actor's thread copies
-//! its status to the board after each relevant step, and its view when that changes.
+//! Other threads cannot read a running actor's state. An observer on the actor's thread therefore
+//! copies the status to a shared `StatusRegistry` after each relevant step, and the membership view
+//! whenever it changes.
 
 pub(super) mod hearing;
 mod sizes;
@@ -24,7 +25,7 @@ use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
-/// All nodes that this one knows of; grows while it runs.
+/// The cluster configuration with all known nodes. Nodes can be added at run time.
 pub(crate) type Roster = Arc<RwLock<Cluster>>;
 
 /// A protocol's rules for deriving status and log lines from its actors' steps.
@@ -39,7 +40,7 @@ pub(crate) trait Observe: Traffic {
     #[cfg(feature = "otlp")]
     const SPANS: spans::Rules<Self>;
 
-    /// Formats a view for the log. `nodes` names the nodes of some actors.
+    /// Formats a view for the log. `nodes` formats actor ids as the names of their nodes.
     fn describe_view(view: &Self::View, nodes: &dyn Fn(&[Id]) -> String) -> String;
 
     /// Updates the actor's status after a step, and logs notable events.
@@ -72,7 +73,7 @@ pub(crate) struct StatusRegistry<P: Observe> {
 pub(crate) struct ActorStatus<P: Observe> {
     pub config: ActorConfig,
     status: Mutex<P::Status>,
-    /// The newest view that it knows; `None` until it has started.
+    /// The newest view that the actor knows, or `None` until the actor has started.
     view: Mutex<Option<P::View>>,
     /// The list of nodes, for finding an actor's node.
     roster: Roster,
@@ -82,7 +83,7 @@ pub(crate) struct ActorStatus<P: Observe> {
 }
 
 impl<P: Observe> StatusRegistry<P> {
-    /// A board with an empty status for each actor.
+    /// Creates a registry with an empty status for each actor.
     pub fn of(actors: &[(ActorConfig, P::Actor)], roster: &Roster) -> Self {
         let (told, views) = (Arc::default(), Arc::default());
         let actor = |(config, _): &(ActorConfig, P::Actor)| {
@@ -98,22 +99,22 @@ impl<P: Observe> StatusRegistry<P> {
         StatusRegistry { actors: actors.iter().map(actor).collect(), sizes: Arc::default(), views }
     }
 
-    /// Which keys hold large values.
+    /// Returns the record of which keys hold large values.
     pub fn sizes(&self) -> &Arc<Sizes> {
         &self.sizes
     }
 
-    /// The last views that any of the actors has known.
+    /// Returns the history of recent membership views seen by this node's actors.
     pub fn views(&self) -> &Views {
         &self.views
     }
 
-    /// All actors.
+    /// Returns the status of every actor.
     pub fn actors(&self) -> &[Arc<ActorStatus<P>>] {
         &self.actors
     }
 
-    /// The actors with this role.
+    /// Returns the status of each actor that has `role`.
     pub fn with_role(&self, role: Role) -> impl Iterator<Item = &Arc<ActorStatus<P>>> {
         self.actors.iter().filter(move |actor| actor.config.role == role)
     }
@@ -131,12 +132,12 @@ impl<P: Observe> ActorStatus<P> {
         change(&mut self.status.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
-    /// The newest view that it knows.
+    /// Returns the newest view that the actor knows.
     pub fn view(&self) -> Option<P::View> {
         self.lock().clone()
     }
 
-    /// The number of the node where an actor lives.
+    /// Returns the number of the node that hosts `actor`.
     pub fn node_of(&self, actor: Id) -> Option<u32> {
         let roster = self.roster.read().unwrap_or_else(PoisonError::into_inner);
         let node = roster.nodes.iter().find(|node| node.actors().any(|id| id == actor));
@@ -172,11 +173,11 @@ impl<P: Observe> ActorStatus<P> {
     }
 }
 
-/// Looks at every step of a node's actors.
+/// The observers of all of a node's actors, which the driver calls after a step.
 pub(crate) struct ActorObservers<P: Observe>(Vec<Watch<P>>, SizeScanner<P>);
 
 impl<P: Observe> ActorObservers<P> {
-    /// Creates an observer for each actor on a board, with a tracer if `traced`.
+    /// Creates an observer for each actor in the status registry, with a tracer if `traced`.
     pub fn of(board: &StatusRegistry<P>, traced: bool) -> Self {
         let watch = |actor| Watch::new(Arc::clone(actor), traced.then(Tracer::default));
         ActorObservers(
@@ -200,11 +201,11 @@ impl<P: Observe> Observer<P::Actor> for ActorObservers<P> {
     }
 }
 
-/// Looks at every step of one actor: keeps its status, and traces if asked to.
+/// The observer of one actor. It updates the actor's status and optionally traces its steps.
 struct Watch<P: Observe> {
     actor: Arc<ActorStatus<P>>,
     tracer: Option<Tracer>,
-    /// The epoch of the view on the board.
+    /// The epoch of the view last published in `actor`.
     epoch: Option<u64>,
     notes: P::ObserverState,
 }

@@ -1,4 +1,4 @@
-//! Chain replication, as a node sees it.
+//! Connects the chain replication protocol to a node.
 
 mod board;
 pub(crate) mod machine;
@@ -41,7 +41,8 @@ impl Protocol for ChainProtocol {
     type State = ChainState<StoreOf<Self>>;
     type Actor = ChainActor<StoreOf<Self>, Has>;
     type View = View;
-    /// A chain's keys are listed by batches, so no page ever arrives.
+    /// Uninhabited: a chain lists keys by executing ordinary commands, so it never sends a page of
+    /// a key listing.
     type Page = std::convert::Infallible;
 
     fn actor(of: &ActorConfig, cluster: &Cluster, node: &NodeConfig) -> Self::Actor {
@@ -50,7 +51,8 @@ impl Protocol for ChainProtocol {
         let chain = of.chain;
         let actors = ChainActors::new(timeouts, cluster.copies(chain), cluster.retains(), has());
         match of.role {
-            // `Role::Member` never occurs: a chain's cluster file is rejected if it has one.
+            // `Role::Member` never occurs: a chain's cluster file is rejected if it configures the
+            // ring's failure detector.
             Role::Replica | Role::Member => {
                 let door = node.doors().zip(cluster.chains()).find(|(_, its)| *its == chain);
                 let replica = actors.executing(&Redis).replica();
@@ -189,7 +191,7 @@ mod tests {
     use super::*;
     use chainring_runtime::codec::{decode, encode};
 
-    /// A view without `allowed` keeps the encoding that it had before that field existed.
+    /// A view whose `allowed` is `None` is encoded as in releases that lack that field.
     #[test]
     fn views_are_written_as_before() {
         let old = |learner: Option<(Id, u64)>| {

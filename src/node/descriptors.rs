@@ -1,8 +1,8 @@
-//! File descriptors: how many a process may have, and how many of them are for clients.
+//! Raises the file descriptor limit, and derives the maximum number of client connections from it.
 //!
-//! A store that cannot open a file when it grows ends its node, and a client that cannot connect is
-//! only one client. So connections never take the last descriptors: a reserve is left for the
-//! stores, the log and the socket.
+//! If a growing store cannot open a file, the whole node stops, whereas a refused connection
+//! affects only one client. Some descriptors are therefore reserved for the stores, the log and the
+//! UDP socket.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 

@@ -1,4 +1,4 @@
-//! Notices changes of the cluster file while the node runs.
+//! Reloads the cluster file when it changes while the node runs.
 
 use super::terms::Follower;
 use crate::config::{Cluster, Tuning};
@@ -13,22 +13,23 @@ use tokio::time::{MissedTickBehavior, interval};
 /// The interval between reads of the cluster file.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long a new text has to stay as it is. While a file is written, half a table may be there: a
-/// user whose patterns are still missing may use every key.
+/// How long a modified cluster file must stay unchanged before it is applied. A partly written file
+/// is dangerous: a user whose key patterns are still missing could access every key.
 const SETTLES: Duration = Duration::from_millis(50);
 
-/// Looks at the file again and again, and takes its users, the nodes that it adds or forgets, and
-/// their addresses. A change of anything else is refused, and reported.
+/// Polls the cluster file, and applies changes to its users, its list of nodes and their addresses.
+/// Any other change is rejected and reported.
 pub(super) async fn follow(path: PathBuf, members: Arc<Membership>, mut clients: Follower) {
     let mut timer = interval(INTERVAL);
     timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut seen, mut newest, mut was_unread) = (None, None, false);
-    // The nodes of a refused file may fit later, when a peer has answered or fallen silent.
+    // A rejected change to the node list is retried, because it may become valid once a peer starts
+    // or stops responding.
     let mut is_refused = false;
     loop {
         timer.tick().await;
         let file = path.clone();
-        // A file that cannot be read at this moment may be read at the next.
+        // A read error may be transient, so the next tick tries again.
         let read = tokio::task::spawn_blocking(move || files::read_text(&file)).await;
         let text = match read {
             Ok(Ok(text)) => text,
@@ -67,10 +68,10 @@ pub(super) async fn follow(path: PathBuf, members: Arc<Membership>, mut clients:
     }
 }
 
-/// Applies the text of a newer file, as far as a node that runs can.
+/// Applies those changes in the cluster file that do not need a restart.
 ///
 /// # Errors
-/// When a change is not applied. The explanation has no secrets, so any user may read it.
+/// When a change is not applied. The error message has no secrets, so any user may read it.
 fn apply(
     text: &str,
     path: &Path,
@@ -79,7 +80,7 @@ fn apply(
 ) -> Result<(), String> {
     let file = path.display();
     let newer = Cluster::parse(text).map_err(|error| {
-        // For the log only: it may quote the file, which has the hashes of passwords.
+        // Log the parse error but do not return it: it may quote password hashes from the file.
         tracing::warn!(%file, "the cluster file has changed, and has an error: {error}");
         "the cluster file has an error (see this node's log), so the node keeps its previous \
          settings and users"

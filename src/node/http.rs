@@ -1,8 +1,8 @@
-//! A node's HTTP port: metrics, health probes and a live page of the cluster.
+//! A node's HTTP port: metrics, health probes and a live cluster status page.
 //!
-//! It has no timer and does no work until a request comes. All figures are read then, from the same
-//! places as those of `INFO`. The port opens before the stores do, so that a node with a large
-//! store is seen to be alive while it starts.
+//! The server has no timer and is idle between requests. Each request reads its statistics from the
+//! same sources as `INFO`. The port opens before the stores do, so that liveness probes succeed
+//! while a node with a large store is starting.
 
 mod metrics;
 mod page;
@@ -41,13 +41,13 @@ pub(super) struct Port {
 /// State shared by all HTTP requests.
 #[derive(Default)]
 struct Site {
-    /// Set once the node serves clients.
+    /// The handles to the running node. Unset until the node serves Redis clients.
     running: OnceLock<Arc<Running>>,
     /// Earliest time at which the next `/metrics` or `/state.json` may be rendered.
     next_render: tokio::sync::Mutex<Option<Instant>>,
 }
 
-/// A node that serves clients.
+/// The state that request handlers use once the node has started.
 struct Running {
     source: Arc<Source>,
     peers: Peers,
@@ -55,7 +55,7 @@ struct Running {
 }
 
 impl Port {
-    /// Listens where the cluster file says.
+    /// Opens the HTTP port according to the cluster file's `http` setting.
     pub async fn open(http: Http, node: u32) -> Result<Self, NodeError> {
         let listener = listen(http, node).await?;
         let address = listener.as_ref().and_then(|listener| listener.local_addr().ok());
@@ -78,7 +78,7 @@ impl Port {
         Arc::clone(&self.syncs)
     }
 
-    /// Connects the port to the started node. The node answers other nodes' requests for figures
+    /// Connects the port to the started node. The node answers other nodes' requests for statistics
     /// even if its own port is disabled.
     pub fn attach<P: Operate>(
         &mut self,
@@ -113,7 +113,7 @@ async fn listen(http: Http, node: u32) -> Result<Option<TcpListener>, NodeError>
     tracing::info!("cannot listen for HTTP at {usual}, so a free port is used: {error}");
     match TcpListener::bind((ip, 0)).await {
         Ok(listener) => Ok(Some(listener)),
-        // A cluster file that does not ask for the port must not keep its node from starting.
+        // If `http` has its default value, failing to bind must not prevent the node from starting.
         Err(error) if http == Http::default() => {
             tracing::warn!("this node has no HTTP port: cannot listen at {ip}: {error}");
             Ok(None)
@@ -156,8 +156,8 @@ async fn respond(site: Arc<Site>, path: String) -> Response {
 }
 
 impl Site {
-    /// Does work on the thread of the node's actors. However many requests come, such work gets a
-    /// tenth of that thread at the most.
+    /// Runs `work` with rate limiting. It shares a thread with the node's actors, so requests are
+    /// spaced out to use at most a tenth of that thread's time.
     async fn throttled(&self, work: impl FnOnce() -> Response) -> Response {
         let mut next_render = self.next_render.lock().await;
         if let Some(next_render) = next_render.filter(|next| *next > Instant::now()) {
@@ -165,7 +165,8 @@ impl Site {
         }
         let began = Instant::now();
         let response = work();
-        // The cap keeps a pause of the whole process from causing a delay nine times as long.
+        // Wait nine times as long as the work took. The delay is capped in case the whole process
+        // was paused during the work.
         *next_render = Some(Instant::now() + (began.elapsed() * 9).min(MAX_DELAY));
         response
     }

@@ -1,10 +1,10 @@
-//! Feature levels: how nodes of two releases with one wire version serve together.
+//! Feature levels, which let different releases with the same wire version run in one cluster.
 //!
-//! A release that adds a message or a kind of row raises [`NEWEST`], and uses what it adds only
-//! once that level is *in use*. Each node's greeting says which level it supports, and which it
-//! uses. A node raises the level in use when all nodes answer and support a higher one, or when
-//! another node has done so. The level is on disk before it is used, and is never lowered. A
-//! release that does not support it refuses the node's directory.
+//! A release that adds a message or row type raises [`NEWEST`], and uses the addition only once
+//! that level is *in use*. Each node announces its supported level and its level in use in its
+//! handshake greeting. A node raises the level in use when all nodes respond and support a higher
+//! level, or when another node has already raised it. The level is persisted before use and never
+//! lowered. A release that does not support it refuses to open the node's directory.
 
 use crate::config::{self, Settings};
 use crate::files;
@@ -17,30 +17,33 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
-/// The level that has the messages of a chain's audit.
+/// The feature level that introduces the audit messages with which chain replicas compare data.
 pub(crate) const AUDIT: u32 = 1;
 
-/// The level from which a batch stores its time, in a row of a chain or in a register of a ring.
+/// The feature level from which a batch of commands stores its timestamp, in a row (chain) or a
+/// register (ring).
 pub(crate) const STORED_TIME: u32 = 2;
 
-/// The level that every release of this wire version supports. A cluster starts with it.
+/// The feature level that every release of this wire version supports. A cluster starts with it.
 const OLDEST: u32 = 1;
 
-/// The level that this release supports.
+/// The highest feature level that this release supports.
 const NEWEST: u32 = 2;
 
-/// How often a silent node may hold the level back before that is a warning. The nodes of a new
-/// cluster need a moment to greet each other.
+/// Number of checks for which an unresponsive node may block a feature level upgrade before a
+/// warning is reported. The nodes of a new cluster need a moment to connect.
 const SILENT_CHECKS: u32 = 10;
 
-/// The file in a node's directory with the level in use. Without it that is [`OLDEST`].
+/// The file in a node's directory that stores the feature level in use. A missing file means
+/// [`OLDEST`].
 const FILE: &str = "level";
 
-/// The names of the two levels in a greeting. They sort before the settings, which may be cut off.
+/// The keys of the supported and in-use feature levels in a handshake greeting. The `#` sorts them
+/// before the settings, so they survive truncation of a long greeting.
 const SUPPORTED: &str = "#level-supported";
 const IN_USE: &str = "#level-in-use";
 
-/// The levels of one node.
+/// The highest feature level that a node supports, and the level that it currently uses.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Levels {
     pub supported: u32,
@@ -48,20 +51,21 @@ pub(crate) struct Levels {
 }
 
 impl Levels {
-    /// Reads the levels in a greeting.
+    /// Parses the feature levels from a peer's handshake greeting.
     pub fn of(greeting: &[u8]) -> Option<Self> {
         let (said, _) = codec::decode_message::<Settings>(greeting).ok()?;
         let level = |name| said.get(name)?.parse().ok();
         Some(Levels { supported: level(SUPPORTED)?, in_use: level(IN_USE)? })
     }
 
-    /// Returns the levels as entries of a greeting.
+    /// Returns the feature levels as key-value pairs for the handshake greeting.
     pub fn said(self) -> [(String, String); 2] {
         [(SUPPORTED, self.supported), (IN_USE, self.in_use)]
             .map(|(name, level)| (name.to_string(), level.to_string()))
     }
 
-    /// Returns the level to use, given the levels of all other nodes; `None` is a silent node.
+    /// Returns the feature level to use, given the levels of all other nodes. In `others`, `None`
+    /// stands for an unresponsive node.
     fn next(self, others: &[Option<Levels>]) -> u32 {
         let supported = others.iter().map(|other| other.map_or(0, |other| other.supported));
         let in_use = others.iter().flatten().map(|other| other.in_use);
@@ -73,12 +77,13 @@ impl Levels {
 pub(crate) struct Level {
     file: PathBuf,
     levels: watch::Sender<Levels>,
-    /// The calls of [`follow`](Self::follow) that remain until a low level is a warning.
+    /// Number of calls to [`follow`](Self::follow) left before the node warns that it uses a lower
+    /// feature level than it supports.
     checks_left: AtomicU32,
 }
 
 impl Level {
-    /// Reads the level of the node with this directory.
+    /// Reads the feature level stored in the node directory `dir`.
     ///
     /// # Errors
     /// When it cannot be read, or is higher than this release supports.
@@ -101,28 +106,30 @@ impl Level {
         level.check(in_use).map(|()| level)
     }
 
-    /// Returns the node's current levels.
+    /// Returns the node's current feature levels.
     pub fn get(&self) -> Levels {
         *self.levels.borrow()
     }
 
-    /// Waits until a level is in use.
+    /// Waits until the feature level in use is at least `level`.
     pub async fn reached(&self, level: u32) {
-        // The sender is `self`, so this cannot fail.
+        // `self` owns the channel's sender, so this cannot fail.
         let _ = self.levels.subscribe().wait_for(|levels| levels.in_use >= level).await;
     }
 
-    /// Raises the level if the other nodes allow it; `None` stands for one that is silent.
+    /// Raises the feature level in use if the other nodes' levels allow it. In `others`, `None`
+    /// stands for an unresponsive node.
     ///
     /// # Errors
-    /// When one of them uses a level that this release does not support.
+    /// When another node uses a level that this release does not support.
     pub async fn follow(&self, others: &[Option<Levels>]) -> Result<(), DiskError> {
         let (level, file) = (self.get().next(others), self.file.clone());
         self.check(level)?;
         let has_older = others.iter().flatten().any(|it| it.supported < self.get().supported);
         let left = if has_older { 0 } else { self.checks_left.load(Relaxed).saturating_sub(1) };
         self.checks_left.store(left, Relaxed);
-        // If it cannot be written, as on a full disk, the node stays at its level and tries again.
+        // If the new level cannot be saved, as on a full disk, keep the old level and retry on the
+        // next call.
         if level > self.get().in_use
             && let Ok(Ok(())) = spawn_blocking(move || write(&file, level)).await
         {
@@ -149,7 +156,7 @@ impl Level {
         })
     }
 
-    /// Adds the levels to a health report, with a warning if an upgrade is not finished.
+    /// Adds the feature levels to a health report, with a warning if an upgrade is not finished.
     pub fn report(&self, health: &mut NodeHealth) {
         let Levels { supported, in_use } = self.get();
         (health.feature_level, health.supported_feature_level) = (Some(in_use), Some(supported));

@@ -1,4 +1,4 @@
-//! Logs failing links, and nodes whose cluster file differs.
+//! Logs network problems with peers, and peers whose cluster file differs from this node's.
 
 use crate::node::operate::{Context, LinkWarnings, Operate};
 use std::sync::Arc;

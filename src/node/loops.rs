@@ -4,8 +4,8 @@
 //! the journal that they share. Parsing commands and writing replies can run in parallel, and they
 //! are most of the work of a read.
 //!
-//! An operation then passes from one thread to another and back. That pays where the first loop is
-//! always busy, and there are processors to spare.
+//! With extra threads, each operation crosses to the actors' thread and back. This pays off only
+//! when that thread is saturated and there are spare CPUs.
 
 use std::sync::mpsc;
 use std::{io, thread};
@@ -23,7 +23,7 @@ impl Loops {
     /// Starts `loops - 1` threads, since the node's own thread counts as one.
     ///
     /// # Errors
-    /// When the system gives no more threads, or no more descriptors.
+    /// When the process runs out of threads or file descriptors.
     pub fn start(loops: u32) -> io::Result<Self> {
         let alive = watch::Sender::new(());
         let handles = (1..loops).map(|_| start(alive.subscribe())).collect::<io::Result<_>>()?;
@@ -31,14 +31,14 @@ impl Loops {
     }
 }
 
-/// Starts a loop that runs until the sender of `alive` is dropped.
+/// Starts an event-loop thread that runs until the sender of `alive` is dropped.
 fn start(mut alive: watch::Receiver<()>) -> io::Result<Handle> {
     let (sender, receiver) = mpsc::channel();
     // The runtime is built on the new thread, because it cannot be dropped inside another runtime.
     let run = move || match Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => {
             let _ = sender.send(Ok(runtime.handle().clone())); // the caller waits for this
-            let _ = runtime.block_on(alive.changed()); // an error is the end
+            let _ = runtime.block_on(alive.changed()); // returns when the sender is dropped
         }
         Err(why) => drop(sender.send(Err(why))),
     };

@@ -1,8 +1,8 @@
-//! The nodes that this one knows, and where they are: its cluster file, with the [`Members`] that
-//! it has learned applied to it, and with host names resolved.
+//! Tracks the cluster's nodes and their addresses. The list combines the cluster file with the
+//! [`Members`] learned from peers, and has host names resolved.
 //!
-//! Three things change that while it runs: its file, [`gossip`] and the [`resolver`]. Each goes
-//! through [`Membership`], which keeps the roster and the address book in step.
+//! At run time, updates come from the cluster file, [`gossip`] and the [`resolver`]. All go through
+//! [`Membership`], which keeps the node list and the transport's address book consistent.
 
 mod gossip;
 mod resolver;
@@ -24,7 +24,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 use tokio::sync::Notify;
 use tokio::task::{JoinSet, spawn_blocking};
 
-/// Returns why a node must not be removed now.
+/// A callback that checks whether a node can be removed now, and returns the reason if it cannot.
 type RemovalCheck = Arc<dyn Fn(&NodeConfig) -> Result<(), String> + Send + Sync>;
 
 /// A node's list of the cluster's nodes, and their resolved addresses.
@@ -38,11 +38,11 @@ pub(crate) struct Membership {
     pub roster: Roster,
     pub book: AddressBook,
     state: Mutex<State>,
-    /// The list as last saved in the node's directory. The lock is held during a save.
+    /// The node list as last saved in the node's directory. The lock is held during a save.
     saved: tokio::sync::Mutex<Option<Members>>,
-    /// Wakes the resolver when there may be a new name.
+    /// Wakes the DNS resolver task when a peer's host name may have been added or changed.
     renamed: Notify,
-    /// Wakes the task that stops the node after its removal.
+    /// Wakes the task that stops this node once the node is removed from the cluster.
     removed: Notify,
 }
 
@@ -53,24 +53,29 @@ struct State {
     known: Members,
     /// The text of the cluster file with `known` applied.
     text: String,
-    /// The result of resolving each peer's `udp` name.
+    /// The DNS result for each host name in a peer's `udp` setting.
     resolved: BTreeMap<Address, Result<SocketAddr, String>>,
-    /// The last error in merging a peer's list; `unsaved` has the last error in saving.
+    /// The last error from merging a peer's node list. `unsaved` is the last error from saving the
+    /// list.
     unlearned: Option<String>,
     unsaved: Option<String>,
-    /// Whether the node's store is known not to stand in for a lost one.
+    /// Whether this node's store is confirmed to be its first, rather than a replacement for lost
+    /// data.
     is_confirmed: bool,
-    /// The store that each peer has recorded for this node, by its last answer.
+    /// For each peer, whether its last response listed this node's current store, another store or
+    /// none.
     records: BTreeMap<u32, Record>,
-    /// `None` until the node's actors run.
+    /// The callback that validates requests to remove a node. `None` until the actors have started.
     check: Option<RemovalCheck>,
 }
 
 impl Membership {
-    /// Applies the node's saved list to its cluster file, and finds the addresses to listen on.
+    /// Applies the node list saved on disk to the cluster configuration, and finds the addresses to
+    /// listen on.
     ///
     /// # Errors
-    /// When the node was forgotten, or its own name has no address: a sentence.
+    /// When this node was removed from the cluster, or its host name does not resolve. The error is
+    /// a message for the operator.
     pub async fn open(
         cluster: &Cluster,
         tuning: &Tuning,
@@ -121,8 +126,8 @@ impl Membership {
         Ok(Arc::new(this))
     }
 
-    /// Starts the tasks that exchange members with other nodes, and resolve their names. A cluster
-    /// without a key is on one machine, and has no use for either.
+    /// Starts the tasks that gossip the node list and resolve peers' host names. An unencrypted
+    /// cluster runs on a single machine and needs neither.
     pub fn run(self: &Arc<Self>, transport: &Arc<OnceLock<Transport>>) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
         if self.cluster().sealed {
@@ -133,7 +138,7 @@ impl Membership {
         tasks
     }
 
-    /// The cluster as it is known at this moment.
+    /// Returns the cluster configuration with the currently known nodes.
     pub fn cluster(&self) -> Cluster {
         self.roster.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -151,23 +156,24 @@ impl Membership {
         self.lock().known.digest()
     }
 
-    /// Sets the check that requested removals have to pass.
+    /// Sets the callback that validates requests to remove a node.
     pub fn check_with(&self, check: RemovalCheck) {
         self.lock().check = Some(check);
     }
 
-    /// Checks each removal in `requested` that is new to this node.
+    /// Validates the removal of each node that `requested` marks as removed but this node still
+    /// lists.
     fn check_removals(&self, requested: &Members) -> Result<(), String> {
         let (check, nodes) = (self.lock().check.clone(), self.cluster().nodes);
         let mut removed = nodes.iter().filter(|node| requested.has_forgotten(node));
         removed.try_for_each(|node| check.as_ref().ok_or("this node is starting")?(node))
     }
 
-    /// Takes a newer text of the cluster file.
+    /// Applies the updated contents of the cluster file.
     ///
     /// # Errors
-    /// When it has a change that needs a restart, or removes a node that runs or is needed. Then
-    /// nothing of it is taken.
+    /// When a change needs a restart, or removes a node that is running or still needed. No change
+    /// is applied in that case.
     pub fn follow(&self, file: &str) -> Result<(), String> {
         let newer = Cluster::parse(file).map_err(|error| error.to_string())?;
         let mut known = Members::of_file(file)?;
@@ -187,7 +193,7 @@ impl Membership {
         })
     }
 
-    /// Merges the list of a peer or a command.
+    /// Merges a node list received from a peer or from the command-line tool.
     ///
     /// # Errors
     /// When the list conflicts with this node's. Nothing is merged then.
@@ -200,7 +206,8 @@ impl Membership {
 
     fn take(&self, state: &mut State, file: String, known: Members) -> Result<(), String> {
         if known.has_forgotten(&self.own) {
-            // The node stops, even if the rest of the list does not fit its file.
+            // This node was removed, so it stops even if the rest of the node list conflicts with
+            // its cluster file.
             state.known.forget(&self.own);
             self.removed.notify_one();
             return Ok(());
@@ -229,7 +236,8 @@ impl Membership {
         Ok(())
     }
 
-    /// Makes `cluster` the roster, with resolved addresses, and updates the address book.
+    /// Installs `cluster` as the current node list, with resolved addresses, and updates the
+    /// transport's address book.
     fn enter(&self, state: &State, mut cluster: Cluster) {
         for node in &mut cluster.nodes {
             let written = state.known.addresses(node.id).map(|addresses| &addresses.udp);
@@ -247,8 +255,8 @@ impl Membership {
         *self.roster.write().unwrap_or_else(PoisonError::into_inner) = cluster;
     }
 
-    /// Saves the list in the node's directory, if it has changed. After a failure the node goes on,
-    /// and learns the list again after a restart.
+    /// Saves the node list to disk if it has changed. Failure is not fatal, since the node learns
+    /// the list from its peers again after a restart.
     async fn save(&self) {
         let mut saved = self.saved.lock().await;
         let (known, dir) = (self.lock().known.clone(), self.dir.clone());
@@ -262,7 +270,8 @@ impl Membership {
         *saved = done.ok();
     }
 
-    /// Adds warnings about names, lists and addresses to the node's health.
+    /// Adds warnings to `health` about unresolved host names, failures to merge or save the node
+    /// list, and address changes that need a restart.
     pub fn report(&self, health: &mut NodeHealth) {
         let state = self.lock();
         health.warnings.extend(state.resolved.values().filter_map(|found| found.clone().err()));
@@ -276,14 +285,14 @@ impl Membership {
         }
     }
 
-    /// Nothing panics half-way through a change, so a poisoned lock is sound.
+    /// Locks the state. Poisoning is ignored, because no update can panic halfway through.
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl State {
-    /// Merges the list that is saved in the node's directory, and returns that list.
+    /// Merges the node list saved in `dir` into the state, and returns the saved list.
     fn recall(
         &mut self,
         dir: &Path,
@@ -328,7 +337,7 @@ fn comparable(cluster: &Cluster) -> Cluster {
     cluster
 }
 
-/// Keeps a warning, and logs it if it is new.
+/// Stores the warning `why` in `kept`, and logs it if it has changed.
 fn note(kept: &mut Option<String>, why: Option<String>) {
     if let Some(why) = why.as_ref().filter(|why| kept.as_ref() != Some(why)) {
         tracing::warn!("{why}");

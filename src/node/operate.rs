@@ -48,13 +48,15 @@ pub(crate) struct AuditLink<Msg> {
 
 /// The protocol-specific part of a node's status, operator commands and background tasks.
 pub(crate) trait Operate: Observe<View: Replicated> {
-    /// Creates the node's [`Chains`], and starts the tasks that it needs.
+    /// Creates the [`Chains`] handle through which connections submit commands, and starts its
+    /// background tasks.
     fn chains(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Chains>;
 
     /// Returns the replicas that this node's actors suspect or consider failed.
     fn gone(node: &Context<Self>) -> BTreeSet<Id>;
 
-    /// Returns a ring's first replica at each of `positions` evenly spaced positions.
+    /// Returns the first replica responsible for each of `positions` evenly spaced points on the
+    /// ring.
     fn owners(_node: &Context<Self>, _positions: u64) -> Vec<Id> {
         Vec::new()
     }
@@ -84,7 +86,8 @@ pub(crate) trait Operate: Observe<View: Replicated> {
         std::future::pending()
     }
 
-    /// Lets the other nodes take over from this one, which is about to stop alone.
+    /// Hands this node's role over to its peers before shutdown. Used only while no other node is
+    /// stopping.
     fn hand_over(
         _node: &Context<Self>,
         _heartbeats: &Heartbeats,

@@ -1,7 +1,7 @@
 //! Logs when an actor starts and stops suspecting other nodes.
 //!
-//! An actor's state holds no time, so it cannot show how long a suspect has been silent. An
-//! observer can, because it sees each message with a clock reading.
+//! An actor's state has no timestamps, so it cannot show how long a suspected node has been silent.
+//! The actor's observer can, because it sees the arrival time of each message.
 
 use super::{ActorStatus, Observe};
 use chainring_runtime::driver::{Event, Step};
@@ -9,7 +9,7 @@ use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The message times and suspicions of the nodes that an actor monitors.
+/// Tracks when an actor last heard from each node, and which nodes it suspects of failure.
 #[derive(Debug, Default)]
 pub(crate) struct SuspicionLog {
     /// When each node's last message arrived.
@@ -104,7 +104,7 @@ mod tests {
         let never = Change::Suspected { node: 3, silence: None };
         assert_eq!(hearing.changes(ms(1_500), [2, 3].into()), [never]);
         hearing.last_message.insert(2, ms(1_600));
-        // Node 3 was left out of the view, and no node has heard it.
+        // Node 3 was removed from the view without sending a message, so it has not recovered.
         assert_eq!(hearing.changes(ms(1_600), [].into()), [Change::Recovered { node: 2 }]);
         assert_eq!(hearing.changes(ms(1_700), [].into()), []);
     }

@@ -1,5 +1,5 @@
-//! Learns which keys of a node's replica hold large values: from its messages, and after a start
-//! from its store.
+//! Finds the keys that hold large values, by watching the replica's messages and by scanning its
+//! store at startup.
 
 use crate::node::protocol::{StoreOf, Traffic};
 use crate::node::session::sizes::Sizes;
@@ -11,7 +11,8 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-/// How long one snapshot of the store is read. Writes stay in memory while it is held.
+/// Maximum time spent scanning one store snapshot. Later writes stay in memory while the snapshot
+/// is held.
 const SLICE: Duration = Duration::from_millis(50);
 
 /// How many rows are read at a time.
@@ -21,7 +22,8 @@ const ROWS: usize = 8;
 pub(super) struct SizeScanner<P: Traffic> {
     sizes: Arc<Sizes>,
     has_started: bool,
-    /// The thread that scans a slice of the store. It returns its last key if rows remain.
+    /// The thread that scans the next part of the store. It returns the last key that it read, or
+    /// `None` at the end of the store.
     reading: Option<JoinHandle<Option<P::Key>>>,
 }
 
@@ -44,7 +46,8 @@ impl<P: Traffic> SizeScanner<P> {
             P::values(msg, |key, bytes| note(&self.sizes, key, bytes));
         }
         let from = if std::mem::replace(&mut self.has_started, true) {
-            // A damaged page panics the thread. The replica detects such damage by itself.
+            // Ignore a panic of the scanning thread, which a corrupt database page can cause. The
+            // replica detects such corruption itself.
             let ended = self.reading.take_if(|reading| reading.is_finished());
             let Some(Ok(Some(last))) = ended.map(JoinHandle::join) else { return };
             Bound::Excluded(last)
@@ -65,15 +68,16 @@ impl<P: Traffic> Drop for SizeScanner<P> {
     }
 }
 
-/// Records a value's size if it is large. A small size proves nothing: a read's message has no
-/// value, and a scanned row may be out of date.
+/// Records a value's size if it is large. A small size does not show that the stored value is
+/// small: a read request carries no value, and a scanned row may be out of date.
 fn note(sizes: &Sizes, key: &chainring_model::kv::Key, bytes: usize) {
     if bytes > LARGE {
         sizes.note(key, bytes);
     }
 }
 
-/// Scans rows for one [`SLICE`]. Returns the last key read, or `None` at the end of the store.
+/// Scans rows for the duration [`SLICE`]. Returns the last key read, or `None` at the end of the
+/// store.
 fn read<P: Traffic>(store: &StoreOf<P>, mut from: Bound<P::Key>, sizes: &Sizes) -> Option<P::Key> {
     let end = Instant::now() + SLICE;
     loop {

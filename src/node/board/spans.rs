@@ -1,8 +1,9 @@
 //! Turns the steps of sampled operations into OpenTelemetry spans.
 //!
-//! No message carries a trace context. Each names its operation, and every node derives from that
-//! name whether it is sampled, its trace id, and the id of the gateway's span, which is the parent
-//! of the replicas' spans. So the actors know nothing of it. No span has a key or a value in it.
+//! Messages carry no trace context, only an operation id. From this id every node derives the
+//! sampling decision, the trace id, and the id of the gateway's span, which is the parent of the
+//! replicas' spans. The actors are therefore unaware of tracing. Spans never contain keys or
+//! values.
 
 mod export;
 
@@ -15,14 +16,14 @@ use export::Exporter;
 use std::time::{Duration, SystemTime};
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
-/// How many spans may be open. Beyond that the oldest is dropped: it may never end.
+/// Maximum number of open spans. At the limit the oldest span is dropped, since it may never end.
 const OPEN: usize = 1024;
 
 /// How a protocol's steps become spans.
 pub(crate) struct Rules<P: Observe> {
-    /// The operation that a message is about, if a span may begin or end with it.
+    /// Returns the id of a message's operation, if the message can start or end a span.
     pub operation: fn(&P::Msg) -> Option<OpId>,
-    /// Begins and ends spans.
+    /// Starts and ends spans in response to an actor's step.
     pub observe: fn(&mut Spans, &Step<'_, P::Actor>),
 }
 
@@ -55,7 +56,7 @@ pub(crate) struct WithSpans<P: Observe> {
 }
 
 impl<P: Observe> WithSpans<P> {
-    /// Adds the spans of a node, if its tuning names a collector.
+    /// Wraps `observer`, and records spans if `tuning` configures an OTLP collector.
     pub fn new(observer: ActorObservers<P>, tuning: &Tuning, cluster: u64, node: u32) -> Self {
         let spans = tuning.otlp.as_ref().map(|otlp| {
             let (one_in, exporter) =
@@ -83,7 +84,8 @@ impl<P: Observe> Observer<P::Actor> for WithSpans<P> {
 }
 
 impl Spans {
-    /// Returns whether an operation is sampled. All nodes with the same rate agree on that.
+    /// Returns whether an operation is sampled. All nodes with the same sampling rate make the same
+    /// decision.
     pub fn samples(&self, operation: OpId) -> bool {
         ((self.trace_id(operation) >> 64) as u64).is_multiple_of(self.one_in.into())
     }
@@ -121,7 +123,8 @@ impl Spans {
         }
     }
 
-    /// Ends the spans that wait for an index up to this one: all, or those of one name.
+    /// Ends the spans that wait for a log index up to `index`. If `name` is given, ends only the
+    /// spans with that name.
     pub fn reach(&mut self, index: u64, name: Option<&str>) {
         let is_due = |span: &mut Span| {
             span.index.is_some_and(|its| its <= index) && name.is_none_or(|name| name == span.name)

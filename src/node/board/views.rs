@@ -1,11 +1,11 @@
-//! The last views that a node's actors have known, for the live page.
+//! The history of recent membership views, shown on the node's status web page.
 
 use serde::Serialize;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// How many views are kept.
+/// Maximum number of views in the history.
 const MAX_VIEWS: usize = 50;
 
 /// A view, and when this node learned of it.
@@ -13,12 +13,12 @@ const MAX_VIEWS: usize = 50;
 pub(crate) struct SeenView {
     pub chain: u32,
     pub epoch: u64,
-    /// Milliseconds since 1970.
+    /// When this node learned of the view, in milliseconds since the Unix epoch.
     pub at_ms: u64,
     pub words: String,
 }
 
-/// The last views of all chains, the newest first.
+/// The recent views of all chains, newest first.
 #[derive(Default)]
 pub(crate) struct Views(Mutex<History>);
 

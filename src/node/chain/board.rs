@@ -20,8 +20,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a replica has to wait before that is logged: one that has just started may be heard by
-/// one coordinator sooner than by another.
+/// How long a replica must be unable to rejoin before a warning is logged. A short wait is normal,
+/// since a restarted replica may reach one coordinator sooner than another.
 const LONG: Duration = Duration::from_secs(5);
 
 /// The status of a chain's actor. A replica and a coordinator each fill their own fields.
@@ -39,33 +39,35 @@ pub(crate) struct Status {
     pub retained: u64,
     /// The size of the retained log.
     pub retained_bytes: u64,
-    /// How often the replica has rejoined by catching up from its own log, since it started.
+    /// How many times the replica has rejoined by catching up from its own log, since it started.
     pub went_on: u64,
-    /// How often the replica has rejoined by a full resync, since it started.
+    /// How many times the replica has rejoined by a full resync, since it started.
     pub began_anew: u64,
     /// The number of entries that the replica lacked when it last caught up.
     pub missed: u64,
     /// Whether the replica holds a read lease.
     pub lease: bool,
-    /// Whether the replica was told to leave, and has no lease.
+    /// Whether the replica was told to leave the chain and no longer holds a read lease.
     pub is_leaving: bool,
-    /// The replica's phase as a learner.
+    /// The replica's state transfer phase while it is joining the chain.
     pub learning: Option<Learning>,
-    /// Whether the replica's rows differ from the others', and are not replaced yet.
+    /// Whether the replica's data has diverged from the other members' and its resync is
+    /// unfinished.
     pub is_resyncing: bool,
-    /// How often the replica's rows were found to differ, since it started.
+    /// How many times the replica's data has diverged from the other members' since it started.
     pub resyncs: u64,
-    /// Whether the replica's rows differ from another member's, and no resync follows.
+    /// Whether the replica's data differs from another member's without triggering an automatic
+    /// resync.
     pub is_disputed: bool,
-    /// The handle through which other tasks wait for the replica.
+    /// Lets other tasks wait for a snapshot of the replica, or for the replica to stop.
     pub lookout: Arc<ReplicaMonitor>,
     /// The members that the coordinator has not heard from for too long.
     pub suspects: Vec<Id>,
-    /// The removed replicas that the coordinator has not heard since their removal.
+    /// The removed replicas that the coordinator has not heard from since their removal.
     pub unheard: Vec<Id>,
     /// The number of the coordinator's false suspicions.
     pub wrong: u64,
-    /// How often the coordinator has doubled its timeout for suspicions.
+    /// How many times the coordinator has doubled its failure detection timeout.
     pub doubt: u32,
     /// The replicas that have asked the coordinator to join.
     pub joining: Vec<Id>,
@@ -82,10 +84,10 @@ pub(crate) struct ObserverState {
     from: Option<u64>,
     /// The chain's count of expired keys, as last read.
     expired: expired::Count,
-    /// The members that the coordinator has heard.
+    /// Logs when the coordinator starts or stops suspecting a node.
     hearing: SuspicionLog,
-    /// The replicas that cannot rejoin because another coordinator does not hear them, each with
-    /// the start of its wait until that is logged.
+    /// The replicas that cannot rejoin because another coordinator receives no messages from them.
+    /// Each maps to the time when it began waiting, or to `None` once the warning is logged.
     waiting: BTreeMap<Id, Option<Duration>>,
 }
 
@@ -134,7 +136,8 @@ impl ObserverState {
         }
     }
 
-    /// Warns of each replica that has long been kept out because some coordinator does not hear it.
+    /// Warns about each replica that has been unable to rejoin for `LONG` because some coordinator
+    /// receives no messages from it.
     fn waits(
         &mut self,
         of: &ActorStatus<ChainProtocol>,
@@ -171,7 +174,8 @@ impl Status {
 }
 
 impl ActorStatus<ChainProtocol> {
-    /// Records whether the audit has found a difference that no resync resolves.
+    /// Records whether the audit has found a data mismatch between replicas that no automatic
+    /// resync will repair.
     pub fn show_dispute(&self, is_disputed: bool) {
         self.update(|status| status.is_disputed = is_disputed);
     }
@@ -252,8 +256,8 @@ impl Observe for ChainProtocol {
         }
     }
 
-    /// Skips the messages of single operations. They change only the end of the log, which the next
-    /// [`Msg::Durable`] also shows, once for many operations.
+    /// Skips per-operation messages. They change only the last log index, which is observed at the
+    /// next [`Msg::Durable`] anyway, once for many operations.
     fn affects_status(msg: &Msg) -> bool {
         !matches!(msg, Msg::Invoke(_) | Msg::Request(_) | Msg::Update(_) | Msg::Reply(_))
     }

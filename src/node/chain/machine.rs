@@ -1,4 +1,5 @@
-//! Redis's commands as the machine of a chain: converts between the two crates' types.
+//! Implements the chain's replicated state machine with Redis commands, converting between the
+//! types of the `model` and `commands` crates.
 
 use crate::node::time::with_clock;
 use chainring_commands::{self as commands, Bytes};
@@ -6,7 +7,7 @@ use chainring_model::kv::{Batch, Effects, Key, Table, Value};
 use chainring_model::machine::{Machine, Order, Rows};
 use std::ops::Bound;
 
-/// The machine of a node's replica.
+/// The replicated state machine that executes Redis commands.
 #[derive(Debug)]
 pub(crate) struct Redis;
 

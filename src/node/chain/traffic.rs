@@ -1,5 +1,5 @@
-//! Where values are in a chain's messages and rows, how to probe one of its nodes, and how its
-//! traffic is shaped.
+//! The chain's implementation of `Traffic`: finds values in messages and rows, builds liveness
+//! probes, and decides which messages to delay or drop.
 
 use super::ChainProtocol;
 use crate::config::NodeConfig;
@@ -9,7 +9,8 @@ use chainring_model::coordinator::{self, msg::Ask};
 use chainring_model::kv::{Key, Table};
 use stateright::actor::Id;
 
-/// Bytes in flight at which the head stops pacing, since syncs and datagrams are then well filled.
+/// Number of bytes in flight at which the head stops delaying writes to group them. At this size,
+/// disk syncs and datagrams are already used efficiently.
 const PACED_BYTES: usize = 32 << 10;
 
 impl Traffic for ChainProtocol {
@@ -25,7 +26,7 @@ impl Traffic for ChainProtocol {
         match msg {
             chain::Msg::Rows(copied) => rows(&copied.rows),
             chain::Msg::Changes(missed) => missed.changes.iter().for_each(|change| rows(change)),
-            // The values of a batch are noted when it is committed.
+            // The sizes of a batch's values are recorded later, when the batch commits.
             _ => {}
         }
     }
@@ -46,7 +47,8 @@ impl Traffic for ChainProtocol {
         }
     }
 
-    /// Asks with epoch 0, because a coordinator sends its view to anyone who has an older one.
+    /// Builds a view request for the node's coordinator. It uses epoch 0 to force a reply, because
+    /// a coordinator sends its view to any sender with an older epoch.
     fn probe(node: &NodeConfig, _: u64) -> Option<(Id, chain::Msg)> {
         let ask = coordinator::Msg::Ask(Ask { epoch: 0 });
         Some((node.coordinator_actor(), chain::Msg::Views(ask)))
@@ -57,8 +59,8 @@ impl Traffic for ChainProtocol {
         matches!(msg, chain::Msg::Views(Heartbeat(_) | Reported(Report::Join)))
     }
 
-    /// Detects a learner's repeated request. It retries every 50 ms, and a busy tail may need
-    /// longer for each answer.
+    /// Returns whether `later` supersedes a learner's `earlier` state transfer request. A learner
+    /// retries every 50 ms, and a busy tail may take longer than that to answer each request.
     fn repeats(earlier: &chain::Msg, later: &chain::Msg) -> bool {
         use chain::Msg::{Caught, Fetch};
         match (earlier, later) {
@@ -85,9 +87,9 @@ impl Traffic for ChainProtocol {
         !(lacks_lease && view.chain.contains(&id) || doubts)
     }
 
-    /// Counts the runs in a write batch; each stands for one waiting client. The head paces writes
-    /// so that its successors get a few large groups. Once as many runs are queued as are in
-    /// flight, few other clients are left to wait for.
+    /// Returns the number of clients that wait for a write batch (one per element of `runs`). The
+    /// head delays writes so that its successors receive them in a few large groups. Once as many
+    /// clients' writes are queued as are in flight, few other clients are left to wait for.
     fn work(msg: &chain::Msg) -> usize {
         let chain::Msg::Request(request) = msg else { return 0 };
         request.op.batch().filter(|batch| !batch.is_read).map_or(0, |batch| batch.runs.len())

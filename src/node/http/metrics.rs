@@ -1,4 +1,4 @@
-//! `/metrics`: the node's figures in Prometheus's text format.
+//! `/metrics`: the node's metrics in Prometheus's text format.
 
 mod fields;
 

@@ -1,4 +1,4 @@
-//! The live page: its files, and the state of the cluster that its script asks for.
+//! Serves the live status page: its static files, and the cluster state that its JavaScript polls.
 
 use super::peers::Peers;
 use super::server::Response;
@@ -6,7 +6,7 @@ use super::source::Source;
 use serde_json::json;
 use std::time::Duration;
 
-/// How long a request for the state waits for the other nodes' answers.
+/// How long a request for `/state.json` waits for the other nodes' statistics.
 const TIMEOUT: Duration = Duration::from_millis(60);
 
 /// Number of evenly spaced ring positions whose owner the page draws.
@@ -25,12 +25,12 @@ pub(super) fn file(path: &str) -> Option<Response> {
     Some(Response { status: 200, content_type, body: body.into() })
 }
 
-/// Asks the other nodes for their figures.
+/// Requests fresh statistics from the other nodes.
 pub(super) async fn refresh(peers: &Peers) {
     peers.ask(TIMEOUT, |others| others.values().all(|peer| peer.silent_since.is_none())).await;
 }
 
-/// Renders `/state.json`. Only the page reads it, so it may change with the page.
+/// Renders `/state.json`. Only the status page reads it, so its format need not be stable.
 pub(super) fn state(source: &Source, peers: &Peers) -> Response {
     let (own, mut others) = (source.node.config().id, peers.others());
     let nodes = source.node.nodes().into_iter().map(|(id, chain)| {

@@ -1,9 +1,9 @@
-//! The figures of the other nodes, for the live page.
+//! Collects the other nodes' statistics for the live status page.
 //!
-//! Their HTTP ports may be on their own loopback addresses, so nodes ask each other over their
-//! encrypted UDP links. They ask only while a page is open or a ring's readiness is probed. An
-//! answer is a JSON object of `INFO` fields, so that nodes of different versions can read it. A
-//! question has no bytes.
+//! A node's HTTP port may listen only on loopback, so nodes query each other over their encrypted
+//! UDP links. They do so only while the page is open or a ring's readiness is probed. A request is
+//! an empty message. A response is a JSON object of `INFO` fields, so that nodes of different
+//! versions can read it.
 
 use super::source::{Fields, Source};
 use crate::config::NodeConfig;
@@ -15,22 +15,22 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, watch};
 
-/// How many messages may wait for the task, and how long one may be.
+/// Capacity of the queue of incoming peer messages, and the maximum size of each message.
 const QUEUE: usize = 256;
 const MESSAGE_BYTES: usize = 8 << 10;
 
-/// How many characters of a field are sent.
+/// Maximum number of characters of an `INFO` field that are sent to a peer.
 const FIELD_CHARS: usize = 400;
 
-/// Minimum interval between requests to the other nodes, and between rebuilds of this node's
-/// answer, however many pages are open.
+/// Minimum interval between requests for the other nodes' statistics, and between updates of this
+/// node's cached statistics, however many browsers show the status page.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Bounds of the window over which rates and percentiles are computed.
 const SHORTEST_WINDOW: Duration = Duration::from_secs(1);
 const LONGEST_WINDOW: Duration = Duration::from_secs(5);
 
-/// The fields of `INFO` that the page shows. None of them has a key or a value in it.
+/// The `INFO` fields that the status page shows. None contains stored keys or values.
 const SHOWN: [&str; 22] = [
     "chain",
     "chain_role",
@@ -56,10 +56,10 @@ const SHOWN: [&str; 22] = [
     "warnings",
 ];
 
-/// The messages of other nodes, each with its sender.
+/// The queue of statistics requests and responses from other nodes, each with its sender's number.
 pub(in crate::node) struct PeerMessages(mpsc::Receiver<(u32, Vec<u8>)>);
 
-/// Exchanges figures with the other nodes, and caches their answers.
+/// Exchanges statistics with the other nodes, and caches their answers.
 pub(super) struct Peers {
     source: Arc<Source>,
     others: watch::Sender<BTreeMap<u32, Peer>>,
@@ -67,16 +67,17 @@ pub(super) struct Peers {
     own: Mutex<OwnFigures>,
 }
 
-/// The latest figures from another node.
+/// The latest statistics from another node.
 #[derive(Clone, Default)]
 pub(super) struct Peer {
-    /// The fields of the peer's last answer.
+    /// The `INFO` fields in the peer's last response.
     pub fields: Fields,
     /// When the oldest unanswered request to the peer was sent.
     pub silent_since: Option<Instant>,
 }
 
-/// This node's cached answer, and the totals from which its rates are computed.
+/// This node's cached statistics, and the cumulative counts from which throughput and latency are
+/// computed.
 #[derive(Default)]
 struct OwnFigures {
     answer: Option<(Instant, Fields)>,
@@ -90,7 +91,8 @@ struct Totals {
     syncs: Latencies,
 }
 
-/// Queues the questions and answers of other nodes.
+/// Creates a listener that queues other nodes' statistics requests and responses, and the queue's
+/// receiver.
 pub(in crate::node) fn peer_listener() -> (Listener, PeerMessages) {
     let (queue, messages) = mpsc::channel(QUEUE);
     let listener = move |src, bytes: &[u8]| {
@@ -109,11 +111,11 @@ impl Peers {
         Peers { source, others, asked, own }
     }
 
-    /// Answers questions and keeps answers, until the node ends.
+    /// Answers peers' statistics requests and caches their responses, until the node stops.
     pub async fn run(&self, PeerMessages(mut messages): PeerMessages) {
         while let Some((other, message)) = messages.recv().await {
             if message.is_empty() {
-                // A map of strings always has a JSON form.
+                // Serializing a map of strings cannot fail.
                 let answer = serde_json::to_vec(&self.own()).unwrap_or_default();
                 self.source.node.send(&[other], FIGURES, &answer);
             } else if let Ok(fields) = serde_json::from_slice(&message) {
@@ -126,8 +128,8 @@ impl Peers {
         }
     }
 
-    /// Requests the other nodes' figures, unless that was just done. Returns whether `is_enough`
-    /// came to hold within `max_wait`.
+    /// Requests the other nodes' statistics, unless they were just requested. Returns whether the
+    /// responses satisfied `is_enough` within `max_wait`.
     pub async fn ask(
         &self,
         max_wait: Duration,
@@ -138,14 +140,14 @@ impl Peers {
         tokio::time::timeout(max_wait, others.wait_for(is_enough)).await.is_ok()
     }
 
-    /// Returns the latest figures of the other nodes.
+    /// Returns the latest statistics of the other nodes.
     pub fn others(&self) -> BTreeMap<u32, Peer> {
         self.others.borrow().clone()
     }
 
-    /// Returns this node's figures, cached for [`REFRESH_INTERVAL`].
+    /// Returns this node's statistics, cached for [`REFRESH_INTERVAL`].
     pub fn own(&self) -> Fields {
-        // After a panic under the lock, at worst one rate is wrong.
+        // Poisoning is harmless: at worst, one displayed statistic is wrong.
         let mut own = self.own.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, answer)) =
             own.answer.as_ref().filter(|(at, _)| at.elapsed() < REFRESH_INTERVAL)
@@ -182,7 +184,8 @@ impl Peers {
 }
 
 impl OwnFigures {
-    /// Recomputes the rates once a window has passed. Clears them if the last totals are too old.
+    /// Recomputes throughput and latency percentiles if `SHORTEST_WINDOW` has passed since the last
+    /// sample. Clears them if that sample is older than `LONGEST_WINDOW`.
     fn update_rates(&mut self, source: &Source) {
         if self.totals.as_ref().is_some_and(|totals| totals.at.elapsed() < SHORTEST_WINDOW) {
             return;

@@ -1,7 +1,7 @@
 //! `/health/ready`: whether this node is a full member, and can commit a write.
 //!
-//! A chain is simply asked to commit an entry that writes nothing. A ring has no such operation: a
-//! write needs a majority of its key's replicas, so a majority of the members has to answer.
+//! In a chain, the check commits a no-op log entry. A ring has no such operation. Its writes need a
+//! majority of the key's replicas, so the check requires a majority of the members to respond.
 
 use super::peers::{Peer, Peers};
 use super::source::{Fields, Source};
@@ -9,21 +9,21 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 
-/// How long a check waits. Probes commonly give up after a second.
+/// Timeout of a readiness check. HTTP health probes commonly time out after one second.
 const TIMEOUT: Duration = Duration::from_millis(800);
 
-/// For how long the result of a check is given to later probes too.
+/// How long the result of a readiness check is cached.
 const CACHE_TIME: Duration = Duration::from_millis(100);
 
 /// The result of a readiness check, with the reason if the node is not ready.
 type Checked = Result<(), &'static str>;
 
-/// The last check, and when it ended.
+/// The completion time and result of the last readiness check.
 #[derive(Default)]
 pub(super) struct Readiness(Mutex<Option<(Instant, Checked)>>);
 
 impl Readiness {
-    /// Checks the node. Probes that come at the same time share one check.
+    /// Checks whether the node is ready. Concurrent probes share one check.
     pub async fn check(&self, source: &Source, peers: &Peers) -> Checked {
         if source.server.is_stopping() {
             return Err("the node is shutting down");

@@ -1,4 +1,5 @@
-//! As much of HTTP/1.1 as browsers, probes and Prometheus need: one request per connection.
+//! A minimal HTTP/1.1 server for browsers, health probes and Prometheus. It handles one request per
+//! connection.
 //!
 //! The size of a request, the life of a connection and the number of connections are bounded.
 
@@ -12,13 +13,15 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
-/// The longest request line and headers. Browsers send the cookies of all ports of a host.
+/// Maximum combined size of the request line and headers. It is generous because browsers also send
+/// cookies that were set by other ports of the same host.
 const REQUEST_BYTES: usize = 32 << 10;
 
-/// The most headers of a request.
+/// Maximum number of headers in a request.
 const HEADERS: usize = 100;
 
-/// The most connections. One more closes the oldest, so that idle ones cannot keep a probe out.
+/// Maximum number of open connections. At the limit a new connection evicts the oldest, so that
+/// idle connections cannot block a health probe.
 const CONNECTIONS: usize = 32;
 
 /// How long a connection may take to send its request and to read the response.
@@ -28,7 +31,7 @@ const LIFETIME: Duration = Duration::from_secs(10);
 /// can make its client lose the response.
 const LINGER: Duration = Duration::from_millis(500);
 
-/// The page loads only its own files, and no other page may frame it.
+/// The content security policy: the page loads only its own files, and cannot be framed.
 const POLICY: &str =
     "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
@@ -77,7 +80,7 @@ impl Response {
     }
 }
 
-/// Answers each request with the response to its path, until it is dropped.
+/// Answers each request by calling `respond` with its path, until this future is dropped.
 pub(super) async fn serve<R>(
     listener: TcpListener,
     respond: impl Fn(String) -> R + Clone + Send + 'static,
@@ -100,9 +103,9 @@ pub(super) async fn serve<R>(
             oldest.abort();
         }
         let exchange = timeout(LIFETIME, exchange(stream, hosts.clone(), respond.clone()));
-        // A client that has gone, or is too slow, is of no interest.
+        // Ignore errors, which only mean that the client disconnected or timed out.
         open.push_back(tasks.spawn(async { drop(exchange.await) }));
-        // The closed connection gives its descriptor back, and the new one gets its turn.
+        // Yield so that an evicted connection releases its file descriptor and the new task runs.
         tokio::task::yield_now().await;
     }
 }
@@ -122,7 +125,7 @@ where
         if (&mut stream).take(room).read_buf(&mut request).await? == 0 {
             return Ok(());
         }
-        // A request that comes byte by byte is not parsed again for each.
+        // Parse only after a newline, to avoid reparsing a slowly arriving request for every byte.
         if request[before..].contains(&b'\n')
             && let Some(parsed) = parse(&request, hosts.as_deref()).transpose()
         {
@@ -181,8 +184,8 @@ fn parse(bytes: &[u8], hosts: Option<&str>) -> Result<Option<(String, bool)>, Re
     }
 }
 
-/// Returns whether a `Host` header has an IP address or one of the comma-separated `hosts`. A web
-/// page could point any other name at this port, and so read it through the operator's browser.
+/// Returns whether a `Host` header has an IP address or one of the comma-separated `hosts`. This
+/// prevents DNS rebinding, by which a web page could read this port through the operator's browser.
 fn is_allowed(host: &[u8], hosts: &str) -> bool {
     let host = String::from_utf8_lossy(host);
     let name = match host.strip_prefix('[') {

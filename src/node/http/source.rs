@@ -1,4 +1,4 @@
-//! Where the HTTP port gets its figures.
+//! The sources of the statistics that the HTTP port serves.
 
 use crate::config::NodeConfig;
 use crate::node::board::SeenView;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 /// Fields of `INFO`, by name.
 pub(super) type Fields = BTreeMap<String, String>;
 
-/// The sources of figures: the node, its Redis server and its sync durations.
+/// The sources of statistics: the node, its Redis server and its histogram of disk sync durations.
 pub(super) struct Source {
     pub node: Arc<dyn NodeInfo>,
     pub server: Monitor,
@@ -29,7 +29,7 @@ pub(super) trait NodeInfo: Send + Sync {
     fn views(&self) -> Vec<SeenView>;
     /// See [`Operate::owners`].
     fn owners(&self, positions: u64) -> Vec<u32>;
-    /// Sends a tag and some bytes to each of these nodes. They may be lost.
+    /// Sends `bytes` with the topic `tag` to each node in `others`. Delivery is not guaranteed.
     fn send(&self, others: &[u32], tag: u8, bytes: &[u8]);
 }
 

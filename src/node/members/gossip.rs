@@ -1,8 +1,9 @@
-//! Exchanges [`Members`] with other nodes, and answers commands that ask for them.
+//! Exchanges the node list ([`Members`]) with peers, and serves it to the command-line tool.
 //!
-//! Each node's greeting has a digest of what it knows. A node asks a peer whose digest differs,
-//! and tells it what it lacks. It also asks a peer that is silent, which may not know this node
-//! yet, or know it at an old address, or have removed it.
+//! Each node's handshake greeting carries a digest of its node list. If a peer's digest differs,
+//! this node fetches the peer's list and sends back what the peer lacks. It also queries
+//! unresponsive peers, which may not know this node yet, have an old address for it, or have
+//! removed it.
 
 use super::{Membership, note};
 use crate::config::{Settings, UNRESOLVED};
@@ -18,29 +19,31 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-/// The name of the digest in a greeting. It sorts before the settings, which may be cut off.
+/// The key of the node list's digest in a handshake greeting. The `#` sorts it before the settings,
+/// so it survives truncation of a long greeting.
 pub(crate) const DIGEST: &str = "#members";
 
 /// The interval between checks of the peers' digests.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The shorter interval of a node's first second, in which it waits for silent peers before it
-/// serves.
+/// The shorter gossip interval used in the first second after startup, while the node waits to hear
+/// from its peers before serving.
 const FIRST_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long a peer may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(600);
 
-/// How many requests may wait. Others are lost, and sent again.
+/// Maximum number of queued requests. Further requests are dropped, and their senders retry.
 const QUEUE: usize = 64;
 
-/// Exchanges lists with each peer that is silent or has another digest, until the node stops.
+/// Exchanges node lists with each peer that is unresponsive or announces a different digest, until
+/// this node stops.
 pub(super) async fn ask(members: Arc<Membership>, transport: Arc<OnceLock<Transport>>) {
     let Some(transport) = transport.get() else { return };
     let mut timer = interval(INTERVAL);
     timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    // Both digests at the last exchange with each peer, so that a permanent difference causes only
-    // one.
+    // For each peer, the digests of its node list and of ours at the last exchange. This avoids
+    // repeating the exchange when the lists differ permanently.
     let mut exchanged: HashMap<SocketAddr, (String, u64)> = HashMap::new();
     let started = Instant::now();
     loop {
@@ -93,7 +96,8 @@ fn digest(greeting: &[u8]) -> Option<String> {
     codec::decode_message::<Settings>(greeting).ok()?.0.remove(DIGEST)
 }
 
-/// Answers nodes and commands, one request after the other; ends with the node.
+/// Handles node list requests from peers and the command-line tool, one at a time, until the node
+/// stops.
 pub(super) async fn answer(members: Arc<Membership>, transport: Arc<OnceLock<Transport>>) {
     let Some(transport) = transport.get() else { return };
     let (queue, mut requests) = mpsc::channel(QUEUE);
@@ -103,7 +107,7 @@ pub(super) async fn answer(members: Arc<Membership>, transport: Arc<OnceLock<Tra
         let answer = match question {
             Question::Members(from) => {
                 let text = members.lock().known.to_text();
-                members.save().await; // a peer that finds its store here relies on that record
+                members.save().await; // peers rely on their store ids being saved
                 Answer::page(&text, from)
             }
             Question::File(from) => Answer::page(&members.lock().text, from),

@@ -1,7 +1,7 @@
-//! Resolves the host names of other nodes: at first, and again for as long as a node is silent.
+//! Resolves peers' host names at startup, and again periodically while a peer is unresponsive.
 //!
-//! Each lookup has a thread of its own, so a slow resolver holds up neither the node nor another
-//! name. A node that answers keeps its address, whatever has become of its name.
+//! Each lookup runs on its own thread, so slow DNS blocks neither the node nor other lookups. A
+//! responsive peer keeps its address even if its DNS record changes.
 
 use super::Membership;
 use crate::address::Address;
@@ -15,10 +15,10 @@ use std::time::Duration;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-/// How often the name of a silent node is resolved.
+/// Interval between DNS lookups for an unresponsive peer.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Keeps the addresses of names up to date; ends with the node.
+/// Keeps the resolved addresses of peers up to date, until the node stops.
 pub(super) async fn run(members: Arc<Membership>, transport: Arc<OnceLock<Transport>>) {
     let Some(transport) = transport.get() else { return };
     let mut timer = interval(INTERVAL);
@@ -45,8 +45,8 @@ pub(super) async fn run(members: Arc<Membership>, transport: Arc<OnceLock<Transp
     }
 }
 
-/// Refuses a `udp-listen` whose IP version the names of all nodes lack, so that the node could hear
-/// no peer. A name that does not resolve within a second is no reason to refuse.
+/// Fails if no node's host name resolves to the IP version of `udp-listen`, since this node could
+/// then hear from no peer. The check passes if a name does not resolve within a second.
 pub(super) async fn check_ip_version(
     cluster: &Cluster,
     tuning: &Tuning,
@@ -71,8 +71,9 @@ pub(super) async fn check_ip_version(
 }
 
 impl Membership {
-    /// The names to resolve: those without an address, with a silent one, or with one that another
-    /// node has too. In the last case it may be the other one that answers there.
+    /// Returns the host names that need a lookup: those that are unresolved, or whose address is
+    /// unresponsive or shared with another node. Responses from a shared address may come from the
+    /// wrong node.
     fn doubtful(&self, silent: &[SocketAddr]) -> Vec<Address> {
         let (mut state, cluster) = (self.lock(), self.cluster());
         let others = cluster.nodes.iter().filter(|node| node.id != self.own.id);
@@ -87,7 +88,7 @@ impl Membership {
         names
     }
 
-    /// Takes the result of a lookup. A name that has lost its address keeps the last one.
+    /// Records the result of a DNS lookup. A name that no longer resolves keeps its last address.
     fn found(&self, name: Address, found: io::Result<Vec<SocketAddr>>, silent: &[SocketAddr]) {
         let mut state = self.lock();
         let before = state.resolved.get(&name).cloned();
@@ -108,8 +109,8 @@ impl Membership {
     }
 }
 
-/// Chooses among a name's sorted addresses with the IP version of `own`: the previous choice if it
-/// answers, and otherwise the next one.
+/// Chooses one of a host's sorted addresses that has the same IP version as `own`. Keeps `last` if
+/// it responds, and otherwise rotates to the next address.
 fn choose(
     all: &[SocketAddr],
     own: SocketAddr,

@@ -1,5 +1,5 @@
-//! Holds a node back until its store is confirmed, and stops it when it has been removed.
-//! [`standing`] decides.
+//! Delays serving until peers confirm that the node's store does not replace a lost store, and
+//! stops the node when it is removed from the cluster. [`standing`] makes both decisions.
 
 use super::Membership;
 use crate::members::{Members, UNCONFIRMED};
@@ -11,15 +11,16 @@ use std::path::Path;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The pause between two polls of the socket, while no actor runs.
+/// Interval between polls of the UDP socket before the actors have started.
 const POLL: Duration = Duration::from_millis(5);
 
-/// How long a node waits before it logs why, and before it logs that again.
+/// The delay before a node first logs that it is waiting for its peers, and the interval at which
+/// it repeats that warning.
 const LOG_AFTER: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(60)];
 
 impl Membership {
-    /// Waits until the node may serve, and calls `receive` meanwhile. Returns the number of a peer
-    /// instead if that has recorded an earlier store for this node.
+    /// Waits until the node may serve, calling `receive` repeatedly, and then returns `None`. If a
+    /// peer has recorded an earlier store for this node, returns that peer's number instead.
     ///
     /// # Errors
     /// When the node was removed, or its directory cannot be written.
@@ -45,7 +46,8 @@ impl Membership {
         }
     }
 
-    /// Waits until the node learns of its removal, saves that, and returns the explanation.
+    /// Waits until this node is removed from the cluster, persists the removal, and returns a
+    /// message for the operator.
     pub async fn until_removed(&self) -> String {
         while self.standing() != Standing::Removed {
             self.removed.notified().await;
@@ -54,8 +56,8 @@ impl Membership {
         explain_removal(&self.dir)
     }
 
-    /// Notes which store a peer's list has for this node. While two names resolve to one address,
-    /// as when pods swap theirs, an answer from there counts for neither.
+    /// Records which store the peer's node list names for this node. The response is ignored if two
+    /// nodes resolve to `address`, as when pods swap IP addresses, because its sender is ambiguous.
     pub(super) fn note_record(&self, peer: u32, address: SocketAddr, list: &Members) {
         let nodes = self.cluster().nodes;
         if !nodes.iter().filter(|node| node.udp == address).map(|node| node.id).eq([peer]) {
@@ -83,7 +85,7 @@ impl Membership {
     }
 }
 
-/// Explains why the node of this directory does not serve.
+/// Returns the error message for a node that was removed from the cluster.
 pub(super) fn explain_removal(dir: &Path) -> String {
     format!(
         "the cluster has forgotten this node (by `replace` or `forget`), so it must not serve. \

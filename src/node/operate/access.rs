@@ -1,4 +1,4 @@
-//! Reports a node's users, its certificate, and changes to its files that are not in effect.
+//! Reports a node's users, its certificate, and configuration changes that have not taken effect.
 
 use crate::resp::{Lines, Tls};
 use crate::status::NodeHealth;
@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 /// certificate 30 days before it expires.
 const EXPIRES_SOON: Duration = Duration::from_secs(28 * 24 * 60 * 60);
 
-/// The state of a node's client listener, updated by the tasks that reload its files.
+/// The status of the node's users and TLS certificate, updated by the tasks that reload them.
 pub(crate) struct Access {
     tls: Option<Tls>,
     /// The fingerprint of the users that are in effect.
@@ -18,7 +18,7 @@ pub(crate) struct Access {
     unapplied: Mutex<BTreeMap<Unapplied, String>>,
 }
 
-/// A kind of change to a file that has not taken effect.
+/// The kind of configuration change that has not taken effect.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) enum Unapplied {
     /// The cluster file cannot be read, or has a change that is refused.
@@ -40,7 +40,8 @@ impl Access {
         *lock(&self.users) = fingerprint;
     }
 
-    /// Records why a change is not in effect, and logs a new reason. `None` clears the record.
+    /// Records why a configuration change has not taken effect, and logs the reason if it is new.
+    /// `None` clears the record.
     pub fn set_unapplied(&self, what: Unapplied, why: Option<String>) {
         let mut unapplied = lock(&self.unapplied);
         let before = unapplied.remove(&what);

@@ -25,19 +25,20 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
-/// How long a node waits for a time before it takes clients without one.
+/// Maximum wait at startup for the nodes to agree on the time. After that the node accepts clients
+/// anyway.
 const START_WAIT: Duration = Duration::from_millis(600);
 
-/// How many clocks a node of a ring compares, its own among them.
+/// Maximum number of clocks that a ring node compares, including its own.
 const PANEL: usize = 7;
 
-/// How many messages may wait for the task.
+/// Capacity of the queue of clock messages from other nodes.
 const QUEUE: usize = 1024;
 
-/// The messages of other nodes, each with its sender's number.
+/// The queue of clock messages from other nodes, each with its sender's number.
 pub(crate) struct Heard(mpsc::Receiver<(u32, Msg)>);
 
-/// The timekeeper's results.
+/// The time that the nodes have agreed on, and a report of the clocks that deviate from it.
 pub(crate) struct Clocks {
     pub time: Arc<Time>,
     report: watch::Sender<Report>,
@@ -48,19 +49,19 @@ impl Clocks {
         Clocks { time, report: watch::Sender::default() }
     }
 
-    /// Waits until there is a time, for at most [`START_WAIT`].
+    /// Waits until the nodes agree on the time, for at most [`START_WAIT`].
     pub async fn compared(&self) {
         _ = timeout(START_WAIT, self.report.subscribe().wait_for(|it| it.has_time)).await;
     }
 
-    /// Adds which clocks are wrong.
+    /// Adds a message to `health` that names the nodes with skewed clocks.
     pub(super) fn report(&self, health: &mut NodeHealth) {
         let report = self.report.borrow();
         let all = if report.has_time { &mut health.warnings } else { &mut health.problems };
         all.extend(report.sentence());
     }
 
-    /// Updates the report, and logs it if other clocks are wrong than before.
+    /// Updates the clock skew report, and logs it if the set of skewed clocks has changed.
     fn update_report(&self, node: u32, own: Micros, state: &State) {
         let peers = state.answers.iter().map(|(peer, (clock, _))| (number(*peer), *clock));
         let report = Report::new(state.offset(), own, peers.chain([(node, Interval(own, own))]));
@@ -76,7 +77,7 @@ impl Clocks {
     }
 }
 
-/// Queues the messages for the timekeeper.
+/// Creates a listener that queues clock messages from other nodes, and the queue's receiver.
 pub(crate) fn clock_listener() -> (Listener, Heard) {
     let (queue, heard) = mpsc::channel(QUEUE);
     let listener = move |src, bytes: &[u8]| {
@@ -87,7 +88,7 @@ pub(crate) fn clock_listener() -> (Listener, Heard) {
     (Box::new(listener), Heard(heard))
 }
 
-/// Runs the timekeeper until the node ends.
+/// Runs the actor that agrees on the time with other nodes, until the node stops.
 pub(crate) async fn watch_clocks<P: Operate>(node: Arc<Context<P>>, Heard(mut heard): Heard) {
     let (own, clocks, mut next_round) = (node.node.id, &node.clocks, Instant::now());
     let (mut actor, mut out) = (node.timekeeper(), Out::new());
@@ -125,17 +126,17 @@ pub(crate) async fn watch_clocks<P: Operate>(node: Arc<Context<P>>, Heard(mut he
 }
 
 impl<P: Operate> Context<P> {
-    /// Returns the agreed time in milliseconds since 1970, if the node has one.
+    /// Returns the cluster's agreed time in Unix milliseconds, or `None` if too few clocks agree.
     pub fn now(&self) -> Option<i64> {
         self.micros().map(|micros| micros.div_euclid(1000))
     }
 
-    /// Returns the agreed time in microseconds since 1970, if the node has one.
+    /// Returns the cluster's agreed time in Unix microseconds, or `None` if too few clocks agree.
     pub fn micros(&self) -> Option<i64> {
         self.clocks.time.micros()
     }
 
-    /// Returns the actor with the inputs of this moment.
+    /// Builds the `Timekeeper` actor from the current peers, quorum size and clock readings.
     fn timekeeper(&self) -> Timekeeper {
         let own = &self.node;
         let view = |door| self.gateway(door).and_then(ActorStatus::view);
@@ -145,7 +146,8 @@ impl<P: Operate> Context<P> {
         let (smallest_group, serves_alone) = match (protocol, view(own.chain as usize - 1)) {
             (_, None) => (nodes.len(), false),
             (Protocol::Ring, Some(view)) => {
-                // The members that follow this node by number, so that the cost is bounded.
+                // To bound the cost, compare clocks only with the next few members in node number
+                // order.
                 let members = view.members();
                 nodes.sort_by_key(|it| (!members.contains(&it.1), it.0.wrapping_sub(own.id)));
                 nodes.truncate(PANEL);
@@ -182,7 +184,7 @@ fn number(node: Id) -> u32 {
     usize::from(node) as u32
 }
 
-/// Reads the monotonic and the wall clock. Of three tries it takes the quickest, since the process
+/// Reads the monotonic and the wall clock. Uses the fastest of three attempts, since the process
 /// may be paused between the two readings.
 fn read_clocks(dir: &Path) -> (Micros, Micros) {
     let shift = shift(dir);
@@ -196,8 +198,8 @@ fn read_clocks(dir: &Path) -> (Micros, Micros) {
     (monotonic, wall.saturating_add(shift))
 }
 
-/// Returns the error that tests and `chainring torture` add to a node's wall clock. It stands in
-/// the file `clock-shift` of the node's directory, in milliseconds.
+/// Returns the artificial skew that tests and `chainring torture` add to a node's wall clock. The
+/// file `clock-shift` in the node's directory holds it in milliseconds.
 fn shift(dir: &Path) -> Micros {
     let read = || crate::files::read_text(&dir.join("clock-shift")).ok();
     let millis = cfg!(feature = "lab").then(read).flatten();

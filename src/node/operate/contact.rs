@@ -3,7 +3,7 @@
 //! Twice a second, each gateway's client probes other nodes. An answer shows that datagrams pass
 //! both ways. The node is in contact with a chain or ring while a majority of its coordinators
 //! answers, or a majority of a ring's members, or while writes succeed. A node is *cut off* when it
-//! has been in contact with none for some seconds.
+//! has been in contact with no chain or ring for several seconds.
 //!
 //! This only changes which nodes clients are directed to, and affects no operation: see
 //! [`Service::is_cut_off`](crate::resp::Service::is_cut_off).
@@ -18,11 +18,12 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// How often other nodes are asked. Silence is counted in rounds and not by the clock, so a node
-/// that was paused does not take its own pause for the silence of others.
+/// Interval between rounds of liveness probes. Silence is measured in rounds rather than elapsed
+/// time, so a node that was paused does not conclude that its peers were unresponsive.
 const ROUND: Duration = Duration::from_millis(500);
 
-/// Silence after which a node is cut off. Twice the `suspect` timeout applies if that is longer.
+/// Time without responses after which a node considers itself partitioned. Twice the `suspect`
+/// timeout applies if that is longer.
 const SILENCE: Duration = Duration::from_secs(3);
 
 /// The problem that a node reports while it is cut off.
@@ -41,7 +42,7 @@ impl<P: Operate> Context<P> {
 pub(crate) async fn watch_contact<P: Operate>(node: Arc<Context<P>>) {
     let suspect = node.with_roster(|cluster| cluster.timeouts.views().suspect.start);
     let silence = SILENCE.max(suspect * 2);
-    let rounds = silence.as_millis().div_ceil(ROUND.as_millis()) as u64; // of 32 bits, twice
+    let rounds = silence.as_millis().div_ceil(ROUND.as_millis()) as u64; // fits in 33 bits
     let mut tick = interval(ROUND);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut contact = Contact::default();
@@ -63,11 +64,11 @@ pub(crate) async fn watch_contact<P: Operate>(node: Arc<Context<P>>) {
     }
 }
 
-/// The probe rounds in which signs of contact were last seen.
+/// Tracks the last probe round in which each peer responded, and in which a write succeeded.
 #[derive(Default)]
 struct Contact {
     round: u64,
-    /// The round of each node's last answer.
+    /// The probe round in which each node last responded.
     answered: BTreeMap<u32, u64>,
     /// The last round in which a write succeeded or the coordinators changed.
     written: u64,
@@ -94,7 +95,8 @@ impl Contact {
             let chain = gateway.map_or(1, |gateway| gateway.config.chain);
             let coordinators = view.as_ref().map_or(&[][..], |view| view.coordinators());
             let before = self.coordinators.insert(chain, coordinators.to_vec());
-            // New coordinators have not been asked yet.
+            // Restart the grace period when the coordinators change, since the new coordinators
+            // have not been probed yet.
             if before.is_some_and(|before| before != coordinators) {
                 self.written = self.round;
             }
@@ -112,7 +114,8 @@ impl Contact {
                     is_in_contact |= self.reaches_majority(&group, rounds);
                     let others = group.iter().filter(|other| other.id != node.node.id);
                     asked.extend(others.filter_map(|other| P::probe(other, epoch)));
-                    // The members of a ring are many, and asked only when coordinators are silent.
+                    // A ring can have many members, so probe them only if no majority of the
+                    // coordinators responds.
                     if self.reaches_majority(&group, 1) {
                         break;
                     }
@@ -123,7 +126,7 @@ impl Contact {
                 door.send(actor, probe);
             }
         }
-        // `written` starts at 0, which gives a node that has just started the same grace period.
+        // `written` starts at 0, so a newly started node also gets a grace period of `rounds`.
         if is_in_contact || self.round - self.written <= rounds {
             return None;
         }
@@ -139,9 +142,9 @@ impl Contact {
     }
 }
 
-/// Returns the groups in which reaching a majority counts as contact: the coordinators' nodes, and
-/// a ring's members. A chain without coordinators has none: it needs every member, so no other node
-/// could serve clients better.
+/// Returns the groups of nodes to probe: the coordinators and, in a ring, the members. This node is
+/// not cut off if it reaches a majority of any group. A chain without coordinators has no groups:
+/// it needs every member, so no other node could serve clients better.
 fn groups<'a, P: Operate>(
     cluster: &'a Cluster,
     chain: u32,

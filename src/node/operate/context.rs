@@ -26,7 +26,7 @@ pub(crate) struct Context<P: Operate> {
     pub dir: PathBuf,
     /// The client of each chain's gateway, in the order of the chains.
     pub doors: Vec<GatewayClient<P>>,
-    /// See [`Context::placement`].
+    /// Whether Redis hash tags (`{...}`) decide where a key is placed. See [`Context::placement`].
     pub hash_tags: bool,
     pub roster: Roster,
     pub members: Arc<Membership>,
@@ -39,9 +39,10 @@ pub(crate) struct Context<P: Operate> {
     pub room: Room,
     /// For each chain, the nodes whose disks are nearly full.
     pub full: Mutex<Vec<BTreeSet<u32>>>,
-    /// See [`Context::minority`].
+    /// The nodes still reachable while this node is cut off from the majority, and otherwise
+    /// `None`.
     pub cut_off: Mutex<Option<BTreeSet<u32>>>,
-    /// See [`Context::now`].
+    /// The time that the nodes have agreed on. See [`Context::now`].
     pub clocks: Clocks,
     /// The node's HTTP address, unless HTTP is off.
     pub http: Option<SocketAddr>,
@@ -73,7 +74,7 @@ impl<P: Operate> Context<P> {
         ]);
         chainring.extend(self.access.lines());
         let health = self.health();
-        // A line of INFO ends at a line break, and an error of the cluster file may have several.
+        // An `INFO` field must be a single line, but a cluster file error may span several lines.
         let said = |sentences: &[String]| sentences.join("; ").replace(['\r', '\n'], " ");
         chainring.push(line("problems", said(&health.problems)));
         chainring.push(line("warnings", said(&health.warnings)));
@@ -82,18 +83,18 @@ impl<P: Operate> Context<P> {
         vec![("Chainring".to_string(), chainring), ("Transport".to_string(), transport.collect())]
     }
 
-    /// Returns the index of a key's chain, from 0.
+    /// Returns the zero-based index of the chain that holds `key`.
     pub fn place(&self, key: &[u8]) -> usize {
         self.placement().place(key) as usize
     }
 
     /// Returns how keys are spread over the chains.
     pub fn placement(&self) -> Placement {
-        let chains = self.doors.len() as u32; // as many as the file has
+        let chains = self.doors.len() as u32; // one gateway per chain
         Placement { chains, hash_tags: self.hash_tags }
     }
 
-    /// Returns the status of the gateway to the chain with this index, from 0.
+    /// Returns the status of the gateway to the chain with the zero-based index `number`.
     pub fn gateway(&self, number: usize) -> Option<&ActorStatus<P>> {
         self.board.with_role(Role::Gateway).nth(number).map(|actor| &**actor)
     }

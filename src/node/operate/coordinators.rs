@@ -1,6 +1,6 @@
-//! A node's part in changing the coordinators. It passes an operator's requests on, offers its
-//! standby in place of a coordinator whose node was forgotten, and helps its actors find
-//! coordinators that they do not know yet.
+//! A node's part in changing the set of coordinators. The node forwards operators' requests, offers
+//! its standby coordinator to replace the coordinator of a removed node, and helps its actors
+//! discover new coordinators.
 
 use super::{Context, Operate};
 use crate::node::board::ActorStatus;
@@ -14,17 +14,17 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// How often a node looks at its views.
+/// Interval at which a node checks for changes to the set of coordinators.
 const ROUND: Duration = Duration::from_millis(500);
 
 impl<P: Operate> Context<P> {
-    /// The node's coordinator, unless it is a standby.
+    /// Returns the status of the node's coordinator, or `None` if it is only a standby.
     pub fn coordinator(&self) -> Option<&Arc<ActorStatus<P>>> {
         let actor = self.board.with_role(Role::Coordinator).next()?;
         actor.view()?.coordinators().contains(&actor.config.id).then_some(actor)
     }
 
-    /// Asks the coordinators to change their set to these actors in the view after `epoch`.
+    /// Asks the current coordinators to make `actors` the coordinators of the view after `epoch`.
     pub fn change_coordinators(&self, epoch: u64, actors: &[u32]) -> Result<(), String> {
         let (view, wanted) = self.requested(epoch, actors)?;
         if !view.is_settled() {
@@ -37,7 +37,8 @@ impl<P: Operate> Context<P> {
         Ok(())
     }
 
-    /// Makes these actors the coordinators without asking those of the view of `epoch`.
+    /// Forcibly makes `actors` the coordinators, without consensus among the coordinators of
+    /// `epoch`.
     pub fn impose_coordinators(&self, epoch: u64, actors: &[u32]) -> Result<(), String> {
         let (view, wanted) = self.requested(epoch, actors)?;
         if self.answering().is_some_and(|it| !may_recover(view.coordinators(), &it)) {
@@ -54,8 +55,8 @@ impl<P: Operate> Context<P> {
         Ok(())
     }
 
-    /// Validates a request: `epoch` must be the newest, and each actor a coordinator or standby of
-    /// this chain. Returns the view and the actors.
+    /// Validates a request to change the coordinators: `epoch` must be the newest, and each actor a
+    /// coordinator or standby of this chain. Returns the view and the actors.
     fn requested(&self, epoch: u64, actors: &[u32]) -> Result<(P::View, BTreeSet<Id>), String> {
         let view = self.newest_view(self.node.chain).ok_or("the node's actors have not started")?;
         if view.coordinators().is_empty() {
@@ -94,7 +95,8 @@ impl<P: Operate> Context<P> {
         }
     }
 
-    /// Offers the standby of a full member in place of a coordinator whose node was forgotten.
+    /// Proposes this node's standby coordinator as the replacement for a coordinator whose node was
+    /// removed. Does nothing unless this node is a full member.
     fn offer_standby(&self, view: &P::View) {
         let (own, replica) = (self.node.coordinator_actor(), self.node.replica());
         let mut wanted: BTreeSet<_> = view.coordinators().iter().copied().collect();
@@ -110,8 +112,9 @@ impl<P: Operate> Context<P> {
         }
     }
 
-    /// An actor asks only the coordinators of its own view, which may all have been replaced. So
-    /// this asks one of the others in its name, each in turn.
+    /// Requests the latest view from a standby coordinator, chosen round-robin, on behalf of each
+    /// local replica and gateway. These actors only query the coordinators in their own view, which
+    /// may all have been replaced.
     fn ask_standbys(&self, round: usize) {
         let asks = |role| matches!(role, Role::Replica | Role::Gateway);
         for actor in self.board.actors().iter().filter(|actor| asks(actor.config.role)) {
@@ -129,7 +132,8 @@ impl<P: Operate> Context<P> {
     }
 }
 
-/// Keeps the node's actors and standby up to date with the coordinators, until the node stops.
+/// Keeps the node's actors informed of coordinator changes, and offers the node's standby
+/// coordinator when a replacement is needed. Runs until the node stops.
 pub(crate) async fn watch_coordinators<P: Operate>(node: Arc<Context<P>>) {
     let mut tick = interval(ROUND);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -139,7 +143,7 @@ pub(crate) async fn watch_coordinators<P: Operate>(node: Arc<Context<P>>) {
         let own = node.board.with_role(Role::Coordinator).next();
         let Some((own, view)) = own.zip(node.newest_view(node.node.chain)) else { continue };
         node.offer_standby(&view);
-        // No other coordinator tells views to a standby.
+        // Active coordinators do not send new views to a standby, so pass the view on locally.
         if own.view().is_some_and(|known| known.epoch() < view.epoch()) {
             node.tell(own.config.id, Msg::Install(Install { view }));
         }

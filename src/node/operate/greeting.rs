@@ -1,4 +1,5 @@
-//! Updates the greeting that a node sends its peers, and follows the feature levels in theirs.
+//! Updates the greeting (the settings and status that a node announces in its handshakes), and
+//! tracks the feature levels that peers announce.
 
 use super::links::greeting;
 use super::{Context, Operate};
@@ -12,10 +13,10 @@ use tokio::time::{MissedTickBehavior, interval};
 /// The interval between checks of the peers' feature levels.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The entry that a node adds to its greeting while its disk is nearly full.
+/// The key and value that a node adds to its handshake greeting while its disk is nearly full.
 pub(super) const DISK: (&str, &str) = ("disk", "nearly full");
 
-/// The part of a greeting that changes.
+/// The fields of the handshake greeting that can change at run time.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) struct News {
     is_full: bool,
@@ -24,7 +25,7 @@ pub(super) struct News {
 }
 
 impl<P: Operate> Context<P> {
-    /// Greets the other nodes at once if there is something new since `last`.
+    /// Sends peers an updated greeting immediately if its contents have changed since `last`.
     pub(super) fn greet(&self, is_full: bool, last: &mut Option<News>) {
         let news = News { is_full, members: self.members.digest(), levels: self.level.get() };
         let Some(transport) = self.transport.get().filter(|_| last.replace(news) != Some(news))
@@ -39,8 +40,8 @@ impl<P: Operate> Context<P> {
     }
 }
 
-/// Raises the node's feature level when it may. Ends only if the cluster uses one that this release
-/// does not support.
+/// Raises the node's feature level whenever its peers' levels allow. Returns only if the cluster
+/// uses a level that this release does not support.
 pub(crate) async fn watch_levels<P: Operate>(node: Arc<Context<P>>) -> DiskError {
     let mut timer = interval(INTERVAL);
     timer.set_missed_tick_behavior(MissedTickBehavior::Delay);

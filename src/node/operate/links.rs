@@ -24,7 +24,7 @@ const CHECKS_BEFORE_WARNING: u32 = 2;
 /// Maximum number of characters shown of a peer's setting.
 const LONGEST_VALUE: usize = 64;
 
-/// Encodes the greeting that a node sends its peers: as many of its settings as fit.
+/// Encodes the handshake greeting that a node sends its peers: as many of its settings as fit.
 pub(crate) fn greeting(settings: &Settings) -> Vec<u8> {
     let mut settings = settings.clone();
     loop {
@@ -124,7 +124,7 @@ impl<P: Operate> Context<P> {
         }
     }
 
-    /// Returns the settings in which other nodes' greetings differ from this node.
+    /// Returns the settings whose values differ between this node and a peer.
     pub fn differences(&self) -> Vec<DifferenceStatus> {
         let greetings = self.transport.get().map(Transport::greetings).unwrap_or_default();
         let here = self.settings();
@@ -171,7 +171,8 @@ impl<P: Operate> Context<P> {
 /// The link warnings already logged, so that they are not repeated.
 #[derive(Default)]
 pub(crate) struct LinkWarnings {
-    /// For each peer and kind of trouble: the last count, and when it was last logged.
+    /// For each peer and kind of link error: the error count at the last check, and the time of the
+    /// last warning.
     troubles: BTreeMap<(Option<SocketAddr>, Trouble), (u64, Option<Instant>)>,
     differences: BTreeSet<DifferenceStatus>,
     /// Members that the cluster file lacks, with the number of checks that found each.
@@ -179,8 +180,8 @@ pub(crate) struct LinkWarnings {
 }
 
 impl LinkWarnings {
-    /// Logs persistent link trouble, differing settings and members missing from the file, each
-    /// once. A single dropped datagram is not logged.
+    /// Logs persistent link trouble, differing settings and members missing from the cluster file,
+    /// each once. A single dropped datagram is not logged.
     pub fn check<P: Operate>(&mut self, node: &Context<P>) {
         let troubles = node.transport.get().map(Transport::troubles).unwrap_or_default();
         for troubled in self.news(&troubles) {
@@ -202,7 +203,8 @@ impl LinkWarnings {
         }
     }
 
-    /// Counts the members missing from the cluster file, and returns those to warn of now.
+    /// Records one more check in which each of `unknown_members` was missing from the cluster file.
+    /// Returns the members that have just reached the warning threshold.
     fn lacking(&mut self, unknown_members: impl IntoIterator<Item = Id>) -> Vec<Id> {
         let mut news = Vec::new();
         for member in unknown_members {
@@ -213,7 +215,7 @@ impl LinkWarnings {
         news
     }
 
-    /// Returns the troubles whose count has grown since the last check, unless recently logged.
+    /// Returns the link errors whose count has grown since the last check, unless recently logged.
     fn news<'a>(&mut self, troubles: &'a [Troubled]) -> Vec<&'a Troubled> {
         let mut news = Vec::new();
         for troubled in troubles {
@@ -273,7 +275,8 @@ mod tests {
         assert!((500..=LONGEST_GREETING).contains(&greeting(&huge).len()));
     }
 
-    /// The member may be removed and rejoin repeatedly, since this node does not hear it.
+    /// A member missing from the cluster file may be removed and rejoin repeatedly, since this node
+    /// drops its messages. The warning must not repeat.
     #[test]
     fn a_member_that_the_file_lacks_is_named_once() {
         let mut warnings = LinkWarnings::default();

@@ -1,4 +1,4 @@
-//! Checks a request to remove a node against this node's view, and the peers that it hears.
+//! Validates a request to remove a node, using this node's view and the set of responsive peers.
 
 use super::{Context, Operate};
 use crate::config::{NodeConfig, UNRESOLVED};
@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl<P: Operate> Context<P> {
-    /// Lets the node's membership check removals from now on.
+    /// Registers the callback with which `Membership` validates requests to remove a node.
     pub fn check_removals(self: &Arc<Self>) {
         let context = Arc::downgrade(self);
         self.members.check_with(Arc::new(move |node| {
@@ -18,7 +18,7 @@ impl<P: Operate> Context<P> {
     }
 
     /// Returns the replicas and coordinators of this node and of the peers that answer its
-    /// handshakes. Unencrypted links have no handshakes, so nothing is known of them.
+    /// handshakes. Returns `None` in an unencrypted cluster, which has no handshakes.
     pub(super) fn answering(&self) -> Option<BTreeSet<Id>> {
         let silent = self.transport.get()?.silent();
         let answers = |node: &&NodeConfig| {

@@ -2,9 +2,9 @@
 //!
 //! A node stops if its store cannot grow. All members of a chain hold the same data, so disks of
 //! equal size would stop them all, and then no key could be deleted. Each node therefore announces
-//! a nearly full disk in its greeting, and all Redis servers refuse to add data while a member
-//! does. Reads and deletes continue in the reserved space. The actors are not involved: a command
-//! that the server refuses never becomes an operation.
+//! a nearly full disk to its peers, and all nodes refuse to add data while any member's disk is
+//! nearly full. Reads and deletes continue in the reserved space. The actors are not involved: a
+//! command that the server refuses never becomes an operation.
 
 use super::greeting::DISK;
 use super::{Context, Operate};
@@ -23,8 +23,8 @@ use tokio::time::{MissedTickBehavior, interval};
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Free bytes below which a disk is nearly full. Acknowledged writes reach the stores within four
-/// seconds, and all nodes learn of a full disk within another. The reserve must hold the writes of
-/// that time, and the deletes that follow.
+/// seconds, and all nodes learn of a full disk within one more second. The reserve must hold the
+/// writes of those five seconds, and the deletes that follow.
 const MIN_FREE_BYTES: u64 = 256 << 20;
 
 /// Checks and announces the free space periodically, until the node stops.
@@ -46,7 +46,7 @@ fn is_nearly_full(room: u64, was: bool) -> bool {
     room < if was { ENOUGH_ROOM } else { MIN_FREE_BYTES }
 }
 
-/// Returns whether a greeting announces a nearly full disk.
+/// Returns whether a peer's handshake greeting announces a nearly full disk.
 fn announces_full_disk(greeting: &[u8]) -> bool {
     let announced = codec::decode_message::<Settings>(greeting);
     announced.is_ok_and(|(announced, _)| announced.get(DISK.0).is_some_and(|disk| disk == DISK.1))
@@ -88,14 +88,14 @@ impl<P: Operate> Context<P> {
         }
     }
 
-    /// Returns those of `nodes` that store the writes of the gateway with this index. Failed nodes
-    /// and learners do not count.
+    /// Returns the subset of `nodes` that are members of the chain or ring served by the gateway
+    /// with index `door`. Failed nodes and learners are excluded.
     fn members_among(&self, nodes: &BTreeSet<u32>, door: usize) -> BTreeSet<u32> {
         let Some(view) = self.gateway(door).and_then(ActorStatus::view) else {
             return BTreeSet::new();
         };
         let members = match view.leased() {
-            [] => view.members(), // of a ring
+            [] => view.members(), // a ring has no leases
             members => members.to_vec(),
         };
         let gone = P::gone(self);

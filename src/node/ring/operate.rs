@@ -38,7 +38,7 @@ impl Operate for RingProtocol {
     }
 
     fn order(node: &Context<Self>, order: MembershipRequest) -> Result<(), String> {
-        let door = node.doors.first().ok_or("the node has no gateway")?; // every node has one
+        let door = node.doors.first().ok_or("the node has no gateway")?; // cannot happen
         let view = node.gateway(0).and_then(ActorStatus::view);
         let view = view.ok_or("the node's gateway has not started")?;
         if view.coordinators.is_empty() {

@@ -1,7 +1,7 @@
 //! Sends spans to a collector, as OTLP in JSON over HTTP.
 //!
-//! A thread of its own does that, and sleeps while there are none. The node never waits for it:
-//! spans that it cannot take or deliver are dropped.
+//! A dedicated thread exports the spans, and sleeps while the queue is empty. The node never waits
+//! for this thread: spans that cannot be queued or delivered are dropped.
 
 use super::Span;
 use crate::config::Otlp;
@@ -17,16 +17,16 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 /// Capacity of the span queue, which also bounds the spans in one request.
 const QUEUE: usize = 4096;
 
-/// For how long spans are gathered for a request.
+/// How long spans are collected before they are sent in one export request.
 const BATCH_DELAY: Duration = Duration::from_millis(250);
 
-/// How long the collector may take to accept, to read, and to answer.
+/// Timeout for connecting to the collector, and for each write and read.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum number of bytes read from the collector's response.
 const RESPONSE_BYTES: usize = 16 << 10;
 
-/// How often a request is repeated while the collector reports that it is overloaded.
+/// Maximum number of retries of a request while the collector reports that it is overloaded.
 const RETRIES: u32 = 3;
 
 /// A finished span, with its trace id and its end time.
@@ -102,7 +102,7 @@ fn parse_pair(pair: &str) -> Option<(String, String)> {
     (is_name && !value.contains(char::is_control)).then(|| (key.to_string(), value))
 }
 
-/// Returns the extra header lines that the environment asks for.
+/// Returns the extra HTTP header lines configured in the `OTEL_*` environment variables.
 fn headers() -> String {
     let mut headers = pairs("OTEL_EXPORTER_OTLP_TRACES_HEADERS");
     if headers.is_empty() {
@@ -115,7 +115,7 @@ fn headers() -> String {
 fn resource(cluster: u64, node: u32) -> Value {
     let defaults = [
         ("chainring.cluster", cluster.to_string()),
-        // Jaeger gives each service a colour of its own.
+        // Use one service name per node, so that Jaeger shows each node in its own colour.
         ("service.name", format!("chainring-{node}")),
         ("service.namespace", "chainring".to_string()),
         ("service.instance.id", node.to_string()),

@@ -1,4 +1,4 @@
-//! How many keys have expired, for `INFO`. The commands count them in a row, which is replicated.
+//! Counts expired keys for `INFO`, from a counter that the Redis commands keep in a replicated row.
 
 use crate::node::chain::ChainProtocol;
 use crate::node::protocol::StoreOf;
@@ -7,13 +7,13 @@ use chainring_model::chain::{Key, ReplicaState, Row};
 use chainring_model::kv::{self, Table};
 use chainring_model::store::Store;
 
-/// The commit index at which the row was last read, and its value.
+/// The commit index at which the expired-keys counter was last read, and the counter's value.
 #[derive(Debug, Default)]
 pub(super) struct Count(Option<(u64, u64)>);
 
 impl Count {
     /// Returns how many keys have expired since the last call. Nothing is counted while the replica
-    /// lacks rows.
+    /// has incomplete data (`is_whole` is false).
     pub(super) fn observe(
         &mut self,
         replica: &ReplicaState<StoreOf<ChainProtocol>>,

@@ -22,7 +22,7 @@ pub(crate) struct Snapshot {
 #[derive(Debug, Default)]
 pub(crate) struct ReplicaMonitor {
     wanted: Mutex<Vec<oneshot::Sender<Box<Snapshot>>>>,
-    /// The member whose message has stopped the replica.
+    /// The chain member whose message revealed a disk rollback and so stopped the replica.
     stopped_by: watch::Sender<Option<Id>>,
 }
 
@@ -33,7 +33,8 @@ impl std::fmt::Debug for Snapshot {
 }
 
 impl ReplicaMonitor {
-    /// Returns the replica's rows after its next step; `None` if it is no member, or has diverged.
+    /// Returns a snapshot after the replica's next step, or `None` if the replica is not a chain
+    /// member or its data has diverged.
     pub async fn snapshot(&self) -> Option<Box<Snapshot>> {
         let (sender, receiver) = oneshot::channel();
         self.wanted().retain(|other| !other.is_closed());
@@ -41,7 +42,8 @@ impl ReplicaMonitor {
         receiver.await.ok()
     }
 
-    /// Waits until the replica stops, and returns the member that knew of a newer disk.
+    /// Waits until the replica stops because its disk was rolled back. Returns the chain member
+    /// whose message revealed the rollback.
     pub async fn stopped(&self) -> Id {
         let mut stopped_by = self.stopped_by.subscribe();
         loop {

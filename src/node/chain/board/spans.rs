@@ -1,5 +1,6 @@
-//! The spans of a batch in a chain: one at the gateway, named after its first command; for a write,
-//! `replicate` and `sync` at each member; and for a read, `read` at each replica that is asked.
+//! The tracing spans of a command batch in a chain. The gateway's span is named after the batch's
+//! first command. A write adds `replicate` and `sync` spans at each member, and a read adds a
+//! `read` span at each replica that receives it.
 
 use crate::node::board::spans::{Rules, Spans};
 use crate::node::chain::ChainProtocol;
@@ -38,7 +39,7 @@ fn observe(spans: &mut Spans, step: &Step<'_, <ChainProtocol as Protocol>::Actor
             }
             None => {}
         }
-        // A replica learns of its own sync by a message to itself.
+        // A replica learns that its disk sync has finished from a message that it sent to itself.
         if let Some((_, Msg::Durable(durable))) =
             heard.filter(|(src, msg)| is_synced(*src, step.id, msg))
         {

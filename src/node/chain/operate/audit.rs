@@ -1,5 +1,6 @@
-//! Runs the [auditor](chainring_model::chain::audit) of a node's replica: up to one round a
-//! second, of one range of keys. Rows are read from a snapshot, on a thread beside the node's own.
+//! Runs the [auditor](chainring_model::chain::audit), which compares this replica's data with the
+//! other members'. Each round checks one key range, at most once per second. Rows are read from a
+//! snapshot on a separate thread.
 
 use super::digests::{BUCKETS, Range};
 use crate::node::board::ActorStatus;
@@ -22,19 +23,21 @@ use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
-/// How long a round lasts at least.
+/// Minimum duration of an audit round.
 const ROUND: Duration = Duration::from_secs(1);
 
-/// A round lasts at least this multiple of its read's CPU time, up to [`MAX_ROUND`]. Reading a
-/// range costs most under heavy writes, which is when clients need the CPU most.
+/// An audit round lasts at least this multiple of the CPU time spent reading its key range, up to
+/// [`MAX_ROUND`]. Reading a range costs most under heavy writes, which is when clients need the CPU
+/// most.
 const CPU_TIME_FACTOR: u32 = 2000;
 const MAX_ROUND: Duration = Duration::from_secs(10);
 
-/// After how many rounds of agreement about its range a dispute is over. One would not do: a write
-/// may hide the bucket that differs.
+/// Number of audit rounds in which replicas must agree on a key range to clear an earlier mismatch.
+/// One round is not enough, because a concurrent write can exclude the differing hash bucket from
+/// the comparison.
 const ROUNDS_TO_CLEAR: u8 = 5;
 
-/// The messages at the address of a node's rollback detector, where auditors send theirs.
+/// The packet type of a node's rollback detector, whose address also receives audit messages.
 type NodePacket = Packet<witness::Msg>;
 
 struct Audit<'a> {
@@ -44,13 +47,15 @@ struct Audit<'a> {
     state: AuditorState,
     /// The view and key range of the current round.
     round: Option<(View, Range)>,
-    /// Agreeing rounds still needed before the audit moves on from a disputed range.
+    /// Number of further rounds in which replicas must agree on a key range that had a mismatch,
+    /// before the audit moves to the next range.
     disputed: u8,
-    /// The members answered at least once in this round, and those answered twice.
+    /// The members that this node has sent digests to in this round: at least once (`[0]`), and
+    /// twice (`[1]`).
     answered: [BTreeSet<Id>; 2],
 }
 
-/// Audits the replica, and answers other members, as long as the node runs.
+/// Audits the replica and answers other members' digest requests, until the node stops.
 pub(super) async fn run(
     node: &Context<ChainProtocol>,
     replica: &ActorStatus<ChainProtocol>,
@@ -97,7 +102,8 @@ impl Audit<'_> {
             let read = Range::next(&snapshot.store, number, snapshot.committed, after);
             (read, cpu_time().saturating_sub(began))
         };
-        // A damaged page panics the reading thread. The store's own checks then stop the node.
+        // A corrupt database page panics the reading thread. The store's own checks then stop the
+        // node.
         let ((range, digests), took) = spawn_blocking(read).await.ok()?;
         for other in &others {
             let (epoch, Range { seed: round, committed, after, upto }) =
@@ -149,8 +155,8 @@ impl Audit<'_> {
         }
     }
 
-    /// Sends a member the digests of a range, at most twice per round: the member's rounds have the
-    /// same length but another phase.
+    /// Sends the digests of `range` to `src`, at most twice per audit round. The requester's rounds
+    /// are not aligned with this node's, so two of its requests can fall into one round.
     async fn answer(&mut self, src: Id, epoch: u64, range: Range) -> Option<()> {
         self.answered.iter_mut().find(|answered| !answered.contains(&src))?.insert(src);
         let snapshot = self.snapshot().await?;

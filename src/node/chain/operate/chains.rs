@@ -17,14 +17,16 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// How often the head's node looks for keys that are due, and any node at its replica's state.
+/// Interval at which the head's node checks for expired keys, and at which every node polls its
+/// replica's status.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The shortest interval between two small slices of a sweep. It leaves clients most of the time.
+/// Minimum interval between two small batches that delete expired keys. The pause leaves most of
+/// the chain's capacity to clients.
 const SLICES: Duration = Duration::from_millis(6);
 
-/// The most rows of a small slice. A larger one shows that the sweep lags, so the next follows at
-/// once.
+/// Maximum number of rows in an expiry batch that counts as small. A larger batch means that
+/// expired keys are piling up, so the next batch is sent without a pause.
 const SMALL_SLICE: usize = 512;
 
 #[derive(Clone)]
@@ -32,7 +34,7 @@ struct Node {
     context: Arc<Context<ChainProtocol>>,
 }
 
-/// Starts the tasks that batches need.
+/// Starts the tasks that batch client commands, delete expired keys and poll the replica's status.
 pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<()>) -> Chains {
     let runs = context.doors.iter().map(|door| {
         let (runs, gathered) = mpsc::unbounded_channel();
@@ -68,8 +70,8 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
     chains
 }
 
-/// Deletes expired keys by ordinary requests, while this node has the head. It does no harm if
-/// another node does so too.
+/// Deletes expired keys through ordinary write requests while this node is the chain's head. It is
+/// safe for two nodes to do so concurrently.
 async fn sweep(node: Node, chains: Chains, was_large: Arc<AtomicBool>) {
     let [mut look, mut slices] = [POLL_INTERVAL, SLICES].map(interval);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -89,7 +91,7 @@ async fn sweep(node: Node, chains: Chains, was_large: Arc<AtomicBool>) {
 }
 
 impl Node {
-    /// Returns the index of this node's own chain, from 0.
+    /// Returns the zero-based index of this node's chain.
     fn own(&self) -> usize {
         self.context.node.chain as usize - 1
     }
@@ -109,7 +111,7 @@ impl Backend for Node {
     }
 
     fn full(&self, chain: usize) -> Option<String> {
-        // The list is replaced whole, so a panic cannot leave it half changed.
+        // Poisoning is harmless, since the list of nearly full disks is only replaced whole.
         let full = self.context.full.lock().unwrap_or_else(PoisonError::into_inner);
         full.get(chain).filter(|nodes| !nodes.is_empty()).map(nearly_full)
     }

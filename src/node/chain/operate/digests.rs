@@ -9,29 +9,32 @@ use std::ops::Bound::{Excluded, Included};
 use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// Over how many buckets the rows of a range are spread. A write hides its bucket for one round,
-/// and a batch has many writes. This many digests still fit into one datagram.
+/// Number of hash buckets into which a key range is split, each with its own digest. A concurrent
+/// write excludes its bucket from one audit round, and a batch has many writes, so many buckets are
+/// needed. This many digests still fit in one datagram.
 pub(super) const BUCKETS: usize = 128;
 
 /// Maximum number of rows in a range.
 const MAX_ROWS: usize = 4096;
 
-/// After how many bytes of keys and values a range ends.
+/// Size limit of an audited range: it ends once its keys and values reach this many bytes.
 const MAX_BYTES: usize = 1 << 20;
 
-/// How many rows are read at a time: values may be long.
+/// Number of rows read at a time, kept small because values may be large.
 const PAGE: usize = 16;
 
-/// Maximum number of log entries by which a member may be ahead of the asker and still answer.
+/// Maximum number of log entries by which a member may be ahead of the requester and still answer a
+/// digest request.
 const MAX_ENTRIES_AHEAD: u64 = 16_384;
 
-/// Maximum number of rows written since the asker's commit index for a member to answer.
+/// A digest request is not answered if more than this many rows have been written since the
+/// requester's commit index.
 const MAX_ROWS_WRITTEN: usize = 1 << 17;
 
 /// A range of data rows as of one commit index. Its bounds are [`Key::Data`].
 #[derive(Clone, Debug)]
 pub(super) struct Range {
-    /// Decides which key goes into which bucket.
+    /// The hash seed that assigns keys to buckets.
     pub seed: u64,
     pub committed: u64,
     /// Exclusive lower bound, or `None` to start at the first key.
@@ -57,8 +60,8 @@ impl Range {
 
     /// Computes this range's digests in a store whose commit index is at least the range's.
     ///
-    /// A bucket written since then has no digest. Returns `None` if the log cannot show which
-    /// buckets were written, or if all were.
+    /// A bucket written after the range's commit index has no digest. Returns `None` if the log
+    /// cannot show which buckets were written, or if all were.
     pub fn digests(
         &self,
         store: &impl Store<Key, Row>,
@@ -89,7 +92,8 @@ impl Range {
                 return None;
             }
         }
-        // Where this stops early, the store has more rows here than the asker, and differs.
+        // If `add_rows` stops at a size limit before the range ends, this store has more data in
+        // the range than the requester, so the digests are rightly different.
         self.add_rows(store, &mut digests);
         Some(digests)
     }

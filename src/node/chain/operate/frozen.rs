@@ -8,7 +8,7 @@ use chainring_model::{coordinator, kv};
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
 /// Takes a snapshot that covers every write acknowledged before this call. A member with a lease
-/// has received all of these, but may not know yet that they are committed.
+/// has received all such writes, but may not know yet that they are committed.
 pub(super) async fn take(
     lookout: &ReplicaMonitor,
     has_lease: impl Fn() -> bool,

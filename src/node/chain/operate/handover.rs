@@ -1,9 +1,10 @@
-//! A member that is to stop leaves its chain first, so that writes do not wait for a timeout.
+//! Removes a node from its chain before shutdown, so that writes do not stall until a failure
+//! timeout.
 //!
-//! No view may leave a member out while it may hold a lease. So the member sends no more
-//! heartbeats, and goes on passing writes along until its last grants have ended. Then it asks for
-//! a view without it. To the protocol these are lost messages and an operator's
-//! [`Report::Reform`], and the models have both.
+//! A member cannot be removed while it may hold a read lease. It therefore stops sending
+//! heartbeats, but keeps forwarding writes until its lease grants have expired. Then it asks the
+//! coordinators for a view without itself. To the protocol this looks like message loss followed by
+//! an operator's [`Report::Reform`], and the models cover both.
 
 use crate::node::chain::ChainProtocol;
 use crate::node::operate::Context;
@@ -18,10 +19,12 @@ use tokio::time::{Instant, sleep, sleep_until};
 /// to leave that arrives before the grant has expired must wait for the next ballot.
 const MARGIN: Duration = Duration::from_millis(10);
 
-/// With grants longer than this, the service manager might kill the node before it has left.
+/// Maximum lease grant duration for which a handover is attempted. With longer grants, the service
+/// manager might kill the node before it has left the chain.
 const LONGEST_GRANT: Duration = Duration::from_secs(5);
 
-/// Maximum wait for the new view. The coordinators may have no majority.
+/// Maximum wait for a view without this node. The view never arrives if the coordinators have no
+/// majority.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Interval between requests for the new view.
@@ -32,15 +35,17 @@ pub(super) async fn run(node: &Context<ChainProtocol>, heartbeats: &Heartbeats) 
     let (replica, chain) = (node.node.replica(), node.node.chain);
     let (copies, grant) = node.with_roster(|it| (it.copies(chain), it.timeouts.views().grant));
     let view = || node.board.with_role(Role::Replica).next()?.view();
-    // If `min-copies` needs this member, the report would lower that minimum. The report names its
-    // epoch, so it applies only to the view checked here.
+    // Leave only if `min-copies` members remain, because the force-remove request sent below would
+    // otherwise lower that minimum. The request carries the epoch, so it applies only to the view
+    // checked here.
     let can_leave = |view: &View| {
         view.chain.contains(&replica)
             && view.chain.len() > view.enough(copies).max(1)
             && !view.coordinators.is_empty()
     };
     let Some(door) = node.doors.get(chain as usize - 1) else { return };
-    // Another node's file may ask for more copies than this one's.
+    // Also skip the handover if the nodes' settings differ, since another node may have a higher
+    // `min-copies`.
     if !view().is_some_and(|it| can_leave(&it))
         || grant > LONGEST_GRANT
         || !node.differences().is_empty()

@@ -6,12 +6,12 @@ use crate::node::protocol::Role;
 use crate::status::{NodeHealth, me};
 use chainring_model::chain;
 
-/// Tells the node's replica to be in its chain, or to leave it.
+/// Tells the node's replica to join its chain if `wanted` is true, and to leave it otherwise.
 ///
 /// # Errors
 /// When the chain's members are fixed, or too few would remain.
 pub(super) fn order(node: &Context<ChainProtocol>, wanted: bool) -> Result<(), String> {
-    let door = node.doors.first().ok_or("the node has no gateway")?; // every node has one
+    let door = node.doors.first().ok_or("the node has no gateway")?; // never fails
     let view = node.board.with_role(Role::Replica).next().and_then(|actor| actor.view());
     let (view, replica) = (view.ok_or("the node's replica has not started")?, node.node.replica());
     if view.coordinators.is_empty() {

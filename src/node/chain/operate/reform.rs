@@ -9,7 +9,8 @@ use chainring_model::coordinator;
 use stateright::actor::Id;
 use std::collections::BTreeSet;
 
-/// Tells the coordinators of this node's chain that these members will never come back.
+/// Asks the chain's coordinators to force-remove the replicas in `named`, which are permanently
+/// lost.
 ///
 /// # Errors
 /// When the epoch is not current, or the named replicas cannot be removed.
@@ -19,7 +20,7 @@ pub(super) fn order(
     named: &[u32],
 ) -> Result<(), String> {
     let index = (node.node.chain as usize).saturating_sub(1);
-    let door = node.doors.get(index).ok_or("the node has no gateway")?; // every node has one
+    let door = node.doors.get(index).ok_or("the node has no gateway")?; // never fails
     let view = node
         .gateway(index)
         .and_then(ActorStatus::view)
@@ -62,7 +63,7 @@ pub(super) fn order(
 /// When the epoch is not current, or the chain cannot be re-bootstrapped from this node.
 pub(super) fn rebootstrap(node: &Context<ChainProtocol>, epoch: u64) -> Result<(), String> {
     let index = (node.node.chain as usize).saturating_sub(1);
-    let door = node.doors.get(index).ok_or("the node has no gateway")?; // every node has one
+    let door = node.doors.get(index).ok_or("the node has no gateway")?; // never fails
     let actor = node.board.with_role(Role::Replica).next().ok_or("the node has no replica")?;
     let view = actor.view().ok_or("the node's replica has not started")?;
     let replica = node.node.replica();

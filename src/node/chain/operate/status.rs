@@ -86,7 +86,7 @@ pub(super) fn status(node: &Context<ChainProtocol>) -> String {
             patience: 1 << status.doubt.min(16),
         }
     });
-    let Some(replica) = replica else { return "{}".to_string() }; // every node has one
+    let Some(replica) = replica else { return "{}".to_string() }; // cannot happen
     let status = NodeStatus {
         cluster: node.cluster(),
         node: node.node.id,
@@ -106,7 +106,8 @@ fn view(actor: &ActorStatus<ChainProtocol>) -> View {
     actor.view().unwrap_or_else(|| View::new(0, Vec::new()))
 }
 
-/// Returns whether a replica has a lease; `None` in a chain without coordinators, which grant them.
+/// Returns whether a replica holds a read lease, or `None` if the chain has no coordinators and
+/// therefore uses no leases.
 fn lease(is_live: bool, view: &View) -> Option<bool> {
     (!view.coordinators.is_empty()).then_some(is_live)
 }

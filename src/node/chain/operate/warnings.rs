@@ -9,7 +9,7 @@ use stateright::actor::Id;
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-/// Interval of the checks. It equals that of the node's other checks, so one wakeup serves all.
+/// Interval between checks. It matches the node's other periodic tasks, so they share one wakeup.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Time without a lease before a member warns. It is longer than any view change.
@@ -53,7 +53,8 @@ pub(super) async fn run(node: &Context<ChainProtocol>) {
         ticks.tick().await;
         warnings.leases(node);
         warnings.copies(node, copies);
-        // A stalled chain causes suspicions, so they do not show that timeouts are too short.
+        // Coordinators also suspect live members when the chain is stalled, so suspicions during a
+        // stall do not mean that the timeouts are too short.
         if !warnings.stalls(node) {
             warnings.suspicions(node);
         }
@@ -61,7 +62,8 @@ pub(super) async fn run(node: &Context<ChainProtocol>) {
 }
 
 impl Warnings {
-    /// Warns if this member has long had no lease, and so reaches no majority of coordinators.
+    /// Warns if this member has had no read lease for `LEASELESS`, which means that it cannot reach
+    /// a majority of the coordinators.
     fn leases(&mut self, node: &Context<ChainProtocol>) {
         let Some(actor) = node.board.with_role(Role::Replica).next() else { return };
         let Some(view) = actor.view() else { return };
@@ -115,7 +117,8 @@ impl Warnings {
         self.degraded_epoch = degraded_epoch;
     }
 
-    /// Returns whether writes are pending with no commit since the last check. Warns if that lasts.
+    /// Returns whether writes are pending with no commit since the last check. Warns if the stall
+    /// persists.
     fn stalls(&mut self, node: &Context<ChainProtocol>) -> bool {
         let Some(actor) = node.board.with_role(Role::Replica).next() else { return false };
         let is_member = actor.view().is_some_and(|view| view.chain.contains(&actor.config.id));

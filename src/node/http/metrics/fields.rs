@@ -1,4 +1,4 @@
-//! The fields of `INFO` that are metrics. A node that lacks a field lacks its metric.
+//! Maps `INFO` fields to Prometheus metrics. A metric is omitted if the node lacks its field.
 
 use Value::{Any, Number, Words, Yes};
 
@@ -125,7 +125,7 @@ pub(super) const FIELDS: &[Field] = &[
         .help("CPU time in the kernel."),
 ];
 
-/// The fields of `# Transport` that count what was dropped.
+/// The fields in the `Transport` section of `INFO` that count dropped datagrams and messages.
 pub(super) const DROPPED: [&str; 16] = [
     "damaged",
     "foreign",

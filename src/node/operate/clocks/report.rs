@@ -4,17 +4,18 @@ use chainring_model::clocks::{Interval, MARGIN, Micros, PRECISION};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The result of a round of questions.
+/// The result of one round of comparing clocks with the other nodes.
 #[derive(Clone, Default)]
 pub(super) struct Report {
     pub has_time: bool,
-    /// The nodes whose clocks differ, each with how far it is ahead of the agreed time, or without
-    /// one, of this node's clock.
+    /// The nodes with skewed clocks, and how far each is ahead of the agreed time. If there is no
+    /// agreed time, the skew is relative to this node's clock.
     pub wrong: BTreeMap<u32, Micros>,
 }
 
 impl Report {
-    /// Compares the nodes' clocks with the `agreed` offset, or else with the node's `own`.
+    /// Compares each node's clock offset with `agreed`, or with this node's offset `own` if there
+    /// is no agreed time.
     pub fn new(
         agreed: Option<Micros>,
         own: Micros,
@@ -26,7 +27,8 @@ impl Report {
         Report { has_time: agreed.is_some(), wrong }
     }
 
-    /// Says which clocks differ and what to do, if any does.
+    /// Returns a message that names the skewed clocks and the remedy, or `None` if all clocks
+    /// agree.
     pub fn sentence(&self) -> Option<String> {
         let each = self.wrong.iter().map(|(node, ahead)| {
             let way = if *ahead > 0 { "ahead" } else { "behind" };
