@@ -1,12 +1,12 @@
-//! Whether a node places keys by their hash tags. Its stores record that when they are created, and
-//! the cluster file cannot change it.
+//! Determines whether Redis hash tags decide which chain holds a key. The setting is recorded when
+//! the stores are created, and the cluster file cannot change it afterwards.
 
 use super::{NodeError, stores};
 use crate::config::{Cluster, NodeConfig, Tuning};
 use std::path::Path;
 
-/// Returns whether keys are placed by hash tags. The stores decide if the file has no `hash-tags`,
-/// because a program that writes the file from a [`Cluster`] alone omits it.
+/// Returns whether keys are placed by hash tags. If the cluster file omits `hash-tags`, as a file
+/// generated from only a [`Cluster`] does, the value recorded in the stores applies.
 pub(super) fn hash_tags(
     cluster: &Cluster,
     tuning: &Tuning,
@@ -30,7 +30,7 @@ pub(super) fn hash_tags(
             );
             Ok(true)
         }
-        // If the store cannot be read, opening it says why.
+        // An unreadable store is ignored here. The error is reported when the store is opened.
         (recorded, file) => Ok(recorded.or(file).unwrap_or(false)),
     }
 }

@@ -36,20 +36,20 @@ use std::hash::Hash;
 /// The store of a running actor.
 pub(crate) type StoreOf<P> = LmdbStore<<P as Protocol>::Key, <P as Protocol>::Row>;
 
-/// A protocol: types, and pure functions of them.
+/// The types and pure functions that a node needs to run a replication protocol.
 pub(crate) trait Protocol: Sized + Send + Sync + 'static {
     /// The protocol's name in the cluster file: `chain` or `ring`.
     const NAME: &'static str;
 
-    /// The longest key, in bytes.
+    /// Maximum key length in bytes.
     const LONGEST_KEY: usize;
 
-    /// Whether the writes of a key that come in through one gateway should go one after the other.
+    /// Whether a gateway's client sends writes to the same key one at a time.
     const SERIALIZES_KEY_WRITES: bool;
 
-    /// The keys of its actors' stores.
+    /// The key type of the actors' stores.
     type Key: OrderedKey + Send + Sync + 'static;
-    /// The rows of its actors' stores.
+    /// The row type of the actors' stores.
     type Row: Serialize + DeserializeOwned + Send + Sync + 'static;
     /// The messages between the actors.
     type Msg: Clone + Debug + Eq + Hash + Serialize + DeserializeOwned + Send + 'static;
@@ -57,7 +57,7 @@ pub(crate) trait Protocol: Sized + Send + Sync + 'static {
     type Timer: Copy + Debug + Eq + Hash + Serialize + DeserializeOwned + Send + 'static;
     /// The state of an actor.
     type State: Clone + Debug + Hash + PartialEq + Send + Sync + 'static;
-    /// The actors. They choose nothing at random.
+    /// The actor type. Actors make no random choices.
     type Actor: Release<
             Msg = Self::Msg,
             Timer = Self::Timer,
@@ -86,8 +86,8 @@ pub(crate) trait Protocol: Sized + Send + Sync + 'static {
     /// Reads the view from the store of an actor with this role, if it has one.
     fn stored_view(role: Role, store: &StoreOf<Self>) -> Option<Self::View>;
 
-    /// Returns whether `view` can descend from `first`: the fixed parameters match, and all its
-    /// members are known.
+    /// Returns whether `view` could be a successor of the initial view `first`: the immutable
+    /// settings match, and every member satisfies `known`.
     fn can_follow(view: &Self::View, first: &Self::View, known: &dyn Fn(Id) -> bool) -> bool;
 
     /// Returns the view that an actor's state holds, if any.
@@ -122,6 +122,6 @@ pub(crate) enum ClientEvent<Page> {
     Returned(OpId, Outcome),
     /// The node's replica has committed a batch at this index.
     Committed(u64, Op),
-    /// A ring's replica has answered the request to list keys that had this ticket.
+    /// A ring replica's response to a request to list keys: the request id and a page of keys.
     Listed(u64, Page),
 }

@@ -1,4 +1,4 @@
-//! The ring, as a node sees it.
+//! Connects the quorum ring protocol to a node.
 
 mod board;
 mod machine;
@@ -49,7 +49,7 @@ impl Protocol for RingProtocol {
         timeouts.deadline = Some(of.deadline);
         let actors = RingActors::new(timeouts, cluster.ring.recent, has());
         match of.role {
-            // A ring node has one gateway client, which rewrites keys for the replica.
+            // The replica sends its requests to rewrite a key to the node's only gateway client.
             Role::Replica => RingActor::Node(actors.node(node.doors().last())),
             Role::Member => {
                 let seeds = cluster.nodes.iter();
@@ -202,7 +202,8 @@ mod tests {
         assert!(!again(&View::joint(2, ring(0..10), ring(1..10))));
     }
 
-    /// A joint view of 100 nodes is the largest message that nodes send.
+    /// A joint view (old and new ring) of 100 nodes is the largest legitimate message, so it must
+    /// fit within the decoder's limit.
     #[test]
     fn honest_messages_are_light_enough() {
         let tokens = |from: u64| {

@@ -39,7 +39,7 @@ impl<P: Operate> Service for NodeService<P> {
         let doors = &self.0.doors;
         match doors.get(self.0.place(&key)) {
             Some(door) => door.call(key, op, reads).await,
-            None => Outcome::Refused(Refusal::Unavailable), // no cluster is without a chain
+            None => Outcome::Refused(Refusal::Unavailable), // every key has a gateway
         }
     }
 
@@ -63,7 +63,7 @@ impl<P: Operate> Service for NodeService<P> {
         self.0.full(key)
     }
 
-    /// Lists a ring's keys. For a chain, the server sends `SCAN` in a batch instead.
+    /// Lists a ring's keys. A chain executes `SCAN` as an ordinary command instead.
     async fn scan(&self, from: Position, limit: usize) -> Option<ScanPage> {
         let Stored { keys, next } = self.1.as_ref()?.node().registers()?.list(from, limit).await?;
         Some(ScanPage { keys: keys.into_iter().map(|(key, _)| key).collect(), next })

@@ -1,7 +1,8 @@
 //! The path of a client's operation to a gateway, and back.
 //!
-//! A node has a gateway for each chain, or one for the ring, and a `door` is the client of one.
-//! [`shard`](super::shard) maps keys to chains. `batches` makes one operation of many commands.
+//! A node has a gateway for each chain, or a single gateway for the ring. The `door` module
+//! implements a gateway's client, [`shard`](super::shard) maps keys to chains, and `batches`
+//! combines many commands into one operation.
 
 pub(crate) mod batches;
 pub(crate) mod door;

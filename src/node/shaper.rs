@@ -1,4 +1,4 @@
-//! Which messages of a node's actors are dropped or delayed on purpose.
+//! Traffic shaping: deliberately drops or delays some messages of a node's actors.
 
 use super::protocol::Traffic;
 use chainring_runtime::driver::Shaper;
@@ -7,7 +7,8 @@ use std::marker::PhantomData;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::time::Instant;
 
-/// Lets a replica's heartbeats and requests to join pass, until its node hands over.
+/// A switch that suppresses a replica's heartbeats and join requests once its node starts to leave
+/// the chain at shutdown.
 #[derive(Clone)]
 pub(crate) struct Heartbeats(Arc<Mutex<Sent>>);
 

@@ -1,11 +1,11 @@
 //! Which chain a key belongs to.
 //!
 //! A cluster of several chains spreads its keys over them by a hash: XXH3 (64 bits, no seed) of the
-//! key's bytes, modulo the number of chains. A chain's number is that remainder plus one. Each key
-//! lives in one chain for ever, every node computes the same, and so may a client.
+//! key's bytes, modulo the number of chains. A chain's number is that remainder plus one. A key
+//! never changes chains, and every node or client can compute the same mapping.
 //!
-//! In a cluster that was created with `hash-tags = true`, a key's hash tag is hashed in its place,
-//! if it has one: the bytes between its first `{` and the next `}`, unless there are none.
+//! In a cluster created with `hash-tags = true`, only the key's hash tag is hashed, if it has one.
+//! The tag is the non-empty substring between the first `{` and the next `}`.
 //!
 //! Chains share nothing but processes: each has its views, its coordinators, and a gateway in every
 //! node. Linearizability is local to keys (Herlihy & Wing), so a cluster of linearizable chains is
@@ -16,7 +16,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// Returns the zero-based index of a key's chain. In a cluster with hash tags, pass the tag.
 pub fn place(key: &Key, chains: usize) -> usize {
-    let chains = chains.max(1) as u64; // no more than a list can have
+    let chains = chains.max(1) as u64; // a `usize` always fits
     (xxh3_64(key) % chains) as usize
 }
 

@@ -19,14 +19,15 @@ use chainring_runtime::store::{DATA, FORMAT, Identity, LmdbDisk, LmdbOptions, Lm
 use std::path::{Path, PathBuf};
 use thiserror::Error;
 
-// A store of this format has begun to fetch at most four spans of a ring: see `ring::SPANS`.
+// The store format assumes that a ring replica fetches at most four token ranges at a time: see
+// `ring::SPANS`.
 const _: () =
     assert!(SPANS <= 4 || FORMAT > 4, "more spans at a time need a higher FORMAT of stores");
 
-/// Why a node's stores were not made, or not opened.
+/// An error from creating or opening a node's stores.
 #[derive(Debug, Error)]
 pub enum StoresError {
-    /// When a store is not the one that the cluster file names.
+    /// The replica's store has a different identity than the cluster file specifies.
     #[error(
         "the replica's store in {} has the identity {found}, but the cluster file names {named}. \
          A recreated store lacks data that the {what} relies on: restore the original one",
@@ -39,10 +40,10 @@ pub enum StoresError {
         named: String,
         /// The identity in the store.
         found: String,
-        /// A chain or a ring.
+        /// The protocol's name: `chain` or `ring`.
         what: &'static str,
     },
-    /// When a store was made for another chain, or another ring.
+    /// A store was created for a different chain or ring.
     #[error(
         "the store in {} was created for a different {what} than the cluster file describes: the \
          initial members or the coordinators differ. A {what}'s initial members, their order and \
@@ -53,10 +54,10 @@ pub enum StoresError {
     OtherView {
         /// The store's directory.
         dir: PathBuf,
-        /// A chain or a ring.
+        /// The protocol's name: `chain` or `ring`.
         what: &'static str,
     },
-    /// When some of a node's stores are there, and some are not.
+    /// Some of the node's stores exist, but at least one is missing.
     #[error(
         "the node's {lost} store is missing from {}, but its other stores exist. If this node has \
          run before, it must not start without that store: restore it, or leave the node stopped \
@@ -87,7 +88,7 @@ pub enum StoresError {
         /// The protocol in the cluster file.
         what: &'static str,
     },
-    /// When a directory should be that of a node, and is not.
+    /// The directory is not a node's data directory.
     #[error(
         "there is no replica store in {}. Give a node's data directory, which contains `replica` \
          and `journal` and is called `node-ID` by default",
@@ -97,7 +98,7 @@ pub enum StoresError {
         /// The directory.
         dir: PathBuf,
     },
-    /// When a store cannot be made or opened.
+    /// A store cannot be created or opened.
     #[error("{0}")]
     Disk(#[from] DiskError),
 }
@@ -105,16 +106,16 @@ pub enum StoresError {
 /// Creates a new node's stores, and returns the identity of the replica's store.
 ///
 /// # Errors
-/// When there are stores already, or they cannot be made.
+/// When the stores already exist or cannot be created.
 pub fn init(cluster: &Cluster, node: &NodeConfig, base: &Path) -> Result<Identity, StoresError> {
     init_with(cluster, &Tuning::default(), node, base)
 }
 
-/// Like [`init`], with the file's tuning, which a cluster with [hash tags](Tuning::hash_tags)
-/// needs.
+/// Creates the stores like [`init`], but with the cluster file's tuning. A cluster with [hash
+/// tags](Tuning::hash_tags) must use this function.
 ///
 /// # Errors
-/// As of [`init`].
+/// See [`init`].
 pub fn init_with(
     cluster: &Cluster,
     tuning: &Tuning,
@@ -128,7 +129,8 @@ pub fn init_with(
     }
 }
 
-/// Whether a node's stores were created with hash tags; `None` if that cannot be read.
+/// Returns whether a node's stores were created with hash tags, or `None` if the replica's store
+/// cannot be read.
 pub(crate) fn recorded_hash_tags(node: &NodeConfig, base: &Path) -> Option<bool> {
     let (_, kind) = whose(&node.directory(base).join(Role::Replica.name())).ok()?;
     Some(kind.ends_with(WITH_HASH_TAGS))
@@ -160,8 +162,8 @@ fn init_one<P: Protocol>(
     dir: &Path,
 ) -> Result<Identity, DiskError> {
     let (role, mut first) = (actor.role, P::first_view(cluster, actor.chain));
-    // A view of epoch 0 lists every possible coordinator. A standby must not take that for its
-    // role.
+    // The placeholder view of epoch 0 lists every possible coordinator. Clear the list, so that a
+    // standby does not mistake itself for an active coordinator.
     if role == Role::Coordinator && first.epoch() == 0 {
         first = first.with_coordinators(0, Vec::new()).unwrap_or(first);
     }
@@ -170,8 +172,9 @@ fn init_one<P: Protocol>(
     LmdbDisk::init(&path, cluster.cluster, &kind, options(role), fill)
 }
 
-/// Whether the last of these actors is a standby that has never had a store, because an earlier
-/// release made the others. The journal names every store that may hold a vote.
+/// Returns whether the last actor is a standby coordinator that has never had a store, because an
+/// earlier release initialized the node. The journal lists every store that may hold a Paxos vote,
+/// which distinguishes this case from a lost store.
 fn lacks_standby<P: Protocol>(
     cluster: &Cluster,
     actors: &[(ActorConfig, P::Actor)],
@@ -185,7 +188,7 @@ fn lacks_standby<P: Protocol>(
         && journal::stores_of(&dir.join(JOURNAL))? <= others.len())
 }
 
-/// Whether any of a node's stores is there.
+/// Returns whether any of a node's stores exists.
 pub fn is_initialised(cluster: &Cluster, node: &NodeConfig, base: &Path) -> bool {
     let dir = node.directory(base);
     names(cluster, node).iter().any(|name| may_be_there(&dir, name))
@@ -215,12 +218,12 @@ fn options(role: Role) -> LmdbOptions {
     LmdbOptions { map_size, ..LmdbOptions::default() }
 }
 
-/// The directory of the journal that is in front of a node's stores.
+/// The directory name of the write-ahead journal that a node's stores share.
 const JOURNAL: &str = "journal";
 
 type DiskOf<P> = LmdbDisk<<P as Protocol>::Key, <P as Protocol>::Row>;
 
-/// The stores of a node's actors, behind their journal.
+/// The stores of a node's actors, accessed through their write-ahead journal.
 pub(crate) type DisksOf<P> = Journal<<P as Protocol>::Key, <P as Protocol>::Row>;
 
 /// Opens a node's stores, one for each actor, and their journal.
@@ -237,7 +240,8 @@ pub(crate) fn open<P: Protocol>(
     are_all_or_none(&dir, old.iter().map(|(actor, _)| actor.directory(cluster)))?;
     let mut disks = Vec::new();
     for (actor, _) in actors {
-        // The standby's store is created only after all other stores have passed their checks.
+        // A standby coordinator's missing store is created only after all other stores have passed
+        // their checks.
         if disks.len() == old.len() {
             init_one::<P>(cluster, hash_tags, actor, &dir)?;
         }
@@ -259,7 +263,7 @@ pub(crate) fn open<P: Protocol>(
         }
         let fits = match P::stored_view(role, &disk.store()) {
             Some(view) => belongs::<P>(&view, cluster, actor.chain),
-            // These actors store no view until they learn of one after the first.
+            // A gateway may not have stored a view yet, and the failure detector never stores one.
             None => matches!(role, Role::Gateway | Role::Member),
         };
         if !fits {
@@ -273,7 +277,7 @@ pub(crate) fn open<P: Protocol>(
 /// Opens the replica's store of a stopped node of a ring, for tests and inspection.
 ///
 /// # Errors
-/// When the node could not start with its stores either.
+/// When the stores fail any of the checks that the node makes at startup.
 pub fn ring_replica(
     cluster: &Cluster,
     node: &NodeConfig,
@@ -286,7 +290,8 @@ pub fn ring_replica(
     Ok(journal.load(index.unwrap_or_default())?.unwrap_or_else(LmdbStore::in_memory))
 }
 
-/// Refuses a node that has lost some of its stores. It may neither start nor recreate them.
+/// Fails if only some of a node's stores exist. Such a node must neither start nor recreate the
+/// missing stores.
 fn are_all_or_none(dir: &Path, names: impl Iterator<Item = String>) -> Result<(), StoresError> {
     let (there, lost): (Vec<_>, Vec<_>) = names.partition(|name| may_be_there(dir, name));
     match lost.into_iter().next() {
@@ -303,7 +308,8 @@ fn may_be_there(dir: &Path, name: &str) -> bool {
     dir.join(name).try_exists().unwrap_or(true)
 }
 
-/// Returns the name of the other protocol, if a store that seems damaged opens as one of that.
+/// Checks whether a store that appears damaged actually belongs to the other protocol, and if so
+/// returns that protocol's name.
 fn other_protocol<P: Protocol>(
     path: &Path,
     cluster: &Cluster,
@@ -327,11 +333,12 @@ fn other_protocol<P: Protocol>(
     }
 }
 
-/// Returns whether a stored view fits the cluster file: it is the first view, or a later one whose
-/// replicas the file lists, has forgotten, or may be too old to know.
+/// Returns whether a stored view is consistent with the cluster file. It must be the initial view,
+/// or a later view in which each replica is listed in the file, has been removed, or may have
+/// joined after the file was written.
 fn belongs<P: Protocol>(view: &P::View, cluster: &Cluster, chain: u32) -> bool {
     let first = P::first_view(cluster, chain);
-    // A starting view of epoch 0 says nothing of the cluster.
+    // A view of epoch 0 is only a placeholder, so there is nothing to check.
     if view.epoch() == 0 {
         return true;
     }
@@ -353,7 +360,7 @@ mod tests {
     use chainring_model::kv::{self, Key, Op, Value};
     use chainring_model::store::{OrderedKey, Store};
 
-    /// The model's limit on keys matches LMDB's.
+    /// The protocol's maximum key length matches LMDB's.
     #[test]
     fn the_longest_key_of_a_chain_fits_its_store() {
         let longest = Key::from(vec![b'k'; kv::MAX_KEY_BYTES]);
@@ -396,7 +403,8 @@ mod tests {
             (view(2, &[2], &[]), false),
             (view(2, &[2], &[30]), false),
             (view(2, &[2], &[32]), true),
-            // No newcomer has a number below those that there were at first.
+            // Actor 4 cannot belong to a node that joined later: new actors get higher ids than all
+            // initial actors.
             (view(2, &[2, 4], &[31]), false),
             (view(2, &[2, 32], &[31]), true),
             (view(1, &[1, 32], &[31]), false),

@@ -1,4 +1,4 @@
-//! Times how long a node's disk takes to make saves durable.
+//! Measures the latency of a node's disk syncs.
 
 use crate::resp::Histogram;
 use chainring_runtime::disk::{DiskError, Disks};

@@ -52,13 +52,13 @@ fn limits(cluster: &Cluster, stores: usize) -> Limits {
 
 /// Applies the client settings of a changed cluster file, and reports those that it cannot apply.
 pub(super) struct Follower {
-    /// The file that the node was started with.
+    /// The cluster configuration with which the node started.
     started: Cluster,
     node: NodeConfig,
-    /// The directory of the file, as an absolute path.
+    /// The directory of the cluster file, as an absolute path.
     base: PathBuf,
     guard: Authenticator,
-    /// Whether any file has had users since the start.
+    /// Whether the cluster file has defined users at any time since the node started.
     had_users: bool,
     pub access: Arc<Access>,
 }
@@ -75,7 +75,8 @@ impl Follower {
         Follower {
             started: started.clone(),
             node: node.clone(),
-            // Where there is no current directory, relative paths would lead nowhere either way.
+            // This fails only without a current directory, in which case relative paths are
+            // unusable anyway.
             base: std::path::absolute(base.join(".")).unwrap_or_default(),
             guard: terms.guard.clone(),
             had_users: !started.users.is_empty(),
@@ -83,7 +84,7 @@ impl Follower {
         }
     }
 
-    /// Applies the users of a changed file, and reports settings that need a restart.
+    /// Applies the users of a changed cluster file, and reports settings that need a restart.
     pub fn follow(&mut self, newer: &Cluster, tuning: &Tuning) {
         let is_locked = self.follow_users(newer, tuning);
         self.access.set_users(newer.users_fingerprint_with(tuning));
@@ -100,8 +101,9 @@ impl Follower {
         self.access.set_unapplied(Unapplied::Settings, why);
     }
 
-    /// Replaces the users, and returns whether all clients are now locked out. A file that loses
-    /// its last user does not open the node to everyone, since it may be half written.
+    /// Replaces the users, and returns whether all clients are now locked out. Removing the last
+    /// user from the cluster file does not disable authentication, since the file may be only
+    /// partly written.
     fn follow_users(&mut self, newer: &Cluster, tuning: &Tuning) -> bool {
         self.had_users |= !newer.users.is_empty();
         // Parsing has validated the users, so an error means that users are required and missing.
@@ -116,7 +118,7 @@ impl Follower {
         false
     }
 
-    /// Returns a warning if the file has changed in settings that are read only at startup.
+    /// Returns a warning if the cluster file has changed in settings that are read only at startup.
     fn needs_restart(&self, newer: &Cluster) -> Option<String> {
         let started = &self.started;
         let files = |cluster: &Cluster| -> Option<TlsFiles> {

@@ -1,7 +1,8 @@
-//! The node's agreed time, and how a batch reads it at the moment of its execution.
+//! Provides the time that the nodes have agreed on to the commands being executed.
 //!
-//! A machine is a `'static` value, and a process may run several nodes. So the time reaches the
-//! machine through the task that runs it. A trace records each reading for its replay.
+//! The state machine that executes commands is a `'static` value, and a process may run several
+//! nodes, so each node passes its clock in a task-local variable. A trace records every clock
+//! reading for replay.
 
 use chainring_commands::Clock;
 use chainring_model::clocks::Micros;
@@ -10,21 +11,22 @@ use chainring_runtime::trace::{record_input, replayed_input};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
 
-/// Stands for the offset while there is no time.
+/// The sentinel value of the clock offset while the nodes have not agreed on a time.
 const UNKNOWN: Micros = Micros::MIN;
 
 tokio::task_local! {
-    /// The time of the task's node, and whether the task's steps are traced.
+    /// The clock of the node that owns this task, and whether the task's steps are traced.
     static TIME: (Arc<Time>, bool);
 }
 
-/// The agreed time of one node.
+/// A node's clock, which follows the time that the cluster has agreed on.
 pub(crate) struct Time {
-    /// The agreed time less the monotonic clock, or [`UNKNOWN`].
+    /// The cluster's agreed time minus the local monotonic clock, or [`UNKNOWN`].
     offset: AtomicI64,
-    /// The last time that a batch has used on this node.
+    /// The timestamp last used by a batch of commands on this node.
     used: AtomicI64,
-    /// Whether the feature level lets batches store their time.
+    /// Whether the cluster's feature level allows a batch of commands to store its timestamp with
+    /// the data.
     is_stored: AtomicBool,
 }
 
@@ -37,23 +39,24 @@ impl Time {
         self.offset.store(offset.unwrap_or(UNKNOWN), Relaxed);
     }
 
-    /// Lets batches store their time from now on.
+    /// Makes each later batch of commands store its timestamp with the data.
     pub fn start_storing(&self) {
         self.is_stored.store(true, Relaxed);
     }
 
-    /// Returns the microseconds since 1970, if the node has a time.
+    /// Returns the cluster's agreed time in Unix microseconds, or `None` if there is no agreement.
     pub fn micros(&self) -> Option<Micros> {
         let offset = self.offset.load(Relaxed);
         (offset != UNKNOWN).then(|| monotonic().saturating_add(offset))
     }
 
-    /// Returns the time for a run's header, until the feature level shows that no node needs it.
+    /// Returns the timestamp to send with a client's commands, which older releases need. Returns
+    /// `None` once the feature level shows that no such release is running.
     pub fn stamp(&self) -> Option<Micros> {
         if self.is_stored.load(Relaxed) { None } else { self.micros() }
     }
 
-    /// Makes the batches that `task` executes read this time.
+    /// Wraps `task` so that the commands it executes read this clock.
     pub fn scope<F: Future>(
         self: &Arc<Self>,
         is_traced: bool,
@@ -63,8 +66,8 @@ impl Time {
     }
 }
 
-/// Calls `execute` with the clock of a batch that begins now. There is none in the replay of an
-/// older release's trace, whose runs carry their times.
+/// Calls `execute` with the clock for a batch of commands that starts now. Passes `None` when
+/// replaying a trace from an older release, whose commands carry their own timestamps.
 pub(super) fn with_clock<T>(execute: impl FnOnce(Option<&Clock>) -> T) -> T {
     let reading = TIME.try_with(|(time, is_traced)| {
         let micros = time.micros().map(|now| Clock::after(time.used.load(Relaxed), now));
@@ -83,7 +86,7 @@ pub(super) fn with_clock<T>(execute: impl FnOnce(Option<&Clock>) -> T) -> T {
     result
 }
 
-/// Returns the microseconds since the machine started.
+/// Returns the microseconds since the host booted.
 pub(super) fn monotonic() -> Micros {
     BootClock.now().as_micros() as Micros
 }

@@ -1,23 +1,27 @@
-//! What nodes say to each other outside their actors.
+//! Dispatches the messages between nodes that bypass the protocol's actors.
 //!
-//! These messages go to the address of a node's witness. Their first byte names their topic, and no
-//! message of a witness begins with one of these. Like any other message, they may be lost.
+//! These messages share the address of the node's rollback detector (witness). Their first byte
+//! identifies the topic, and never matches the first byte of a detector message. Like any other
+//! message, they may be lost.
 
 use stateright::actor::Id;
 
-/// Extensions, all of which belong to the audit of a chain's members.
+/// The topic of protocol extension messages, all of which belong to the audit that compares chain
+/// replicas' data.
 pub(super) const AUDIT: u8 = chainring_model::extension::FIRST_BYTE;
-/// The comparison of clocks.
+/// The topic of the messages with which nodes compare their clocks.
 pub(super) const CLOCKS: u8 = 201;
-/// The figures of the live page.
+/// The topic of node statistics for the live status page.
 pub(super) const FIGURES: u8 = 210;
-/// That a node stops.
+/// The topic of a node's announcement that it is shutting down.
 pub(super) const STOPPING: u8 = 220;
 
-/// Takes the messages of one topic, each with its sender and its first byte. It must not block.
+/// A callback for one topic. It receives the sender and the message, including the topic byte, and
+/// must not block.
 pub(super) type Listener = Box<dyn Fn(Id, &[u8]) + Send + Sync>;
 
-/// Gives each message to the listener of its topic, and all others to the witness.
+/// Returns a function that passes each message to its topic's listener, or to the rollback detector
+/// (`witness`) if no topic matches.
 pub(super) fn dispatch(
     listeners: [(u8, Listener); 4],
     witness: impl Fn(Id, &[u8]) + Send + Sync,

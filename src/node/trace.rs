@@ -1,8 +1,8 @@
 //! Replays nodes' traces. The actors are rebuilt from the cluster file in each trace's header.
 //!
 //! [`chainring_runtime::trace`] describes traces and the checks of a replay. Tables that grow with
-//! the load (a replica's window, a gateway's request slots) are hashed whole in every 256th step,
-//! and only by their bounds in the others: see `Protocol::digest`.
+//! the load (a replica's uncommitted log entries, a gateway's request slots) are hashed whole in
+//! every 256th step, and only by their bounds in the others: see `Protocol::digest`.
 //!
 //! Gateways' clients are not traced. A replay checks the calls that the gateways received.
 
@@ -25,7 +25,7 @@ pub type ChainNode = ChainActor<LmdbStore<chain::Key, chain::Row>, Has>;
 /// An actor of a ring, as it runs on nodes.
 pub type RingNode = RingActor<LmdbStore<ring::Key, ring::Row>, Has>;
 
-/// Executes the steps of these nodes' traces again.
+/// Replays the steps recorded in the trace files at `paths`.
 ///
 /// # Errors
 /// At the first step that differs from its record, invalid call to a gateway, or message that was
@@ -51,7 +51,8 @@ where
     }
 }
 
-// These two are not generic, so that a caller of `watch` does not compile the protocols again.
+// `watch_chain` and `watch_ring` are not generic, so that a caller of `watch` does not compile the
+// protocols again.
 #[inline(never)]
 fn watch_chain(
     paths: &[PathBuf],
@@ -68,7 +69,7 @@ fn watch_ring(
     trace::replay::<Trace<RingProtocol>>(paths, Some(watcher))
 }
 
-/// Returns the machine's clock reading at the earliest step in these traces.
+/// Returns the host's clock reading at the earliest step in these traces.
 ///
 /// # Errors
 /// When a file cannot be read, or has no step.
@@ -116,8 +117,8 @@ mod tests {
     use stateright::actor::{Actor, Command, Out};
     use std::borrow::Cow;
 
-    /// Checks which calls a replay accepts while none is answered, after the deadline of request
-    /// slot 0, and after a restart.
+    /// Checks which client invocations a replay accepts in three cases: while earlier invocations
+    /// are in flight, after request slot 0 times out, and after a restart.
     fn judges<P: Protocol>(deadline: P::Timer) {
         let node = "[[node]]\nid = 1\nudp = \"127.0.0.1:1\"\nresp = \"127.0.0.1:2\"\nreplica = 0\n\
                     gateway = 1\ndoor = 2\n";

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-/// Receives datagrams and runs the actors until they stop. It blocks the thread only where an
+/// Receives datagrams and runs the actors until they stop. It blocks the thread only when an
 /// iteration waits for the disk, or briefly for the inbox's lock.
 ///
 /// # Errors
@@ -81,7 +81,8 @@ const SPIN_TIME: Duration = Duration::from_micros(100);
 /// Number of consecutive waits shorter than [`SPIN_TIME`] after which the thread spins.
 const SHORT_WAITS: u8 = 8;
 
-/// Counts consecutive short waits that the inbox ended, as a client's reads do.
+/// Counts consecutive short waits of the event loop that were ended by a local message, such as a
+/// client's read.
 ///
 /// A client that reads again as soon as it is answered spends half of its time waiting for the node
 /// to wake up. So the node spins briefly before it sleeps. Spinning does not help when other nodes
@@ -90,7 +91,8 @@ const SHORT_WAITS: u8 = 8;
 struct ShortWaits(u8);
 
 impl ShortWaits {
-    /// Notes how long a wait was, and whether a datagram or the alarm has ended it.
+    /// Records a wait of the event loop. `arrived` is true if a datagram or the timer ended the
+    /// wait.
     fn note(&mut self, waited: Duration, arrived: bool) {
         self.0 = if waited < SPIN_TIME && !arrived { SHORT_WAITS.min(self.0 + 1) } else { 0 };
     }
@@ -100,10 +102,10 @@ impl ShortWaits {
     }
 }
 
-/// Keeps the thread from sleeping for a moment. Any other thread that has work gets the processor.
+/// Busy-waits until `SPIN_TIME` after `since`, yielding the CPU to any other runnable thread.
 async fn spin(since: Instant) {
     while since.elapsed() < SPIN_TIME {
-        tokio::task::yield_now().await; // looks at all sockets
+        tokio::task::yield_now().await; // lets tokio poll all sockets
         std::thread::yield_now();
     }
 }

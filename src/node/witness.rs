@@ -36,8 +36,9 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 /// Interval between reports of the journal's length to the rollback detector.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Polling interval until the first records after a start are reported. Other nodes identify a disk
-/// position by the last start that wrote any records.
+/// Interval at which the journal's length is polled after startup, until its first new records are
+/// reported. It is short because peers identify a disk's state by the last boot that wrote any
+/// records.
 const FIRST_REPORT_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Interval between polls of the socket before the node's actors start.
@@ -49,15 +50,15 @@ const FILE: &str = "past";
 /// The contents of the detector's file. The rest of its [`Memory`] comes from the journal.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Positions {
-    /// The last starts of the node.
+    /// The node's most recent boots.
     starts: Vec<Start>,
-    /// The latest known disk position of each other node.
+    /// The latest known journal position of each other node.
     seen: BTreeMap<Id, Mark>,
 }
 
 /// The rollback detector's storage: its file, and the journal for this node's own position.
 struct DetectorDisk {
-    /// A random id that distinguishes this start of the node from all others.
+    /// A random id that distinguishes this boot of the node from all others.
     start: u64,
     file: WholeDisk<Positions>,
     saved: Positions,
@@ -77,9 +78,9 @@ impl Disk for DetectorDisk {
         Ok(Some(Memory { own, seen: self.saved.seen.clone() }))
     }
 
-    /// Saves other nodes' positions. Stores and journal are preallocated, so a node survives a full
-    /// disk for a while, but this file needs new space for each save. The detector waits for that
-    /// space, and sends nothing meanwhile.
+    /// Saves other nodes' journal positions. Stores and journal are preallocated, so a node
+    /// survives a full disk for a while, but this file needs new space for each save. The detector
+    /// waits for that space, and sends nothing meanwhile.
     fn commit(&mut self, save: Memory) -> Result<(), DiskError> {
         if save.seen != self.saved.seen {
             self.saved.seen = save.seen;
@@ -191,7 +192,7 @@ impl Prepared {
                 && let Ok((msg, _)) = codec::decode_message(bytes)
             {
                 if matches!(msg, Msg::Ask(_)) {
-                    admits(src); // a node that starts is asked before its actors speak
+                    admits(src); // query a starting peer before its actors send messages
                 }
                 inbox.try_deliver(src, msg);
             }
@@ -201,7 +202,7 @@ impl Prepared {
     /// Returns a predicate for the senders whose messages may reach the node's other actors.
     pub fn filter(&self) -> impl Fn(Id) -> bool + Send + Sync + use<> {
         let (inbox, gate, id) = (self.driver.inbox(), Arc::clone(&self.gate), self.id);
-        // Reporting no growth makes the detector repeat its questions.
+        // `Grown(0)` reports no new records, but makes the rollback detector query its peers again.
         move |src| gate.admits(src, || _ = inbox.try_deliver(id, Msg::Grown(0)))
     }
 
@@ -218,7 +219,7 @@ impl Prepared {
 }
 
 impl Running {
-    /// Returns the handle that announces the final disk position at shutdown.
+    /// Returns the handle that announces the final journal position to peers at shutdown.
     pub fn farewell(&self) -> ShutdownNotifier {
         let (journal, announced) = (self.journal.clone(), self.announced.clone());
         ShutdownNotifier { witness: self.witness.inbox(), id: self.id, journal, announced }

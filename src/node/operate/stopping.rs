@@ -35,7 +35,7 @@ impl Stopping {
         (Box::new(listener), Stopping { heartbeats, peer_stopping_at })
     }
 
-    /// Hands over, unless or until another node stops too.
+    /// Hands this node's role over to its peers. Gives up as soon as another node is also stopping.
     pub async fn hand_over<P: Operate>(&mut self, node: &Context<P>) {
         let Stopping { heartbeats, peer_stopping_at } = self;
         let alone = async {
@@ -52,7 +52,7 @@ impl Stopping {
     }
 }
 
-/// Tells the other nodes of its chain that this one stops.
+/// Repeatedly tells the other nodes of the chain that this node is shutting down.
 async fn announce<P: Operate>(node: &Context<P>) -> Infallible {
     let is_other = |other: &&NodeConfig| other.id != node.node.id;
     let others: Vec<_> = node.with_roster(|cluster| {

@@ -14,7 +14,7 @@ pub(crate) const WITH_HASH_TAGS: &str = " with hash tags";
 pub(crate) enum Role {
     /// Stores data.
     Replica,
-    /// Takes part in deciding views.
+    /// Takes part in consensus on membership views.
     Coordinator,
     /// Takes part in detecting failures.
     Member,
@@ -22,12 +22,12 @@ pub(crate) enum Role {
     Gateway,
 }
 
-/// One actor of a node, as the cluster file has it.
+/// The configuration of one of a node's actors, derived from the cluster file.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ActorConfig {
     pub id: Id,
     pub role: Role,
-    /// The number of the actor's chain, from 1.
+    /// The one-based number of the actor's chain.
     pub chain: u32,
     /// The id of the gateway's client. `None` for other roles.
     pub door: Option<Id>,
@@ -99,7 +99,7 @@ impl ActorConfig {
 }
 
 /// Parses a store's [kind](ActorConfig::kind) into the actor's id and, if there are several chains,
-/// its chain and their count.
+/// its chain number and the number of chains.
 pub(crate) fn read_kind(kind: &str) -> Option<(Id, Option<(u32, u32)>)> {
     let mut numbers = kind.split(' ').filter_map(|word| word.parse::<u32>().ok());
     let id = numbers.next()? as usize;

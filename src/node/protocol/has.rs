@@ -13,7 +13,7 @@ pub(crate) use lacking::{Has, has};
 mod whole {
     use chainring_model::Intact;
 
-    /// The enabled mechanisms: always all.
+    /// The protocol's enabled safety mechanisms. In this build all are always enabled.
     pub(crate) type Has = Intact;
 
     pub(crate) fn has() -> Has {
@@ -28,16 +28,16 @@ mod lacking {
 
     static LACKING: OnceLock<Mechanism> = OnceLock::new();
 
-    /// The enabled mechanisms: all, or all but one.
+    /// The protocol's enabled safety mechanisms. A mutant build can disable one of them.
     pub(crate) type Has = Without;
 
-    /// Returns the mechanisms enabled in this process.
+    /// Returns the protocol safety mechanisms enabled in this process.
     pub(crate) fn has() -> Has {
         Without(LACKING.get().copied())
     }
 
-    /// Disables a mechanism in all nodes that this process starts from now on. Only the first call
-    /// has an effect.
+    /// Disables one of the protocol's safety mechanisms in all nodes that this process starts from
+    /// now on. Only the first call has an effect.
     pub fn lack(mechanism: Mechanism) {
         let _ = LACKING.set(mechanism);
     }

@@ -1,4 +1,4 @@
-//! How the actors of a protocol are recorded in a trace, and made again from its header.
+//! Records a protocol's actors in a trace, and rebuilds them from the trace's header for replay.
 
 use super::{Protocol, StoreOf, actors_with};
 use crate::config::{Cluster, Tuning};
@@ -7,7 +7,7 @@ use stateright::actor::Id;
 use std::marker::PhantomData;
 use std::time::Duration;
 
-/// The deadline in a trace whose header has none: version 0.1.0 wrote it.
+/// The operation timeout assumed for traces from version 0.1.0, whose headers do not record it.
 const LEGACY_DEADLINE: Duration = Duration::from_secs(5);
 
 /// Adapts a protocol's actors to trace recording and replay.
@@ -28,8 +28,8 @@ impl<P: Protocol> Traced for Trace<P> {
         P::stopped()
     }
 
-    /// Allows requests for views, which a node sends to standby coordinators on behalf of its
-    /// actors. They change no state.
+    /// Returns whether a node may send `msg` on an actor's behalf. This holds only for requests for
+    /// the latest view, which go to standby coordinators and change no state.
     fn may_be_proxied(msg: &P::Msg) -> bool {
         P::asks_for_view(msg)
     }
@@ -46,12 +46,13 @@ impl<P: Protocol> Traced for Trace<P> {
         Ok(actors.map(|(config, actor)| (config.id, actor, config.door)).collect())
     }
 
-    /// Checks a client's call against the gateway's state. Returns false if `msg` is no call.
+    /// Validates a client's invocation against the gateway's state. Returns `Ok(false)` if `msg` is
+    /// not an invocation.
     ///
-    /// A call must use the gateway's current incarnation, a free request slot and a higher sequence
-    /// number; the gateway silently drops any other. An incarnation starts with all slots free, and
-    /// returning an operation frees its slot, also at the deadline. Sequence numbers may have gaps,
-    /// because a full inbox drops calls.
+    /// An invocation must use the gateway's current incarnation, a free request slot and a higher
+    /// sequence number, or the gateway silently drops it. An incarnation starts with all slots
+    /// free, and a slot is freed when its operation completes or times out. Sequence numbers may
+    /// have gaps, because a full inbox drops invocations.
     fn judge(gateway: Id, state: &P::State, msg: &P::Msg) -> Result<bool, String> {
         let Some((sessions, id)) = P::invoked(state, msg) else { return Ok(false) };
         let start = sessions.incarnation();

@@ -6,12 +6,13 @@ use crate::config::NodeConfig;
 use chainring_model::kv::Key;
 use stateright::actor::Id;
 
-/// Pure functions of a protocol's messages and rows.
+/// Pure functions that classify a protocol's messages and rows, for size hints, liveness probes and
+/// traffic shaping.
 pub(crate) trait Traffic: Protocol {
-    /// Whether a write sends the value that it replaces from node to node.
+    /// Whether a write also transfers the key's previous value between nodes.
     const MOVES_OLD_VALUE: bool;
 
-    /// Whether a majority of the members serves without the coordinators.
+    /// Whether a majority of the members can serve requests while the coordinators are unreachable.
     const SERVES_BY_QUORUM: bool;
 
     /// Calls `each` with the key and length of every value that a message carries to a replica.
@@ -23,8 +24,8 @@ pub(crate) trait Traffic: Protocol {
     /// Returns the key and the length of the value in a row, if it has one.
     fn value<'a>(key: &'a Self::Key, row: &Self::Row) -> Option<(&'a Key, usize)>;
 
-    /// Returns a request without side effects, and the actor of `node` that answers it in a few
-    /// bytes. `epoch` is that of the sender's view.
+    /// Returns an actor of `node` and a liveness probe to send to it. The probe has no side effects
+    /// and a small reply. `epoch` is the epoch of the sender's view.
     fn probe(node: &NodeConfig, epoch: u64) -> Option<(Id, Self::Msg)>;
 
     /// Returns whether a message is a replica's heartbeat or request to join.

@@ -30,13 +30,13 @@ type StepOf<'a> = Step<'a, <RingProtocol as Protocol>::Actor>;
 /// The published status of a ring actor. Each role fills in only its own fields.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Status {
-    /// Number of ranges that the replica has yet to fetch.
+    /// Number of token ranges that the replica has yet to fetch.
     pub left: u64,
     /// The replica's anti-entropy results.
     pub repairs: Repairs,
     /// Number of the replica's tombstones at the last count.
     pub tombstones: usize,
-    /// The keys that the replica has asked to have rewritten.
+    /// The keys that the replica wants rewritten with their current values, as a repair.
     pub rewrites: Rewrites,
     /// The expiry times of the replica's keys.
     pub deadlines: Deadlines,
@@ -118,7 +118,8 @@ impl Observe for RingProtocol {
                 let msg =
                     if let Event::Deliver { msg, .. } = step.event { Some(msg) } else { None };
                 deadlines.observe(step.id, &node.view, &node.store, msg);
-                // A node with coordinators has a timer twice a second.
+                // Count tombstones only on timer steps. In a ring with coordinators, a timer fires
+                // twice per second.
                 let is_due = matches!(step.event, Event::Timeout { .. });
                 let tombstones = is_due.then(|| notes.tombstones.advance(&node.store)).flatten();
                 actor.update(|status| {
@@ -174,7 +175,8 @@ impl Observe for RingProtocol {
         }
     }
 
-    /// Asks to see writes while the replica is behind, since one may bring a missing key.
+    /// Returns true for writes while the replica has stale keys, since a write may bring such a key
+    /// up to date.
     fn awaits(notes: &ObserverState, msg: &Msg) -> bool {
         matches!(msg, Msg::Accept(_)) && notes.round.misses_keys()
     }

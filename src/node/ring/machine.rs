@@ -1,4 +1,5 @@
-//! Redis's commands as the machine of a ring: converts between the two crates' types.
+//! Implements the ring's per-key state machine with Redis commands, converting between the types of
+//! the `model` and `commands` crates.
 
 use crate::node::time::with_clock;
 use chainring_commands::limits::ENTRY_TARGET_BYTES;
@@ -6,7 +7,7 @@ use chainring_commands::register::{self, Held, Register};
 use chainring_model::kv::{Batch, Key, Value};
 use chainring_model::ring::{Executed, Machine};
 
-/// The machine of a node's gateway.
+/// The state machine with which a ring's gateway executes Redis commands.
 #[derive(Debug)]
 pub(super) struct Redis;
 
@@ -31,7 +32,7 @@ impl Machine for Redis {
     }
 }
 
-/// Returns the database and the name of the key whose register holds this value.
+/// Returns the Redis database number and key name for a stored key and its value.
 pub(crate) fn named<'a>(key: &'a Key, value: &'a Value) -> (u8, &'a [u8]) {
     let (db, name) = register::name(key);
     (db, name.or(value.name().map(|name| &**name)).unwrap_or(key))

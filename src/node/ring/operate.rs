@@ -38,7 +38,7 @@ impl Operate for RingProtocol {
     }
 
     fn order(node: &Context<Self>, order: MembershipRequest) -> Result<(), String> {
-        let door = node.doors.first().ok_or("the node has no gateway")?; // cannot happen
+        let door = node.doors.first().ok_or("the node has no gateway")?; // never fails
         let view = node.gateway(0).and_then(ActorStatus::view);
         let view = view.ok_or("the node's gateway has not started")?;
         if view.coordinators.is_empty() {
@@ -52,7 +52,8 @@ impl Operate for RingProtocol {
                     me()
                 ));
             }
-            // The request may be repeated for a node that is already leaving.
+            // Refuse to leave a ring that is too small, unless the node is already leaving: a
+            // repeated request must succeed.
             MembershipRequest::Belong(false)
                 if [&view.old, &view.new].iter().all(|ring| ring.has(node.node.replica()))
                     && !view.can_spare_one() =>

@@ -1,4 +1,5 @@
-//! Where values are in a ring's messages and rows, and how to probe one of its nodes.
+//! The ring's implementation of `Traffic`: finds values in messages and rows, and builds liveness
+//! probes.
 
 use super::RingProtocol;
 use crate::config::NodeConfig;

@@ -1,11 +1,12 @@
-//! Gathers the runs of a node's connections into batches for one gateway.
+//! Combines the commands from a node's connections into batches for one gateway. The unit of
+//! batching is a `Run`: a group of one connection's commands that is sent together.
 //!
-//! No timer gathers a batch. A lone run leaves at once. While writes are under way, the next batch
-//! first takes what the node's sockets have ready. Only a few batches are under way at a time, and
-//! what arrives meanwhile forms the next one.
+//! Batching uses no timer: on an idle node a run is sent immediately. While writes are in flight,
+//! the next batch first collects the commands that are ready on the node's sockets. Only a few
+//! batches are in flight at a time, and runs that arrive meanwhile form the next batch.
 //!
-//! [`resend`] decides which runs go into another batch. Persistent runs have batches of their own,
-//! so that all others keep their deadline.
+//! [`resend`] decides which runs are retried. Persistent runs, which have no deadline once sent,
+//! are batched separately so that all other runs keep their deadline.
 
 use super::door::GatewayClient;
 use crate::node::protocol::Traffic;
@@ -21,41 +22,43 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
-/// The size limit of a batch with several runs.
+/// Maximum size of a batch, unless it holds only a single `Run` (one connection's commands).
 const BATCH_BYTES: usize = 256 << 10;
 
-/// The size above which a run has a separate queue, so that small writes do not wait for it.
+/// Size in bytes above which a connection's group of writes goes to a separate queue, so that small
+/// writes do not wait for it.
 const LARGE_RUN: usize = 64 << 10;
 
-/// The read policy of each queue, and its limit on batches in flight. Reads may wait for a tail
-/// that is down, and other runs must not wait for them.
+/// The read policy of each queue (`None` for writes), and its maximum number of batches in flight.
+/// The queues are separate so that reads waiting for a failed tail do not block other commands.
 const QUEUES: [(Option<Reads>, usize); 6] = [
     (None, 8),
-    (None, 4), // large runs
-    (None, 8), // persistent runs
+    (None, 4), // large writes
+    (None, 8), // writes without a deadline
     (Some(Reads::Any), 64),
     (Some(Reads::Tail), 64),
     (Some(Reads::Eventual), 64),
 ];
 
-/// The index in [`QUEUES`] of the persistent runs.
+/// The index in [`QUEUES`] for persistent writes, which have no deadline once they are sent.
 const PERSISTENT: usize = 2;
 
-/// How often the task yields to gather more small writes while earlier ones are in flight. A batch
-/// costs the chain as much as ten writes in it.
+/// Number of times the batching task yields to collect more small writes while earlier writes are
+/// in flight. A batch's fixed overhead equals the cost of about ten writes.
 const YIELDS: usize = 2;
 
-/// Runs, each with the moment when it came.
+/// A queue of command groups from client connections, each with its arrival time.
 pub(crate) type Runs = VecDeque<(Run, Instant)>;
 
-/// The runs of one kind that wait for a batch.
+/// The client commands waiting to be batched for one entry of `QUEUES`.
 #[derive(Default)]
 struct Queue {
     runs: Runs,
     in_flight: usize,
 }
 
-/// Sends arriving runs in batches, until the channel closes.
+/// Combines the client commands from `runs` into batches and sends them to the gateway, until the
+/// channel closes.
 pub(crate) async fn gather<P: Traffic>(
     door: GatewayClient<P>,
     mut runs: mpsc::UnboundedReceiver<Run>,
@@ -63,7 +66,8 @@ pub(crate) async fn gather<P: Traffic>(
     let mut queues: [Queue; QUEUES.len()] = Default::default();
     let (mut in_flight, mut arrived) = (FuturesUnordered::new(), Vec::new());
     loop {
-        // The batches ahead of a persistent run may never end, so it needs a timer of its own.
+        // Persistent batches have no deadline and may never finish, so the commands queued after
+        // them need their own timeout.
         let due = queues[PERSISTENT].runs.front().map(|(_, arrived)| *arrived + door.deadline());
         tokio::select! {
             biased;
@@ -90,7 +94,8 @@ pub(crate) async fn gather<P: Traffic>(
         }
         for (number, (queue, (reads, max))) in queues.iter_mut().zip(QUEUES).enumerate() {
             if number == PERSISTENT && queue.in_flight < max {
-                // Pop nothing for a connection that has closed.
+                // Drop the commands of closed connections, so that a blocking pop does not remove
+                // an element that no client will receive.
                 queue.runs.retain(|(run, _)| !run.reply_to.is_closed());
             }
             while queue.in_flight < max && !queue.runs.is_empty() {
@@ -112,7 +117,8 @@ fn queue_of(run: &Run) -> usize {
     first + usize::from(run.reads.is_none() && run.bytes.len() > LARGE_RUN)
 }
 
-/// Takes the first runs as a batch, in which a script travels once. It reads if all of them do.
+/// Builds a batch from the front of `waiting`, including each Lua script only once. The batch is
+/// read-only if all of its commands are.
 pub(crate) fn take_batch(waiting: &mut Runs) -> (Op, Runs) {
     let (mut runs, mut scripts, mut bytes) = (Vec::new(), Vec::<Value>::new(), 0);
     for (run, _) in &*waiting {
@@ -135,8 +141,9 @@ pub(crate) fn take_batch(waiting: &mut Runs) -> (Op, Runs) {
     (Op::of_batch(batch), taken)
 }
 
-/// Passes the outcome of a batch to its runs, and returns those that go again. After a failure it
-/// also refuses the runs that have waited long, since they would add a deadline of their own.
+/// Delivers a batch's replies to the waiting clients, and returns the commands to resend. If the
+/// batch failed, also rejects commands that have long been in `waiting`, since their clients could
+/// otherwise wait through a second full timeout.
 pub(crate) fn settle(
     batch: Runs,
     outcome: &Outcome,
@@ -147,7 +154,7 @@ pub(crate) fn settle(
     for (index, (run, arrived)) in batch.into_iter().enumerate() {
         let is_overdue = || arrived.elapsed() > deadline * 4;
         match resend::settle(outcome, index, is_overdue, Rules::default()) {
-            Step::Return(result) => drop(run.reply_to.send(result)), // the client may have gone
+            Step::Return(result) => drop(run.reply_to.send(result)), // receiver may be closed
             Step::Resend => again.push_back((run, arrived)),
             Step::AskTail => again.push_back((Run { reads: Some(Reads::Tail), ..run }, arrived)),
         }
@@ -158,7 +165,7 @@ pub(crate) fn settle(
     again
 }
 
-/// Refuses the first unsent runs, as far as they have waited for `age`.
+/// Rejects the commands at the front of `waiting` that have been queued for at least `age`.
 fn refuse_older(waiting: &mut Runs, age: Duration) {
     let late = waiting.iter().take_while(|(_, arrived)| arrived.elapsed() >= age).count();
     waiting.drain(..late).for_each(|(run, _)| drop(run.reply_to.send(Err(Failure::Unavailable))));

@@ -1,14 +1,15 @@
-//! The node's client of one gateway, which is a chain's or the ring's.
+//! The in-process client through which a node submits operations to a gateway.
 //!
-//! A [`GatewayClient`] keeps the rules of the models' scripted clients: it waits for the gateway's
-//! incarnation, a lane has one operation in flight, and a lane's sequence numbers only grow. Door
-//! and gateway share a process, so a crash ends an operation together with its client.
+//! A [`GatewayClient`] follows the same rules as the model-checked clients: it waits for the
+//! gateway's incarnation number, keeps at most one operation in flight per request slot (lane), and
+//! uses increasing sequence numbers in each slot. Client and gateway share a process, so they crash
+//! together.
 //!
-//! An operation may wait before it is sent: for its turn at a key, for a [`Window`] if it writes
-//! much, and for a lane. Its deadline does not run meanwhile. If one that it waits for misses its
-//! deadline, it is refused; so no queue adds deadlines up.
+//! Before it is sent, an operation may wait for its key's lock, for space in a [`Window`] if it is
+//! a large write, and for a request slot. Its deadline starts only when it is sent. A waiting
+//! operation is rejected if an operation ahead of it times out, so timeouts do not accumulate.
 //!
-//! A node has a door for each chain; [`Front`](crate::node::service::Front) puts them together.
+//! A node has one such client per chain, and `NodeService` routes operations to them.
 
 use super::sizes::Sizes;
 use super::turns::KeyLocks;
@@ -28,16 +29,17 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
-/// The number of ordinary lanes. A chain's gateway treats all higher lanes as persistent.
+/// The number of ordinary request slots (lanes). A chain's gateway retries operations in
+/// higher-numbered slots without a deadline.
 pub(crate) const LANES: u32 = 1024;
 
-/// How long a listing waits for an answer before it asks again.
+/// Time to wait for replicas' responses before a request to list keys is resent.
 const SCAN_RETRY: Duration = Duration::from_millis(500);
 
-/// The limit on buffered answers to one listing. Further ones are dropped.
+/// Maximum number of buffered responses to one request to list keys. Further responses are dropped.
 const ANSWERS: usize = 64;
 
-/// Sends a message of the door to an actor, here or elsewhere; it may be lost.
+/// A function that sends a message to a local or remote actor. Delivery is not guaranteed.
 pub(crate) type MessageSender<Msg> = dyn Fn(Id, Id, Msg) + Send + Sync;
 
 /// A callback for the index and the effects of each batch that the node's replica commits.
@@ -66,22 +68,23 @@ struct Inner<P: Protocol> {
     incarnation: watch::Sender<Option<u32>>,
     lanes: Semaphore,
     deadline: Duration,
-    /// Admits large writes. Large reads are admitted by the server, which holds their answers.
+    /// Limits the bytes of large writes in flight. The Redis server limits large reads itself,
+    /// because it buffers their replies.
     writes: Arc<Window>,
     sizes: Arc<Sizes>,
     /// The number of operations that ended as unknown or unavailable.
     late: AtomicU64,
     turns: KeyLocks,
-    /// The length of the longest queue of runs for one key.
+    /// The length of the longest per-key queue of client commands.
     hottest: AtomicUsize,
     committed: OnceLock<Box<Committed>>,
-    /// The id of the next listing.
+    /// The id of the next request to list keys.
     tickets: AtomicU64,
     state: Mutex<State<P::Page>>,
 }
 
 struct State<Page> {
-    /// The ordinary lanes, and the persistent ones.
+    /// The request slots for operations with a deadline (`[0]`) and without a deadline (`[1]`).
     pools: [Pool; 2],
     questions: HashMap<u64, mpsc::Sender<(Id, Page)>>,
     /// The actors that have answered since the last `take_contact`.
@@ -90,17 +93,17 @@ struct State<Page> {
     has_written: bool,
 }
 
-/// Lanes of one kind, created on demand.
+/// A pool of request slots (lanes), which grows on demand.
 #[derive(Default)]
 struct Pool {
     lanes: Vec<Lane>,
-    /// The indices of the lanes without an operation.
+    /// The indices of the idle request slots in `lanes`.
     free: Vec<u32>,
 }
 
 #[derive(Default)]
 struct Lane {
-    /// The sequence number of the lane's newest operation.
+    /// The sequence number of the latest operation in this request slot.
     newest: u64,
     /// The operation in flight.
     operation: Option<Operation>,
@@ -119,7 +122,8 @@ impl<P: Protocol> Clone for GatewayClient<P> {
 }
 
 impl<P: Traffic> GatewayClient<P> {
-    /// Creates the client `id` of a gateway whose operations have this deadline.
+    /// Creates a client of `gateway` with the actor id `id`. `deadline` is the timeout of each
+    /// operation.
     pub fn new(
         id: Id,
         (gateway, to_gateway): (Id, Inbox<P::Msg>),
@@ -151,12 +155,12 @@ impl<P: Traffic> GatewayClient<P> {
         }))
     }
 
-    /// Sends a message that is no operation; it may be lost.
+    /// Sends a control message, such as a probe, directly to an actor. Delivery is not guaranteed.
     pub fn send(&self, dst: Id, msg: P::Msg) {
         (self.0.courier)(self.0.id, dst, msg);
     }
 
-    /// Sends a question in the name of an actor of this node, which gets the answer.
+    /// Sends a request on behalf of the local actor `src`, which receives the reply.
     pub fn send_for(&self, src: Id, dst: Id, msg: P::Msg) {
         (self.0.courier)(src, dst, msg);
     }
@@ -183,7 +187,7 @@ impl<P: Traffic> GatewayClient<P> {
                 let mut state = self.0.state();
                 state.heard.insert(src);
                 if let Some(notify) = state.questions.get(&ticket) {
-                    // The page is dropped if its listing has ended or its buffer is full.
+                    // Drop the page of keys if the query has finished or its buffer is full.
                     let _ = notify.try_send((src, page));
                 }
             }
@@ -202,14 +206,14 @@ impl<P: Traffic> GatewayClient<P> {
         self.0.deadline
     }
 
-    /// Waits until the gateway has started.
+    /// Waits until the gateway has started, and returns its incarnation number.
     pub async fn opened(&self) -> u32 {
         if let Some(opened) = *self.0.incarnation.borrow() {
             return opened;
         }
         let mut incarnation = self.0.incarnation.subscribe();
         let opened = incarnation.wait_for(Option::is_some).await;
-        // The sender is in `self`, so it is there while we wait.
+        // `self` owns the channel's sender, so the wait cannot fail.
         opened.ok().and_then(|opened| *opened).unwrap_or_default()
     }
 
@@ -217,7 +221,7 @@ impl<P: Traffic> GatewayClient<P> {
         let mut state = self.0.state();
         let (pool, index) = (&mut state.pools[usize::from(id.lane >= LANES)], id.lane % LANES);
         let lane = pool.lanes.get_mut(index as usize).filter(|lane| lane.newest == id.seq);
-        // The incarnation needs no check: door and gateway start together.
+        // The incarnation needs no check: this client and its gateway always restart together.
         let Some(Operation { notify, is_write, share }) =
             lane.and_then(|lane| lane.operation.take())
         else {
@@ -235,7 +239,7 @@ impl<P: Traffic> GatewayClient<P> {
             share.leave(!is_late, self.0.deadline);
         }
         self.0.lanes.add_permits(1);
-        let _ = notify.send(outcome); // as above
+        let _ = notify.send(outcome); // the caller may have been cancelled
     }
 
     /// Counts the operations in flight.
@@ -243,12 +247,13 @@ impl<P: Traffic> GatewayClient<P> {
         self.0.state().pools.iter().map(|pool| pool.lanes.len() - pool.free.len()).sum()
     }
 
-    /// Returns the largest number of operations or runs that are queued for one key.
+    /// Returns the length of the longest per-key queue of operations or client commands.
     pub fn hottest(&self) -> usize {
         self.0.turns.longest().max(self.0.hottest.load(Ordering::Relaxed))
     }
 
-    /// Records the longest queue of runs for one key. Runs queue before they reach the door.
+    /// Records the length of the longest per-key queue in the batching task, which this client
+    /// cannot see itself.
     pub fn note_hottest(&self, runs: usize) {
         self.0.hottest.store(runs, Ordering::Relaxed);
     }
@@ -258,8 +263,8 @@ impl<P: Traffic> GatewayClient<P> {
         self.invoke(key, op, reads, false)
     }
 
-    /// Executes one operation. A persistent write to a chain has no deadline once it is sent, so
-    /// the caller must keep few of them in flight.
+    /// Executes one operation. With `is_persistent`, a write to a chain has no deadline once it is
+    /// sent, so the caller must limit how many such writes are in flight.
     pub async fn invoke(&self, key: Key, op: Op, reads: Reads, is_persistent: bool) -> Outcome {
         // An operation that was never sent has no effect.
         const UNSENT: Outcome = Outcome::Refused(Refusal::Unavailable);
@@ -276,14 +281,15 @@ impl<P: Traffic> GatewayClient<P> {
         };
         let old = if is_write && P::MOVES_OLD_VALUE { door.sizes.of(&key) } else { 0 };
         let mut share = None;
-        // Writes with a deadline must not wait for the share of one without.
+        // Persistent writes bypass the limit on bytes in flight. They have no deadline, so they
+        // could hold their share indefinitely and block other writes.
         if is_write && !is_persistent && op.bytes() + old > LARGE {
             let entering = door.writes.enter(op.bytes() + old, Instant::now().into_std());
             // Boxed, to keep the future of a small operation small.
             let Some(entered) = Box::pin(entering).await else { return UNSENT };
             share = Some(Box::new(entered));
         }
-        // Most of the time there is a lane, and nothing has to be set up for waiting.
+        // Fast path: a request slot is usually free, which avoids setting up a wait.
         let lane = match door.lanes.try_acquire() {
             Ok(lane) => lane,
             Err(_) => match door.wait(door.lanes.acquire()).await {
@@ -291,13 +297,13 @@ impl<P: Traffic> GatewayClient<P> {
                 Some(Err(_)) | None => return UNSENT, // the semaphore is never closed
             },
         };
-        // From here on the operation gives lane and share back when it returns, not when its client
-        // goes away: until then they are taken.
+        // From here on, the request slot and the share of the write window are released only when
+        // the gateway returns the operation, even if the caller is cancelled earlier.
         lane.forget();
         let written = op.values()[0].map_or(0, |value| value.len());
         let (id, replies) = door.begin(incarnation, is_write, is_persistent, share);
         if !door.to_gateway.try_deliver(door.id, P::invoke(id, key.clone(), op, reads)) {
-            // The gateway has not seen it.
+            // The gateway never received the operation, so it certainly had no effect.
             self.returned(id, UNSENT);
         }
         let outcome = replies.await.unwrap_or(Outcome::Unknown);
@@ -334,7 +340,7 @@ impl<P: Traffic> GatewayClient<P> {
     }
 }
 
-/// Forgets a question when no client waits for its answers any more.
+/// A guard that unregisters a request to list keys when its caller finishes or is cancelled.
 struct Forget<'a, P: Protocol> {
     door: &'a Inner<P>,
     ticket: u64,
@@ -352,8 +358,9 @@ impl<P: Protocol> Inner<P> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for a lock or a lane. Returns `None` if that took long and an operation failed
-    /// meanwhile, since the caller would add its own deadline to the time that it has waited.
+    /// Waits for a key lock or a request slot. Returns `None` if the wait was long and another
+    /// operation failed meanwhile, since the caller could otherwise wait through a second full
+    /// timeout.
     async fn wait<T>(&self, held: impl Future<Output = T>) -> Option<T> {
         let mut held = pin!(held);
         if let Some(free) = held.as_mut().now_or_never() {
@@ -365,7 +372,7 @@ impl<P: Protocol> Inner<P> {
         (!has_failed || since.elapsed() < self.deadline / 8).then_some(free)
     }
 
-    /// Assigns a free lane and an id to an operation. The caller holds a permit of `lanes`.
+    /// Assigns a free request slot and an id to an operation. The caller holds a permit of `lanes`.
     fn begin(
         &self,
         incarnation: u32,
@@ -402,7 +409,7 @@ mod tests {
 
     const SOON: Duration = Duration::from_millis(20);
 
-    /// A door whose gateway never runs.
+    /// Creates a client whose gateway never runs.
     fn door() -> GatewayClient<ChainProtocol> {
         let [gateway, id] = [0, 1].map(Id::from);
         let script = Script { gateway, reads: Reads::Any, lanes: Vec::new(), lists: None };

@@ -1,9 +1,9 @@
-//! Which keys hold large values, as far as a node knows.
+//! Tracks which keys are known to hold large values.
 //!
-//! A read moves the stored value, and on a ring every write does, a delete too. The command does
-//! not say how large that is, so the node remembers it of the large ones: from its replica's store
-//! and messages, and from the operations of its own clients. These are hints for back-pressure. A
-//! wrong one costs time, and changes no answer.
+//! A read transfers the stored value, and in a ring so does every write or delete. A command does
+//! not reveal that value's size, so the node remembers the sizes of large values. It learns them
+//! from its replica's store and messages, and from its clients' operations. The sizes are only
+//! hints for back-pressure: an error affects performance, but never a reply.
 
 use crate::resp::LARGE;
 use chainring_model::kv::Key;
@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// How many keys are remembered at the most, in about 4 MiB.
+/// Maximum number of keys whose value sizes are tracked. This many take about 4 MiB.
 const MAX_KEYS: usize = 200_000;
 
 /// The sizes of large values, by the hashes of their keys.

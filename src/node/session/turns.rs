@@ -1,17 +1,17 @@
-//! Locks on keys, for the single operations of a ring.
+//! Per-key locks for a ring's unbatched operations.
 //!
-//! On a ring every write of a key is an attempt with a ballot of its own. Of two attempts at the
-//! same time one is refused, and begins again. Between gateways that cannot be avoided. Through one
-//! gateway it would be a waste, and with many clients hardly any write would succeed. So the writes
-//! of a key that come in through one door take turns, in the order in which they came. Reads go
-//! side by side, between the writes.
+//! In a ring, each write to a key is a Paxos round with its own ballot. When two rounds overlap,
+//! one is rejected and must retry. Such conflicts are unavoidable between gateways, but wasteful
+//! within one gateway, where many clients could keep almost any write from succeeding. Writes to a
+//! key through one gateway therefore run one at a time, in arrival order. Reads run concurrently
+//! with each other, between the writes.
 
 use chainring_model::kv::Key;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
 
-/// The keys that an operation works on, or waits for.
+/// A read-write lock for each key that an operation is using or waiting for.
 #[derive(Default)]
 pub(super) struct KeyLocks(Mutex<HashMap<Key, Arc<RwLock<()>>>>);
 
@@ -44,7 +44,7 @@ impl KeyLocks {
 
     /// Returns the largest number of operations that hold or await one key's lock.
     pub fn longest(&self) -> usize {
-        let operations = |lock: &Arc<RwLock<()>>| Arc::strong_count(lock) - 1; // one is the map's
+        let operations = |lock: &Arc<RwLock<()>>| Arc::strong_count(lock) - 1; // minus the map's
         self.keys().values().map(operations).max().unwrap_or(0)
     }
 
@@ -58,7 +58,8 @@ impl Drop for KeyLock<'_> {
     fn drop(&mut self) {
         self.guard = None;
         let mut keys = self.locks.keys();
-        // An operation that waits holds another pointer, which it got under this lock.
+        // A count of 1 means that the key's lock is unused: every waiter holds a clone of the
+        // `Arc`, taken under the map's mutex.
         if keys.get(&self.key).is_some_and(|lock| Arc::strong_count(lock) == 1) {
             keys.remove(&self.key);
         }

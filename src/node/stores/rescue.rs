@@ -1,8 +1,8 @@
-//! Reads the keys on a stopped node's disk, for a cluster that is lost.
+//! Reads the keys from a stopped node's disk, to salvage data from an unrecoverable cluster.
 //!
-//! The stores name their cluster, so no cluster file is needed: it may be lost or edited. Only the
-//! replica's store is opened and locked, and the journal is replayed in memory. So nothing changes
-//! on disk, and a full disk can be read.
+//! The stores record their cluster's id, so the cluster file, which may be lost or modified, is not
+//! needed. Only the replica's store is opened and locked, and the journal is replayed in memory.
+//! Nothing is written, so this also works on a full disk.
 
 use super::{DiskOf, JOURNAL, StoresError};
 use crate::config;
@@ -24,17 +24,17 @@ use std::time::SystemTime;
 
 /// The data of a stopped node, and how current it is.
 pub struct Rescue {
-    /// The number of its cluster.
+    /// The id of the node's cluster.
     pub cluster: u64,
     /// The cluster's protocol.
     pub protocol: config::Protocol,
-    /// Where there are several chains: which one this is, and how many there are.
+    /// The node's chain number and the total number of chains, if the cluster has several.
     pub chain: Option<(u32, u32)>,
     /// The epoch of the newest view that the node knows.
     pub epoch: u64,
-    /// Whether it is a member in that view.
+    /// Whether the node is a member of the newest view that it knows.
     pub is_member: bool,
-    /// Whether its data is complete, with no state transfer in progress.
+    /// Whether the node's data is complete, with no state transfer in progress.
     pub is_whole: bool,
     /// The extent of the replica's log; `None` for a ring.
     pub history: Option<History>,
@@ -44,25 +44,25 @@ pub struct Rescue {
     pub pairs: Box<dyn Iterator<Item = (Vec<u8>, Vec<u8>)>>,
 }
 
-/// How far the history of a chain goes at one replica.
+/// The extent of a chain replica's log.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct History {
     /// The index of the last entry.
     pub last: u64,
-    /// The number of final entries that are not known to be committed, and may never have been
-    /// acknowledged.
+    /// The number of entries at the end of the log that are not known to be committed, and may
+    /// never have been acknowledged.
     pub unsure: u64,
 }
 
 type ChainState = chain::ReplicaState<StoreOf<ChainProtocol>>;
 
-/// The state of a replica, which has its keys.
+/// The recovered state of a chain or ring replica, from which its keys are read.
 pub(super) enum Keys {
     Chain(Box<ChainState>),
     Ring(Id, Box<ring::NodeState<StoreOf<RingProtocol>>>),
 }
 
-/// The store of a replica, and whose it is.
+/// An opened replica store, with the cluster, actor and chain that it belongs to.
 struct Found<P: Protocol> {
     store: StoreOf<P>,
     cluster: u64,
@@ -75,10 +75,10 @@ impl Rescue {
     /// Opens the replica's store in a node's directory.
     ///
     /// # Errors
-    /// When it is no such directory, when the node runs, or when its replica's store or its journal
-    /// is damaged. Also when it has keys that [`pairs`](Self::pairs) would leave out: collections,
-    /// or strings with a deadline, a long key or another database. [`recreate`](Self::recreate)
-    /// reads those.
+    /// When `dir` is not a node's directory, the node is running, or the replica's store or the
+    /// journal is damaged. Also fails if the store has keys that [`pairs`](Self::pairs) would omit:
+    /// collections, and strings that have an expiry time, a long key or a database other than 0.
+    /// Use [`recreate`](Self::recreate) to read such keys.
     pub fn open(dir: &Path) -> Result<Self, StoresError> {
         let (rescue, state) = Self::look(dir)?;
         let (has_others, pairs): (_, Box<dyn Iterator<Item = _>>) = match state {
@@ -105,7 +105,8 @@ impl Rescue {
 
     /// Opens a node's directory, and calls `emit` for each of the Redis commands that recreate its
     /// keys: with the database, the key, and the arguments. A key's commands are consecutive, and
-    /// the last is `PEXPIREAT` if it has a deadline. The result has no [`pairs`](Self::pairs).
+    /// the last is `PEXPIREAT` if the key has an expiry time. The result has no
+    /// [`pairs`](Self::pairs).
     ///
     /// # Errors
     /// A [`StoresError`] when the directory cannot be opened, `InvalidData` when a key cannot be
@@ -185,7 +186,7 @@ fn bytes((key, value): (kv::Key, kv::Value)) -> (Vec<u8>, Vec<u8>) {
     (key.to_vec(), value.to_vec())
 }
 
-/// Opens the replica's store in the directory of a node, as one of this protocol.
+/// Opens the replica's store in the node directory `dir`, assuming that it uses protocol `P`.
 fn find<P: Protocol>(dir: &Path) -> Result<Found<P>, StoresError> {
     let (path, journal) = (dir.join(Role::Replica.name()), dir.join(JOURNAL));
     let none = || StoresError::NoNode { dir: dir.to_path_buf() };
@@ -199,7 +200,7 @@ fn find<P: Protocol>(dir: &Path) -> Result<Found<P>, StoresError> {
     Ok(Found { store, cluster, id, chain, written: last_written(&journal) })
 }
 
-/// When a file of a directory was last written to.
+/// Returns the latest modification time of any file in `dir`.
 fn last_written(dir: &Path) -> Option<SystemTime> {
     let files = fs::read_dir(dir).ok()?.flatten();
     files.filter_map(|file| file.metadata().ok()?.modified().ok()).max()

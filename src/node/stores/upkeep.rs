@@ -1,5 +1,5 @@
-//! Checks and compacts the stores of a node that does not run. The stores say whose they are, so
-//! no cluster file is needed.
+//! Verifies and compacts the stores of a stopped node. The stores record their cluster and actor,
+//! so no cluster file is needed.
 
 use super::{DiskOf, DisksOf, JOURNAL, Rescue, StoresError, options};
 use crate::config;
@@ -12,13 +12,13 @@ use std::path::Path;
 use std::{fs, io, panic};
 
 /// Verifies every page and row of the stores in a node's directory, and their journal, and reads
-/// every key. Returns what the node has, and how many keys. No data is changed.
+/// every key. Returns a summary of the node's state and the number of keys. No data is changed.
 ///
 /// # Errors
 /// When the node runs, or a store or the journal is damaged, missing or older than the others.
 pub fn verify(dir: &Path) -> io::Result<(Rescue, u64)> {
     let (mut keys, mut last) = (0, None);
-    // A read unwinds if it finds a row that cannot be decoded.
+    // Reading a row that cannot be decoded panics, so catch the panic.
     let read = panic::catch_unwind(panic::AssertUnwindSafe(|| {
         Rescue::recreate(dir, |db, key, _| {
             keys += u64::from(last.replace((db, key.to_vec())) != last);
@@ -37,7 +37,7 @@ pub fn verify(dir: &Path) -> io::Result<(Rescue, u64)> {
     Ok((rescue, keys))
 }
 
-/// Verifies the stores beside the replica's, and that none is missing.
+/// Verifies all stores other than the replica's, and checks that no store is missing.
 fn verify_others<P: Protocol>(dir: &Path, cluster: u64) -> Result<(), StoresError> {
     let journal = dir.join(JOURNAL);
     // A node that has never run has no journal.
@@ -65,8 +65,8 @@ fn verify_others<P: Protocol>(dir: &Path, cluster: u64) -> Result<(), StoresErro
 /// length of the replica's file before and after.
 ///
 /// # Errors
-/// When the node runs, its replica's store is damaged, or the disk lacks space for a copy of the
-/// rows. The store is as it was then.
+/// When the node is running, the replica's store is damaged, or the disk lacks space for a copy of
+/// the rows. The store is left unchanged on error.
 pub fn compact(dir: &Path) -> Result<(u64, u64), StoresError> {
     let (path, options) = (dir.join(Role::Replica.name()), options(Role::Replica));
     let protocol = Rescue::look(dir)?.0.protocol;

@@ -1,4 +1,5 @@
-//! Announces a stopping node's final disk position, so that other nodes refuse any older copy.
+//! Announces a stopping node's final journal position, so that its peers can detect a restart from
+//! an older copy of its disk.
 
 use chainring_model::witness::Msg;
 use chainring_runtime::driver::Inbox;
@@ -8,7 +9,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-/// How long a node stays at least, to answer other nodes that stop at the same time.
+/// Minimum time that a stopping node stays up, so that it can acknowledge the announcements of
+/// peers that are stopping at the same time.
 const MIN_WAIT: Duration = Duration::from_millis(100);
 
 /// Maximum wait for acknowledgements, since another node may be down.
@@ -17,12 +19,13 @@ const MAX_WAIT: Duration = Duration::from_millis(400);
 /// Time allowed for the detector's thread to send its last messages.
 const FLUSH_TIME: Duration = Duration::from_millis(10);
 
-/// The rollback detector's progress in announcing this node's disk position.
+/// The rollback detector's progress in announcing this node's journal position.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(super) struct Announced {
     /// The number of journal records that the detector knows of.
     pub records: u64,
-    /// Whether all other nodes have saved that position, except those that never answered.
+    /// Whether all peers have saved the journal position `records`, ignoring peers that never
+    /// responded.
     pub is_seen: bool,
 }
 
@@ -35,12 +38,14 @@ pub(in crate::node) struct ShutdownNotifier {
 }
 
 impl ShutdownNotifier {
-    /// Announces the disk position and waits for answers. The node must keep receiving meanwhile.
+    /// Announces the journal position to peers and waits for their acknowledgements. The node must
+    /// keep receiving datagrams meanwhile.
     pub async fn announce_and_wait(&mut self) {
         tokio::join!(self.announce_until(|announced| announced.is_seen), sleep(MIN_WAIT));
     }
 
-    /// Announces the final position after the actors have stopped, when no answer can be received.
+    /// Announces the final journal position without waiting for acknowledgements, which cannot be
+    /// received once the actors have stopped.
     pub async fn announce(&mut self) {
         self.announce_until(|_| true).await;
         sleep(FLUSH_TIME).await;
@@ -51,7 +56,8 @@ impl ShutdownNotifier {
         self.witness.try_deliver(self.id, Msg::Grown(records));
         let done =
             self.announced.wait_for(|announced| announced.records >= records && is_done(announced));
-        // After a timeout the other nodes keep a position about a second old, as after a crash.
+        // A timeout is tolerable: peers then keep a journal position that is about a second old, as
+        // they would after a crash.
         let _ = timeout(MAX_WAIT, done).await;
     }
 }

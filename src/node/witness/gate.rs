@@ -10,22 +10,25 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Minimum interval between requests for confirmation to an ignored node that sends messages.
+/// Minimum interval between requests that ask an ignored peer to confirm that this node's disk was
+/// not rolled back.
 const ASK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Maximum time for which a node that keeps sending is ignored. Its detector cannot answer while
-/// its disk is full, and the cluster may need the node.
+/// Maximum time for which an active peer's messages are dropped while its answer to the rollback
+/// check is pending. A peer with a full disk cannot answer, but the cluster may still need it.
 const MAX_WAIT: Duration = Duration::from_secs(3);
 
 /// The filter's state for one other node.
 #[derive(Default)]
 struct Peer {
     is_ignored: AtomicBool,
-    /// When the peer's current stream of messages began, and when it was last asked to confirm.
+    /// When the peer's current stream of messages began, and when the peer was last sent a rollback
+    /// check.
     heard: Mutex<Option<(Instant, Instant)>>,
 }
 
-/// The other nodes of the cluster file, by the ids of all their actors.
+/// Drops messages from peers that have not answered the rollback check. Maps each remote actor's id
+/// to the state of its node.
 pub(super) struct PeerFilter(BTreeMap<Id, Arc<Peer>>);
 
 impl PeerFilter {
@@ -39,15 +42,15 @@ impl PeerFilter {
         PeerFilter(actors.collect())
     }
 
-    /// Ignores exactly the nodes of these rollback detectors from now on.
+    /// Replaces the set of ignored peers. `witnesses` holds the ids of their rollback detectors.
     pub fn ignore(&self, witnesses: &BTreeSet<Id>) {
         for (id, peer) in self.0.iter().filter(|(id, _)| super::is_witness(**id)) {
             peer.is_ignored.store(witnesses.contains(id), Relaxed);
         }
     }
 
-    /// Returns whether to deliver a message from `src`. Calls `ask` if its node should be asked
-    /// again for confirmation.
+    /// Returns whether to deliver a message from `src`. Calls `ask` if the rollback check should be
+    /// resent to the sender's node.
     pub fn admits(&self, src: Id, ask: impl FnOnce()) -> bool {
         let ignored = self.0.get(&src).filter(|peer| peer.is_ignored.load(Relaxed));
         ignored.is_none_or(|peer| peer.has_waited(Instant::now(), ask))
@@ -80,7 +83,7 @@ mod tests {
             (50, true, false),
             (2999, true, false),
             (3000, false, true),
-            (9000, true, false), // it was away, and may have started again
+            (9000, true, false), // the peer was silent, and may have restarted
         ] {
             let mut asked = false;
             let admitted = peer.has_waited(start + Duration::from_millis(millis), || asked = true);

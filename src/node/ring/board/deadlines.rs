@@ -1,9 +1,10 @@
-//! Which keys of a node's replica are due, so that they are deleted although nobody reads them.
+//! Finds the replica's expired keys, so that they are deleted even if no client reads them.
 //!
-//! The store has no index of deadlines. The circle is cut into [`ARCS`] equal arcs, and the node
-//! remembers the earliest deadline in each, from the messages that bring registers. When that has
-//! passed, it reads the arc, which also tells the next deadline there. After a start it reads all
-//! arcs once. These are hints: a wrong one costs time, and changes no answer.
+//! The store has no index of expiry times. Instead, the hash ring is divided into [`ARCS`] equal
+//! token ranges (arcs), and the node tracks the earliest expiry time in each by watching incoming
+//! values. When that time passes, the node scans the arc, which also yields its next expiry time.
+//! All arcs are scanned once after startup. The tracked times are only hints: an error affects
+//! performance, but never a reply.
 
 use crate::node::ring::machine::named;
 use chainring_model::kv::{self, Value};
@@ -19,39 +20,40 @@ const ARC_BITS: u32 = 16;
 
 const ARCS: usize = 1 << ARC_BITS;
 
-/// For how many milliseconds each replica of a key leaves the delete to the one before it, so that
-/// they do not compete. A delete that has failed is tried again after as long.
+/// Delay in milliseconds between successive replicas' attempts to delete an expired key, so that
+/// they do not conflict. A failed delete is retried after the same delay.
 const GRACE: i64 = 5_000;
 
 /// How many registers are read at a time.
 const READ: usize = 16;
 
-/// How much is read in one step of the replica. A register counts 1, and 1 for each KiB, and so
-/// does the start of a read.
+/// Work budget for finding expired keys in one step of the replica. Each store scan, each register
+/// and each KiB read costs one unit.
 const WORK: usize = 1024;
 
-/// Due keys with their databases, and whether further arcs are due.
+/// Expired keys with their database numbers, and whether the search has more to scan.
 type Found = (Vec<(u8, kv::Key)>, bool);
 
-/// The earliest deadlines in a replica's store. Clones share them.
+/// The earliest expiry time in each token range of a replica's store. Clones share this state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Deadlines(Arc<Mutex<Arcs>>);
 
 #[derive(Debug, Default)]
 struct Arcs {
-    /// The time at which each arc is to be read. Empty until the first search.
+    /// For each arc (token range), the time at which to scan it for expired keys. Empty until the
+    /// first search.
     earliest: Vec<i64>,
-    /// No arc is to be read before this.
+    /// A lower bound on all times in `earliest`.
     first: i64,
-    /// The arc with which the search goes on.
+    /// The index of the arc (token range) at which the search for expired keys resumes.
     next: usize,
-    /// The unread rest of the current arcs: a lower bound on keys, and the last position.
+    /// The remainder of the range being scanned: its lower key bound and its last ring position.
     reading: Option<(Bound<Key>, u64)>,
-    /// The pending search: its time, and the channel for the keys that are due by then.
+    /// The pending request for expired keys: the cutoff time, and the channel for the result.
     question: Option<(i64, oneshot::Sender<Found>)>,
 }
 
-/// Returns the registers with a deadline that a message brings to a replica.
+/// Returns the key and expiry time of each expiring value that `msg` carries to a replica.
 pub(super) fn brought(msg: &Msg) -> impl Iterator<Item = (&kv::Key, i64)> {
     let (accepted, copies) = match msg {
         Msg::Accept(accept) => (Some((&accept.key, &accept.content)), &[][..]),
@@ -64,7 +66,8 @@ pub(super) fn brought(msg: &Msg) -> impl Iterator<Item = (&kv::Key, i64)> {
 }
 
 impl Deadlines {
-    /// Asks for keys that are due by `now`, if there may be any. The replica's next step answers.
+    /// Requests the keys that have expired by `now`. The result is sent after the replica's next
+    /// step. Returns `None` if no key can have expired.
     pub(crate) fn ask(&self, now: i64) -> Option<oneshot::Receiver<Found>> {
         let mut arcs = self.arcs();
         if arcs.earliest.is_empty() {
@@ -77,8 +80,8 @@ impl Deadlines {
         })
     }
 
-    /// Notes the deadlines in the message that replica `id` has handled, and answers a pending
-    /// search.
+    /// Records the expiry times in the message that replica `id` has handled, and answers any
+    /// pending request for expired keys.
     pub(super) fn observe(
         &self,
         id: Id,
@@ -91,13 +94,13 @@ impl Deadlines {
             arcs.note(position(key), deadline);
         }
         if let Some((now, tell)) = arcs.question.take() {
-            // If nobody waits any more, the keys are found again after the grace.
+            // If the requester has stopped waiting, the expired keys are found again after `GRACE`.
             let _ = tell.send(arcs.search(id, view, store, now));
         }
     }
 
     fn arcs(&self) -> MutexGuard<'_, Arcs> {
-        // A panic in here is the store's, and ends the node.
+        // Poisoning is harmless: only the store can panic under this lock, which stops the node.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -138,8 +141,8 @@ impl Arcs {
         (due, true)
     }
 
-    /// Returns the next adjacent arcs that are due, and forgets their deadlines until they are
-    /// read.
+    /// Returns the next contiguous token range that may hold expired keys. Clears its tracked
+    /// expiry times, which the scan then recomputes.
     fn next_arcs(&mut self, now: i64) -> Option<(Bound<Key>, u64)> {
         let first = self.next + self.earliest[self.next..].iter().position(|time| *time < now)?;
         let due = self.earliest[first..].iter_mut().take_while(|time| **time < now);
@@ -150,7 +153,8 @@ impl Arcs {
     }
 }
 
-/// Returns the time after which this replica is to delete a value, if ever.
+/// Returns the time after which replica `id` should delete an expired value, or `None` if the value
+/// never expires or `id` is not one of its replicas.
 fn turn(id: Id, view: &View, at: u64, value: &Value) -> Option<i64> {
     let deadline = value.deadline()?;
     let mut replicas = view.old_replicas(at).into_iter().chain(view.new.replicas(at));

@@ -20,7 +20,7 @@ use tracing::Level;
 
 const TARGET: &str = "chainring::operations";
 
-/// Number of remembered ballots at which all of them are dropped.
+/// Maximum number of ballots tracked for logging. The map is cleared when it reaches this size.
 const MAX_BALLOTS: usize = 8192;
 
 /// Details of operations in flight, kept until their outcome is logged.

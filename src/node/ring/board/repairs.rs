@@ -1,7 +1,7 @@
 //! Tracks a replica's anti-entropy progress, for `chainring status` and `INFO`.
 //!
-//! The actor keeps no record of a round (see the model's `node/repair.rs`), so the figures are
-//! derived from its steps.
+//! The replica keeps no statistics about anti-entropy rounds (see the model's `node/repair.rs`), so
+//! they are derived from its steps.
 
 use super::StepOf;
 use crate::node::protocol::StoreOf;
@@ -21,11 +21,11 @@ const MAX_MISSING: usize = 100_000;
 /// The results of a replica's anti-entropy rounds.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Repairs {
-    /// When the newest round ended.
+    /// When the last anti-entropy round ended.
     pub ended: Option<Instant>,
-    /// Duration of the last round.
+    /// Duration of the last anti-entropy round.
     pub took: Duration,
-    /// The replicas that left a request of the last round unanswered.
+    /// The replicas that failed to answer a request in the last anti-entropy round.
     pub unheard: BTreeSet<Id>,
     /// Number of keys for which this replica is known to be out of date.
     pub behind: usize,
@@ -37,7 +37,7 @@ pub(crate) struct Repairs {
 #[derive(Default)]
 pub(super) struct Round {
     began: Option<Instant>,
-    /// How many questions each other replica has not answered.
+    /// The number of unanswered `Compare` requests to each other replica.
     asked: BTreeMap<Id, i64>,
     /// Keys of which another replica has a newer version that has not arrived yet.
     missing: HashSet<Key>,
@@ -62,7 +62,8 @@ impl Round {
             }
             Event::Deliver { src, msg: Msg::Compared(Compared { rows, .. }) } => {
                 *self.asked.entry(*src).or_default() -= 1;
-                // A key at or below the purge floor is not requested, but still counts as missing.
+                // The replica does not fetch an absent key whose ballot is at or below the ballot
+                // up to which it has purged tombstones. Count such a key as missing anyway.
                 for row in rows.iter().flatten().filter(|row| row.is_live) {
                     let is_kept_out = row.accepted <= node.floors.ballot && {
                         let held = node.register(position(&row.key), &row.key);
@@ -111,7 +112,8 @@ impl Round {
         !self.missing.is_empty()
     }
 
-    /// Publishes the round's results once, when it ends or the next one starts.
+    /// Publishes the anti-entropy round's results once, when the round ends or the next round
+    /// starts.
     fn publish(&mut self, results: &mut Repairs) {
         let Some(began) = self.began.filter(|_| !self.is_published) else { return };
         self.is_published = true;

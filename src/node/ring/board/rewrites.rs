@@ -1,13 +1,15 @@
-//! The keys that a node has asked to have written again: see the model's `node/rewrite.rs`.
+//! Queues the keys that a replica wants rewritten with their current values, as a repair. See the
+//! model's `node/rewrite.rs`.
 
 use chainring_model::kv::Key;
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Maximum number of queued keys. The replica requests dropped ones again in its next round.
+/// Maximum number of queued keys. The replica requests dropped keys again in its next anti-entropy
+/// round.
 const MAX_QUEUED: usize = 16_384;
 
-/// Keys that wait to be written again. Clones are the same set.
+/// The keys waiting to be rewritten with their current values. Clones share the set.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rewrites(Arc<Mutex<HashSet<Key>>>);
 
@@ -20,7 +22,7 @@ impl Rewrites {
         }
     }
 
-    /// Takes all keys that wait.
+    /// Removes and returns all queued keys.
     pub(crate) fn take(&self) -> HashSet<Key> {
         std::mem::take(&mut self.keys())
     }

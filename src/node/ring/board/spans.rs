@@ -1,5 +1,5 @@
-//! The spans of an operation in a ring: one at the gateway, and one for each `read`, `prepare` and
-//! `accept` that a replica handles.
+//! The tracing spans of an operation in a ring: one at the gateway, and one for each `read`,
+//! `prepare` and `accept` that a replica handles.
 
 use super::StepOf;
 use super::log::word;

@@ -1,7 +1,7 @@
 //! How many tombstones a node holds, for `INFO`.
 //!
-//! The actor keeps no count. So its table of tombstones is counted from outside, again and again,
-//! a bounded part at a time.
+//! The replica keeps no count, so its observer repeatedly scans the tombstone table in bounded
+//! chunks.
 
 use chainring_model::ring::{Key, Row};
 use chainring_model::store::Store;
@@ -19,7 +19,8 @@ pub(super) struct Count {
 }
 
 impl Count {
-    /// Counts the next part. Returns the whole count when it is complete, and begins another one.
+    /// Counts the next chunk of tombstones. At the end of the table, returns the total and starts
+    /// over.
     pub(super) fn advance(&mut self, store: &impl Store<Key, Row>) -> Option<usize> {
         let (first, end) = (Key::Tombstone(0, "".into()), Key::Register(0, "".into()));
         let from = self.after.as_ref().map_or(Bound::Included(&first), Bound::Excluded);

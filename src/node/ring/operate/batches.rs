@@ -1,8 +1,10 @@
-//! Gathers the runs of a node's connections into batches, one key at a time.
+//! Combines the commands from a node's connections into per-key batches. The unit of batching is a
+//! `Run`: a group of one connection's commands that is sent together.
 //!
-//! A key has one batch under way, so the node's clients never outbid each other. A lone run leaves
-//! at once, and what arrives meanwhile forms the next batch. That is a read if all of its runs are.
-//! The batches of different keys leave together: see [`pace`](super::pace).
+//! Each key has at most one batch in flight, so the node's clients never preempt each other's
+//! ballots. A run for an idle key is sent immediately, and runs that arrive meanwhile form the next
+//! batch. A batch is read-only if all of its runs are. Batches for different keys are sent in
+//! groups: see [`pace`](super::pace).
 
 use super::pace::Pace;
 use crate::node::ring::RingProtocol;
@@ -24,24 +26,26 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// How long a key rests after a batch of several writers that took [`SLOW`]. Their next commands
-/// then join the next batch, and the gateways that compete for the key get a round undisturbed.
+/// Pause before a key's next batch, after a write batch from several clients took longer than
+/// [`SLOW`]. It lets those clients' next commands join the next batch, and gives other gateways
+/// that contend for the key an uncontested Paxos round.
 const REST: Duration = Duration::from_micros(500);
 
 const SLOW: Duration = Duration::from_millis(2);
 
-/// The waiting runs of each busy key.
+/// The queued client commands for each key that has a batch pending or in flight.
 struct Queues<'a> {
     door: &'a GatewayClient<RingProtocol>,
     sizes: &'a Sizes,
     waiting: HashMap<Key, Runs>,
-    /// The keys whose next batch is to leave: those that begin with a write, and with a read.
+    /// The keys whose next batch is ready to send: `[0]` if it starts with a write, `[1]` if with a
+    /// read.
     paces: [Pace; 2],
-    /// The key with the longest queue, as far as that was seen, and its length.
+    /// The key with the longest observed queue, and the length of that queue.
     hottest: Option<(Key, usize)>,
 }
 
-/// A batch that has its outcome.
+/// A completed batch of commands, with its outcome.
 struct Ended {
     key: Key,
     batch: Runs,
@@ -51,7 +55,8 @@ struct Ended {
     may_rest: bool,
 }
 
-/// Sends arriving runs in batches, until the channel closes.
+/// Combines the client commands from `runs` into per-key batches and sends them to the gateway,
+/// until the channel closes.
 pub(super) async fn gather(
     door: GatewayClient<RingProtocol>,
     sizes: Arc<Sizes>,
@@ -131,7 +136,8 @@ impl Queues<'_> {
         }
     }
 
-    /// Schedules a key's next batch after its last one, or forgets the key if no run waits.
+    /// Schedules the next batch for a key whose previous batch has finished, or removes the key's
+    /// queue if it is empty.
     fn go_on(&mut self, key: Key) {
         let Entry::Occupied(busy) = self.waiting.entry(key) else { return };
         if let Some((_, longest)) = self.hottest.as_mut().filter(|(key, _)| key == busy.key()) {
@@ -146,7 +152,8 @@ impl Queues<'_> {
         }
     }
 
-    /// Passes the outcome of a batch to its runs, and queues those that go again.
+    /// Delivers a batch's replies to the waiting clients, and requeues the commands that must be
+    /// resent.
     fn settle(&mut self, key: &Key, batch: Runs, outcome: &Outcome) {
         let Some(waiting) = self.waiting.get_mut(key) else { return };
         for ((run, _), reply) in batch.iter().zip(outcome.replies().unwrap_or_default()) {
@@ -159,7 +166,8 @@ impl Queues<'_> {
     }
 }
 
-/// Guesses from a run how large its key is. A node that is no replica has no other way to know.
+/// Estimates the size of a key's value from a client's commands and their replies. A node that does
+/// not replicate the key has no other way to learn the size.
 fn note_size(sizes: &Sizes, key: &Key, run: &Run, reply: &[u8]) {
     let lengths = Answers::new(reply).map(|answer| match answer {
         Answer::Reply(bytes) => bytes.len(),

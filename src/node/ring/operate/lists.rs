@@ -22,10 +22,11 @@ use futures_util::stream::{self, StreamExt, TryStreamExt};
 use stateright::actor::Id;
 use std::collections::{BTreeMap, HashMap};
 
-/// The most keys on a page.
+/// Maximum number of keys per page.
 const PAGE: usize = 1000;
 
-/// How many registers a node is asked for beyond its share: keys are not spread that evenly.
+/// Number of extra keys requested from each node beyond its share of a page, since keys are not
+/// spread perfectly evenly.
 const SPARE: usize = 8;
 
 /// Maximum number of concurrent reads of keys on which replicas disagree.
@@ -42,7 +43,8 @@ pub(super) async fn stored(
     let limit = limit.clamp(1, PAGE);
     let merge = Merge { gateway, after, limit, view: None, answers: BTreeMap::new() };
     let ((found, end), deadlines) = door.run_query(merge).await?;
-    // Read each disputed key to learn whether it exists. One failed read fails the page.
+    // Read each key on which replicas disagree, to learn whether it exists. If any read fails, the
+    // whole page fails.
     let resolve = async |(key, is_agreed): (Key, bool)| {
         if is_agreed {
             return Ok(Some((key.clone(), deadlines.get(&key).copied())));
@@ -65,7 +67,7 @@ struct Merge<'a> {
     gateway: &'a ActorStatus<RingProtocol>,
     after: Option<At>,
     limit: usize,
-    /// The view in which everyone was asked.
+    /// The view under which the scan requests were sent to the members.
     view: Option<View>,
     /// Each member's answer. Invariant: all have the epoch of `view`, and come from its members.
     answers: BTreeMap<Id, Page>,
@@ -83,7 +85,7 @@ impl ListQuery<RingProtocol> for Merge<'_> {
         let members = view.members();
         let holders = view.old.members().len().max(1);
         let share = (self.limit * usize::from(view.old.replicas)).div_ceil(holders);
-        let limit = (share + SPARE) as u32; // a page's, at most
+        let limit = (share + SPARE) as u32; // bounded by the page size
         let (epoch, after) = (view.epoch, &self.after);
         let missing = members.into_iter().filter(|id| !self.answers.contains_key(id));
         let asked = missing.map(|id| {

@@ -9,12 +9,13 @@ use chainring_model::kv::Key;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Maximum number of groups in flight.
+/// Maximum number of groups of batches in flight.
 const GROUPS: usize = 2;
 
 const TIMEOUT: Duration = Duration::from_millis(10);
 
-/// The keys waiting to be sent, and the groups in flight. Its send time identifies a group.
+/// The keys whose batches are waiting to be sent, and the groups of batches in flight. A group is
+/// identified by its send time.
 #[derive(Default)]
 pub(super) struct Pace {
     pub(super) ready: Vec<Key>,

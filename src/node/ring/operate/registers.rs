@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-/// How often a node looks whether keys of its replica are due.
+/// Interval between checks for expired keys in the node's replica.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How many expired keys a node deletes concurrently.
@@ -27,19 +27,20 @@ struct Node {
     context: Arc<Context<RingProtocol>>,
 }
 
-/// Starts the tasks that batches need.
+/// Starts the tasks that batch client commands and delete expired keys.
 pub(super) fn start(context: &Arc<Context<RingProtocol>>, tasks: &mut JoinSet<()>) -> Chains {
     let (runs, gathered) = mpsc::unbounded_channel();
     let batches = gather(context.doors[0].clone(), Arc::clone(context.board.sizes()), gathered);
-    // This task executes the commands without a key, such as `TIME`.
+    // The batching task needs the cluster's clock, because it executes keyless commands such as
+    // `TIME` itself.
     tasks.spawn(context.clocks.time.scope(false, batches));
     let ring = Chains::new(Node { context: Arc::clone(context) }, vec![runs], Arc::default());
     tasks.spawn(delete_due_keys(Arc::clone(context), ring.clone()));
     ring
 }
 
-/// Deletes the replica's expired keys by ordinary commands, so that each deadline is checked again
-/// against a quorum's value.
+/// Deletes the replica's expired keys by ordinary commands, so that each expiry time is checked
+/// again against a quorum's value.
 async fn delete_due_keys(node: Arc<Context<RingProtocol>>, ring: Chains) {
     let Some(replica) = node.board.with_role(Role::Replica).next() else {
         return std::future::pending().await;
@@ -48,7 +49,8 @@ async fn delete_due_keys(node: Arc<Context<RingProtocol>>, ring: Chains) {
     loop {
         sleep(POLL_INTERVAL).await;
         while let Some(found) = node.now().and_then(|now| deadlines.ask(now)) {
-            // The store is read in a step of the replica.
+            // Wake the replica, because the search for expired keys runs only after one of its
+            // steps.
             node.doors[0].send(node.node.replica(), Message::Wake.encode());
             let Ok(Ok((keys, has_more))) = timeout(POLL_INTERVAL, found).await else { break };
             let delete = async |(db, name): (u8, Key)| _ = ring.expire(db, &name).await;

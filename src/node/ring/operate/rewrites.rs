@@ -32,7 +32,8 @@ pub(super) async fn run_background(node: Arc<Context<RingProtocol>>) {
     }
 }
 
-/// Swaps a key's value for itself. That changes no value, whatever was written since the read.
+/// Rewrites a key with its current value by compare-and-swap, so that a concurrent write is never
+/// overwritten.
 async fn rewrite(door: &GatewayClient<RingProtocol>, key: Key) {
     let value = match door.call(key.clone(), Op::Get, Reads::Any).await {
         Outcome::Value(value) => value,
@@ -40,8 +41,8 @@ async fn rewrite(door: &GatewayClient<RingProtocol>, key: Key) {
         _ => return,
     };
     let op = if value.deadline().is_some() || value.name().is_some() {
-        // Only a batch can write an expiry time or a name. This one has no timestamp, so it expires
-        // nothing.
+        // A plain compare-and-swap cannot write the expiry time or key name stored with the value,
+        // so use a Redis command instead. Its header carries no timestamp.
         let ((db, name), mut run) = (named(&key, &value), RunWriter::new(&Header::default()));
         run.command(db, [b"SET", name, &value, b"IFEQ", &value, b"KEEPTTL"], false, 0);
         Op::of_batch(Batch::writing(vec![run.into_bytes().into()], Vec::new()))

@@ -19,7 +19,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
-/// Maximum number of ranges without a majority that the status lists individually.
+/// Maximum number of token ranges that the status lists individually as having lost a majority of
+/// their replicas.
 const LOST_RANGES: usize = 1000;
 
 /// Returns the `INFO` fields about the actors.
@@ -40,7 +41,7 @@ pub(super) fn lines(node: &Context<RingProtocol>) -> Lines {
             line("member", yes_or_no(is_member).to_string()),
             line("members", nodes(view.old.members())),
             line("next_members", nodes(view.new.members())),
-            line("replicas", view.old.replicas(0).len().to_string()), // as many at each position
+            line("replicas", view.old.replicas(0).len().to_string()), // same for all tokens
             line("ranges_to_fetch", status.left.to_string()),
             line("keys_behind", status.repairs.behind.to_string()),
             line("keys_copied", status.repairs.copied.to_string()),
@@ -101,7 +102,7 @@ pub(super) fn status(node: &Context<RingProtocol>) -> String {
             deciding: status.deciding,
         })
     });
-    // Before its actors have started, no client can ask.
+    // Both are always present here, since clients can connect only after the actors have started.
     let (Some(replica), Some(gateway)) = (replica, gateway) else { return "{}".to_string() };
     let status = RingNodeStatus {
         cluster: node.cluster(),
