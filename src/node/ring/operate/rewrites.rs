@@ -42,7 +42,7 @@ async fn rewrite(door: &GatewayClient<RingProtocol>, key: Key) {
     };
     let op = if value.deadline().is_some() || value.name().is_some() {
         // A plain compare-and-swap cannot write the expiry time or key name stored with the value,
-        // so use a Redis command instead. Its header carries no timestamp.
+        // so use a Redis command instead.
         let ((db, name), mut run) = (named(&key, &value), RunWriter::new(&Header::default()));
         run.command(db, [b"SET", name, &value, b"IFEQ", &value, b"KEEPTTL"], false, 0);
         Op::of_batch(Batch::writing(vec![run.into_bytes().into()], Vec::new()))
