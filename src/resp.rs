@@ -6,12 +6,13 @@
 //! # The path of a command
 //!
 //! 1. `socket` reads bytes, through [`Tls`] if that is configured, and `wire` parses them.
-//! 2. `command` finds the command's row in the table, and checks its arity and the user's rights.
-//!    Without any [`User`], every client may do everything.
-//! 3. The row's handler in `commands` returns a reply, or an item for the cluster.
+//! 2. `command` finds the command's entry in the command table, and checks its arity and the user's
+//!    rights. Without any [`User`], every client may do everything.
+//! 3. The entry's handler in `commands` returns a reply, or an *item*: the command, encoded for the
+//!    cluster.
 //! 4. `connection` queues the items, and sends several at once, as a *run*, to [`Chains`].
-//! 5. The run travels in a batch, and [`chainring_commands`] executes it. That crate alone defines
-//!    what commands on data mean.
+//! 5. The run joins the runs of other connections in a batch, and [`chainring_commands`] executes
+//!    it. That crate alone defines what commands on data mean.
 //!
 //! # Order and atomicity
 //!
@@ -21,9 +22,9 @@
 //!
 //! - `MGET`, `MSET`, `DEL`, `UNLINK` and `EXISTS` are split by keys if they span chains or keys of
 //!   a ring, or are too large for one batch.
-//! - `SCAN`, `KEYS`, `FLUSHALL` and `FLUSHDB` work a page at a time, and `DBSIZE` adds up several
-//!   chains or the pages of a ring. They wait for the connection's earlier commands, and hold up
-//!   its later ones.
+//! - `SCAN`, `KEYS`, `FLUSHALL` and `FLUSHDB` work a page at a time, and `DBSIZE` sums the key
+//!   counts of several chains or of the pages of a ring. These commands wait for the connection's
+//!   earlier commands, and block its later commands.
 //!
 //! On a chain, a connection chooses the replica for its reads with `CONFIG SET read-policy`. Both
 //! `tail` and the default, `any`, are linearizable. `eventual` is not: it reads whatever the
@@ -42,25 +43,27 @@
 //!
 //! # Bounds
 //!
-//! [`Limits`] bounds the connections, and each one's commands in flight and unsent replies. A
-//! connection at a bound is not read, so TCP slows its client down. A client that reads no replies
-//! may be sending its whole pipeline first, so it is read up to [`Limits::waiting_bytes`], and then
-//! closed. When all connections together exceed [`Limits::memory_bytes`], the largest are closed.
+//! [`Limits`] bounds the number of connections, and each connection's commands in flight and unsent
+//! replies. The server stops reading from a connection at a limit, so TCP slows the client down. A
+//! client that reads no replies may be sending its whole pipeline first, so its input is buffered
+//! up to [`Limits::waiting_bytes`] before it is disconnected. When all connections together exceed
+//! [`Limits::memory_bytes`], those that use the most memory are closed.
 //!
-//! Pipelines and listings yield the thread after about 2 ms. A single handler is not interrupted,
+//! Pipelines and key scans yield the thread after about 2 ms. A single handler is not interrupted,
 //! but `EXEC` gives up after 150 ms of CPU time. As in Redis, a request from a web page (`POST`,
 //! `Host:`) closes the connection.
 //!
 //! # A service of your own
 //!
-//! A service without [`Chains`] gets the smaller table in `compat`. There `GET`, `SET`, `DEL`,
-//! `INCR` and a few more become one [`Op`] per key, and each [`Outcome`] becomes a reply. Order is
-//! kept for each key. Keys do not expire. `MULTI` is refused, and so are the commands up to `EXEC`
-//! or `DISCARD`.
+//! A service without [`Chains`] gets the smaller command table in `compat`. There `GET`, `SET`,
+//! `DEL`, `INCR` and a few more become one [`Op`] per key, and each [`Outcome`] becomes a reply.
+//! Order is kept for each key. Keys do not expire. `MULTI` is refused, and so are the commands up
+//! to `EXEC` or `DISCARD`.
 //!
-//! No operation both writes and returns the old value, so `SET … GET` and `GETSET` are a
-//! linearizable [`Exchange`](chainring_model::front::Exchange) of several. One that keeps losing to
-//! other writers ends with `TRYAGAIN` after [`Limits::exchange_tries`] or
+//! No operation both writes and returns the old value, so `SET … GET` and `GETSET` are built from
+//! several operations, as a linearizable get-and-set
+//! ([`Exchange`](chainring_model::front::Exchange)). A get-and-set that keeps conflicting with
+//! other writers fails with `TRYAGAIN` after [`Limits::exchange_tries`] or
 //! [`Limits::exchange_time`].
 
 mod budget;
@@ -110,7 +113,7 @@ pub use tls::{Tls, TlsFiles};
 pub use users::{Permission, User};
 pub(crate) use window::{LARGE, Share, Window};
 
-// The names of earlier releases.
+// Aliases for compatibility with earlier releases.
 pub use self::{
     Authenticator as Guard, ClientAddresses as Doors, MembershipRequest as Order,
     Permission as May, ServerOptions as Terms,
@@ -130,21 +133,22 @@ pub(crate) const DEADLINE: Duration = Duration::from_millis(2500);
 
 /// The cluster behind a [`Server`].
 ///
-/// Dropping a future abandons its outcome. The operation may still take effect.
+/// Dropping a future returned by this trait discards the result, but the operation may still take
+/// effect.
 pub trait Service: Clone + Send + Sync + 'static {
     /// The longest key accepted, in bytes. Longer ones are refused before anything is sent.
     const LONGEST_KEY: usize = kv::MAX_KEY_BYTES;
 
     /// Carries out one operation; `reads` says which replica may answer it, if it is a read.
     ///
-    /// Ends by the operation's deadline at the latest, once it was sent: then a write that may have
-    /// happened is [`Outcome::Unknown`], and a read, or a write that never can, is refused as
-    /// [`Unavailable`](chainring_model::kv::Refusal::Unavailable).
+    /// Once sent, the operation completes by its deadline. On a timeout, a write that may have
+    /// taken effect returns [`Outcome::Unknown`]. A read, or a write that can never take effect, is
+    /// refused as [`Unavailable`](chainring_model::kv::Refusal::Unavailable).
     fn call(&self, key: Key, op: Op, reads: Reads) -> impl Future<Output = Outcome> + Send;
 
-    /// Returns the chains or the ring, if they execute batches. All commands on keys then go there;
-    /// otherwise they use [`call`](Self::call), [`scan`](Self::scan) and [`size`](Self::size). A
-    /// server calls this once.
+    /// Returns a handle to the chains or the ring, if the service executes batches of commands. All
+    /// commands on keys then use that handle; otherwise they use [`call`](Self::call),
+    /// [`scan`](Self::scan) and [`size`](Self::size). A server calls this once.
     fn chains(&self) -> Option<Chains> {
         None
     }
@@ -161,32 +165,34 @@ pub trait Service: Clone + Send + Sync + 'static {
         0
     }
 
-    /// Returns whether this node has reached no majority of its cluster for some seconds.
+    /// Returns whether this node has been unable to reach a majority of its cluster for several
+    /// seconds.
     ///
-    /// When that begins, the server closes all connections but those with `read-policy eventual`.
-    /// While it lasts, `SENTINEL`, `CLUSTER`, `ROLE`, `INFO` and `PING` send clients elsewhere. New
-    /// connections are served, and closed after their first failed operation.
+    /// When the node becomes cut off from the majority, the server closes all connections but those
+    /// with `read-policy eventual`. While it is cut off, `SENTINEL`, `CLUSTER`, `ROLE`, `INFO` and
+    /// `PING` direct clients to other nodes. New connections are served, and closed after their
+    /// first failed operation.
     fn is_cut_off(&self) -> bool {
         false
     }
 
-    /// Returns why no data may be added under `key` now, if so. The text completes the error
-    /// `OOM command not allowed while …`. Reads and deletes continue.
+    /// Returns the reason why data cannot be added under `key` now, or `None` if it can. The text
+    /// completes the error `OOM command not allowed while …`. Reads and deletes continue.
     fn full(&self, key: &Key) -> Option<String> {
         let _ = key;
         None
     }
 
-    /// Lists up to `limit` keys after `from`, in an order that is fixed within each part. Returns
-    /// `None` if no replica could answer in time.
+    /// Lists up to `limit` keys after `from`, in an order that is fixed within each partition of
+    /// the keyspace. Returns `None` if no replica could answer in time.
     ///
-    /// A key that exists throughout the call is on the page, unless the page ends before it. So a
-    /// listing shows every write that was acknowledged before it. The next page's position is after
-    /// this page's, or in a later part. An empty page may have a successor.
+    /// A key that exists throughout the call is returned, unless the page ends before that key. A
+    /// scan therefore reflects every write acknowledged before it started. The next page's position
+    /// is after this page's, or in a later partition. An empty page is not necessarily the last.
     fn scan(&self, from: Position, limit: usize) -> impl Future<Output = Option<ScanPage>> + Send;
 
-    /// Counts the keys, including each that exists throughout the call and none that is absent
-    /// throughout. Returns `None` if no replica could answer in time.
+    /// Counts the keys. A key that exists throughout the call is counted, and a key that is absent
+    /// throughout is not. Returns `None` if no replica could answer in time.
     fn size(&self) -> impl Future<Output = Option<u64>> + Send;
 
     /// Returns the service's own `INFO` sections, each with its name and fields.
@@ -197,8 +203,8 @@ pub trait Service: Clone + Send + Sync + 'static {
         ClientAddresses::default()
     }
 
-    /// Returns the address to advertise for another node, or for this one (`None`), instead of the
-    /// one in [`doors`](Self::doors). It may have a host name.
+    /// Returns the address to advertise to clients for `node` (`None` means this node), if it
+    /// overrides the address from [`doors`](Self::doors). The address may contain a host name.
     fn announced(&self, node: Option<u32>) -> Option<Address> {
         let _ = node;
         None
@@ -224,7 +230,8 @@ pub trait Service: Clone + Send + Sync + 'static {
         Err("this server is not attached to a cluster node".to_string())
     }
 
-    /// Asks the coordinators of the view of this epoch to change their set to these actors.
+    /// Asks the coordinators of the view with the given epoch to make the given actors the new set
+    /// of coordinators.
     ///
     /// # Errors
     /// When the change is refused, with the reason for the operator.
@@ -232,7 +239,8 @@ pub trait Service: Clone + Send + Sync + 'static {
         Err("this server is not attached to a cluster node".to_string())
     }
 
-    /// Makes these actors the coordinators, without the consent of those in this epoch's view.
+    /// Makes the given actors the coordinators, without consensus among the coordinators of the
+    /// given epoch.
     ///
     /// # Errors
     /// When the change is refused, with the reason for the operator.
@@ -249,11 +257,11 @@ pub type Lines = Vec<(String, String)>;
 pub enum MembershipRequest {
     /// Makes the node join (`true`) or leave (`false`).
     Belong(bool),
-    /// Force-removes failed nodes from the view of this epoch: the replicas with these ids, or on a
-    /// ring all failed ones if none is named.
+    /// Force-removes the failed replicas with the given ids from the view with the given epoch. On
+    /// a ring, an empty list means all failed replicas.
     Reform(u64, Vec<u32>),
-    /// Re-bootstraps a chain from this node's data, after the loss of its only member in this
-    /// epoch.
+    /// Re-bootstraps a chain from this node's data, after the chain's only member in the given
+    /// epoch was lost.
     BeginAnew(u64),
 }
 
@@ -266,12 +274,12 @@ pub struct ClientAddresses {
     pub others: Vec<(u32, SocketAddr)>,
 }
 
-/// A position in a listing of keys: a part of the keyspace, and the last key listed in it.
+/// A position in a key scan: a partition of the keyspace, and the last key returned from it.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Position {
-    /// The zero-based index of the part. A cluster has one part per chain.
+    /// The zero-based index of the keyspace partition. A cluster has one partition per chain.
     pub part: usize,
-    /// The listing continues after this key, or at the start of the part if `None`.
+    /// The key after which the scan resumes, or `None` to begin at the start of the partition.
     pub after: Option<Key>,
 }
 

@@ -1,18 +1,20 @@
 //! Bounds the total memory of a server's connections.
 //!
-//! Each connection is bounded, but many at their bounds would still exhaust a node. So each keeps
-//! an account of its buffered input, queued commands and unsent replies. When the sum exceeds
-//! [`Limits::memory`], the largest connections are closed until the rest fits, as with Redis's
-//! `maxmemory-clients`. Unauthenticated connections are small but can be many: while they hold more
-//! than a [share](UNAUTHENTICATED_SHARE) of the limit, they are closed first.
+//! Each connection has a memory limit, but many connections at their limits would still exhaust a
+//! node. So each connection keeps an account of its buffered input, queued commands and unsent
+//! replies. When the sum exceeds [`Limits::memory_bytes`], the largest connections are closed until
+//! the rest fits, as with Redis's `maxmemory-clients`. Unauthenticated connections are small but
+//! can be many: while they hold more than a [share](UNAUTHENTICATED_SHARE) of the limit, they are
+//! closed first.
 //!
 //! Clients that only read large values should not be closed: twenty clients that each read 60 MiB
-//! are served one after another. A connection that gathers more than [`BULK`] bytes for one reply
+//! are served one after another. A connection that buffers more than [`BULK`] bytes for one reply
 //! waits for one of a few permits. It keeps the permit until the reply is sent, or until its client
 //! stops reading. Reads with large expected replies pass a [`Window`], and wait while half of the
-//! limit is in use and clients are reading. Long commands are read as far as a [`Grant`] allows.
+//! limit is in use and clients are reading. A large command is read from the socket only as far as
+//! its memory reservation ([`Grant`]) allows.
 //!
-//! [`Limits::memory`]: super::Limits::memory
+//! [`Limits::memory_bytes`]: super::Limits::memory_bytes
 
 use super::window::{Share, Window};
 use std::collections::HashMap;
@@ -21,50 +23,51 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
-/// Size above which a reply needs a permit.
+/// Size in bytes above which a connection needs a permit to buffer a reply.
 pub(super) const BULK: usize = 1 << 20;
 
-/// How many KiB of long commands are granted to all connections together, beside one [`Grant`] that
-/// has no limit.
+/// Maximum KiB that all connections together may reserve for receiving large commands. In addition,
+/// one [`Grant`] at a time may be unlimited.
 const INTAKE: usize = 64 << 10;
 
-/// How long a large read waits for slow clients to take their replies. If they take too little for
-/// that long, reads go on, and those that hold the most are closed when the bound is reached.
+/// Maximum time that a large read waits for slow clients to free memory by reading their replies.
+/// After this time reads proceed, and the connections that use the most memory are closed if the
+/// limit is reached.
 const SLOW_CLIENTS: Duration = Duration::from_secs(2);
 
 /// Interval at which a waiting read checks the memory in use.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Unauthenticated connections are closed first while they hold more than the limit divided by
-/// this.
+/// Unauthenticated connections are evicted first while they use more than
+/// `1 / UNAUTHENTICATED_SHARE` of the memory limit.
 const UNAUTHENTICATED_SHARE: usize = 8;
 
-/// Maximum wait for a permit while no other connection gets one either.
+/// The wait for a large-reply permit fails if no connection obtains a permit for this long.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The memory budget shared by a server's connections.
 #[derive(Debug)]
 pub(super) struct Budget {
     limit: usize,
-    /// Total bytes of all accounts, except those being evicted.
+    /// Total bytes used by all connections, except connections that are being evicted.
     used: AtomicUsize,
     closed: AtomicUsize,
     accounts: Mutex<HashMap<u64, Arc<Entry>>>,
     permits: Arc<Semaphore>,
-    /// Number of permits issued so far, by which waiters see progress.
+    /// Number of large-reply permits issued so far. Waiting connections use it to detect progress.
     permits_issued: AtomicUsize,
     reads: Arc<Window>,
     /// Whether the last wait for memory timed out. The first waiting read holds the lock.
     has_timed_out: tokio::sync::Mutex<bool>,
     intake: Arc<Semaphore>,
-    /// Lets one command at a time be read to its end when `intake` is exhausted, which prevents
-    /// deadlock.
+    /// Lets one command at a time be received in full even if the `intake` semaphore is exhausted,
+    /// which prevents deadlock.
     unlimited: Arc<Semaphore>,
     /// When a connection last found the cluster stalled.
     stalled: Mutex<Option<Instant>>,
 }
 
-/// Memory for a long command, until this is dropped.
+/// A memory reservation for receiving a large command. Dropping it releases the memory.
 #[derive(Debug, Default)]
 pub(super) struct Grant {
     kibibytes: Option<OwnedSemaphorePermit>,
@@ -139,7 +142,7 @@ impl Budget {
         self.closed.load(Ordering::Relaxed)
     }
 
-    /// Waits for a permit to gather a large reply or to list keys. Returns `None` if no permit is
+    /// Waits for a permit to buffer a large reply or to list keys. Returns `None` if no permit is
     /// issued for [`TIMEOUT`], or if the cluster has stalled meanwhile.
     pub(super) async fn permit(&self) -> Option<OwnedSemaphorePermit> {
         let asked = Instant::now();
@@ -157,7 +160,7 @@ impl Budget {
     }
 
     /// Waits until a read of about `bytes` may start. Returns `None` if the cluster has stalled
-    /// meanwhile. A connection with a permit does not wait for memory.
+    /// meanwhile. A connection that holds a large-reply permit does not wait for memory.
     pub(super) async fn room(&self, bytes: usize, has_permit: bool) -> Option<Share> {
         let asked = Instant::now();
         if has_permit {
@@ -177,13 +180,14 @@ impl Budget {
         self.used() > self.limit / 2
     }
 
-    /// Extends a grant by `bytes` without waiting. Returns whether it now covers them.
+    /// Tries to reserve `bytes` more memory for `grant` without waiting. Returns whether it
+    /// succeeded.
     pub(super) fn try_grant(&self, grant: &mut Grant, bytes: usize) -> bool {
         let more = || Arc::clone(&self.intake).try_acquire_many_owned(kibibytes(bytes));
         grant.unlimited.is_some() || more().map(|more| grant.add(more)).is_ok()
     }
 
-    /// Waits until a grant covers so many bytes more.
+    /// Reserves `bytes` more memory for `grant`, waiting until the memory is available.
     pub(super) async fn grant(&self, grant: &mut Grant, bytes: usize) {
         // The semaphores are never closed.
         tokio::select! {
@@ -202,13 +206,13 @@ impl Budget {
         *self.stalled.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
     }
 
-    /// Returns whether a stall was recorded after `since`.
+    /// Returns whether a cluster stall was recorded after `since`.
     pub(super) fn has_stalled(&self, since: Instant) -> bool {
         let stalled = *self.stalled.lock().unwrap_or_else(PoisonError::into_inner);
         stalled.is_some_and(|stalled| stalled > since)
     }
 
-    /// Evicts the largest connections until the rest fits.
+    /// Evicts the connections that use the most memory until the total is within the limit.
     fn evict(&self) {
         let accounts = self.accounts();
         while self.used() > self.limit {
@@ -227,7 +231,8 @@ impl Budget {
             self.used.fetch_sub(bytes, Ordering::Relaxed);
             let closed = self.closed.fetch_add(1, Ordering::Relaxed) + 1;
             entry.eviction.notify_one();
-            // Anyone can open unauthenticated connections, which must not flood the log.
+            // Anyone can open unauthenticated connections, so their evictions must not flood the
+            // log.
             if entry.is_unauthenticated() && !closed.is_power_of_two() {
                 continue;
             }
@@ -259,7 +264,8 @@ impl Entry {
 }
 
 impl Account {
-    /// Records the connection's current bytes, and evicts connections if the limit is exceeded.
+    /// Records the connection's current memory use, and evicts connections if the limit is
+    /// exceeded.
     pub(super) fn note(&self, bytes: usize) {
         let Account { budget, entry, .. } = self;
         if entry.bytes.load(Ordering::Relaxed) == bytes {
@@ -301,9 +307,9 @@ impl Drop for Account {
 
 /// Limits a connection's reads in flight, according to the size of recent replies.
 ///
-/// The window starts narrow. Each small reply widens it by one, up to the limit on operations; a
-/// large reply narrows it to what fits in [`ReadWindow::BYTES`]. A read that times out never widens
-/// it, since too many large reads may be the cause.
+/// The window starts narrow. Each small reply widens it by one read, up to the limit on operations
+/// in flight; a large reply narrows it to what fits in [`ReadWindow::BYTES`]. A read that times out
+/// never widens it, since too many large reads may be the cause.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ReadWindow {
     width: usize,

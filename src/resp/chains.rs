@@ -1,10 +1,13 @@
-//! The chains behind a node, as connections see them: they take *runs* of commands.
+//! A connection's interface to the cluster's chains, which execute groups of commands called
+//! *runs*.
 //!
-//! A run is what one connection has ready, encoded for [`chainring_commands`]. The node gathers the
-//! runs of all connections into batches. What the node's replica commits comes back as [`Events`],
-//! which wake blocked clients and reach subscribers.
+//! A run consists of the commands that one connection has ready to send, encoded for
+//! [`chainring_commands`]. The node gathers the runs of all connections into batches. The entries
+//! that the local replica commits are reported to [`Events`], which wake blocked clients and reach
+//! subscribers.
 //!
-//! A ring takes runs in the same way, each for the register of one key: see [`ring`](super::ring).
+//! A ring accepts these runs of commands too, but each run addresses the register of one key: see
+//! [`ring`](super::ring).
 
 mod backup;
 mod census;
@@ -42,14 +45,15 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep};
 use waiters::Waiters;
 
-/// The chains of a cluster, or its ring, which execute batches of commands. Only a node makes one.
+/// A handle for executing batches of commands on a cluster's chains or ring. Only a node can create
+/// it.
 #[derive(Clone)]
 pub struct Chains(Arc<Inner>);
 
 struct Inner {
     node: Box<dyn Backend>,
-    /// For each chain, the queue of the task that makes its batches. That task answers or drops a
-    /// run by its deadline. A connection has few runs in flight, which bounds the queue.
+    /// For each chain, the input queue of its batching task, which answers or drops each [`Run`] by
+    /// the deadline. The queue stays short because each connection has few requests in flight.
     queues: Vec<mpsc::UnboundedSender<Run>>,
     events: Arc<Events>,
     scripts: Scripts,
@@ -57,13 +61,14 @@ struct Inner {
     time_wait: TimeWait,
 }
 
-/// The node's services to its connections. Chains are numbered from 0.
+/// The interface that a node provides to its client connections. Chains are numbered from 0.
 pub(crate) trait Backend: Send + Sync {
     /// Returns how keys are spread over the chains.
     fn placement(&self) -> Placement;
-    /// Returns the agreed time in microseconds since 1970, if the node has one.
+    /// Returns the cluster's agreed time in microseconds since 1970, if this node knows it.
     fn micros(&self) -> Option<i64>;
-    /// Returns the same time for a run's header, while a node of release 0.1.8 may execute the run.
+    /// Returns the cluster's agreed time for the header of a [`Run`]. The timestamp is needed only
+    /// while a node of release 0.1.8 may execute the commands.
     fn stamp(&self) -> Option<i64> {
         self.micros()
     }
@@ -73,24 +78,25 @@ pub(crate) trait Backend: Send + Sync {
     fn size_hint(&self, key: &[u8]) -> usize;
     /// Returns how many members the shortest chain has.
     fn members(&self) -> usize;
-    /// How far the node's replica has committed, if it is a member of this chain with a lease.
+    /// Returns the local replica's commit index, if the replica is a member of `chain` and holds a
+    /// lease.
     fn follows(&self, chain: usize) -> Option<u64>;
-    /// Returns how many keys have expired in the chain of the node's replica since the node
-    /// started.
+    /// Returns the number of keys that have expired in this node's chain since the node started.
     fn expired(&self) -> u64;
 
-    /// Returns the state of the node's replica, if that is a member of this chain.
+    /// Returns the local replica's state, if the replica is a member of `chain`.
     fn member(&self, chain: usize) -> Option<Member> {
         self.follows(chain).map(|it| Member { committed: it, received: it, has_lease: true })
     }
 
-    /// Snapshots the rows of the node's replica, with every write that has been acknowledged so
-    /// far. `None` if it is no member with a lease. It waits for as long as entries do not commit.
+    /// Takes a snapshot of the local replica that includes every write acknowledged so far. Returns
+    /// `None` unless the replica is a chain member with a lease. Waits without a timeout for
+    /// pending log entries to commit.
     fn freeze(&self) -> BoxFuture<'_, Option<BackupSnapshot>> {
         Box::pin(std::future::ready(None))
     }
 
-    /// Returns the listing of a ring's registers, or `None` in a cluster of chains.
+    /// Returns the interface for listing a ring's keys, or `None` in a cluster of chains.
     fn registers(&self) -> Option<&dyn Registers> {
         None
     }
@@ -106,33 +112,33 @@ pub(crate) trait Backend: Send + Sync {
     }
 }
 
-/// A run on its way to a batch.
+/// A group of one connection's commands, sent together to be included in a batch.
 #[doc(hidden)]
 pub struct Run {
     pub bytes: Value,
-    /// On a ring, the key of the run's register, unless its commands have no key.
+    /// On a ring, the key that the commands operate on. `None` on a chain, or if they have no key.
     pub key: Option<Key>,
-    /// The scripts that the run calls.
+    /// The Lua scripts that the commands call.
     pub scripts: Vec<Value>,
-    /// Which replica may answer it; `None` if it goes through the log.
+    /// The read policy for the commands, or `None` if they must go through the replicated log.
     pub reads: Option<Reads>,
-    /// Whether it has no deadline once it is sent.
+    /// Whether the request, once sent, waits for its result without a deadline.
     pub is_persistent: bool,
     pub reply_to: oneshot::Sender<RunResult>,
 }
 
-/// The answers to a run, at least one, or why there are none.
+/// The encoded answers (at least one) to the commands of a [`Run`], or the reason for its failure.
 pub(crate) type RunResult = Result<Value, Failure>;
 
-/// The options that all items of a run share.
+/// The options shared by all commands of a [`Run`].
 #[derive(Clone, Copy, Default)]
 pub(super) struct RunOptions<'a> {
     pub(super) resp3: bool,
-    /// As [`Run::reads`].
+    /// See [`Run::reads`].
     pub(super) reads: Option<Reads>,
-    /// As [`Run::is_persistent`].
+    /// See [`Run::is_persistent`].
     pub(super) is_persistent: bool,
-    /// As [`Run::key`].
+    /// See [`Run::key`].
     pub(super) key: Option<&'a Key>,
     /// The user whose rights apply inside scripts and transactions.
     pub(super) user: Option<&'a User>,
@@ -158,7 +164,8 @@ impl Events {
         signals.for_each(|signal| self.census.receive(signal));
     }
 
-    /// Closes the connections of subscribers if the replica has skipped entries, or is no member.
+    /// Disconnects all subscribers if the local replica has skipped log entries or is not a chain
+    /// member.
     pub(crate) fn poll(&self, member: Option<Member>) {
         self.subscribers.poll(member);
     }
@@ -190,8 +197,8 @@ impl Chains {
         &self.0.memory
     }
 
-    /// Sends encoded items to a chain as one run. Its stamp is for a node of release 0.1.8, since
-    /// later ones read the time when they execute a run.
+    /// Sends encoded commands to a chain as one [`Run`]. Only nodes of release 0.1.8 use the
+    /// timestamp in its header; later releases read the clock when they execute the commands.
     pub(super) fn send(
         &self,
         chain: usize,
@@ -219,7 +226,8 @@ impl Chains {
         let submit = move |chains: &Chains| {
             let (reply_to, answers) = oneshot::channel();
             let (bytes, key, scripts) = (bytes.clone(), key.clone(), scripts.clone());
-            // The task ends only with the node. Then the run is dropped, which is handled below.
+            // Sending fails only at shutdown, when the batching task has ended. The reply channel
+            // is then dropped, which is handled below.
             let _ = chains.0.queues[chain].send(Run {
                 bytes,
                 key,
@@ -240,20 +248,20 @@ impl Chains {
                 if !lacks_time(&answers) || !retries(Instant::now()) {
                     return Ok(answers);
                 }
-                // The box keeps the future of every other run small.
+                // Boxing the rarely needed timer keeps the enclosing future small.
                 Box::pin(sleep(time_wait::PAUSE)).await;
                 pending = submit(&this);
             }
         }
     }
 
-    /// Executes one item: as a read if `reads` allows that and it needs no write, and otherwise
-    /// through the log.
+    /// Executes one encoded command. If `reads` is set, tries it as a read first. Otherwise, or if
+    /// the command needs to write, sends it through the replicated log.
     pub(super) async fn ask(&self, chain: usize, reads: Option<Reads>, item: &[u8]) -> RunResult {
         self.ask_as(chain, RunOptions { reads, ..RunOptions::default() }, item).await
     }
 
-    /// Executes one item as [`ask`](Self::ask) does, with these options.
+    /// Executes one encoded command as [`ask`](Self::ask) does, with these options.
     pub(super) async fn ask_as(
         &self,
         chain: usize,
@@ -270,15 +278,15 @@ impl Chains {
         send(RunOptions { reads: None, ..options }).await
     }
 
-    /// Has a chain commit an entry that writes nothing, and says whether it did.
+    /// Commits a no-op log entry on `chain`, and returns whether that succeeded.
     pub(crate) async fn commit_nothing(&self, chain: usize) -> bool {
         self.ask(chain, None, &encoded(|run| run.literal(b"+OK\r\n"))).await.is_ok()
     }
 
-    /// Deletes a slice of the keys that are due, and of what deleted collections have left. Returns
-    /// whether more is left. The first slice begins as a read, so that nothing is written where
-    /// there is nothing. A later one does not: its rows may be dirty, and the tail would have to
-    /// scan past all that has been deleted lately, while commits wait.
+    /// Deletes one batch of expired keys and of rows left over from deleted collections. Returns
+    /// whether more remain. The first batch is tried as a read, which avoids a write if there is
+    /// nothing to delete. Later batches skip the read: their rows may have uncommitted writes, so
+    /// the tail would have to scan past all recently deleted rows, delaying commits.
     pub(crate) async fn sweep(&self, chain: usize, is_first: bool) -> bool {
         let reads = is_first.then_some(Reads::Any);
         let swept = self.ask(chain, reads, &encoded(RunWriter::sweep)).await;
@@ -286,7 +294,7 @@ impl Chains {
     }
 }
 
-/// Returns the bytes of the items that `write` adds.
+/// Returns the encoding of the commands that `write` appends, without a header.
 pub(super) fn encoded(write: impl FnOnce(&mut RunWriter)) -> Vec<u8> {
     let mut items = RunWriter::without_header();
     write(&mut items);

@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 use tokio::sync::Notify;
 
-/// A server's connections by id, which is oldest first.
+/// A server's connections, ordered by id and therefore oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Clients {
     all: Mutex<BTreeMap<u64, Arc<Client>>>,
@@ -153,7 +153,7 @@ impl Clients {
         for client in all.values().filter(|client| selection.takes(client)) {
             killed += 1;
             if client.number == own {
-                itself = true; // closed after its reply
+                itself = true; // the caller's connection closes after the reply is sent
             } else {
                 client.kill();
             }
@@ -298,7 +298,6 @@ impl Client {
         self.details().name.clone()
     }
 
-    /// Sets the connection's name.
     pub(super) fn rename(&self, name: String) {
         self.details().name = name;
     }

@@ -1,8 +1,9 @@
-//! The types of the command table: a row, and the input and result of its handler.
+//! The types of the command table: a command's entry, and the input and result of its handler.
 //!
 //! A [`Command`] has its documentation, the rights that it needs, and a handler. The handler takes
-//! a [`Call`] and returns an [`Action`], which the connection carries out. So no command knows of
-//! slots, queues or sockets. The rows are in [`commands`](super::commands).
+//! a [`Call`] and returns an [`Action`], which the connection carries out. So handlers need not
+//! know about reply ordering, queues or sockets. The table's entries are in
+//! [`commands`](super::commands).
 
 mod table;
 
@@ -28,7 +29,7 @@ use std::sync::Arc;
 /// A command, or a subcommand of one.
 #[derive(Clone, Debug)]
 pub(super) struct Command {
-    /// The name, in any case. A subcommand's name excludes that of its container.
+    /// The name, in upper or lower case. A subcommand's name excludes that of its parent command.
     pub(super) name: &'static str,
     /// The number of arguments, including the name. A negative number is a minimum.
     pub(super) arity: i32,
@@ -36,7 +37,7 @@ pub(super) struct Command {
     pub(super) flags: Flags,
     /// Which arguments are keys: the first, the last (negative: from the end) and the step.
     pub(super) keys: (i64, i64, i64),
-    /// Which arguments are channels that the user needs the right to.
+    /// Which arguments are channels that the user needs permission to access.
     pub(super) channels: Channels,
     /// The command's group in `COMMAND DOCS`.
     pub(super) group: &'static str,
@@ -51,8 +52,8 @@ pub(super) struct Command {
     pub(super) arguments: &'static [Argument],
     /// The subcommands of a container such as `CLIENT`.
     pub(super) subcommands: &'static [Command],
-    /// The definition of a command that replicas execute. It stands in for the flags' words, the
-    /// arguments and `differs`, and knows the keys and rights that depend on the arguments.
+    /// The definition of the command, if replicas execute it. It overrides `flags.words`,
+    /// `arguments` and `differs`, and determines the keys and rights that depend on the arguments.
     pub(super) spec: Option<&'static Spec>,
     /// The handler, called after the arity and rights were checked.
     pub(super) run: fn(&mut Call<'_>) -> CommandResult,
@@ -79,11 +80,11 @@ pub(super) struct Flags {
 
 /// A received command, with the connection and server state that its handler may use.
 pub(super) struct Call<'a> {
-    /// The command of the first word.
+    /// The table entry of the top-level command, such as `CLIENT` for `CLIENT LIST`.
     pub(super) command: &'static Command,
-    /// The subcommand's row, or the command's own if there is no subcommand.
+    /// The table entry of the subcommand, or the same as `command` if there is no subcommand.
     pub(super) row: &'static Command,
-    /// The command's name and arguments. Their number fits the row's arity.
+    /// The command's name and arguments. Their number matches the command's arity.
     pub(super) words: &'a Words<'a>,
     /// The connection that sent the command.
     pub(super) client: &'a Arc<Client>,
@@ -106,22 +107,23 @@ pub(super) enum Action {
     Reply(Reply),
     /// The client gets this reply, and the connection closes.
     LastReply(Reply),
-    /// The command runs as one item for each key.
+    /// The command is split into one command per key.
     Split(Split),
-    /// The item is sent to a chain or the ring, as part of a run.
+    /// The encoded command is sent to a chain or the ring for execution.
     Run(Item),
     /// This work starts once all earlier commands are answered, and later commands wait for it.
     Exclusive(Exclusive),
-    /// The connection orders this change of subscriptions with published messages.
+    /// The connection applies this subscription change in order with published messages: previously
+    /// acknowledged messages are delivered first.
     AfterDelivery { change: Change, subscribes: bool },
 }
 
 /// Changes a connection's subscriptions, and returns the confirmations. New subscriptions get the
-/// messages after the given position, or else all from now on.
+/// messages after the given log position, or all future messages if no position is given.
 pub(super) type Change = fn(&mut Call<'_>, Option<&Start>) -> Result<Reply, Reply>;
 
-/// Asynchronous work that has its connection to itself and produces a reply. It must yield the
-/// thread every few milliseconds.
+/// Asynchronous work that produces a reply while no other command of its connection runs. It must
+/// yield the thread every few milliseconds.
 pub(super) type Exclusive =
     Box<dyn FnOnce(Arc<dyn DynService>, Arc<Shared>) -> BoxFuture<'static, Reply> + Send>;
 
@@ -142,7 +144,7 @@ pub(super) const OPEN: Flags = Flags::new(&["loading", "stale", "fast", "no_auth
 /// Key positions of a command whose arguments are all keys.
 pub(super) const ALL_KEYS: (i64, i64, i64) = (1, -1, 1);
 
-/// The `HELP` subcommand that all containers share.
+/// The `HELP` subcommand that all commands with subcommands share.
 pub(super) const HELP: Command = Command {
     name: "HELP",
     arity: 2,
@@ -160,11 +162,11 @@ impl Flags {
 }
 
 impl Command {
-    /// Default values for the fields of a row.
+    /// Default values for the fields of a command table entry.
     pub(super) const NEW: Command = Command {
         name: "",
         arity: 1,
-        flags: ADMIN, // what says nothing is for operators only
+        flags: ADMIN, // a command that sets no flags is restricted to operators
         keys: (0, 0, 0),
         channels: Channels::None,
         group: "string",
@@ -213,7 +215,8 @@ impl Command {
 
     /// Returns whether the arity allows this many arguments, including the name.
     pub(super) fn takes(&self, arguments: usize) -> bool {
-        // Saturating is safe: such a count can only satisfy a minimum, and the parser allows none.
+        // Saturating is safe: such a huge count can only satisfy a minimum arity, and the parser
+        // rejects that many arguments anyway.
         let count = i32::try_from(arguments).unwrap_or(i32::MAX);
         if self.arity < 0 { count >= -self.arity } else { count == self.arity }
     }
@@ -257,12 +260,13 @@ impl Command {
 }
 
 impl<'a> Call<'a> {
-    /// Returns the chains or the ring, for a command that only nodes have.
+    /// Returns the handle to the chains or the ring, or an error reply if this server is not a
+    /// cluster node.
     pub(super) fn chains(&self) -> Result<&'a Chains, Reply> {
         self.shared.executor().ok_or(words::NO_NODE)
     }
 
-    /// Looks the words up in the table, and checks their number and the client's rights.
+    /// Looks the command up in the table, and checks its arity and the client's rights.
     pub(super) fn resolve(&mut self) -> Result<(), Reply> {
         self.command = self.table.resolve(self.words)?;
         self.row = self.command.row_for(self.words);
@@ -287,13 +291,14 @@ impl<'a> Call<'a> {
         if is_allowed { Ok(()) } else { Err(self.shared.guard.refuse(Refusal::Channel)) }
     }
 
-    /// Returns the name of the command, if the words name one of its subcommands.
+    /// Returns the parent command's name, if this is a call of a subcommand.
     pub(super) fn container(&self) -> Option<&'static str> {
         (!std::ptr::eq(self.command, self.row)).then_some(self.command.name)
     }
 
-    /// Bounds the arguments of the server's own commands, whose handlers copy, hash and convert
-    /// them without yielding. Commands on data check their own, and an echo costs only its reply.
+    /// Limits the argument lengths of commands that the server answers itself, because their
+    /// handlers copy, hash and convert arguments without yielding. Data commands have their own
+    /// checks, and `ECHO` and `PING` only copy the argument into the reply.
     fn check_lengths(&self) -> Result<(), Reply> {
         let Command { spec: None, keys: (0, ..), name, .. } = *self.row else { return Ok(()) };
         if matches!(name, "ECHO" | "PING") {
@@ -302,7 +307,7 @@ impl<'a> Call<'a> {
         self.words.iter().try_for_each(|word| words::check_length("argument", word, VALUE_BYTES))
     }
 
-    /// Refuses a command that the client may not run, or not on these keys.
+    /// Refuses the command if the client lacks permission for it or for one of its keys.
     fn permit(&self) -> Result<(), Reply> {
         let mut needs = self.row.flags.needs;
         if self.row.spec.is_some_and(|spec| spec.needs_read(self.words)) {
@@ -330,7 +335,7 @@ impl<'a> Call<'a> {
         words::integer(self.words, at)
     }
 
-    /// Checks a right that only this form of the command needs.
+    /// Checks that the user has `right`, for commands that need it only with certain arguments.
     pub(super) fn needs(&self, right: Rights) -> Result<(), Reply> {
         match self.client.user() {
             Some(user) if !user.rights().has(right) => {
@@ -340,7 +345,7 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// Fails with Redis's arity error, for a rule that the row's arity cannot express.
+    /// Fails with Redis's arity error, for a rule that the `arity` field cannot express.
     pub(super) fn wrong_arity(&self) -> CommandResult {
         Err(self.command.wrong_arity(None))
     }

@@ -1,7 +1,8 @@
-//! The rows of the command table. `COMMAND` and docs/commands.md are made from them.
+//! The entries of the command table. `COMMAND` and docs/commands.md are generated from them.
 //!
 //! Commands on data are defined in [`chainring_commands`], and [`executed`] sends them to the
-//! replicas. Each command that the node answers by itself has a file here, or shares its family's.
+//! replicas. Each command that the node answers by itself has a file here, or shares one with
+//! related commands.
 
 mod acl;
 mod auth;
@@ -87,7 +88,7 @@ const WITH_CHAINS: &[&Command] = &[
     &wait::WAITAOF,
 ];
 
-/// The table of a node of a chain.
+/// The command table of a node that uses chain replication.
 pub(super) static OF_CHAINS: LazyLock<Table> = LazyLock::new(|| {
     static SUBCOMMANDS: LazyLock<Vec<Vec<Command>>> = LazyLock::new(|| {
         specs().map(|spec| spec.subcommands().iter().map(executed::row).collect()).collect()
@@ -99,7 +100,7 @@ pub(super) static OF_CHAINS: LazyLock<Table> = LazyLock::new(|| {
     Table::new(ROWS.iter().chain(own()).collect(), Vec::new(), transaction::queue)
 });
 
-/// The table of a node of a ring.
+/// The command table of a node in a ring.
 pub(super) static OF_RING: LazyLock<Table> = LazyLock::new(|| {
     let (commands, lacking) = OF_CHAINS.commands.iter().copied().partition(|command| {
         let is_common = COMMANDS.iter().any(|common| common.name == command.name);
@@ -114,8 +115,8 @@ fn own() -> impl Iterator<Item = &'static Command> {
     COMMANDS.iter().chain(WITH_CHAINS).copied()
 }
 
-/// Lists the commands that go to the replicas. Where the node has a row of the same name, as for
-/// `PING` and `SCAN`, they execute the command only in transactions and scripts.
+/// Lists the commands that are sent to the replicas. Omits commands for which the node has its own
+/// handler, such as `PING` and `SCAN`: replicas execute these only in transactions and scripts.
 fn specs() -> impl Iterator<Item = &'static Spec> {
     chainring_commands::all().filter(|spec| !own().any(|it| it.is_called(spec.name().as_bytes())))
 }

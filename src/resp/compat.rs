@@ -1,7 +1,8 @@
-//! Serves a user's own [`Service`](super::Service), which takes single operations and no runs.
+//! Supports a custom [`Service`](super::Service), which executes single-key operations instead of
+//! batches of commands.
 //!
-//! Programs that were written against the first release need this, and `chainring reproduce`. A
-//! connection comes here in one way: it looks its commands up in [`TABLE`].
+//! This module is needed by `chainring reproduce` and by programs written against the first
+//! release. Its only entry point is [`TABLE`], in which a connection looks up commands.
 
 mod commands;
 mod operation;
@@ -12,7 +13,7 @@ use super::words::printable;
 use chainring_commands::Reply;
 use std::sync::LazyLock;
 
-/// The table of a server without chains or a ring.
+/// The command table of a server without chains or a ring.
 pub(super) static TABLE: LazyLock<Table> = LazyLock::new(|| {
     let commands = commands::ROWS.iter().chain(COMMANDS.iter().copied()).collect();
     Table::new(commands, OF_CHAINS.commands.clone(), refuse_transaction)
@@ -25,8 +26,8 @@ const ABORTED: &str = "EXECABORT Transaction discarded because of previous error
 const NO_WATCH: &str = "ERR WATCH and UNWATCH are not supported, as there are no transactions; \
     for a conditional write of one key, use SET with IFEQ";
 
-/// Refuses `MULTI`, and every command up to `EXEC` or `DISCARD`. A client sends those before it
-/// knows of the refusal, and relies on all or none being executed.
+/// Refuses `MULTI`, and every command up to `EXEC` or `DISCARD`. A client may pipeline these
+/// commands before it sees the refusal, and relies on all or none being executed.
 fn refuse_transaction(call: &mut Call<'_>) -> Option<Reply> {
     let is = |name: &str| call.words[0].eq_ignore_ascii_case(name.as_bytes());
     let is_just = |name: &str| call.words.len() == 1 && is(name);

@@ -1,18 +1,22 @@
-//! One connection: from commands to runs, and from their answers to replies in order.
+//! A client connection: parses commands, sends them to the cluster, and writes the replies in
+//! order.
 //!
-//! [`Connection`] is all of it but the socket: bytes are put into its [`Reader`], and bytes
-//! are taken from its `out`. It spawns no tasks. Each command has a *slot*, and replies leave in
-//! the order of the slots. A command on data goes in a [run](runs), whole or in [`parts`].
+//! [`Connection`] does no socket I/O: the caller puts input into its [`Reader`] and takes output
+//! from its `out` buffer. It spawns no tasks. Each command has a *slot* in the reply queue, and
+//! replies are written in slot order. A data command is sent to the cluster in a group called a
+//! [run](runs), either whole or split into per-key [`parts`].
 //!
-//! No command is read while [`Limits::operations`](super::Limits::operations) slots are taken.
+//! No command is read while [`Limits::operations`](super::Limits::operations) commands are awaiting
+//! their replies.
 //!
-//! A client may send everything before it reads anything. While replies wait that it does not take
-//! (`stalled`), commands are therefore still taken from the socket, up to
-//! [`Limits::waiting_bytes`], and carried out as far as their replies fit the same bound.
+//! A client may send its whole pipeline before it reads any reply. So while a client is not reading
+//! (`stalled`), its commands are still received, up to
+//! [`Limits::waiting_bytes`](super::Limits::waiting_bytes), and are executed as long as their
+//! replies fit within the same limit.
 //!
-//! Commands that the connection answers by itself are carried out when they are read, which may be
-//! before an earlier operation has its outcome; no client can tell, because their replies wait in
-//! the queue, each with the version of the protocol that was spoken where its command stood.
+//! Commands that the connection answers itself are executed as soon as they are parsed, possibly
+//! before an earlier command has completed. The client cannot observe this, because their replies
+//! wait in the queue. Each reply is encoded in the RESP version that was in effect for its command.
 
 mod blocking;
 mod intake;
@@ -57,25 +61,31 @@ use tokio::sync::OwnedSemaphorePermit;
 
 /// The result of one of a connection's futures.
 pub(super) enum Finished {
-    /// A single operation has ended: its queue, its reply, and the bytes that it read.
+    /// A single-key operation has completed. Holds its queue's index, its reply, and the number of
+    /// bytes read.
     Operation(usize, Reply, usize),
-    /// A run has ended: its chain, its result, and when it was sent.
+    /// A group of commands has completed. Holds the chain's index, the result, and the time it was
+    /// sent.
     Run(usize, RunResult, Instant),
-    /// A chain's next run has memory for large answers, or `None` if the cluster has stalled.
+    /// Memory was reserved for the large replies to the next request to this chain. Holds `None` if
+    /// the cluster stalled instead.
     Room(usize, Option<Share>),
-    /// The blocking command is due for another try, or for its timeout.
+    /// The blocking command should be retried, or has timed out.
     Woken,
-    /// A message has come for a subscriber.
+    /// A published message has arrived for this connection.
     Mail,
-    /// The barrier of the oldest unconfirmed subscription has passed, or else a deadline has.
+    /// Message delivery has reached the start of the oldest unconfirmed subscription (`true`), or
+    /// the wait has timed out (`false`).
     Barrier(bool),
-    /// Nodes have gone or come back, which may switch the master of sentinels.
+    /// Nodes have failed or recovered. Holds the `+switch-master` events to publish, and the new
+    /// set of failed nodes.
     Switched(Vec<Switch>, BTreeSet<u32>),
-    /// The reply for this slot is complete.
+    /// The reply for the given position in the reply queue is complete.
     Reply(u64, Reply),
-    /// The permit to gather a large reply, or `None` after a timeout.
+    /// The permit to buffer a large reply, or `None` after a timeout.
     Permit(Option<OwnedSemaphorePermit>),
-    /// Memory to read more of a long command, and when it was requested.
+    /// Memory was reserved for receiving more of a large command. Also holds the time of the
+    /// request.
     Intake(Grant, Instant),
 }
 
@@ -86,30 +96,31 @@ struct Slot {
     silent: bool,
     /// Whether the command is a write that passed the checks of rights and arguments.
     writes: bool,
-    /// The memory of a long command, until it is answered.
+    /// The memory reservation of a large command, held until the command is answered.
     grant: Option<Box<Grant>>,
     state: SlotState,
 }
 
 enum SlotState {
-    /// The reply only waits for the replies before it.
+    /// The reply is complete, and is written once all earlier replies have been.
     Ready(Reply),
-    /// The start of a long reply is in `out`, and these elements are not.
+    /// A long array reply is partly written to the output buffer. Holds the remaining elements.
     Emitting(std::vec::IntoIter<Reply>),
-    /// Some parts of a split command have no reply yet.
+    /// The command was split by key, and the replies for some keys are outstanding.
     Gathering(Box<Tally>),
-    /// The command waits for its chain.
+    /// The command is waiting for its result from the cluster.
     Executing,
-    /// One future makes the reply, after all earlier commands and before all later ones.
+    /// The command runs alone, after all earlier commands of the connection and before all later
+    /// ones.
     Exclusive,
 }
 
-/// Whether a large reply may be gathered now.
+/// The state of the connection's permit to buffer a large reply.
 enum Permit {
     None,
-    /// The command in this slot waits for the permit.
+    /// The command in this reply slot waits for the permit.
     Asked(u64),
-    /// The permit is held until the reply in this slot is written.
+    /// The permit is held until the reply at this position in the reply queue is written.
     Held(u64, #[allow(dead_code, reason = "it is held, and never looked at")] OwnedSemaphorePermit),
 }
 
@@ -120,7 +131,7 @@ pub(super) struct Connection {
     table: &'static Table,
     client: Registration,
     settings: Settings,
-    /// The start of the current call of `advance`.
+    /// The time at which the current call of `advance` started.
     began: Instant,
     /// The input buffer and its parser.
     pub(super) reader: Reader,
@@ -129,42 +140,45 @@ pub(super) struct Connection {
     /// The futures in progress.
     pub(super) running: Running,
     slots: VecDeque<Slot>,
-    /// The number of the first slot.
+    /// The sequence number of the first entry in the reply queue `slots`.
     first: u64,
     runs: Runs,
     blocking: Option<Blocking>,
     /// Whether a future waits for published messages.
     awaits_mail: bool,
-    /// The messages that have come wait for the replies before this slot.
+    /// Pending pub/sub messages are held back until all replies before this reply slot are written.
     mail_behind: Option<u64>,
-    /// The slots of the subscriptions that have started, and whose confirmations wait.
+    /// The reply slot and starting log position of each active subscription whose confirmation is
+    /// still held back.
     unconfirmed: VecDeque<(u64, Start)>,
     deferred: Option<Box<Deferred>>,
-    /// Whether the next command had arrived before the last wait for delivery, and so needs none.
+    /// Whether the next subscription change can skip waiting for message delivery, because the
+    /// command had already arrived when the previous wait began.
     is_delivered: bool,
     /// Whether a future watches for failed nodes, for `+switch-master`.
     awaits_switch: bool,
     backlog: Option<Backlog>,
-    /// The slots of split commands whose unsent parts are to be dropped.
+    /// The reply slots of failed multi-key commands whose unsent per-key parts must be dropped.
     given_up: Vec<u64>,
     window: ReadWindow,
     intake: Intake,
     pipeline: Pipeline,
     timing: Timing,
     permit: Permit,
-    /// How many bytes the answers and replies in the queue hold.
+    /// The memory used by complete and partial replies in the reply queue, in bytes.
     held: usize,
-    /// Whether the client has not taken any of its replies for a while.
+    /// Whether the client has not read any of its replies for a while.
     pub(super) stalled: bool,
     /// Whether work is left because the connection has used up its time slice.
     pub(super) paused: bool,
-    /// The work of a command that waits for all earlier replies.
+    /// The pending work of a command that runs alone, once all earlier commands are answered.
     exclusive: Option<Exclusive>,
     /// Whether parsing has stopped at a limit, so that the reader may hold further commands.
     full: bool,
-    /// Whether no further command is carried out.
+    /// Whether the connection is closing, and so executes no further commands.
     pub(super) closing: bool,
-    /// Whether the connection closes because a command failed while the node is cut off.
+    /// Whether the connection closes because a command failed while the node could not reach a
+    /// majority.
     pub(super) is_sent_away: bool,
     /// Whether the client has closed its side. Complete commands in the reader still run.
     pub(super) ended: bool,
@@ -231,8 +245,8 @@ impl Connection {
         Arc::clone(&self.shared)
     }
 
-    /// Reads commands, sends runs, takes answers and writes replies to `out`, until it would have
-    /// to wait or one [`SLICE`] has passed since `began`.
+    /// Parses commands, sends them to the cluster, handles results and writes replies to `out`.
+    /// Returns when it would have to wait, or when one time [`SLICE`] has passed since `began`.
     pub(super) fn advance(&mut self, began: Instant) {
         let end = began + SLICE;
         (self.began, self.paused) = (began, false);
@@ -252,7 +266,8 @@ impl Connection {
             }
             self.paused |= self.backlog.is_some() && Instant::now() >= end;
             let emitted = self.emit();
-            // Answers and written replies make room for what was left behind, if anything was.
+            // Handling results and writing replies frees capacity, so loop again if work is
+            // pending.
             let has_left = self.full || self.backlog.is_some() || self.exclusive.is_some();
             let has_left = has_left || !self.given_up.is_empty();
             let has_left = has_left || !self.runs.is_empty() && (answers > 0 || emitted);
@@ -290,19 +305,20 @@ impl Connection {
         !has_left && !is_ending && self.mail() == 0 && matches!(self.permit, Permit::None)
     }
 
-    /// Returns whether to read from the socket. A client that takes no replies may be blocked in
+    /// Returns whether to read from the socket. A client that reads no replies may be blocked in
     /// sending, so its input is read ahead.
     pub(super) fn wants_input(&self) -> bool {
         let ahead = self.stalled
             && self.reader.waiting() < self.shared.limits.waiting_bytes
             && !self.needs_login();
-        // Only a read shows that a blocked client has gone.
+        // Keep reading during a blocking command: only a socket read detects a disconnect.
         let is_blocked = self.blocking.is_some() && self.reader.waiting() < BULK;
         let wants = is_blocked || !self.closing && (!self.full || ahead);
         wants && !self.ended && !self.intake.is_waiting
     }
 
-    /// Returns whether the last reply is in `out`. Call [`advance`](Self::advance) first.
+    /// Returns whether the connection is ending and its final reply has been written to `out`. Call
+    /// [`advance`](Self::advance) first.
     pub(super) fn is_finished(&self) -> bool {
         (self.closing || (self.ended && !self.full)) && self.slots.is_empty()
     }
@@ -322,14 +338,14 @@ impl Connection {
         !self.full && self.wants_input() && self.reader.waiting() > 0
     }
 
-    /// Returns whether the client has filled the input buffer, and takes no replies.
+    /// Returns whether the client has filled the input buffer and is not reading its replies.
     pub(super) fn is_overrun(&self) -> bool {
         self.stalled
             && self.is_held_up()
             && self.reader.waiting() >= self.shared.limits.waiting_bytes
     }
 
-    /// Returns whether the oldest command is an exclusive one, such as `KEYS`.
+    /// Returns whether the oldest command is one that runs alone on its connection, such as `KEYS`.
     pub(super) fn is_listing(&self) -> bool {
         matches!(self.slots.front(), Some(Slot { state: SlotState::Exclusive, .. }))
     }
@@ -345,7 +361,7 @@ impl Connection {
         let bytes = self.reader.capacity() + self.out.capacity() + backlog + self.held;
         let bytes = bytes + self.runs.bytes + self.settings.weight() + self.mail();
         let bytes = bytes + self.timing.weight() + self.deferred.as_ref().map_or(0, |it| it.bytes);
-        // Small changes are not worth counting.
+        // Round down, so that small changes do not update the shared memory budget.
         bytes / 4096 * 4096
     }
 
@@ -404,20 +420,21 @@ impl Connection {
         }
     }
 
-    /// Closes the connection after a missed deadline if the node is cut off, so that the client
-    /// tries another node.
+    /// Closes the connection after a missed deadline if the node cannot reach a majority, so that
+    /// the client tries another node.
     fn leave_if_cut_off(&mut self) {
         self.is_sent_away |= !self.stays_when_cut_off() && self.service.is_cut_off();
         self.closing |= self.is_sent_away;
     }
 
-    /// Returns the slot with this number, unless its reply has been written.
+    /// Returns the reply queue entry with sequence number `slot`, unless its reply has been
+    /// written.
     fn slot(&mut self, slot: u64) -> Option<&mut Slot> {
         self.slots.get_mut(slot.checked_sub(self.first)? as usize)
     }
 
-    /// Queues the parts of a split command, or starts a command that has waited for all before it.
-    /// Returns whether there was any.
+    /// Starts an exclusive command once all earlier commands are answered, or else queues the
+    /// per-key parts of a split command. Returns whether it made progress.
     fn admit(&mut self) -> bool {
         let is_first = self.is_listing();
         let Some(exclusive) = self.exclusive.take_if(|_| is_first) else {
@@ -428,11 +445,12 @@ impl Connection {
         true
     }
 
-    /// Reads commands until a limit or the time `end`. Returns whether it made progress.
+    /// Parses and executes commands until a resource limit or the time `end` is reached. Returns
+    /// whether it made progress.
     fn read_commands(&mut self, end: Instant) -> bool {
         let mut any = self.admit();
         let mut read = 0_usize;
-        // Taken out, so that a command's arguments can stay where they are in its buffer.
+        // Move the reader out of `self`, so that a command's arguments can borrow from its buffer.
         let mut reader =
             std::mem::replace(&mut self.reader, Reader::new(self.shared.limits.bounds()));
         loop {
@@ -483,7 +501,8 @@ impl Connection {
     fn has_room(&self, waiting: usize) -> bool {
         let limits = &self.shared.limits;
         let exclusive = matches!(self.slots.back(), Some(Slot { state: SlotState::Exclusive, .. }));
-        // A sentinel's message may have taken a slot behind the exclusive command.
+        // The exclusive command is not always last in the reply queue: a `+switch-master` message
+        // may have been queued after it.
         !(exclusive || self.exclusive.is_some() || self.is_listing())
             && self.runs.has_room()
             && self.backlog.is_none()
@@ -497,7 +516,8 @@ impl Connection {
     }
 
     /// Returns the limit on buffered replies, given `waiting` bytes of input. The limit rises for a
-    /// client that has sent much and does not read, since it may read only after it has sent all.
+    /// client that has sent a lot and is not reading, since it may read only after it has sent its
+    /// whole pipeline.
     fn max_reply_bytes(&self, waiting: usize) -> usize {
         let limits = &self.shared.limits;
         let ahead = self.stalled && waiting > limits.waiting_bytes / 2;
@@ -573,7 +593,8 @@ impl Connection {
         self.first + (self.slots.len() as u64 - 1)
     }
 
-    /// Gives a command its slot, and does what its row in the table says.
+    /// Runs a command's handler, adds the command to the reply queue, and starts the resulting
+    /// action.
     fn execute(&mut self, words: &Words<'_>) {
         let is_open = |command: &Command| command.flags.needs == Rights::NONE;
         if self.needs_login() && !self.table.find(words[0]).is_some_and(is_open) {
@@ -644,5 +665,5 @@ impl Connection {
 /// How long a connection works before it yields the thread.
 pub(super) const SLICE: Duration = Duration::from_millis(2);
 
-/// A list with more elements is written piece by piece.
+/// An array reply with more elements than this is encoded incrementally.
 const LONG: usize = 16;

@@ -1,15 +1,15 @@
-//! Cursors of `SCAN`: numbers that clients can carry, for positions that are keys.
+//! Maps the numeric cursors of `SCAN` to positions in the keyspace.
 //!
-//! A position is a chain and the last key of a page, up to 510 bytes; a cursor is an unsigned
-//! number of 64 bits, and many clients keep it in a double. So the server remembers which number
-//! stands for which key, in a table for all of its connections (pools send the pages of one scan
-//! over several). The numbers are drawn at random from 53 bits: a cursor of another node, or of an
-//! earlier start, is then unknown here rather than another scan's position, which would skip keys
-//! without a word.
+//! A scan position is a chain and the last key of a page, up to 510 bytes. A cursor must be an
+//! unsigned 64-bit integer, and many clients store it in a double. So the server keeps a table from
+//! cursors to positions. All connections share the table, because a connection pool may spread one
+//! scan over several connections. Cursors are random 53-bit numbers, so a cursor from another node
+//! or from before a restart is rejected as unknown. Otherwise it could match another scan's
+//! position and silently skip keys.
 //!
-//! A cursor may be used again (a client whose connection broke repeats its page). The table is
-//! bounded; the one that was not used for longest is forgotten first, and a client that comes with
-//! a forgotten cursor is told to begin again.
+//! A cursor may be reused, so that a client can request a page again after reconnecting. The cursor
+//! table is bounded and evicts the least recently used cursor. A client that sends an evicted
+//! cursor is told to restart its scan.
 
 use super::Position;
 use std::collections::{BTreeMap, HashMap};
@@ -23,7 +23,8 @@ const RANGE: u64 = 1 << 53;
 pub(super) struct Cursors {
     capacity: usize,
     positions: HashMap<u64, (Position, u64)>,
-    /// Cursors by their last use. Invariant: holds exactly the second parts of `positions`.
+    /// Cursors by the sequence number of their last use. Invariant: the keys are exactly the
+    /// sequence numbers stored in `positions`.
     by_use: BTreeMap<u64, u64>,
     uses: u64,
     random: RandomState,
@@ -41,14 +42,14 @@ impl Cursors {
         }
     }
 
-    /// Stores a position and returns its cursor, which is never 0: that starts a scan.
+    /// Stores a position and returns its cursor, which is never 0, because cursor 0 starts a scan.
     pub(super) fn remember(&mut self, position: Position) -> u64 {
         while self.positions.len() >= self.capacity {
             let Some((_, oldest)) = self.by_use.pop_first() else { break };
             self.positions.remove(&oldest);
         }
         // SipHash of a counter under a random key of this process: unpredictable, and never the
-        // same in two processes. The few collisions draw again.
+        // same in two processes. On a rare collision, generate another cursor.
         let cursor = loop {
             self.uses += 1;
             let drawn = self.random.hash_one(self.uses) % RANGE;

@@ -6,10 +6,10 @@
 //! next attempt from that address waits, twice as long each time and up to a second, even if the
 //! client disconnected before the reply.
 //!
-//! Neither the delay nor the hashing time reveals whether a user exists. A randomly keyed hash
-//! divides user names into a few [`BUCKETS`], and attempts from one address in one bucket wait for
-//! each other. So a program with a wrong password delays few others on its machine, and inventing
-//! names gives no more guesses.
+//! Neither the login delay nor the hashing time reveals whether a user exists. A randomly keyed
+//! hash divides user names into a few [`BUCKETS`], and attempts from one address in one bucket wait
+//! for each other. So a program with a wrong password delays few other clients on its machine, and
+//! inventing names gives no more guesses.
 //!
 //! Users can change while clients are connected. A client whose user or password is removed is
 //! disconnected; the others get their new rights at once. A user with two passwords has one entry
@@ -28,7 +28,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep_until, timeout};
 
-/// The delay after one failed login, and the most that it grows to.
+/// The backoff delay after the first failed login. It grows up to `LONGEST_WAIT`.
 const FIRST_WAIT: Duration = Duration::from_millis(50);
 const LONGEST_WAIT: Duration = Duration::from_secs(1);
 
@@ -73,7 +73,7 @@ type Origin = (IpAddr, u64);
 /// The login backoff of one [`Origin`].
 #[derive(Debug)]
 struct Backoff {
-    /// Number of failed logins since the last long pause.
+    /// Number of failed logins since the backoff was last reset.
     wrong: u32,
     /// Earliest time at which the next password is verified.
     next: Instant,
@@ -158,7 +158,8 @@ impl Authenticator {
             let Some(user) = client.user() else { return };
             let mut same = named(&newer, user.name().as_bytes());
             match same.find(|newer| newer.password() == user.password()) {
-                // An unchanged user keeps what `Client::grant` gave it for a ring's backup.
+                // Leave an unchanged user's client alone, so that it keeps the read permission that
+                // `Client::grant` added for a ring backup.
                 Some(newer) if Arc::ptr_eq(newer, &user) => {}
                 // A subscriber that loses rights is closed, or it would silently miss messages.
                 Some(newer)
@@ -210,7 +211,8 @@ impl Authenticator {
         open_to_all(&self.users()).is_some()
     }
 
-    /// Looks credentials up in the password cache, unless the address has missed too often.
+    /// Looks credentials up in the password cache, unless the client's address has caused too many
+    /// cache misses.
     pub(super) fn lookup_cached(
         &self,
         client: &Client,
@@ -234,10 +236,11 @@ impl Authenticator {
         }
     }
 
-    /// Returns whether an address has used up its cache misses. If `misses` is set, counts one
-    /// more.
+    /// Returns whether an address has used up its allowance of password cache misses. If `misses`
+    /// is set, counts one more miss.
     ///
-    /// The miss is counted before any await, so that disconnecting early does not avoid it.
+    /// The cache miss is counted before any await, so that a client cannot evade the count by
+    /// disconnecting early.
     fn is_throttled(&self, address: IpAddr, misses: bool) -> bool {
         let mut guesses = self.0.guesses.lock().unwrap_or_else(PoisonError::into_inner);
         let left = |(wrong, since): &(u32, Instant)| {
@@ -292,10 +295,11 @@ impl Authenticator {
         let Ok(Some((mut backoff, permit))) = timeout(TIMEOUT, permit).await else {
             return Err(BUSY);
         };
-        // Verification finishes and counts even if the client disconnects.
+        // Verification finishes and a failure is counted even if the client disconnects.
         let guard = self.clone();
         let verified = tokio::task::spawn_blocking(move || {
-            // A wrong password takes as long for every name, however many passwords that has.
+            // Rejecting a password must take equally long for every user, whether the user has one
+            // password or two.
             let are_two = guard.users().windows(2).any(|pair| pair[0].name() == pair[1].name());
             let mut tried =
                 (0..own.len().max(1 + usize::from(are_two))).map(|place| own.get(place));
@@ -310,11 +314,11 @@ impl Authenticator {
         }
     }
 
-    /// Returns whether `password` is the user's. A wrong one takes equally long for every user, and
-    /// for an unknown one.
+    /// Returns whether `password` is the user's. Rejecting a wrong password takes equally long for
+    /// every user, and for an unknown user.
     fn is_right(&self, user: Option<&User>, password: &[u8]) -> bool {
         if user.is_some_and(|user| user.known.is(password, &self.0.fingerprinter)) {
-            return true; // another client came in by it while this one waited
+            return true; // another login cached this password while this login waited
         }
         let own = user.and_then(User::password);
         let hashes = one_per_cost(own, self.users().iter().filter_map(|user| user.password()));
@@ -323,15 +327,16 @@ impl Authenticator {
         if let Some(user) = user.filter(|_| fits) {
             user.known.learn(password, &self.0.fingerprinter);
         }
-        // A user without a password accepts any.
+        // A user without a password accepts any password.
         fits || user.is_some() && own.is_none()
     }
 
     /// Extends the backoff after a failed login, and logs the 1st, 2nd, 4th failure and so on.
     /// Unknown user names are not logged: they may be passwords.
     ///
-    /// A successful login does not reset the backoff. Other names share its bucket, so a client
-    /// could use its own password to guess theirs without delay.
+    /// A successful login does not reset the backoff. Several user names share one backoff, so a
+    /// client could otherwise log in as itself to clear the delay between guesses at other users'
+    /// passwords.
     fn count(&self, address: IpAddr, user: Option<&User>, backoff: &mut Backoff, right: bool) {
         if right {
             return;
@@ -407,8 +412,8 @@ fn open_to_all(users: &[Arc<User>]) -> Option<&Arc<User>> {
     named(users, DEFAULT.as_bytes()).find(|user| user.password().is_none())
 }
 
-/// Returns an IPv4 address, or the /64 prefix of an IPv6 one, within which a machine can choose its
-/// address.
+/// Returns the address by which logins are throttled: the whole IPv4 address, or the /64 prefix for
+/// IPv6, since a host can choose any address within its prefix.
 fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => {
@@ -425,8 +430,8 @@ mod tests {
     use crate::resp::password::PasswordHash;
     use std::net::SocketAddr;
 
-    /// A failed login with an unknown name delays the next attempt in its bucket, whether or not
-    /// that is for a real user.
+    /// A failed login with an unknown name delays the next attempt in the same hash bucket of user
+    /// names, whether or not that attempt is for a real user.
     #[tokio::test]
     async fn how_long_a_password_waits_does_not_tell_which_users_there_are() {
         let hash = PasswordHash::of(b"a").unwrap();

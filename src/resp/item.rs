@@ -1,4 +1,4 @@
-//! A command for a chain, from when it is read until it is answered.
+//! The representation of a data command from when it is parsed until the cluster has answered it.
 
 use super::chains::{Failure, Moves, encoded};
 use super::users::User;
@@ -8,72 +8,78 @@ use chainring_model::kv::{Key, Value};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 
-/// A command, or a transaction, encoded for a run.
+/// A command or transaction, encoded for execution by the replicas.
 pub(super) struct Item {
     pub(super) chain: usize,
-    /// On a ring, the key of the command's register, if it has one.
+    /// On a ring, the key that the command operates on, if any.
     pub(super) key: Option<Key>,
     pub(super) bytes: Vec<u8>,
-    /// Which replica may answer it; `None` if it has to go through the log.
+    /// The command's read policy, or `None` if the command must go through the replicated log.
     pub(super) reads: Option<Reads>,
-    /// Whether it may change what clients see. A blocking pop does, though it begins as a read.
+    /// Whether the command may change client-visible data. True for a blocking pop, even though it
+    /// is first tried as a read.
     pub(super) writes: bool,
-    /// Whether it waits for an element and takes it.
+    /// Whether the command blocks until an element is available and then consumes it.
     pub(super) is_blocking_pop: bool,
     /// The known size of the values that the command reads, if they are large.
     pub(super) stored: usize,
     pub(super) inner: Option<Box<Inner>>,
     pub(super) then: Then,
-    /// Stands in for `bytes` where the service takes no runs.
+    /// The operation to execute instead of `bytes`, if the service does not support batches of
+    /// commands.
     pub(super) operation: Option<Box<dyn Operation>>,
 }
 
-/// A command on one key of a user's own service. See [`compat`](super::compat).
+/// A single-key command for a custom `Service`. See [`compat`](super::compat).
 pub(super) trait Operation: Send {
-    /// Returns how many bytes of key and values it holds.
+    /// Returns the total size of the operation's key and values, in bytes.
     fn size(&self) -> usize;
-    /// Executes it. The result has the reply, and the size of the value that was read for it.
+    /// Executes the operation. Returns the reply and the size of the value that was read.
     fn start(&self) -> BoxFuture<'static, Result<(Reply, usize), Failure>>;
 }
 
-/// The user, where replicas check its rights, and the scripts that the item calls.
+/// The user, if replicas must check permissions for the command, and the scripts that the command
+/// calls.
 type Inner = (Option<Arc<User>>, Vec<Value>);
 
-/// The connection's further work for a command, beside passing its reply on.
+/// What the connection must do with a command's result, besides sending the reply.
 pub(super) enum Then {
     Nothing,
-    /// Split the command by these keys of this database, if it is too large as a whole.
+    /// If the command turns out to be too large, split it by key. Holds its definition, database
+    /// and keys.
     Split(&'static Spec, u8, Vec<Key>),
-    /// Merge the reply as the part with this index of a split command.
+    /// The command is the part with this index of a split command. Merge its reply into the
+    /// combined reply.
     Part(usize),
     /// Record the versions of these watched keys of this database.
     Watch(u8, Vec<Key>),
-    /// A transaction that is carried out leaves the connection in this database.
+    /// Switch the connection to this database if the transaction was executed.
     Select(u8),
-    /// This command may wait for these keys of this database.
+    /// Block if the command finds no data. Holds its definition, database and keys.
     Block(&'static Spec, u8, Vec<Key>),
-    /// The reply to this push waits until these clients have moved the element.
+    /// Delay the reply to a list push until these blocked moves (such as `BLMOVE`) have moved the
+    /// element.
     Feed(Moves),
 }
 
-/// The reply to a command that is too large alone.
+/// The error for a single command that exceeds the size limits.
 pub(super) const TOO_LARGE: Reply = Reply::error(
     "ERR the command reads, writes or returns more than one command may (see docs/commands.md); \
      nothing was changed: work on fewer elements at once",
 );
 
-/// The reply where no replica could be asked.
+/// The error for a command that changed nothing because no replica answered in time.
 pub(super) const UNAVAILABLE: Reply =
     Reply::error("TRYAGAIN no replica could answer before the deadline; nothing was changed");
 
-/// The reply where a write's deadline passed.
+/// The error for a write that timed out with an unknown outcome.
 pub(super) const UNKNOWN: Reply = Reply::error(
     "UNKNOWN the operation may or may not have happened: its outcome was not known before the \
      deadline",
 );
 
 impl Item {
-    /// Creates an item from the bytes that `write` adds to a run.
+    /// Creates an item from the command that `write` encodes.
     pub(super) fn new(
         chain: usize,
         reads: Option<Reads>,
@@ -94,7 +100,8 @@ impl Item {
         }
     }
 
-    /// Returns whether later commands depend on the answer, and must not be read before it.
+    /// Returns whether later commands depend on this command's result, and so must not be parsed
+    /// until it arrives.
     pub(super) fn holds_up(&self) -> bool {
         matches!(self.then, Then::Watch(..) | Then::Select(_) | Then::Block(..))
     }
@@ -104,10 +111,11 @@ impl Item {
         self.inner.as_ref().map_or(&[], |inner| &inner.1)
     }
 
-    /// Estimates the memory that it holds while it waits.
+    /// Estimates the memory that the item uses while it is queued.
     pub(super) fn memory(&self) -> usize {
         let keys = match &self.then {
-            // Each key is also in the node's map of waiters, and in the waiter.
+            // Each key is stored three times: here, in the node's map of waiters, and in the
+            // `Waiter`.
             Then::Block(_, _, keys) => keys.iter().map(|key| 3 * key.len() + 512).sum(),
             Then::Split(_, _, keys) | Then::Watch(_, keys) => {
                 keys.iter().map(|key| key.len() + 48).sum()
@@ -124,7 +132,7 @@ impl Item {
     }
 }
 
-/// Returns the reply to a command whose run has failed.
+/// Returns the error reply for a command whose request to the cluster has failed.
 pub(super) fn failed(failure: Failure, writes: bool) -> Reply {
     match failure {
         Failure::Unknown if writes => UNKNOWN,
@@ -140,7 +148,7 @@ pub(super) fn reply(answers: &Value, bytes: &[u8]) -> Reply {
         return Reply::Error(text.strip_suffix("\r\n").unwrap_or(text).to_string().into());
     }
     let start = bytes.as_ptr().addr() - answers.as_ptr().addr();
-    // Answers have a few MiB at the most.
+    // The offsets fit in `u32`, since `answers` is at most a few MiB long.
     Reply::Encoded(answers.clone().into_shared(), start as u32..(start + bytes.len()) as u32)
 }
 

@@ -1,5 +1,4 @@
-//! All keys of a database, a page at a time: from the chains, the ring, or a service without
-//! batches.
+//! Lists, counts and deletes a database's keys, on chains, on a ring or through a custom `Service`.
 
 use super::chains::{Chains, Failure, encoded};
 use super::item::content;
@@ -17,7 +16,7 @@ pub(super) struct Listing<'a> {
     /// The chains, or the ring.
     pub(super) chains: Option<&'a Chains>,
     pub(super) db: u8,
-    /// Only keys of the type with this name.
+    /// If set, only keys of this Redis type are listed.
     pub(super) kind: Option<&'a [u8]>,
 }
 
@@ -38,7 +37,8 @@ impl Listing<'_> {
     }
 }
 
-/// Deletes a slice of the keys of a database, or of all. Returns where the next one begins.
+/// Deletes one batch of keys from database `db`, or from all databases if `None`. Returns the
+/// position of the next batch.
 pub(super) async fn flush(
     chains: &Chains,
     db: Option<u8>,
@@ -76,7 +76,8 @@ pub(super) async fn size(chains: &Chains, db: u8) -> Option<u64> {
     replies.iter().map(|reply| u64::try_from(number(reply)?).ok()).sum()
 }
 
-/// Counts the keys, and the keys that expire, of each non-empty database, by its name in `INFO`.
+/// Returns the number of keys and the number of keys with a TTL for each non-empty database, keyed
+/// by its name in `INFO`, such as `db0`.
 pub(super) async fn counts(chains: &Chains) -> Option<BTreeMap<String, [u64; 2]>> {
     let mut counts = BTreeMap::<String, [u64; 2]>::new();
     if chains.is_ring() {

@@ -1,5 +1,5 @@
-//! The replies to commands that are left out on purpose or that need a chain, and the manual's list
-//! of the former.
+//! Error replies for commands that are deliberately unsupported or need a chain, and the manual's
+//! table of unsupported commands.
 
 use chainring_commands::Reply;
 use chainring_commands::left_out::{GROUPS, Group, refusal};

@@ -1,7 +1,8 @@
-//! The tables of docs/commands.md, written from the table of commands and from what is left out.
+//! Generates the tables in docs/commands.md from the command table and the list of unsupported
+//! commands.
 //!
-//! A test checks that the file is current. `cargo xtask regen` updates it, and so does that test
-//! with `UPDATE=1`.
+//! A test checks that docs/commands.md is up to date. `cargo xtask regen` updates it, and so does
+//! that test with `UPDATE=1`.
 
 use super::command::Command;
 use super::commands::{OF_CHAINS, OF_RING};
@@ -81,7 +82,7 @@ fn differences() -> String {
 /// Renders the table of all commands and subcommands, with their syntax and summary.
 fn commands() -> String {
     let mut table = String::from("| command | what it does | ring |\n|---|---|---|\n");
-    // Skip containers that cannot be called without a subcommand.
+    // Skip commands that cannot be called without a subcommand.
     let rows = every().filter(|(_, row)| row.subcommands.is_empty() || row.arity == -1);
     for (name, command) in rows {
         let arguments = syntax::join(&command.syntax(), " ");
@@ -101,7 +102,7 @@ fn every() -> impl Iterator<Item = (String, &'static Command)> {
 /// Regenerates the tables in the text of docs/commands.md. Each is found by its header.
 ///
 /// # Errors
-/// The header that is missing.
+/// Returns the table header that was not found in `file`.
 pub fn commands_md(file: &str) -> Result<String, String> {
     let mut file = file.to_string();
     for table in [differences(), left_out::table(), commands()] {

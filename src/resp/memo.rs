@@ -12,10 +12,10 @@ const SPAN: Duration = Duration::from_secs(1);
 /// The master names that `SENTINEL MASTERS` lists: the one in Redis's examples, and ours.
 pub(super) const MASTERS: [&str; 2] = ["mymaster", "chainring"];
 
-/// How many names of masters are remembered.
+/// Maximum number of Sentinel master names that are remembered.
 const MAX_MASTERS: usize = 16;
 
-/// Cached figures and names for `INFO` and `SENTINEL`.
+/// Cached statistics for `INFO`, and master names for `SENTINEL`.
 #[derive(Debug)]
 pub(super) struct InfoCache {
     /// The `run_id`, drawn at random when the server starts.
@@ -27,19 +27,19 @@ pub(super) struct InfoCache {
     masters: Mutex<Vec<String>>,
 }
 
-/// A cached key count, with its time and duration.
+/// A cached key count, with the time when counting started and how long it took.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Count {
     pub(super) keys: u64,
     pub(super) at: Instant,
     pub(super) took: Duration,
-    /// Whether a new count is in progress.
+    /// Whether the keys are being recounted.
     pub(super) is_counting: bool,
-    /// Whether any count has succeeded yet.
+    /// Whether the keys have been counted successfully at least once.
     pub(super) is_known: bool,
 }
 
-/// The command total at the last sample, and the rate that was computed then.
+/// The total number of commands at the last sample, and the commands per second computed then.
 #[derive(Debug)]
 struct Rate {
     at: Instant,
@@ -92,7 +92,7 @@ impl InfoCache {
         &self.run
     }
 
-    /// Returns the recent command rate, given the current total.
+    /// Returns the recent number of commands per second, given the total number processed so far.
     pub(super) fn commands_a_second(&self, commands: u64) -> u64 {
         let mut rate: MutexGuard<'_, Rate> =
             self.rate.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,4 +1,4 @@
-//! A server's figures, for the node's HTTP port.
+//! Exposes a server's statistics to the node's HTTP endpoints.
 
 use super::commands::info;
 use super::shared::Shared;
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Reads the figures of a server. All counters are totals since its start.
+/// A handle for reading a server's statistics. All counters are totals since startup.
 #[derive(Clone)]
 pub(crate) struct Monitor(pub(super) Arc<Shared>);
 

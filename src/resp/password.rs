@@ -12,10 +12,11 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Debug, Formatter};
 use std::sync::OnceLock;
 
-/// The hash of a password, in the PHC format: `$argon2id$v=19$m=…,t=…,p=…$salt$hash`. Or the
-/// hashes of an old and a new password, which are both valid, and are a list in the cluster file.
+/// The hash of a password, in the PHC format: `$argon2id$v=19$m=…,t=…,p=…$salt$hash`. During
+/// password rotation it holds the hashes of the old and the new password. Both are valid, and the
+/// cluster file has them as a list.
 ///
-/// It appears in no log or status, since it would allow offline guessing.
+/// The hash is never shown in logs or status output, since it would allow offline guessing.
 #[derive(Clone, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(from = "Written", into = "Written")]
 pub struct PasswordHash(String, Option<String>);
@@ -52,8 +53,8 @@ impl Debug for PasswordHash {
     }
 }
 
-/// Limits on a hash's cost, so that one line of a file cannot stall a node: memory in KiB, passes,
-/// and their product.
+/// Limits on a hash's cost, so that a hash in the cluster file cannot stall a node: memory in KiB,
+/// passes, and their product.
 const MAX_MEMORY: u32 = 256 << 10;
 const MAX_PASSES: u32 = 64;
 const MAX_WORK: u32 = 1 << 20;
@@ -75,8 +76,8 @@ impl PasswordHash {
             .map_err(|error| format!("the password cannot be hashed: {error}"))
     }
 
-    /// Combines this password with a newer one, so that both are valid. Returns `None` if that
-    /// makes more than two.
+    /// Combines this password with a newer one, so that both are valid. Returns `None` if there
+    /// would be more than two passwords.
     pub fn and(&self, newer: &Self) -> Option<Self> {
         let are_two = self.1.is_none() && newer.1.is_none();
         are_two.then(|| PasswordHash(self.0.clone(), Some(newer.0.clone())))
@@ -106,8 +107,9 @@ impl PasswordHash {
     }
 }
 
-/// Picks one hash for each distinct cost, preferring `own`. Checking a password against all of them
-/// takes equally long for every user, and for an unknown one.
+/// Picks one hash for each distinct set of Argon2 cost parameters, preferring the user's `own`
+/// hash. Checking a password against all of them takes equally long for every user, and for an
+/// unknown user.
 pub(super) fn one_per_cost<'a>(
     own: Option<&'a PasswordHash>,
     all: impl Iterator<Item = &'a PasswordHash>,
@@ -119,7 +121,8 @@ pub(super) fn one_per_cost<'a>(
     of_each.into_values().collect()
 }
 
-/// Validates a hash from the cluster file. The error continues "the password of user x".
+/// Validates a hash from the cluster file. The error text is worded to follow "the password of user
+/// x".
 pub(super) fn check(hash: &PasswordHash) -> Result<(), String> {
     let unknown = |_| {
         "is not a hash: write what `chainring passwd` prints, never the password itself".to_string()
@@ -158,7 +161,8 @@ impl Default for Fingerprinter {
     fn default() -> Self {
         let random = rand::SystemRandom::new();
         let drawn = hmac::Key::generate(hmac::HMAC_SHA256, &random);
-        // The standard library's hash maps also panic without a source of randomness.
+        // Panicking is acceptable: the standard library's hash maps also panic without a source of
+        // randomness.
         Fingerprinter(drawn.expect("the system has random numbers"))
     }
 }
@@ -170,7 +174,8 @@ impl CachedPassword {
         tag.is_some_and(|tag| hmac::verify(&fingerprinter.0, password, tag.as_ref()).is_ok())
     }
 
-    /// Caches a verified password. Only one password can match a hash, so it never changes.
+    /// Caches a verified password. Only one password can match a hash, so the cached value never
+    /// changes.
     pub(super) fn learn(&self, password: &[u8], fingerprinter: &Fingerprinter) {
         self.0.get_or_init(|| hmac::sign(&fingerprinter.0, password));
     }

@@ -1,4 +1,5 @@
-//! Key lookup, listing and expiry on a ring, where a command works on the register of one key.
+//! Key lookup, listing and expiry on a ring, where each key is a separate replicated register and a
+//! command uses only one key.
 
 use super::chains::{Chains, RunOptions, encoded};
 use super::service::DynService;
@@ -23,15 +24,15 @@ pub(crate) trait Registers: Send + Sync {
     fn list(&self, from: Position, limit: usize) -> BoxFuture<'_, Option<Stored>>;
 }
 
-/// A page of the registers of all databases.
+/// One page of a ring's keys, across all databases.
 pub(crate) struct Stored {
     /// Each key, with the earliest expiry time that a replica reported.
     pub keys: Vec<(Key, Option<i64>)>,
     pub next: Option<Position>,
 }
 
-/// Returns the register that a command's keys name, or an error if they name several. Returns
-/// `None` without keys, and on chains.
+/// Returns the storage key of the single key that a command uses on a ring, or an error if it uses
+/// several. Returns `None` if the command has no keys or the cluster uses chains.
 pub(super) fn register<'a>(
     chains: &Chains,
     mut keys: impl Iterator<Item = (u8, &'a [u8])>,
@@ -48,7 +49,8 @@ impl Chains {
         self.node().registers().is_some()
     }
 
-    /// Deletes a key of a ring if it is due. Returns whether it exists, if that was found out.
+    /// Deletes a key on a ring if it has expired. Returns whether the key still exists, or `None`
+    /// if the request failed.
     pub(crate) async fn expire(&self, db: u8, name: &[u8]) -> Option<bool> {
         let item = encoded(|run| run.command(db, [b"EXISTS", name], false, 0));
         let key = Key::from(&*register::key(db, name));
@@ -84,8 +86,8 @@ pub(super) async fn page(
     Some(ScanPage { keys: names.into_iter().flatten().collect(), next })
 }
 
-/// Walks all keys, and counts for each database its keys (expired ones too) and those with an
-/// expiry time.
+/// Scans all keys. Returns, for each database, the number of keys (including expired keys) and the
+/// number of keys with a TTL.
 pub(super) async fn counts(ring: &Chains) -> Option<[[u64; 2]; DATABASES as usize]> {
     let (mut counts, mut from) = ([[0; 2]; DATABASES as usize], Some(Position::default()));
     while let Some(position) = from {

@@ -29,11 +29,11 @@ const KEEP_ALIVE: Duration = Duration::from_secs(300);
 /// and the last descriptors are reserved for the node's stores.
 const MAX_PENDING: usize = 64;
 
-/// How many connections may wait to be accepted: as many as `net.core.somaxconn` allows. When a
-/// node dies, all of its clients come at once.
+/// The listen backlog: as large as `net.core.somaxconn` allows. When a node dies, all of its
+/// clients reconnect to other nodes at once.
 const BACKLOG: i32 = 65_535;
 
-/// How often the service is asked whether it is cut off.
+/// Interval between checks of whether the node is cut off from the cluster's majority.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A Redis server that is bound to its address.
@@ -46,14 +46,14 @@ pub struct Server<S> {
     workers: Vec<Handle>,
 }
 
-// A server was released with these auto traits. Tokio's mutex in its budget lacks them, and guards
-// one flag, which no panic can leave half written.
+// These auto traits are part of `Server`'s public API, but the Tokio mutex in `Budget` lacks them.
+// That mutex guards a single flag, which a panic cannot leave half written.
 impl<S: UnwindSafe> UnwindSafe for Server<S> {}
 impl<S: RefUnwindSafe> RefUnwindSafe for Server<S> {}
 
 impl<S: Service> Server<S> {
-    /// Listens at an address. Without users, any program that can connect may read and write
-    /// everything: the loopback address is the usual choice then.
+    /// Listens at an address. If no users are configured, any program that can connect may read and
+    /// write everything: the loopback address is the usual choice then.
     ///
     /// # Errors
     /// When the address cannot be bound.
@@ -73,7 +73,7 @@ impl<S: Service> Server<S> {
         Server { workers: runtimes, ..self }
     }
 
-    /// Returns a handle that reads the server's figures while it runs.
+    /// Returns a handle that reads the server's statistics while it runs.
     pub(crate) fn monitor(&self) -> Monitor {
         Monitor(Arc::clone(&self.shared))
     }
@@ -86,8 +86,9 @@ impl<S: Service> Server<S> {
         self.listener.local_addr()
     }
 
-    /// Serves connections until `shutdown` ends; then accepts and reads no more, lets operations in
-    /// flight answer for [`Limits::drain_time`](super::Limits::drain_time), and closes.
+    /// Serves connections until `shutdown` completes. Then stops accepting connections and reading
+    /// commands, waits up to [`Limits::drain_time`](super::Limits::drain_time) for operations in
+    /// flight, and closes all connections.
     pub async fn serve(self, shutdown: impl Future<Output = ()>) {
         let Server { listener, service, shared, workers } = self;
         let (stop, stopped) = oneshot::channel();
@@ -172,7 +173,7 @@ async fn accept(
     Ok((TcpStream::from_std(stream)?, peer))
 }
 
-/// Acquires a connection slot. If all are taken, the oldest unauthenticated client loses its own,
+/// Acquires a connection slot. If all are taken, the oldest unauthenticated client is disconnected,
 /// so that such clients cannot lock users out.
 async fn slot(shared: &Shared) -> Option<OwnedSemaphorePermit> {
     if let Ok(slot) = Arc::clone(&shared.slots).try_acquire_owned() {
@@ -187,7 +188,7 @@ async fn slot(shared: &Shared) -> Option<OwnedSemaphorePermit> {
     tokio::time::timeout(LINGER, slot).await.ok()?.ok()
 }
 
-/// Serves an accepted connection, or refuses it if there is no slot.
+/// Serves an accepted connection, or refuses it if the connection limit is reached.
 async fn admit(
     (mut stream, entering): (TcpStream, Option<OwnedSemaphorePermit>),
     peer: SocketAddr,

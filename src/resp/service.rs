@@ -1,4 +1,4 @@
-//! The cluster as a command sees it.
+//! The interface through which command handlers access the cluster.
 
 use super::{ClientAddresses, Lines, MembershipRequest, Position, ScanPage, Service};
 use crate::address::Address;
@@ -8,7 +8,8 @@ use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// A [`Service`] behind a pointer, so that the server is compiled once. The methods are the same.
+/// A dyn-compatible version of [`Service`] with the same methods, so that the server is not
+/// compiled once per service type.
 pub(super) trait DynService: Send + Sync {
     fn longest_key(&self) -> usize;
     fn deadline(&self) -> Duration;

@@ -18,10 +18,10 @@ const SUBSCRIPTION_BYTES: usize = 512;
 /// The state that a client's commands set on its connection.
 #[derive(Default)]
 pub(super) struct Settings {
-    /// Which replica may answer its reads: `CONFIG SET read-policy`.
+    /// Which replica may answer the connection's reads, as set by `CONFIG SET read-policy`.
     pub(super) reads: Reads,
     pub(super) replies: Replies,
-    /// Whether the command that is being read gets no reply.
+    /// Whether `CLIENT REPLY` suppresses the reply to the current command.
     pub(super) is_silent: bool,
     /// The selected database.
     pub(super) db: u8,
@@ -45,13 +45,14 @@ pub(super) enum Replies {
 /// A connection's channels, patterns and shard channels.
 #[derive(Default)]
 pub(super) struct Subscriptions {
-    /// The names, by [`Topic`].
+    /// The subscribed channel names and patterns, indexed by [`Topic`].
     names: [BTreeSet<Vec<u8>>; 3],
     /// Bytes charged against the connection's limit on subscriptions.
     bytes: usize,
     /// Estimated memory of the subscriptions, for the server's budget.
     memory: usize,
-    /// Whether a subscription was added since the connection last checked.
+    /// Whether a subscription was added since the connection last checked for a `+switch-master`
+    /// subscription.
     pub(super) has_new: bool,
     /// The receiver of published messages. Sentinel events need none.
     listener: Option<Listener>,
@@ -64,11 +65,12 @@ pub(super) struct Transaction {
     pub(super) steps: Option<Vec<Vec<Vec<u8>>>>,
     /// Whether a command was refused after `MULTI`, so that `EXEC` aborts.
     pub(super) is_refused: bool,
-    /// Whether the steps are being carried out.
+    /// Whether `EXEC` is currently processing the queued commands.
     pub(super) is_running: bool,
     /// The versions of the watched keys, by database and key.
     pub(super) watched: BTreeMap<(u8, Key), Version>,
-    /// Whether a `WATCH` has failed. The client may have sent `EXEC` before it knew.
+    /// Whether a `WATCH` has failed. `EXEC` must then abort, since the client may have sent it
+    /// before seeing the error.
     pub(super) is_unwatched: bool,
     /// Estimated bytes of the queued commands and watched keys.
     pub(super) bytes: usize,
@@ -97,7 +99,8 @@ impl Subscriptions {
         self.listener = Some(listener);
     }
 
-    /// A connection without subscriptions is no subscriber: a missed message does not close it.
+    /// Drops the listener if no subscriptions remain, so that a gap in message delivery does not
+    /// close the connection.
     pub(super) fn stop_if_empty(&mut self) {
         self.listener.take_if(|_| self.bytes == 0);
     }
@@ -110,7 +113,8 @@ impl Subscriptions {
         self.bytes == 0
     }
 
-    /// Returns the bytes that would be charged after subscribing to `names` too.
+    /// Returns the size that would count against the subscription limit after also subscribing to
+    /// `names`.
     pub(super) fn bytes_with(&self, names: &[impl AsRef<[u8]>]) -> usize {
         self.bytes + names.iter().map(|name| name.as_ref().len() + OVERHEAD).sum::<usize>()
     }
@@ -132,7 +136,8 @@ impl Subscriptions {
     }
 }
 
-/// Estimates the memory of a subscription. The connection and the node each have the name.
+/// Estimates the memory of a subscription. The connection and the node each store a copy of the
+/// name.
 fn memory(topic: Topic, name: &[u8]) -> usize {
     let compiled = if topic == Topic::Pattern { Pattern::compiled_bytes(name) } else { 0 };
     SUBSCRIPTION_BYTES + 2 * name.len() + compiled
@@ -149,7 +154,7 @@ impl Drop for Subscriptions {
 }
 
 impl Transaction {
-    /// Notes the versions of keys. A key that is watched already keeps its first one.
+    /// Records the versions of watched keys. A key that is already watched keeps its first version.
     pub(super) fn watch(&mut self, db: u8, keys: &[Key], versions: Vec<Version>) {
         for (key, version) in keys.iter().zip(versions) {
             self.watched.entry((db, key.clone())).or_insert_with(|| {

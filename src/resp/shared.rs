@@ -18,13 +18,13 @@ use tokio::sync::Semaphore;
 ///
 /// A connection holds up to [`command_bytes`](Limits::command_bytes) of one command,
 /// [`buffered_bytes`](Limits::buffered_bytes) of replies, and the values that its
-/// [`operations`](Limits::operations) in flight bring; one that takes no replies holds up to
-/// [`waiting_bytes`](Limits::waiting_bytes) of commands and as much of replies. All of them
-/// together hold up to [`memory_bytes`](Limits::memory_bytes).
+/// [`operations`](Limits::operations) in flight return. If the client is not reading replies, the
+/// connection holds up to [`waiting_bytes`](Limits::waiting_bytes) of commands and the same amount
+/// of replies. All connections together hold up to [`memory_bytes`](Limits::memory_bytes).
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// Maximum number of connections. A further one replaces a client that has yet to log in, or is
-    /// refused with an error.
+    /// Maximum number of connections. At the limit, a new connection replaces a client that has yet
+    /// to log in, or is refused with an error.
     pub connections: usize,
     /// Maximum operations in flight, and unanswered commands, per connection. At the limit the
     /// connection is not read.
@@ -32,32 +32,34 @@ pub struct Limits {
     /// Unsent reply bytes per connection at which execution pauses, unless the client is not
     /// reading at all.
     pub buffered_bytes: usize,
-    /// Maximum bytes of queued commands, and of unread replies, for a client that is not reading.
-    /// Beyond that it is closed with an error.
+    /// Maximum bytes of queued commands, and of unread replies, for a client that is not reading. A
+    /// client that exceeds the limit is disconnected with an error.
     pub waiting_bytes: usize,
-    /// Maximum bytes held by all connections. Beyond that the largest are closed, starting with
-    /// unauthenticated ones if these hold much.
+    /// Maximum memory used by all connections, in bytes. Above the limit, the connections that use
+    /// the most are closed. Unauthenticated connections go first if together they use a large
+    /// share.
     pub memory_bytes: usize,
     /// Timeout for more input in the middle of a command, and for logging in.
     pub unfinished_time: Duration,
-    /// The longest command, all of its arguments together; a longer one ends the connection.
+    /// Maximum size of a command, including all arguments. A larger command closes the connection.
     pub command_bytes: usize,
-    /// The most arguments of a command; more end the connection.
+    /// Maximum number of arguments of a command. Exceeding it closes the connection.
     pub arguments: usize,
     /// Maximum size of the reply to a command on several keys. A larger reply becomes an error.
     pub reply_bytes: usize,
-    /// The most keys on a page of `SCAN`.
+    /// Maximum number of keys in one page of `SCAN`.
     pub scan_page: usize,
-    /// The most keys that `KEYS` returns; more become an error.
+    /// Maximum number of keys that `KEYS` returns. If more keys match, it returns an error.
     pub keys: usize,
-    /// How many cursors are remembered.
+    /// Maximum number of `SCAN` cursors that the server remembers.
     pub cursors: usize,
     /// Maximum attempts of a `SET … GET` that conflicts with other writers, for a service without
-    /// batches.
+    /// [`Chains`].
     pub exchange_tries: usize,
-    /// Maximum time for which such a `SET … GET` is retried.
+    /// Maximum time for retrying a `SET … GET` that conflicts with other writers, for a service
+    /// without [`Chains`].
     pub exchange_time: Duration,
-    /// How long a shutdown waits for operations in flight and for clients to take their replies.
+    /// How long a shutdown waits for operations in flight and for clients to read their replies.
     pub drain_time: Duration,
 }
 
@@ -87,11 +89,11 @@ pub(super) struct Shared {
     /// The result of [`Service::chains`](super::Service::chains), if it is a ring.
     pub(super) ring: Option<Chains>,
     pub(super) started: Instant,
-    /// How many connections there have been.
+    /// Total number of connections accepted since startup.
     pub(super) connections: AtomicU64,
     /// Number of connections refused or displaced at the connection limit.
     pub(super) rejected: AtomicU64,
-    /// How many commands were read.
+    /// Total number of commands received since startup.
     pub(super) commands: AtomicU64,
     /// Total bytes received from clients, and sent to them.
     pub(super) bytes_in: AtomicU64,
@@ -100,7 +102,7 @@ pub(super) struct Shared {
     pub(super) tls: Option<Tls>,
     /// The clients that are connected.
     pub(super) clients: Arc<Clients>,
-    /// Cached figures and names for `INFO` and `SENTINEL`.
+    /// Cached statistics for `INFO`, and master names for `SENTINEL`.
     pub(super) memo: InfoCache,
     pub(super) stats: Stats,
     /// Whether the server has been told to shut down.
@@ -148,7 +150,7 @@ impl Shared {
         // A limit of zero would prevent all progress.
         limits.operations = limits.operations.max(1);
         limits.buffered_bytes = limits.buffered_bytes.max(1);
-        // The longest command has to fit.
+        // The input buffer must be able to hold a command of the maximum size.
         limits.waiting_bytes = limits.waiting_bytes.max(limits.command_bytes);
         limits.scan_page = limits.scan_page.max(1);
         limits.connections = limits.connections.clamp(1, Semaphore::MAX_PERMITS);

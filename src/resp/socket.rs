@@ -2,8 +2,8 @@
 //!
 //! A socket may wait indefinitely for the next command, or for the client to read a reply, which
 //! costs little. Waits that hold up other clients or fill memory have a timeout: a missing login,
-//! an incomplete command, a client that sends without reading, a permit that others wait for, and a
-//! listing whose client has closed.
+//! an incomplete command, a client that sends without reading, a large-reply permit that other
+//! connections need, and a key scan whose client has closed its side of the connection.
 
 use super::budget::Account;
 use super::connection::{Connection, SLICE};
@@ -25,17 +25,17 @@ use tokio::time::{Instant, sleep_until};
 /// Time allowed for each step of closing a connection, such as sending the last error.
 pub(super) const LINGER: Duration = Duration::from_millis(500);
 
-/// Time without reading after which a client is assumed to be sending its whole pipeline first.
+/// A client that reads no replies for this long is assumed to be sending its whole pipeline first.
 const STALL: Duration = Duration::from_millis(100);
 
-/// How long a client may hold a reply permit without reading, or take to send a granted MiB of a
-/// command.
+/// Maximum time that a client may hold a large-reply permit without reading. Also the time allowed
+/// for sending each MiB of a large command for which memory is reserved.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a client with full buffers may go without reading before it is closed.
 const OVERRUN: Duration = Duration::from_secs(5);
 
-/// How long a listing continues after the client has closed its sending half.
+/// How long a command such as `KEYS` continues after the client has closed its sending half.
 const LISTING: Duration = Duration::from_secs(5);
 
 /// A connection with its socket, and the times from which its timeouts run.
@@ -46,14 +46,14 @@ struct Socket<'a> {
     encryption: Encryption,
     /// Since when the login or the TLS handshake has been pending.
     login_pending_since: Option<Instant>,
-    /// How much of the connection's `out` is written; the rest is kept in place, so that a slow
-    /// reader costs no copying.
+    /// The number of bytes of `connection.out` already written to the socket. The remaining bytes
+    /// are not moved, so a slow reader causes no copying.
     written: usize,
-    /// Whether the first byte of `out` is the first one of a reply.
+    /// Whether the connection's output buffer starts at a reply boundary.
     clean: bool,
-    /// When bytes last came.
+    /// When input last arrived from the client.
     received: Instant,
-    /// When the client last took bytes, or had none to take.
+    /// The last time that the socket accepted output, or that there was no output to send.
     taken: Instant,
     /// Whether further input is read and discarded.
     discards_input: bool,
@@ -72,8 +72,8 @@ enum Timeout {
     Cut,
 }
 
-/// Serves a connection until it ends. `stopped` changes when the node is cut off, and is closed
-/// when the server ends.
+/// Serves a connection until it ends. `stopped` changes when the node loses contact with the
+/// majority, and is closed when the server shuts down.
 pub(super) async fn serve_socket(
     connection: Connection,
     account: Account,
@@ -105,8 +105,8 @@ pub(super) async fn serve_socket(
         };
         match ended {
             true => here.end().await,
-            // An unauthenticated client is closed without an error, since its slot may be needed
-            // too.
+            // An unauthenticated client is closed without an error reply, since another client may
+            // need its connection slot.
             false if here.login_pending_since.is_some() => {
                 Err(io::ErrorKind::ConnectionAborted.into())
             }
@@ -115,7 +115,8 @@ pub(super) async fn serve_socket(
     };
     tokio::select! {
         biased;
-        // Close at once and without an error: another client may be waiting for the slot.
+        // Close at once and without an error: another client may be waiting for this connection
+        // slot.
         () = client.killed() => Err(io::ErrorKind::ConnectionAborted.into()),
         ended = talk => ended,
     }
@@ -201,7 +202,7 @@ impl Socket<'_> {
                     let bytes = self.read()?;
                     shared.bytes_in.fetch_add(bytes as u64, Ordering::Relaxed);
                 }
-                // Work for a client that has gone ends, also where nothing is read or written.
+                // Stop working for a disconnected client, even if no read or write is pending.
                 () = gone(&self.input), if !reads => {
                     return Err(io::ErrorKind::ConnectionReset.into());
                 }
@@ -215,9 +216,9 @@ impl Socket<'_> {
         }
     }
 
-    /// Waits a while for the client's next command, which is not carried out. A pool that finds an
-    /// idle connection closed just opens another one to the same node. A library looks for another
-    /// node only when a connection breaks under a command.
+    /// Waits briefly for the client's next command before closing, without executing it. A
+    /// connection pool that finds an idle connection closed just reconnects to the same node.
+    /// Client libraries fail over only when a connection breaks during a command.
     async fn await_next_command(&mut self) {
         const LINGER: Duration = Duration::from_secs(1);
         let input: &TcpStream = self.input.as_ref();
@@ -384,16 +385,17 @@ async fn drain(input: &mut ReadHalf<'_>) {
     let _ = tokio::time::timeout(LINGER, all).await;
 }
 
-/// Waits until the node is cut off, and returns the receiver then; or until the server ends.
+/// Waits until the node is cut off from the majority, and returns the receiver for reuse. Returns
+/// `None` if the server shuts down.
 async fn signal(mut stopped: watch::Receiver<()>) -> Option<watch::Receiver<()>> {
     stopped.changed().await.ok()?;
     Some(stopped)
 }
 
-/// Waits until the client has gone.
+/// Waits until the client has disconnected.
 async fn gone(input: &ReadHalf<'_>) {
-    // Boxed, since each iteration creates this future and few poll it. An error also means that the
-    // client has gone.
+    // Boxed, since each iteration of the socket loop creates this future and few poll it. An error
+    // also means that the client has disconnected.
     let _ = Box::pin(input.ready(Interest::ERROR)).await;
 }
 
@@ -401,7 +403,7 @@ async fn gone(input: &ReadHalf<'_>) {
 async fn sleep_until_due(due: Option<(Instant, Timeout)>) -> Timeout {
     match due {
         Some((when, due)) => {
-            Box::pin(sleep_until(when)).await; // as in `gone`
+            Box::pin(sleep_until(when)).await; // boxed to keep this future small
             due
         }
         None => std::future::pending().await,

@@ -1,5 +1,5 @@
-//! Splits `MGET`, `MSET`, `DEL` and `EXISTS` into one item for each key, where the keys are in
-//! several chains or registers, or are too many for one batch.
+//! Splits `MGET`, `MSET`, `DEL` and `EXISTS` into one command per key. This is needed on a ring,
+//! and when the keys span several chains or are too many for one batch.
 
 mod tally;
 
@@ -29,16 +29,17 @@ pub(super) enum Kind {
 /// A key, and for `MSET` its value.
 pub(super) type Part = (Key, Option<Value>);
 
-/// A command that is split.
+/// A multi-key command that is split into one part per key.
 pub(super) struct Split {
     pub(super) kind: Kind,
     pub(super) parts: Vec<Part>,
-    /// Makes the item of a part. Items are larger than parts, so that waits until there is room.
+    /// Encodes one part as an [`Item`]. An `Item` uses more memory than a part, so this is called
+    /// only when the queue has room.
     pub(super) item: Box<dyn Fn(Part) -> Item + Send>,
 }
 
 impl Kind {
-    /// Returns the kind of the command with this name in lower case, if it can be split.
+    /// Returns the kind for a lowercase command name, or `None` if the command cannot be split.
     pub(super) fn of(name: &str) -> Option<Kind> {
         match name {
             "mget" => Some(Kind::Get),
@@ -66,7 +67,7 @@ impl Split {
         let item = move |(key, value): Part| {
             let (node, words) = (chains.node(), [name, &key].into_iter().chain(value.as_deref()));
             let item = Item::new(node.place(&key), reads, |run| run.command(db, words, false, 0));
-            // On a ring, every command moves the stored value.
+            // On a ring, every command transfers the stored value between nodes.
             let moves_value = kind == Kind::Get || chains.is_ring();
             let stored = if moves_value { node.size_hint(&key) } else { 0 };
             let key = ring::register(&chains, once((db, &key[..]))).unwrap_or_default();
@@ -76,7 +77,8 @@ impl Split {
     }
 }
 
-/// Returns the parts of a command. Refuses all of it if one part is sure to be refused.
+/// Splits a command into per-key parts. Refuses the whole command if any part is certain to be
+/// refused.
 pub(super) fn parts(
     kind: Kind,
     words: &[&[u8]],
@@ -87,7 +89,8 @@ pub(super) fn parts(
         let (pairs, []) = words[1..].as_chunks::<2>() else {
             return Err(Reply::error("ERR wrong number of arguments for 'mset' command"));
         };
-        // No client may see a value that the same command overwrites.
+        // Keep only the last value of a repeated key: no client may see a value that the same
+        // `MSET` overwrites.
         let mut seen = HashSet::new();
         let last: Vec<_> = pairs.iter().rev().filter(|[key, _]| seen.insert(*key)).collect();
         last.into_iter().rev().map(|&[key, value]| (key.into(), Some(value.into()))).collect()

@@ -1,7 +1,7 @@
 //! Counts and latencies of the commands that a server has answered, and its errors.
 //!
-//! Connections add to these without a lock, and nothing here is ever set back: Prometheus reads the
-//! totals, and `CONFIG RESETSTAT` only moves the [`Baseline`] that `INFO` subtracts.
+//! Connections update the command counters without a lock, and no counter is ever reset: Prometheus
+//! reads the totals, and `CONFIG RESETSTAT` only moves the [`Baseline`] that `INFO` subtracts.
 
 mod latency;
 mod slow_log;
@@ -16,23 +16,26 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 /// The size of the hash table of commands, which is several times their number.
 const SLOTS: usize = 1024;
 
-/// How many error codes are counted apart. Scripts can make up any number of them.
+/// Maximum number of error codes that are counted separately. Scripts can invent any number of
+/// codes.
 const ERROR_CODES: usize = 128;
 
-/// The codes of the server's own errors. They are always counted apart, since alerts rest on them.
+/// The codes of the server's own errors. They are always counted separately, since alerts depend on
+/// them.
 const OWN_CODES: &str = "BUSYGROUP CROSSSLOT ERR EXECABORT MASTERDOWN NOAUTH NOGROUP NOPERM \
     NOPROTO NOQUORUM NOSCRIPT NOTBUSY OOM TRYAGAIN UNBLOCKED UNKNOWN WRONGPASS WRONGTYPE";
 
-/// The longest error code.
+/// Maximum length of an error code.
 const CODE_BYTES: usize = 32;
 
-/// Stands for the error codes that are not counted apart.
+/// The catch-all code for errors that are not counted separately.
 const OTHER: &str = "OTHER";
 
 /// The statistics of a server.
 #[derive(Debug)]
 pub(super) struct Stats {
-    /// A hash table by the address of a command's row. An entry is made at the first call.
+    /// Per-command counters, in a hash table keyed by the address of the command's definition. An
+    /// entry is created on the command's first call.
     commands: Box<[OnceLock<Box<Counters>>]>,
     errors: Mutex<BTreeMap<String, u64>>,
     baseline: Mutex<Baseline>,
@@ -53,14 +56,15 @@ pub(super) struct Counters {
     pub(super) failed: AtomicU64,
 }
 
-/// The counters of one command at one moment.
+/// A snapshot of one command's counters.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CommandStats {
     /// Latencies of the calls that were not rejected.
     pub latencies: Latencies,
-    /// Calls that were refused for their number of arguments, their user or a full disk.
+    /// The number of calls rejected for wrong arity, missing permissions, or lack of disk space or
+    /// memory.
     pub rejected: u64,
-    /// Other calls that were answered with an error.
+    /// The number of calls that returned an error, excluding `rejected` calls.
     pub failed: u64,
 }
 
@@ -129,9 +133,9 @@ impl Stats {
         }
     }
 
-    /// Counts an error that a script has returned. The codes of an outage count as `OTHER`, so that
-    /// a script cannot raise the alert that rests on them. The node's own error for a lack of time
-    /// keeps its code.
+    /// Counts an error that a script has returned. `TRYAGAIN` and `UNKNOWN` count as `OTHER`, so
+    /// that a script cannot trigger the outage alert that depends on them. The exception is
+    /// `NO_TIME`, the node's own error for not knowing the cluster's agreed time.
     pub(super) fn count_script_error(&self, text: &str) {
         let is_outage = matches!(text.split(' ').next(), Some("TRYAGAIN" | "UNKNOWN"))
             && text != chainring_commands::NO_TIME;

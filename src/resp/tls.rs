@@ -4,8 +4,8 @@
 //! [`Encryption`] sits between one socket and its connection. It passes bytes through or hands them
 //! to rustls, which does no I/O itself. So plain and TLS connections share one socket loop.
 //!
-//! A plain client of a TLS-only port gets a readable error. The first byte identifies it, since no
-//! command starts like a TLS handshake.
+//! A plaintext client of a TLS-only port gets a readable error. Such a client is recognized by its
+//! first byte, since no command starts like a TLS handshake.
 
 mod certificates;
 mod refusals;
@@ -30,7 +30,8 @@ pub struct TlsFiles {
     pub certificate: PathBuf,
     /// The certificate's private key, as PEM.
     pub key: PathBuf,
-    /// If clients have to show certificates, the authorities that sign these, as PEM.
+    /// The CA certificates for verifying clients, as PEM. If set, clients must present a
+    /// certificate.
     pub client_ca: Option<PathBuf>,
     /// Whether clients without TLS are served, too.
     pub also_plain: bool,
@@ -46,7 +47,8 @@ struct Credentials {
     current: RwLock<Current>,
 }
 
-/// The configuration for new connections, and its two parts, each with a hash of its files.
+/// The TLS configuration for new connections, with the server identity and client verifier that it
+/// was built from. Each of the two is paired with a hash of its source files.
 #[derive(Clone, Debug)]
 struct Current {
     config: Arc<ServerConfig>,
@@ -81,8 +83,9 @@ impl Tls {
     /// certificate that has expired, or is not valid yet, does not replace a valid one.
     ///
     /// # Errors
-    /// When a changed file cannot be used. The server keeps the old version of that part and still
-    /// reloads the other, so a bad certificate does not keep an old client CA in effect.
+    /// When a changed file cannot be used. The previous version then stays in use. The server
+    /// certificate and the client CA are reloaded independently, so a bad certificate does not keep
+    /// an old client CA in effect.
     pub fn renew(&self) -> Result<bool, String> {
         let (files, mut next) = (&self.0.files, self.current().clone());
         let (before, (own, of_clients)) = ((next.identity.1, next.clients.1), hashes(files));
@@ -143,12 +146,12 @@ pub(super) enum Encryption {
     None,
     /// The server has TLS, and the client's first byte has not arrived yet.
     Unknown(Tls),
-    /// A TLS session, and the bytes received since it last produced plaintext. It buffers those,
-    /// for example during a handshake.
+    /// A TLS session, and the number of bytes received since it last produced plaintext. The
+    /// session buffers such input, for example during a handshake.
     Active(Box<ServerConnection>, usize),
 }
 
-/// The error for a client that does not speak TLS where it has to.
+/// The error for a plaintext client on a TLS-only port.
 pub(super) const TLS_ONLY: &str =
     "ERR this port accepts TLS only: connect with TLS, for example with `redis-cli --tls`";
 
@@ -171,7 +174,7 @@ impl Encryption {
     pub(super) fn weight(&self) -> usize {
         match self {
             Encryption::None | Encryption::Unknown(_) => 0,
-            // Small changes are not worth counting.
+            // Round down, so that small changes do not update the shared memory budget.
             Encryption::Active(_, held) => held / 4096 * 4096,
         }
     }
@@ -258,8 +261,8 @@ impl Encryption {
         loop {
             match encrypt(tls, &mut NonBlocking(&*output), bytes) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    // Boxed to keep this future small: plaintext connections create it in each
-                    // iteration too.
+                    // Boxed to keep this future small: plaintext connections also create it in each
+                    // iteration of the socket loop.
                     Box::pin(output.ready(Interest::WRITABLE)).await?;
                 }
                 done => return done,

@@ -1,8 +1,8 @@
 //! Users, and what each may do.
 //!
-//! A user has a name, a password (its hash, to be exact), [`Rights`], and perhaps patterns that
-//! keys and channels have to match. What a command needs stands in its row of the table, so for a
-//! user without patterns the check is one comparison of bits.
+//! A user has a name, a password hash, [`Rights`], and optional patterns that keys and channels
+//! have to match. The command table lists the rights that each command needs, so for a user without
+//! patterns the check is one bitmask comparison.
 
 use super::password::{self, CachedPassword, PasswordHash};
 use chainring_commands::glob::Pattern;
@@ -76,7 +76,8 @@ pub struct User {
     pub(super) known: CachedPassword,
 }
 
-/// The patterns of which a name has to match one, as written and compiled. `None` allows all names.
+/// The glob patterns for allowed key or channel names, in source and compiled form. A name must
+/// match at least one. `None` allows all names.
 #[derive(Clone, Debug)]
 struct Patterns(Option<(Vec<String>, Vec<Pattern>)>);
 
@@ -107,17 +108,17 @@ impl Patterns {
         other.texts().is_some_and(|others| others.iter().all(|text| own.contains(text)))
     }
 
-    /// Writes the patterns as `ACL LIST` does, each behind `sign`.
+    /// Formats the patterns as `ACL LIST` does, each prefixed with `sign`.
     fn rules(&self, sign: char) -> String {
         let Some((texts, _)) = &self.0 else { return format!(" {sign}*") };
         texts.iter().map(|text| format!(" {sign}{text}")).collect::<Vec<_>>().concat()
     }
 }
 
-/// The user of clients that give no name.
+/// The user name for clients that do not specify one.
 pub(super) const DEFAULT: &str = "default";
 
-/// The longest name of a user.
+/// Maximum length of a user name.
 const LONGEST_NAME: usize = 64;
 
 impl User {
@@ -236,7 +237,8 @@ impl User {
         self.keys.compiled().is_none_or(|patterns| patterns.iter().any(|it| it.matches(key)))
     }
 
-    /// Returns whether this user's patterns allow a message, or without a payload a subscription.
+    /// Returns whether this user may publish or receive `payload` on the channel `name`. If
+    /// `payload` is `None`, returns whether the user may subscribe.
     pub(super) fn may_use_channel(&self, name: &[u8], payload: Option<&[u8]>) -> bool {
         channel::allows(self.keys.compiled(), self.channels.compiled(), name, payload)
     }

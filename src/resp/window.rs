@@ -2,12 +2,12 @@
 //!
 //! An operation's deadline runs from when it is sent. Sixty values of 1 MiB that are sent at once
 //! wait for each other inside the cluster, miss their deadlines, and hold up everything else. So
-//! large operations wait here instead, first come, first served, and small ones go past.
+//! large operations wait here instead, first come, first served, and small ones bypass the queue.
 //!
-//! The window grows while its operations end within a small part of the deadline, and shrinks while
-//! they do not. Waiting has no time limit as long as operations succeed. When one misses its
-//! deadline and none has succeeded lately, the cluster has *stalled*, and all that wait are
-//! refused: their clients hear within one deadline, however long the queue is.
+//! The window grows while operations complete within a small fraction of the deadline, and shrinks
+//! otherwise. Waiting has no time limit as long as operations succeed. When an operation misses its
+//! deadline and none has succeeded recently, the cluster has *stalled*, and all waiting operations
+//! are refused. Their clients thus get a reply within one deadline, however long the queue is.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -16,21 +16,22 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// Size in bytes above which an operation counts as large.
 pub(crate) const LARGE: usize = 8 << 10;
 
-/// The widest window, in KiB.
+/// The maximum window size, in KiB.
 const MAX_WIDTH: u32 = 8 << 10;
 
-/// The narrowest and initial window, in KiB: the size of the largest value.
+/// The minimum and initial window size, in KiB: the size of the largest value.
 const MIN_WIDTH: u32 = 1 << 10;
 
-/// An operation is quick if it takes less than the deadline divided by this.
+/// An operation grows the window if it completes in less than `deadline / QUICK`.
 const QUICK: u32 = 16;
 
-/// Admits large operations.
+/// An adaptive limit on the total size of the large operations in flight.
 #[derive(Debug)]
 pub(crate) struct Window {
     /// Held by the first waiter, so that its permits are computed from the current width.
     first: tokio::sync::Mutex<()>,
-    /// [`MAX_WIDTH`] permits. The narrower the window, the more of them a KiB takes.
+    /// A semaphore with a fixed total of [`MAX_WIDTH`] permits. The window shrinks by charging more
+    /// permits per KiB.
     permits: Arc<Semaphore>,
     state: Mutex<State>,
 }
@@ -39,13 +40,13 @@ pub(crate) struct Window {
 struct State {
     /// The window's size in KiB.
     width: u32,
-    /// When an operation last ended in time.
+    /// When an operation last completed before its deadline.
     answered: Option<Instant>,
     /// When the cluster was last found stalled.
     stalled: Option<Instant>,
 }
 
-/// An operation's share of a window, until this is dropped.
+/// An operation's reserved share of a [`Window`]. Dropping it releases the share.
 #[derive(Debug)]
 pub(crate) struct Share {
     window: Arc<Window>,
@@ -106,7 +107,7 @@ impl State {
         is_answered: bool,
         deadline: Duration,
     ) {
-        // A whole window of operations changes the width by half of itself.
+        // A full window's worth of operations grows or shrinks the window by 50%.
         let step = kibibytes.div_ceil(2);
         let is_quick = is_answered && took < deadline / QUICK;
         let width = if is_quick { self.width + step } else { self.width.saturating_sub(step) };
@@ -130,7 +131,7 @@ mod tests {
     const DEADLINE: Duration = Duration::from_millis(2500);
 
     /// Simulates a cluster that takes `millis` for each value of 1 MiB, one at a time. Returns how
-    /// many of 200 miss their deadline, and the final window in MiB.
+    /// many of 200 operations miss their deadline, and the final window in MiB.
     fn late_where_each_takes(millis: u64) -> (usize, u32) {
         let mut state = State { width: MAX_WIDTH, answered: None, stalled: None };
         let (mut now, mut in_flight, mut late) = (Instant::now(), VecDeque::new(), 0);

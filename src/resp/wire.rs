@@ -1,13 +1,16 @@
 //! Parses requests out of untrusted bytes.
 //!
-//! The decoders of client libraries trust their peer: they recurse into nested arrays, allocate by
-//! announced lengths, and start again whenever a frame is incomplete.
+//! The decoders of client libraries are unsuitable here, because they trust their peer: they
+//! recurse into nested arrays, allocate by announced lengths, and start again whenever a frame is
+//! incomplete.
 //!
-//! [`Reader`] accepts what clients do send, a flat array of bulk strings or one line of text,
-//! measures it piecemeal without looking at a byte twice, refuses every length beyond [`Bounds`] as
-//! soon as it is announced, and takes a command apart when all of it has come.
+//! [`Reader`] accepts only what clients actually send: a flat array of bulk strings, or one line of
+//! text. It finds the end of a command incrementally without rescanning input, rejects a length
+//! beyond [`Bounds`] as soon as it is declared, and splits the command into arguments once it is
+//! complete.
 //!
-//! Nothing is allocated by a length that was sent: the buffer grows by what has arrived.
+//! No allocation is sized by a length that the client declares: the buffer grows only as data
+//! arrives.
 
 use chainring_commands::Reply;
 use std::borrow::Cow;
@@ -20,7 +23,7 @@ const MAX_INLINE_BYTES: usize = 64 << 10;
 /// The longest header line (`*…` or `$…`): a sign and the digits of a 64-bit number, with slack.
 const MAX_HEADER_BYTES: usize = 32;
 
-/// How much room the buffer has at least for each read from the socket.
+/// Minimum spare capacity of the input buffer for each read from the socket.
 const READ_BYTES: usize = 16 << 10;
 
 thread_local! {
@@ -32,9 +35,9 @@ thread_local! {
 /// Size limits for one request.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) struct Bounds {
-    /// The longest command, all of its frame counted.
+    /// Maximum size of a command, including its RESP framing.
     pub(super) bytes: usize,
-    /// The most arguments of a command, its name included.
+    /// Maximum number of arguments of a command, including its name.
     pub(super) arguments: usize,
 }
 
@@ -58,17 +61,17 @@ pub(super) enum WireError {
     Http,
 }
 
-/// The words of a command, its name first, or some of them.
+/// A command's name followed by its arguments, or a subslice of them.
 pub(super) type Words<'a> = [&'a [u8]];
 
-/// Takes the bytes of one connection as they come and hands out its commands.
+/// Buffers a connection's input and parses it into commands incrementally.
 #[derive(Debug)]
 pub(super) struct Reader {
     bounds: Bounds,
     /// Received bytes. The unconsumed part begins at `start`.
     buffer: Vec<u8>,
     start: usize,
-    /// How far from `start` the next frame has been checked.
+    /// The number of bytes of the next frame, counted from `start`, that have been validated.
     checked: usize,
     /// How many bulk strings the next frame still needs; `None` before its header was read.
     missing: Option<usize>,
@@ -86,7 +89,7 @@ pub(super) enum Protocol {
 }
 
 impl Protocol {
-    /// Appends a reply in this version.
+    /// Appends a reply to `out`, encoded in this RESP version.
     pub(super) fn encode(self, reply: &Reply, out: &mut Vec<u8>) {
         reply.encode(self == Protocol::Resp3, out, usize::MAX);
     }
@@ -113,7 +116,8 @@ impl Reader {
 
     /// Returns the input buffer, with spare capacity for the next read.
     pub(super) fn space(&mut self) -> &mut Vec<u8> {
-        // Compact only when over half is consumed, since the rest may be long to move.
+        // Compact only when over half of the buffer is consumed, since moving the rest may be
+        // costly.
         if self.start > self.buffer.len() / 2 {
             self.buffer.drain(..self.start);
             self.start = 0;
@@ -176,7 +180,7 @@ impl Reader {
             };
             (self.checked, self.missing, self.announced) = (0, None, 0);
             self.start = frame.end;
-            // An empty command is no command: an empty line, `*0` and `*-1` get no reply.
+            // Skip empty commands: an empty line, `*0` and `*-1` get no reply.
             let bytes = &self.buffer[frame.clone()];
             let empty = if inline { bytes.trim_ascii().is_empty() } else { is_empty_array(bytes) };
             if empty {
@@ -271,8 +275,8 @@ fn malformed<T>(text: &'static str) -> Result<T, WireError> {
     Err(WireError::Malformed(Cow::Borrowed(text)))
 }
 
-/// Reads the header line at `at`: its number (`None` if it is none), and where the line ends.
-/// `Ok(None)` until the whole line has come.
+/// Parses the header line at offset `at`. Returns its number (`None` if invalid) and the offset
+/// after the line, or `Ok(None)` if the line is incomplete.
 #[inline]
 fn header(
     bytes: &[u8],
@@ -300,7 +304,8 @@ fn short_number(line: &[u8]) -> Option<(i64, usize)> {
     None
 }
 
-/// Parses an unusual header for [`header`]. `rest` starts after the type byte at `at`.
+/// Parses a header line that the fast path of [`header`] cannot handle. `rest` starts after the
+/// type byte at `at`.
 #[cold]
 fn any_header(
     rest: &[u8],
@@ -325,7 +330,7 @@ fn is_empty_array(frame: &[u8]) -> bool {
 fn split_frame(frame: &[u8]) -> Result<Vec<&[u8]>, WireError> {
     let other = || WireError::Malformed("expected an array of bulk strings".into());
     let (count, mut at) = header(frame, 0, "")?.ok_or_else(other)?;
-    // The count is safe to allocate by: the frame was checked to have that many arguments.
+    // Preallocating is safe: the frame was checked to have that many arguments.
     let mut arguments = Vec::with_capacity(count.and_then(|it| it.try_into().ok()).unwrap_or(0));
     while at < frame.len() {
         let (argument, end) = bulk_string(frame, at).ok_or_else(other)?;

@@ -5,7 +5,7 @@ use chainring_commands::Reply;
 use chainring_commands::glob::Pattern;
 use chainring_model::kv::Value;
 
-/// How many commands or settings may be asked for at once.
+/// Maximum number of names in one `COMMAND INFO`, `COMMAND DOCS` or `CONFIG GET`.
 const MAX_NAMES: usize = 256;
 
 /// The error for invalid options.

@@ -1,8 +1,8 @@
 //! Reads a snapshot of the node's replica as the commands that recreate its keys, a page at a time.
 //!
-//! A thread reads a few pages ahead of the client. While the snapshot lives, the store keeps the
-//! rows that later writes replace in memory. A backup ends if the store reaches its limit for
-//! these, or if the client is idle.
+//! A thread reads a few pages ahead of the client. While the snapshot exists, the store keeps the
+//! old versions of overwritten rows in memory. A backup is aborted if these versions reach the
+//! store's memory limit, or if the client is idle.
 
 use super::{Chains, Events, encoded};
 use chainring_commands::{Reply, Rows, recreate};
@@ -13,19 +13,19 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc::{self, error::TrySendError};
 use tokio::sync::oneshot;
 
-/// Size at which a page is complete.
+/// Target size of one page of backup commands.
 const PAGE_BYTES: usize = 256 << 10;
 
 /// Memory that an argument in a page takes in addition to its bytes.
 const OVERHEAD: usize = 48;
 
-/// How long a page waits for the client.
+/// Maximum time to wait for the client to fetch the next page before the backup is aborted.
 const IDLE: Duration = Duration::from_secs(60);
 
 /// How long the replica may take to provide a snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Interval of the empty writes that make an idle replica take a step.
+/// Interval between the no-op writes that wake an idle replica so that it provides the snapshot.
 const NUDGE: Duration = Duration::from_millis(500);
 
 /// The committed rows of a replica as of one log index.
@@ -38,7 +38,7 @@ pub(crate) struct BackupSnapshot {
     pub is_too_old: Box<dyn Fn() -> bool + Send>,
 }
 
-/// Keeps the node from starting a second backup until it is dropped.
+/// A guard that prevents the node from starting a second backup.
 struct Running(Arc<Events>);
 
 impl Drop for Running {
@@ -47,7 +47,7 @@ impl Drop for Running {
     }
 }
 
-/// The pages of a backup. Dropping this ends it.
+/// The stream of a backup's pages. Dropping it cancels the backup.
 pub(in crate::resp) struct Pages {
     pages: mpsc::Receiver<Vec<Reply>>,
     end: oneshot::Receiver<io::Result<()>>,
@@ -89,7 +89,7 @@ impl Chains {
         let ((sender, pages), (ended, end)) = (mpsc::channel(4), oneshot::channel());
         let thread = std::thread::Builder::new().name("backup".into()).spawn(move || {
             let result = read(&*rows, &is_too_old, &sender);
-            // The client may begin another backup as soon as it hears of this one's end.
+            // Clean up first: the client may start another backup as soon as it gets the result.
             drop((rows, is_too_old, running));
             drop(ended.send(result));
         });
@@ -97,15 +97,15 @@ impl Chains {
         Ok((chain, index, Pages { pages, end }))
     }
 
-    /// Sends empty writes forever. A replica provides its snapshot after a step, and an idle one
-    /// without coordinators takes no steps.
+    /// Sends no-op writes forever. A replica provides its snapshot only after handling an event,
+    /// and an idle replica in a cluster without coordinators receives no events.
     async fn nudge(&self) {
         loop {
             tokio::time::sleep(NUDGE).await;
             let own = (0..self.node().count()).find(|chain| self.node().follows(*chain).is_some());
             if let Some(own) = own {
-                // A failed write only delays the snapshot, and the client is told if that times
-                // out.
+                // A failed write only delays the snapshot, and the client is told if the snapshot
+                // times out.
                 let _ = self.ask(own, None, &encoded(|run| run.signal(&[]))).await;
             }
         }

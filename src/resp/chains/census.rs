@@ -1,8 +1,8 @@
 //! Counts the subscribers of channels at all members of a chain.
 //!
-//! A node puts a question into the log as a signal. Each other member hears it when the entry
-//! commits, and puts its own counts there. Nothing is stored, so a node that fails leaves no counts
-//! behind.
+//! A node broadcasts a query for subscriber counts through the replicated log. Every other member
+//! receives the query when the entry commits, and sends its own counts through the log. Nothing is
+//! stored, so a failed node leaves no stale counts.
 
 use super::{Chains, Failure, Topic, encoded};
 use chainring_runtime::codec::{decode, encode};
@@ -12,13 +12,15 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
 
-/// How long a member may take to answer, after the question has committed.
+/// Maximum time to wait for the members' subscriber counts after the query has committed.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How many bytes of questions may wait for this node's answer. Further ones get none.
+/// Maximum total size of the subscriber-count queries queued at this node. Further queries are
+/// dropped.
 const WAITING_BYTES: usize = 8 << 20;
 
-/// A census message in the log. A question and its answers share a random number.
+/// A subscriber-count query or response, sent through the log. A random `number` matches responses
+/// to their query.
 #[derive(Deserialize, Serialize)]
 enum Signal {
     Question { number: u64, is_sharded: bool, channels: Vec<Vec<u8>> },
@@ -33,20 +35,20 @@ pub(super) struct Census {
 
 #[derive(Default)]
 struct State {
-    /// Where the answers to this node's questions go.
+    /// The response channel of each subscriber-count query that this node has sent, by query id.
     asked: HashMap<u64, mpsc::UnboundedSender<Vec<u64>>>,
-    /// The questions of other nodes, and their size.
+    /// Other nodes' unanswered subscriber-count queries. `bytes` is their total size.
     questions: Vec<(u64, Topic, Vec<Vec<u8>>)>,
     bytes: usize,
 }
 
 impl Census {
-    /// Handles the signal of a committed log entry.
+    /// Handles a subscriber-count query or response from a committed log entry.
     pub(super) fn receive(&self, signal: &[u8]) {
         let (decoded, mut state) = (decode(signal), self.state());
         match decoded {
             Ok(Signal::Counts { number, counts }) => {
-                // The client that asked may have disconnected.
+                // The client that requested the counts may have disconnected.
                 let _ = state.asked.get(&number).map(|answers| answers.send(counts));
             }
             Ok(Signal::Question { number, is_sharded, channels })
@@ -79,7 +81,7 @@ impl Chains {
         topic: Topic,
         channels: &[Vec<u8>],
     ) -> Result<Vec<u64>, Failure> {
-        // Only a member hears the answers.
+        // The responses arrive through the log, so only a chain member receives them.
         self.node().follows(0).ok_or(Failure::Unavailable)?;
         let (number, (sender, mut answers)) = (fastrand::u64(..), mpsc::unbounded_channel());
         {
@@ -91,7 +93,8 @@ impl Chains {
         self.signal(&Signal::Question { number, is_sharded, channels: channels.to_vec() }).await?;
         let (mut sums, mut answered) = (self.subscribers_here(topic, channels), 1);
         let end = tokio::time::Instant::now() + TIMEOUT;
-        // The chain may lose a member meanwhile.
+        // Read the member count in each iteration, since the chain may lose a member during the
+        // wait.
         while answered < self.node().members() {
             match tokio::time::timeout(TIMEOUT / 50, answers.recv()).await {
                 Ok(Some(counts)) => {
@@ -105,7 +108,7 @@ impl Chains {
         Ok(sums)
     }
 
-    /// Answers the questions of other nodes, for as long as the node runs.
+    /// Answers other nodes' subscriber-count queries, for as long as the node runs.
     pub(crate) async fn answer_census(self) {
         loop {
             self.events().census.has_questions.notified().await;
@@ -120,7 +123,7 @@ impl Chains {
             let chains = &self;
             let answers = questions.into_iter().map(|(number, topic, channels)| async move {
                 let counts = chains.subscribers_here(topic, &channels);
-                // The node that has asked tells its client of a missing answer.
+                // If this response is lost, the querying node reports an error to its client.
                 let _ = chains.signal(&Signal::Counts { number, counts }).await;
             });
             futures_util::future::join_all(answers).await;

@@ -1,4 +1,5 @@
-//! Chains without a node, so that the tests in `tests/resp/` can execute the runs themselves.
+//! Chains without a node, so that the tests in `tests/resp/` can execute the submitted commands
+//! themselves.
 
 use super::{Backend, Chains, Run};
 use chainring_commands::Placement;
@@ -14,7 +15,8 @@ struct Detached {
 }
 
 impl Chains {
-    /// Makes chains that send all runs to `runs`, and a function that reports a committed entry.
+    /// Creates a handle that forwards all submitted commands to `runs`. Also returns a function
+    /// that the test calls to report a committed log entry.
     #[doc(hidden)]
     pub fn detached(chains: u32, runs: UnboundedSender<Run>) -> (Self, impl Fn(u64, &Effects)) {
         let committed = Arc::<AtomicU64>::default();

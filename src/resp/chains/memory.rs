@@ -1,4 +1,4 @@
-//! `maxmemory`: while a node uses more memory, it refuses its clients' commands that add data.
+//! The `maxmemory` limit: while a node exceeds it, the node refuses commands that add data.
 
 use chainring_commands::Reply;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 /// The error for a command that would add data while `maxmemory` is exceeded.
 pub(in crate::resp) const OVER_MEMORY: Reply = Reply::error(chainring_commands::OVER_MEMORY);
 
-/// For how long a measurement is used.
+/// How long a measurement of the process's memory use is cached.
 const FRESH: Duration = Duration::from_millis(20);
 
 /// A node's `maxmemory` setting, which lasts until it restarts.

@@ -10,7 +10,7 @@ const MAX_BYTES: usize = 32 << 20;
 /// Bytes charged per script in addition to its text.
 const OVERHEAD: usize = 128;
 
-/// The SHA-1 of a script, in hex digits of lower case.
+/// The SHA-1 of a script, in lowercase hex.
 type Sha = [u8; 40];
 
 /// Scripts by SHA-1, each in the form used in batches: the SHA-1 followed by the text.

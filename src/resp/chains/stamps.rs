@@ -1,11 +1,13 @@
-//! The times with which the runs of one connection are stamped. Only a node of release 0.1.8 uses
-//! them, during an upgrade.
+//! Timestamps for the groups of commands (runs) that one connection sends. Only nodes of release
+//! 0.1.8 use them, during an upgrade.
 //!
-//! Queues such as rsmq order their messages by the microseconds of `TIME`. Each item of a run gets
-//! one more than the item before it, so the next run has to begin beyond them. Within a millisecond
-//! the clock counts at half its speed, which leaves room for 500 items.
+//! Queue libraries such as rsmq order their messages by the microseconds of `TIME`. Each command in
+//! a group sees a time 1 µs later than the previous command, so the next group must start after all
+//! these times. The microseconds within each millisecond are halved, which leaves room for 500
+//! commands.
 
-/// The millisecond of the last run, and the first microsecond in it that no item has got.
+/// The millisecond of the latest timestamp, and the first microsecond within it that is not yet
+/// assigned to a command.
 #[derive(Default)]
 pub(in crate::resp) struct Stamps {
     millis: i64,
@@ -13,7 +15,8 @@ pub(in crate::resp) struct Stamps {
 }
 
 impl Stamps {
-    /// Returns a run's time in milliseconds since 1970, and the microseconds of its first item.
+    /// Assigns timestamps to `items` commands. Returns the time in milliseconds since 1970, and the
+    /// first command's microsecond within that millisecond.
     pub(super) fn next(&mut self, micros: i64, items: usize) -> (i64, u64) {
         let millis = micros.div_euclid(1000);
         let unused = if millis == self.millis { self.unused } else { 0 };

@@ -1,8 +1,9 @@
 //! The subscribers of a node, and the messages that wait for them.
 //!
-//! Messages come from the node's replica, in the order of the log. A connection that stays open
-//! gets each one once. Where that cannot be kept up, it is closed: when entries were skipped, when
-//! the replica is no member, and when too much waits for it. [`Delivery`] decides the first two.
+//! Messages come from the local replica, in log order. A connection that stays open receives each
+//! message exactly once. The connection is closed when this cannot be guaranteed: when log entries
+//! were skipped, when the replica is not a chain member, or when too many messages are queued.
+//! [`Delivery`] detects the first two cases.
 
 use super::{Chains, encoded};
 use crate::resp::client::Client;
@@ -19,7 +20,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::timeout;
 
-/// How many bytes of messages may wait for one connection, as in Redis.
+/// Maximum bytes of messages queued for one connection, as in Redis.
 const MAX_BYTES: usize = 32 << 20;
 
 /// The kind of a subscription.
@@ -38,10 +39,11 @@ pub(in crate::resp) struct Subscribers(Arc<Mutex<State>>);
 struct State {
     /// For each [`Topic`], the subscribers by channel or pattern.
     topics: [BTreeMap<Vec<u8>, Audience>; 3],
-    /// All mailboxes, by the number of their connection.
+    /// All subscribers' mailboxes, by connection id.
     mailboxes: BTreeMap<u64, Arc<Mailbox>>,
     delivery: Delivery,
-    /// Dropped at the next commit or poll, which wakes the commands that wait at a barrier.
+    /// One sender for each command that waits for message delivery to reach a log index. The next
+    /// commit or poll drops the senders, which wakes the commands.
     barriers: Vec<oneshot::Sender<()>>,
 }
 
@@ -50,44 +52,46 @@ struct Audience {
     mailboxes: BTreeMap<u64, (Arc<Mailbox>, Option<Start>)>,
 }
 
-/// The position in the log after which the subscriptions of one command get messages.
+/// The log position after which the subscriptions created by one command receive messages.
 pub(in crate::resp) type Start = Arc<Mutex<Barrier>>;
 
 struct Mailbox {
     client: Arc<Client>,
-    /// Messages in RESP2, and how many bytes they have.
+    /// The queued messages, encoded in RESP2, and their total size in bytes.
     mail: Mutex<(VecDeque<Reply>, usize)>,
     has_mail: Notify,
 }
 
-/// A connection's subscriptions, until this is dropped.
+/// A connection's handle for receiving published messages. Dropping it unregisters the mailbox.
 pub(in crate::resp) struct Listener {
     all: Subscribers,
     mailbox: Arc<Mailbox>,
-    /// How many of the oldest messages were in the mailbox at the last [`Listener::mark`].
+    /// The number of queued messages that arrived before the last call of [`Listener::mark`].
     marked: AtomicUsize,
 }
 
 impl Chains {
-    /// Waits until every message that was acknowledged before the call is in the mailboxes.
-    /// Returns `false` if the deadline passes first, or the node's replica is no member.
+    /// Waits until every message that was acknowledged before the call is in the mailboxes. Returns
+    /// `false` if the deadline passes first, or the node's replica is not a chain member.
     pub(in crate::resp) async fn await_delivery(&self, deadline: Duration) -> bool {
         let wait = async {
-            // After a pause of the process, the status shows a lapsed lease until the replica has
-            // run. Any read makes it run.
+            // After a process pause, the replica's status shows an expired lease until the replica
+            // handles an event. Send a read to make it handle one.
             self.ask(0, Some(Reads::Any), &encoded(|run| run.literal(b"+OK\r\n"))).await.ok()?;
             self.pass(&Mutex::default()).await
         };
         timeout(deadline, wait).await == Ok(Some(()))
     }
 
-    /// Returns the position for subscriptions that start now, unless they have to wait.
+    /// Returns the log position at which a new subscription starts, or `None` if the subscription
+    /// cannot start yet.
     pub(in crate::resp) fn start_subscription(&self) -> Option<Start> {
         let member = self.node().member(0)?;
         lock(&self.events().subscribers.0).delivery.start(member).map(|it| Arc::new(it.into()))
     }
 
-    /// Waits until delivery has passed a barrier. Returns `None` if the replica is no member.
+    /// Waits until messages have been delivered up to the log index in `barrier`. Returns `None` if
+    /// the local replica is not a chain member.
     pub(in crate::resp) async fn pass(&self, barrier: &Mutex<Barrier>) -> Option<()> {
         while let Some(progress) =
             self.events().subscribers.wait_at(barrier, self.node().member(0)?)
@@ -142,7 +146,8 @@ impl Subscribers {
         state.barriers.clear();
     }
 
-    /// Returns `None` if delivery has passed the barrier, or else a signal to ask again.
+    /// Returns `None` if messages have been delivered up to `barrier`. Otherwise returns a receiver
+    /// that completes when the caller should check again.
     fn wait_at(&self, barrier: &Mutex<Barrier>, member: Member) -> Option<oneshot::Receiver<()>> {
         let mut state = lock(&self.0);
         let has_passed = state.delivery.has_passed(&mut lock(barrier), member);
@@ -158,7 +163,7 @@ impl Subscribers {
         lock(&self.0).audiences(kind, channel).map(|(_, audience)| audience.mailboxes.len()).sum()
     }
 
-    /// Counts the connections that have subscribed to this name.
+    /// Counts the connections that have subscribed to the channel or pattern `name`.
     pub fn count(&self, topic: Topic, name: &[u8]) -> usize {
         lock(&self.0).topics[topic as usize].get(name).map_or(0, |it| it.mailboxes.len())
     }
@@ -177,7 +182,8 @@ impl Subscribers {
 }
 
 impl State {
-    /// Returns each group of receivers of a message, with the words that precede the channel.
+    /// Returns each group of subscribers that a message reaches, with the prefix of their push
+    /// reply: the message type and, for `pmessage`, the pattern.
     fn audiences<'a>(
         &'a self,
         kind: MessageKind,
@@ -244,12 +250,12 @@ impl Listener {
         Some(message)
     }
 
-    /// Marks the messages that are in the mailbox now.
+    /// Marks the messages now in the mailbox, to distinguish them from later arrivals.
     pub fn mark(&self) {
         self.marked.store(lock(&self.mailbox.mail).0.len(), Relaxed);
     }
 
-    /// Returns whether the oldest message is marked.
+    /// Returns whether the oldest queued message arrived before the last call of `mark`.
     pub fn has_marked(&self) -> bool {
         self.marked.load(Relaxed) > 0
     }

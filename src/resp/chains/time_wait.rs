@@ -1,30 +1,33 @@
-//! Lets a run wait briefly while the node that executes it has no agreed time, as after a start.
+//! Retries commands briefly while the executing node does not know the cluster's agreed time, for
+//! example just after startup.
 //!
-//! Such a run ends before the item that needs the time, or refuses that item if it is the first.
-//! So a run that begins with this refusal has changed nothing, and can be sent again. Release
-//! 0.1.8, which went on after a refusal, words it differently.
+//! A node without the agreed time stops executing a request before the command that needs the time,
+//! or refuses that command if it is the first. A request whose first reply is this refusal has
+//! therefore changed nothing and can be retried. Release 0.1.8 keeps executing after a refusal, but
+//! its error text is different.
 
 use chainring_commands::{Answer, Answers, NO_TIME};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The pause before a run is sent again.
+/// The delay before retrying commands that were refused for lack of an agreed time.
 pub(super) const PAUSE: Duration = Duration::from_millis(25);
 
-/// How long runs are sent again after the first refusal.
+/// Maximum time to keep retrying after commands are first refused for lack of an agreed time.
 const WAIT: Duration = Duration::from_secs(1);
 
-/// How long no run has to be refused before a new wait begins.
+/// After this long without a refused command, the next refusal starts a new retry period.
 const QUIET: Duration = Duration::from_secs(2);
 
-/// The moments of the first and of the latest refusal. All runs of a node share one wait, so that a
-/// pipeline does not wait for each of its commands.
+/// The times at which commands were first and last refused for lack of an agreed time. The whole
+/// node shares one retry period, so that a pipeline does not wait once per command.
 #[derive(Default)]
 pub(super) struct TimeWait(Mutex<Option<(Instant, Instant)>>);
 
 impl TimeWait {
-    /// Notes a refusal, and returns whether to send again a run that was first refused at `since`.
+    /// Records a refusal, and returns whether to retry the request, which was first refused at
+    /// `since`.
     pub fn retries(&self, since: Instant, now: Instant) -> bool {
         let mut refusals = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let first = refusals.filter(|(_, latest)| now - *latest < QUIET).map_or(now, |it| it.0);
@@ -33,7 +36,7 @@ impl TimeWait {
     }
 }
 
-/// Returns whether a run's only answer is the refusal for lack of a time.
+/// Returns whether `answers` holds only the error of a node that does not know the agreed time.
 pub(super) fn lacks_time(answers: &[u8]) -> bool {
     let mut answers = Answers::new(answers);
     let Some(Answer::Reply([b'-', text @ .., _, _])) = answers.next() else { return false };

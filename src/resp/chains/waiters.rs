@@ -1,21 +1,21 @@
 //! The clients of a node that wait in a blocking command, by the keys that they wait for.
 //!
-//! A wake-up only says that another try is worthwhile. A write of a key wakes the client that has
-//! waited longest. If its pop leaves elements, that is another write, which wakes the next one. A
-//! missed wake-up costs time and nothing else, since waiters also try at intervals.
+//! A wake-up is only a hint to retry the blocking command. A write to a key wakes the client that
+//! has waited longest. That client's pop is itself a write, so it wakes the next client if elements
+//! remain. A missed wake-up only causes a delay, since waiters also retry periodically.
 //!
-//! The order of service does not depend on wake-ups: before a waiter pops, those that have waited
-//! longer for one of its keys get a try. See [`Waiter::turn`].
+//! The order in which clients are served does not depend on wake-ups: before a client pops, the
+//! clients that have waited longer for one of its keys retry first. See [`Waiter::turn`].
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use tokio::sync::{Notify, watch};
 
-/// For the main row of each key, its waiters in the order in which they came.
+/// The waiters of each key, in arrival order, indexed by the key's storage key (`main_row`).
 type ByRow = HashMap<Vec<u8>, BTreeMap<u64, Arc<WaiterState>>>;
 
-/// All waiters of a node. Clones share their state.
+/// The registry of a node's clients in blocking commands. Clones share their state.
 #[derive(Clone, Default)]
 pub(in crate::resp) struct Waiters(Arc<Inner>);
 
@@ -47,32 +47,32 @@ pub(in crate::resp) enum Unblock {
 
 #[derive(Default)]
 struct WaiterState {
-    /// The number of its client.
+    /// The id of the waiting client.
     client: u64,
     purpose: Purpose,
-    /// For a blocking move, the main row of its destination.
+    /// For a blocking move such as `BLMOVE`, the storage key of the destination list.
     destination: Option<Vec<u8>>,
     woken: Notify,
-    /// Whether its client has no try under way, and was not woken since its last one.
+    /// Whether the command has no attempt in flight and has not been woken since its last attempt.
     is_idle: AtomicBool,
-    /// Whether a try has found nothing.
+    /// Whether the command has been attempted and found no data, so that the client is blocked.
     is_blocked: AtomicBool,
-    /// Whether a write has woken it as the first in line.
+    /// Whether a write has woken this waiter because it was first in line for the key.
     is_offered: AtomicBool,
     unblock: OnceLock<Unblock>,
     tries: watch::Sender<Tries>,
 }
 
-/// The tries of a waiter, which are numbered from 0.
+/// Tracks a waiter's attempts to execute its blocking command. Attempts are numbered from 0.
 #[derive(Default)]
 struct Tries {
     begun: u64,
-    /// The number of the last try that found nothing.
+    /// The sequence number of the last attempt that found no data.
     failed: u64,
     has_left: bool,
 }
 
-/// A client's place among the waiters, until this is dropped.
+/// A client's registration as a waiter on keys. Dropping it unregisters the client.
 pub(in crate::resp) struct Waiter {
     all: Waiters,
     ticket: u64,
@@ -80,14 +80,17 @@ pub(in crate::resp) struct Waiter {
     state: Arc<WaiterState>,
 }
 
-/// Blocked moves, of which each waits for the destination of the one before it.
+/// A sequence of blocked moves (such as `BLMOVE`), where each move's source list is the previous
+/// move's destination.
 pub(in crate::resp) struct Moves(Vec<Arc<WaiterState>>);
 
-/// How many moves in a row a push waits for.
+/// Maximum number of chained blocking moves (such as `BLMOVE`) that the reply to a list push waits
+/// for.
 const MAX_MOVES: usize = 4;
 
 impl Moves {
-    /// Waits until the moves have passed an element on, or one of them has found nothing.
+    /// Waits until all the blocked moves have completed, or one of them finds its source list
+    /// empty.
     pub async fn made(self) {
         for state in self.0 {
             if !state.leaves().await {
@@ -98,7 +101,8 @@ impl Moves {
 }
 
 impl WaiterState {
-    /// Wakes the waiter. Returns `true` when it leaves, or `false` when a new try finds nothing.
+    /// Wakes the waiter. Returns `true` once its command ends, or `false` once a new attempt finds
+    /// no data.
     async fn leaves(&self) -> bool {
         let mut tries = self.tries.subscribe();
         let begun = tries.borrow().begun;
@@ -109,7 +113,7 @@ impl WaiterState {
 }
 
 impl Waiters {
-    /// Registers a client before its first try.
+    /// Registers a client as a waiter, before the first attempt of its blocking command.
     pub fn enter(
         &self,
         client: u64,
@@ -127,7 +131,8 @@ impl Waiters {
         Waiter { all: self.clone(), ticket, rows, state }
     }
 
-    /// Wakes the waiters of written main rows. Each row comes with whether it still exists.
+    /// Wakes the clients that wait for the written keys. `rows` yields each storage key and whether
+    /// the key still exists.
     pub(super) fn wake<'a>(&self, rows: impl Iterator<Item = (&'a [u8], bool)>) {
         let by_row = self.by_row();
         if by_row.is_empty() {
@@ -136,7 +141,8 @@ impl Waiters {
         for (row, is_there) in rows {
             let mut is_offered = is_there;
             for state in by_row.get(row).into_iter().flat_map(BTreeMap::values) {
-                // A try in flight may have read the row before this write.
+                // An attempt that is in flight may have read the key before this write, so wake its
+                // waiter too.
                 if state.purpose != Purpose::Pop || is_there && !state.is_idle.load(Relaxed) {
                     state.woken.notify_one();
                 } else if std::mem::take(&mut is_offered) {
@@ -148,12 +154,13 @@ impl Waiters {
         }
     }
 
-    /// Counts the clients that have found nothing, and wait.
+    /// Returns the number of clients whose blocking command has found no data and is waiting.
     pub fn blocked(&self) -> usize {
         self.0.blocked.load(Relaxed)
     }
 
-    /// Counts the keys that clients wait for, and those whose deletion would end a command.
+    /// Returns the number of keys that clients are blocked on, and how many of these keys would
+    /// unblock a client if deleted.
     pub fn keys(&self) -> (usize, usize) {
         let by_row = self.by_row();
         let count = |test: fn(&WaiterState) -> bool| {
@@ -163,7 +170,8 @@ impl Waiters {
         (count(|_| true), count(|state| state.purpose == Purpose::ReadInGroup))
     }
 
-    /// Ends a client's blocked command, unless a try in flight does. Returns whether it had one.
+    /// Ends a client's blocked command, unless an attempt in flight completes it first. Returns
+    /// whether the client was blocked.
     pub fn unblock(&self, client: u64, how: Unblock) -> bool {
         let by_row = self.by_row();
         let mut states = by_row.values().flat_map(BTreeMap::values);
@@ -174,7 +182,8 @@ impl Waiters {
         })
     }
 
-    /// Returns the blocked moves that an element pushed to this row would pass through.
+    /// Returns the blocked moves (such as `BLMOVE`) that an element pushed to the list at `row`
+    /// would pass through.
     pub fn moves_from(&self, row: Vec<u8>) -> Option<Moves> {
         let (mut moves, mut row) = (Vec::new(), row);
         while moves.len() < MAX_MOVES
@@ -187,7 +196,8 @@ impl Waiters {
         (!moves.is_empty()).then_some(Moves(moves))
     }
 
-    /// Returns the blocked pop that has waited longest for a row, among those before `ticket`.
+    /// Returns the longest-waiting blocked pop on the key `row`, among the waiters that registered
+    /// before `ticket`.
     fn first_before(&self, row: &[u8], ticket: u64) -> Option<Arc<WaiterState>> {
         let by_row = self.by_row();
         let mut earlier = by_row.get(row)?.range(..ticket).map(|(_, state)| state);
@@ -203,7 +213,8 @@ impl Waiters {
 }
 
 impl Waiter {
-    /// Records that a try found nothing. The future ends when another try is worthwhile.
+    /// Records that an attempt found no data. The returned future completes when the command should
+    /// be retried.
     pub fn rest(&self) -> impl Future<Output = ()> + use<> {
         if !self.state.is_blocked.swap(true, Relaxed) {
             self.all.0.blocked.fetch_add(1, Relaxed);
@@ -214,7 +225,8 @@ impl Waiter {
         async move { state.woken.notified().await }
     }
 
-    /// Records a new try. Returns whether a write has left an element, and this waiter is first.
+    /// Records the start of an attempt. Returns whether a write has made an element available and
+    /// this waiter is first in line for it.
     pub fn begin_try(&self) -> bool {
         self.state.is_idle.store(false, Relaxed);
         self.state.tries.send_modify(|tries| tries.begun += 1);
@@ -228,8 +240,9 @@ impl Waiter {
             && self.rows.iter().any(|row| self.all.first_before(row, self.ticket).is_some())
     }
 
-    /// Gives those that have waited longer a try. The future ends when, for each of its keys, all
-    /// of them have left or the first has found nothing. None of them waits for a later one.
+    /// Lets the clients that have waited longer retry first. The future completes when, for each of
+    /// this waiter's keys, all earlier waiters have finished or the oldest has found no data. A
+    /// waiter never waits for a later waiter.
     pub fn turn(&self) -> impl Future<Output = ()> + use<> {
         let (all, rows, ticket) = (self.all.clone(), self.rows.clone(), self.ticket);
         async move {
@@ -248,7 +261,8 @@ impl Waiter {
         self.state.unblock.get().copied()
     }
 
-    /// Leaves without another try, and passes an unused wake-up to the next waiter.
+    /// Unregisters the waiter without retrying its command, and passes an unused wake-up to the
+    /// next waiter.
     pub fn give_up(self) {
         let (all, was_woken) = (self.all.clone(), !self.state.is_idle.load(Relaxed));
         let rows = if was_woken { self.rows.clone() } else { Vec::new() };

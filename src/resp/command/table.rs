@@ -10,7 +10,8 @@ use std::fmt::Write;
 /// The size of the hash table, which is several times the number of commands.
 const BUCKETS: usize = 1024;
 
-/// Sees each command first. Returns its reply if it follows `MULTI` and is not to run now.
+/// A hook that runs before each command's handler. Returns a reply if the command follows `MULTI`
+/// and must not be executed now.
 type Intercept = fn(&mut Call<'_>) -> Option<Reply>;
 
 /// The commands of one kind of server.
@@ -37,7 +38,7 @@ impl Table {
         Table { commands, intercept, buckets, lacking }
     }
 
-    /// Finds a command by its name, in any case.
+    /// Finds a command by its name, ignoring case.
     pub fn find(&self, name: &[u8]) -> Option<&'static Command> {
         self.buckets[bucket(name)].iter().copied().find(|command| command.is_called(name))
     }

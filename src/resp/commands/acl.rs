@@ -1,4 +1,4 @@
-//! `ACL`: the users. They stand in the cluster file, and no command changes them.
+//! `ACL`: shows the users. Users are defined in the cluster file, and no command changes them.
 
 use super::command::CATEGORIES;
 use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};

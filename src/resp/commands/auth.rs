@@ -47,7 +47,8 @@ fn auth(call: &mut Call<'_>) -> CommandResult {
     login.then(call, |_| Reply::OK)
 }
 
-/// Bytes kept of a name or password: one more than any valid one has.
+/// The length to which a user name or password is truncated: one byte over the maximum, so that
+/// overlong input stays invalid.
 const KEPT: usize = LONGEST + 1;
 
 /// Credentials that a client has sent.

@@ -1,7 +1,8 @@
 //! `CHAINRING BACKUP`: the node's part of `chainring backup`.
 //!
-//! It needs an administrator who may use every key, and not the right to read. A ring has no
-//! snapshot. There the connection gets the right to read, and the client walks through the keys.
+//! The command requires an administrator with access to all keys, but not the read permission. A
+//! ring has no snapshots, so on a ring the command grants the connection read permission, and the
+//! client scans the keys.
 
 use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, Flags};
 use crate::resp::syntax::Argument;

@@ -1,4 +1,4 @@
-//! `CLIENT`: about this connection, and others of this node.
+//! `CLIENT`: inspects and manages this node's connections.
 
 use crate::resp::chains::Unblock;
 use crate::resp::client::{Filter, client_name};

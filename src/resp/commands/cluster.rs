@@ -1,23 +1,23 @@
 //! `CLUSTER`: lets client libraries in cluster mode find a live node.
 //!
-//! Such a library asks which node has which of 16,384 slots, sends each command to the node that
-//! has its key's slot, and asks another node when that one dies. Here every node serves every key.
-//! So one range has all slots, one node is its master, and the others are its replicas. A node that
-//! is gone is not named: the answer after its death sends clients elsewhere.
+//! A cluster-mode client library asks which node owns each of the 16,384 hash slots, sends each
+//! command to the owner of its key's slot, and asks another node when the owner dies. Here every
+//! node serves every key, so the reply is a single range of all slots, with one node as master and
+//! the others as replicas. Failed nodes are omitted, which moves clients to a live node.
 //!
-//! - **One master**, though every node could be one: libraries add up what all masters say to
-//!   `DBSIZE`, `KEYS` and `SCAN`, and each node answers these for the whole cluster.
-//! - **The same one at every member**: of the members that are there, the one with the lowest
-//!   address. Libraries that ask several nodes go by what most of them say. (A node that is no
-//!   member names itself, too. One that is cut off names only the others.)
-//! - **The others as replicas**, to which a library may send reads. They are as good there, and
-//!   writes are too: no node ever answers `MOVED` or `ASK`.
+//! - **Only one master is reported**, because libraries combine all masters' replies to `DBSIZE`,
+//!   `KEYS` and `SCAN`, and each node answers these for the whole cluster.
+//! - **All members report the same master**: the live member with the lowest address. Libraries
+//!   that ask several nodes follow the majority. (A non-member also lists itself. A node that
+//!   cannot reach a majority lists only the other nodes.)
+//! - **The other nodes are reported as replicas**, to which a library may send reads. They serve
+//!   reads and writes just like the master: no node ever replies `MOVED` or `ASK`.
 //!
-//! There is no `CLUSTER NODES`: where it answers, some clients go over to cluster mode, though no
-//! user has asked for that, and then refuse what they did before.
+//! `CLUSTER NODES` is omitted on purpose: if it succeeds, some clients switch to cluster mode
+//! automatically, and then reject commands that they otherwise accept.
 //!
-//! Addresses are those that [`SENTINEL`](super::sentinel) tells. `INFO` goes on saying
-//! `cluster_enabled:0`, for programs that are to work with slots only where it says 1.
+//! The reported addresses are the same as for [`SENTINEL`](super::sentinel). `INFO` still reports
+//! `cluster_enabled:0`, because some programs use that field to decide whether to use hash slots.
 
 use super::sentinel::{others, own};
 use crate::address::Address;
@@ -105,13 +105,13 @@ pub(super) const READWRITE: Command = Command {
     ..ROW
 };
 
-/// How many slots Redis has.
+/// The number of hash slots in Redis Cluster.
 const SLOT_COUNT: u16 = 16_384;
 
 /// The cluster's topology as this node reports it.
 #[derive(Clone, Debug, Eq, PartialEq)]
 struct Nodes {
-    /// The node that was asked.
+    /// This node's address.
     own: Address,
     /// The nodes believed to be alive. The first is reported as the master.
     all: Vec<Address>,
@@ -229,7 +229,8 @@ mod tests {
         text.parse().expect("an address")
     }
 
-    /// Returns the topology that node 2 of three reports when the nodes in `gone` have failed.
+    /// Returns the topology that node 2 of a three-node cluster reports when the nodes in `gone`
+    /// have failed.
     fn reported(gone: &[u32]) -> Nodes {
         let others = [(1, "10.0.0.1:6379"), (3, "10.0.0.3:6379")];
         let others = others.map(|(node, at)| (node, address(at))).to_vec();
@@ -246,7 +247,7 @@ mod tests {
         assert_eq!(all(&[1, 3]), ["10.0.0.2"]);
     }
 
-    /// The numbers are those that Redis replies.
+    /// The expected hash slots are Redis's replies for the same keys.
     #[test]
     fn slots_are_those_of_redis() {
         let slots = [("foo", 12182), ("123456789", 12739), ("a{foo}b", 12182), ("{}foo", 9500)];

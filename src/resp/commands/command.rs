@@ -1,6 +1,6 @@
 //! `COMMAND`: describes the command table to clients.
 //!
-//! `redis-cli` takes its hints from `COMMAND DOCS` while one types.
+//! `redis-cli` uses `COMMAND DOCS` for the hints that it shows while the user types.
 
 use crate::resp::command::{Action, Call, Command, CommandResult, HELP, LOCAL, Table};
 use crate::resp::syntax::{self, Argument, Kind, map, simple};
@@ -173,7 +173,8 @@ fn docs(table: &Table, names: &Words<'_>) -> Reply {
     Reply::Map(found.map(|(command, container)| command.docs(container)).collect())
 }
 
-/// Finds a row and its container's name by a full name, such as `get` or `client|id`.
+/// Finds a command's table entry and its parent command's name by a full name, such as `get` or
+/// `client|id`.
 fn find_full(table: &Table, name: &[u8]) -> Option<(&'static Command, Option<&'static str>)> {
     let find = |name| table.find(name);
     match name.iter().position(|byte| *byte == b'|') {

@@ -1,4 +1,4 @@
-//! `CONFIG`: the settings of this connection, and a few more to read.
+//! `CONFIG`: reads and changes the few supported settings.
 
 use crate::resp::chains::{Chains, MemoryLimit, encoded};
 use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
@@ -79,17 +79,17 @@ enum Parameter {
     MaxClients,
     /// Memory use above which the node refuses commands that add data.
     MaxMemory,
-    /// Nothing is evicted.
+    /// The eviction policy, always `noeviction`.
     MaxMemoryPolicy,
-    /// The longest command.
+    /// The maximum size of a command, in bytes.
     MaxBulk,
     /// Which replica may answer the reads of this connection.
     ReadPolicy,
     /// Redis's snapshot schedule, which is always empty.
     Save,
-    /// From how many microseconds on a command is slow.
+    /// The slow log's threshold, in microseconds.
     SlowerThan,
-    /// How many slow commands are kept.
+    /// The maximum number of entries in the slow log.
     SlowLogLength,
     /// The idle timeout, always 0: idle connections stay open.
     Timeout,
@@ -180,7 +180,8 @@ fn get(call: &mut Call<'_>) -> CommandResult {
     })
 }
 
-/// The one setting that the chain stores, and how long `CONFIG GET` waits for it.
+/// The name of the only setting that is stored in the chain. `NOTIFY_TIME` is the timeout for
+/// reading it in `CONFIG GET`.
 const NOTIFY: &str = "notify-keyspace-events";
 const NOTIFY_TIME: Duration = Duration::from_secs(1);
 
@@ -195,9 +196,9 @@ async fn notifications(chains: &Chains) -> Option<Reply> {
     Some(Reply::bulk(content(reply)?))
 }
 
-/// Changes settings: all that are named, or none.
+/// Handles `CONFIG SET`. Applies either all of the given settings or none.
 fn set(call: &mut Call<'_>) -> CommandResult {
-    // A name without a value is found before any name is looked at, as with Redis.
+    // As in Redis, a missing value is reported before any setting name is validated.
     let (settings, []) = call.words[2..].as_chunks::<2>() else {
         return Err(SYNTAX);
     };

@@ -1,7 +1,7 @@
 //! The commands that a chain executes: those of [`chainring_commands`].
 //!
-//! This module checks a command against the limits, and makes an [`Item`] for the chain of its
-//! keys.
+//! This module checks a command against the limits, and encodes it as an [`Item`] for the chain
+//! that stores its keys.
 
 use super::script;
 use crate::resp::chains::{Chains, OVER_MEMORY};
@@ -16,23 +16,24 @@ use chainring_commands::{MessageKind, Reply, Spec, main_row};
 use chainring_model::chain::Reads;
 use chainring_model::kv::Key;
 
-/// Up to how many bytes of arguments, or of values that it is known to read, an `MSET`, `MGET`,
-/// `DEL` or `EXISTS` is one command. A larger one is split by keys, and is not atomic.
+/// Maximum size of an atomic `MSET`, `MGET`, `DEL` or `EXISTS`, counting its arguments and the
+/// known sizes of the values that it reads. A larger command is split by key and is not atomic.
 const ATOMIC_BYTES: usize = 4 << 20;
 
 /// The number of keys above which an `MSET`, `MGET`, `DEL` or `EXISTS` is split.
 const ATOMIC_KEYS: usize = 10_000;
 
-/// The reply to a command whose keys have to be in one chain.
+/// The error for a command whose keys must be in one chain but span several.
 pub(super) const CROSS_SLOT: Reply = Reply::error(
     "CROSSSLOT Keys in request don't hash to the same slot: they are in different chains",
 );
 
-/// The reply to a command that needs all keys, or all subscribers, in one chain.
+/// The error for a command that needs all keys or all subscribers in one chain, in a cluster with
+/// several chains.
 pub(super) const SEVERAL_CHAINS: Reply =
     Reply::error("ERR this command needs a cluster of one chain, and this one has several");
 
-/// Makes the row of a command, without its subcommands.
+/// Builds a command's table entry, without its subcommands.
 pub(super) fn row(spec: &'static Spec) -> Command {
     let fewest = vec![&[][..]; spec.arity().unsigned_abs() as usize];
     let right = |is_needed, right| if is_needed { right } else { Rights::LOGIN };
@@ -55,7 +56,7 @@ pub(super) fn row(spec: &'static Spec) -> Command {
     }
 }
 
-/// Makes the item of a command, or splits the command by keys.
+/// Encodes a command as an [`Item`] for the replicas, or splits it by key.
 fn route(call: &mut Call<'_>) -> CommandResult {
     let (chains, spec, words) = (call.chains()?, call.row.spec.ok_or(NO_NODE)?, call.words);
     check_limits(call, chains, spec)?;
@@ -127,19 +128,21 @@ fn item(
     };
     let receivers = receivers(chains, spec, words);
     let item = Item::new(chain, reads, |run| run.command(db, words, spec.may_block(), receivers));
-    // A read that names no key, such as `RANDOMKEY`, finds keys by itself.
+    // A read without key arguments, such as `RANDOMKEY`, may return any key, so the replica needs
+    // the user's key patterns.
     let filters = !writes && spec.key_range().0 == 0;
     let inner = filters.then(|| Box::new((call.client.user(), Vec::new())));
     Ok(Item { writes, inner, ..item })
 }
 
-/// Refuses a command that is too large, needs a single chain, or needs memory that is not there.
+/// Refuses a command that is too large, needs a single chain in a cluster with several, or would
+/// add data while `maxmemory` is exceeded.
 pub(super) fn check_limits(call: &Call<'_>, chains: &Chains, spec: &Spec) -> Result<(), Reply> {
     call.words.iter().try_for_each(|word| check_length("value", word, VALUE_BYTES))?;
     if (spec.group() == "pubsub" || spec.needs_admin()) && chains.node().count() > 1 {
         return Err(SEVERAL_CHAINS);
     }
-    // `EXEC` refuses a transaction as a whole.
+    // Skip this check during `EXEC`, where `maxmemory` applies to the transaction as a whole.
     if spec.denies_oom() && !call.settings.transaction.is_running && chains.memory().is_exceeded() {
         return Err(OVER_MEMORY);
     }

@@ -1,11 +1,11 @@
 //! `FLUSHALL` and `FLUSHDB`: delete all keys, a page at a time.
 //!
-//! No operation empties a cluster at one moment. A flush lists the keys page by page, and deletes
-//! the keys of a page side by side, a few at a time. So it deletes each key that was acknowledged
-//! before it began. A key that is written meanwhile may be deleted or stay. Other operations go on
-//! in between. A flush takes as long as so many deletes, and ends with its connection. If a delete
-//! fails, the flush stops after that page, and says how many keys were deleted. A chain deletes a
-//! page in one entry.
+//! No operation empties a cluster atomically. A flush lists the keys page by page, and deletes each
+//! page's keys with bounded concurrency. It therefore deletes every key whose write was
+//! acknowledged before the flush began. Other operations continue meanwhile, and a key that they
+//! write may or may not be deleted. A flush takes as long as the individual deletes, and stops if
+//! its connection closes. If a delete fails, the flush stops after that page and reports how many
+//! keys were deleted. A chain deletes a whole page in one log entry.
 
 use crate::resp::chains::{Chains, Failure};
 use crate::resp::command::{Action, Call, Command, CommandResult, Flags};
@@ -93,7 +93,7 @@ fn start(call: &mut Call<'_>) -> CommandResult {
     })
 }
 
-/// Deletes the keys of a database, or of all, slice by slice.
+/// Deletes the keys of database `db`, or of all databases if `None`, one batch at a time.
 async fn flush_chains(chains: &Chains, db: Option<u8>) -> Reply {
     let mut from = Position::default();
     loop {
@@ -107,7 +107,7 @@ async fn flush_chains(chains: &Chains, db: Option<u8>) -> Reply {
     }
 }
 
-/// Deletes every key that there is, or those of one database of a ring, page by page.
+/// Deletes all keys, page by page. On a ring, `db` restricts the flush to one database.
 async fn flush(service: &dyn DynService, db: Option<u8>, page: usize) -> Reply {
     let (mut tally, mut from) = (Tally::default(), Position::default());
     loop {

@@ -1,4 +1,4 @@
-//! `HELLO`: switches to RESP2 or RESP3, and tells about the server.
+//! `HELLO`: switches to RESP2 or RESP3, and describes the server.
 
 use super::auth::Login;
 use crate::resp::client::{Client, client_name};

@@ -4,10 +4,10 @@
 //! section of Redis 7.2 has at least the fields that such tools use, with true values; a field that
 //! is not measured is omitted. The service's own sections follow.
 //!
-//! `# Keyspace` counts the keys of the whole cluster. On a ring that is a walk through all of them,
-//! and monitoring asks every few seconds. So the count is remembered. It is taken again when it is
-//! older than a second, and older than twenty times the time that it took. A count that has begun
-//! goes on if its client leaves.
+//! `# Keyspace` counts the keys of the whole cluster. On a ring this requires a full scan, and
+//! monitoring tools poll every few seconds. So the count is cached. It is refreshed when it is
+//! older than a second, and older than twenty times the time that it took. A count in progress
+//! continues even if its client disconnects.
 
 mod counters;
 
@@ -56,23 +56,23 @@ const COUNT_TIME: Duration = Duration::from_millis(500);
 /// Minimum time for which a key count is cached.
 const MIN_CACHE_TIME: Duration = Duration::from_secs(1);
 
-/// A count of keys is cached for this multiple of the time that it took.
+/// A key count is cached for this multiple of the time that counting took.
 const CACHE_FACTOR: u32 = 20;
 
-/// Which sections are wanted.
+/// The `INFO` sections that the client requested.
 #[derive(Clone, Debug)]
 struct Sections {
     /// The requested section names, in lower case.
     names: Vec<String>,
 }
 
-/// Bytes kept of a requested section name.
+/// The length in bytes to which a requested section name is truncated.
 const LONGEST: usize = 64;
 
 /// The sections that `INFO` without arguments leaves out, as in Redis.
 const NOT_BY_DEFAULT: [&str; 2] = ["Commandstats", "Latencystats"];
 
-/// How many sections may be named.
+/// Limit on the number of arguments of one `INFO` command.
 const MAX_SECTIONS: usize = 100;
 
 fn info(call: &mut Call<'_>) -> CommandResult {
@@ -121,7 +121,8 @@ impl Sections {
     }
 }
 
-/// Returns the `# Keyspace` fields of a cluster of chains, or the previous ones after a timeout.
+/// Returns the `# Keyspace` fields of a cluster of chains, or the cached fields if counting the
+/// keys times out.
 async fn databases(chains: &Chains, shared: &Shared) -> Lines {
     let _ = tokio::time::timeout(COUNT_TIME, count_databases(chains, shared)).await;
     shared.memo.databases().clone()
@@ -160,7 +161,7 @@ async fn count(service: &Arc<dyn DynService>, shared: &Arc<Shared>) -> Option<u6
             };
             count.get_or_insert(none).is_counting = true;
         }
-        false // clients that wait wait for the count
+        false // do not notify waiting clients until the key count has finished
     });
     if begins {
         let (service, shared) = (Arc::clone(service), Arc::clone(shared));
@@ -227,7 +228,8 @@ fn reply(
     Reply::verbatim(text)
 }
 
-/// Returns the fields for the metrics and the live page. Counters are totals since the start.
+/// Returns the `INFO` fields for the Prometheus metrics and the HTTP status page. Counters are
+/// totals since startup.
 pub(in crate::resp) fn figures(shared: &Shared) -> Lines {
     let process = vec![
         line("chainring_version", env!("CARGO_PKG_VERSION")),
@@ -329,8 +331,8 @@ fn human_size(bytes: u64) -> String {
     }
 }
 
-/// Returns constant fields: acknowledged writes are on disk, there are no snapshots, and a node
-/// loads nothing before it serves.
+/// Returns the `# Persistence` fields, which are constant: acknowledged writes are on disk, there
+/// are no snapshots, and a node loads nothing before it serves.
 fn persistence() -> Lines {
     lines(&[
         ("loading", "0"),
@@ -360,8 +362,8 @@ fn subscribers(shared: &Shared) -> [usize; 3] {
 }
 
 /// Reports the node as a master without replicas, since every node serves every key. The service's
-/// sections show the real replication. A node that is cut off reports itself as a replica without a
-/// master, so that clients leave it.
+/// sections show the real replication. A node that cannot reach a majority reports itself as a
+/// replica without a master, so that clients switch to another node.
 fn replication(shared: &Shared, is_cut_off: bool) -> Lines {
     let mut all = match is_cut_off {
         true => lines(&[("role", "slave"), ("master_link_status", "down")]),
@@ -401,7 +403,7 @@ fn cpu() -> Lines {
 fn keyspace(keys: Option<u64>) -> Lines {
     match keys {
         Some(keys @ 1..) => vec![line("db0", format!("keys={keys},expires=0,avg_ttl=0"))],
-        Some(0) | None => Vec::new(), // as Redis has it of an empty one
+        Some(0) | None => Vec::new(), // Redis also omits an empty database
     }
 }
 

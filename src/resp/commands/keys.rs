@@ -1,4 +1,4 @@
-//! `KEYS`: every key that matches, if they are not too many.
+//! `KEYS`: returns all keys that match a pattern, or an error if too many match.
 
 use super::scan::{KeyFilter, matching};
 use crate::resp::Position;

@@ -1,4 +1,4 @@
-//! `MODULE LIST`, which tools send to find out what a server has.
+//! `MODULE LIST`, which tools send to find out which modules a server has.
 
 use crate::resp::command::{Action, Command, HELP, LOCAL};
 use chainring_commands::Reply;

@@ -73,7 +73,7 @@ const NUMPAT: Command = Command {
     ..ROW
 };
 
-/// The most bytes of channel names that the other nodes are asked about at once.
+/// Maximum total size of the channel names in one subscriber-count query to the other nodes.
 const ASKED_BYTES: usize = 1 << 20;
 
 fn channels(call: &Call<'_>, topic: Topic) -> CommandResult {

@@ -1,4 +1,4 @@
-//! `RESET`: the connection is as it was when it began.
+//! `RESET`: restores the connection's initial state.
 
 use crate::resp::command::{Action, Call, Command, CommandResult, OPEN};
 use crate::resp::settings::Settings;

@@ -1,4 +1,4 @@
-//! `ROLE`: every node is a master to clients.
+//! `ROLE`: every node presents itself to clients as a master.
 
 use crate::resp::command::{Action, Call, Command, CommandResult, LOCAL};
 use chainring_commands::Reply;

@@ -50,11 +50,11 @@ struct Page {
     wanted: KeyFilter,
     /// The number of keys to examine.
     count: usize,
-    /// The name of the type that is asked for.
+    /// The type name given with the `TYPE` option.
     kind: Option<Vec<u8>>,
 }
 
-/// Selects the keys that a listing returns.
+/// Selects the keys that `SCAN` or `KEYS` returns.
 #[derive(Debug)]
 pub(super) struct KeyFilter {
     /// The database to list.
@@ -76,7 +76,7 @@ impl KeyFilter {
     }
 }
 
-/// How long a listing runs before it yields the thread.
+/// Maximum time spent filtering keys before yielding the thread.
 const SLICE: Duration = Duration::from_millis(2);
 
 const NO_CURSOR: Reply = Reply::error(
@@ -97,7 +97,8 @@ impl Page {
                 return Err(SYNTAX);
             };
             match &option.to_ascii_uppercase()[..] {
-                // Only the last `MATCH` counts and is compiled: there may be thousands.
+                // Only the last `MATCH` option applies, so only that pattern is compiled: a command
+                // may repeat the option thousands of times.
                 b"MATCH" => pattern = Some(argument),
                 b"COUNT" => {
                     let asked = call.integer(2 * at + 3)?;

@@ -1,4 +1,4 @@
-//! `SCRIPT`: the scripts that this node remembers; and how `EVAL` and `EVALSHA` find theirs.
+//! `SCRIPT`, which manages this node's script cache, and script lookup for `EVAL` and `EVALSHA`.
 
 use crate::resp::chains::Chains;
 use crate::resp::command::{Action, Call, Command, CommandResult, Flags, HELP, LOCAL};

@@ -1,4 +1,4 @@
-//! `SELECT`: one of the databases.
+//! `SELECT`: switches the connection to another database.
 
 use crate::resp::command::{Action, Call, Command, CommandResult, LOCAL};
 use crate::resp::syntax::{Argument, Kind};

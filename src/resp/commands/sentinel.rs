@@ -6,8 +6,8 @@
 //! itself. Any master name gets the same answer; a list of all masters shows this node under each
 //! of [`memo::MASTERS`].
 //!
-//! A node that is [cut off](crate::resp::Service::is_cut_off) knows no master, so that the library
-//! asks the next sentinel.
+//! A node that is [cut off](crate::resp::Service::is_cut_off) from the majority reports no master,
+//! so that the library asks the next sentinel.
 //!
 //! Addresses come from the cluster file, host names included, so clients must be able to reach
 //! them. A wildcard address is replaced by the one to which the client connected. A library that

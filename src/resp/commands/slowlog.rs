@@ -1,4 +1,4 @@
-//! `SLOWLOG`: the newest commands that took long at this node.
+//! `SLOWLOG`: lists the most recent slow commands on this node.
 
 use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, Flags, HELP, LOCAL};
 use crate::resp::stats::SlowCommand;
@@ -26,7 +26,7 @@ pub(super) const SLOWLOG: Command = Command {
 const GET: Command = Command {
     name: "GET",
     arity: -2,
-    // Entries have other users' keys, values and messages.
+    // Requires unrestricted access, since entries contain other users' keys, values and messages.
     flags: Flags::new(ADMIN.words, Rights::ADMIN.and(Rights::NO_PATTERNS)),
     group: "server",
     since: "2.2.12",

@@ -1,12 +1,12 @@
 //! `SUBSCRIBE` and the other commands that change subscriptions.
 //!
-//! Messages need a cluster of one chain, and a node that is a member. Elsewhere a subscription is
-//! refused, since its client would wait in vain. A subscription starts or ends only after the
-//! messages that were acknowledged before the command are delivered.
+//! Pub/sub requires a single-chain cluster, and this node must be a member of the chain. Otherwise
+//! a subscription is refused, since its client would never receive a message. A subscription starts
+//! or ends only after the messages that were acknowledged before the command are delivered.
 //!
-//! The channels on which a sentinel tells of failovers are accepted everywhere. Clients of
-//! sentinels subscribe to these, and some connect anew every few seconds if that fails. Only
-//! `+switch-master` has messages, which the [connection](crate::resp::connection) makes by itself.
+//! Every node accepts subscriptions to Sentinel's event channels. Sentinel clients subscribe to
+//! them, and some reconnect every few seconds if that fails. Only `+switch-master` has messages,
+//! which the [connection](crate::resp::connection) generates itself.
 
 use super::executed::SEVERAL_CHAINS;
 use crate::resp::chains::{Start, Topic};
@@ -42,7 +42,7 @@ pub(super) const SUBSCRIBE: Command = Command {
 
 pub(super) const PSUBSCRIBE: Command = Command {
     name: "PSUBSCRIBE",
-    channels: Channels::None, // each message is checked
+    channels: Channels::None, // channel permissions are checked per message instead
     summary: "Like SUBSCRIBE, for the channels that match patterns.",
     differs: None,
     arguments: &[PATTERN.many()],
@@ -91,16 +91,17 @@ pub(super) const SUNSUBSCRIBE: Command = Command {
 const CHANNEL: Argument = Argument::new("channel", Kind::Text);
 const PATTERN: Argument = Argument::new("pattern", Kind::Text);
 
-/// How many subscriptions to Sentinel's events a connection may have, and one command may name.
+/// Maximum number of Sentinel event subscriptions per connection, and therefore per command.
 const MAX_EVENTS: usize = 64;
 
 /// The length limit of a channel or pattern for Sentinel's events.
 const LONGEST_EVENT: usize = 64;
 
-/// How many bytes all subscriptions of a connection may take: about 100,000 channels.
+/// Maximum total size of a connection's subscriptions: about 100,000 channels.
 const MAX_BYTES: usize = 16 << 20;
 
-/// How many patterns a connection may have. Each message is compared with each.
+/// Maximum number of pattern subscriptions per connection. Every message is matched against every
+/// pattern.
 const MAX_PATTERNS: usize = 1024;
 
 const NO_MEMBER: Reply = Reply::error(
@@ -119,7 +120,8 @@ fn is_of_sentinels(name: &[u8], topic: Topic) -> bool {
         }
 }
 
-/// Subscribes, in order with the messages from the log if it may get any.
+/// Starts a subscription. If it can receive messages from the replicated log, orders it after the
+/// delivery of earlier messages.
 fn start(call: &mut Call<'_>, topic: Topic, change: Change) -> CommandResult {
     if starts_messages(call, topic) {
         return Ok(Action::AfterDelivery { change, subscribes: true });
@@ -135,8 +137,8 @@ fn stop(call: &mut Call<'_>, change: Change) -> CommandResult {
     change(call, None).map(Action::Reply)
 }
 
-/// Returns whether a command subscribes to messages from the log. Sentinel's clients must not wait
-/// for a chain that is failing over.
+/// Returns whether the command subscribes to messages from the replicated log. Sentinel event
+/// channels do not count, because Sentinel clients must not wait for a chain that is failing over.
 fn starts_messages(call: &Call<'_>, topic: Topic) -> bool {
     let chains = call.shared.chains.as_ref().filter(|chains| chains.node().count() == 1);
     let Some(member) = chains.and_then(|chains| chains.node().member(0)) else { return false };
@@ -170,7 +172,8 @@ fn subscribe(call: &mut Call<'_>, topic: Topic, from: Option<&Start>) -> Result<
                 Reply::Error(text.into())
             });
         }
-        // A pattern may be meant for other channels, too, which a member would get.
+        // A pattern that matches Sentinel events may also be meant for ordinary channels, whose
+        // messages only a chain member receives.
         let is_in_vain =
             refusal == NO_MEMBER && (topic == Topic::Pattern || has.listener().is_some());
         if is_in_vain || !names.iter().all(|name| is_of_sentinels(name, topic)) {
@@ -188,7 +191,7 @@ fn subscribe(call: &mut Call<'_>, topic: Topic, from: Option<&Start>) -> Result<
     Ok(Reply::Pushes(confirmations))
 }
 
-/// Makes sure that messages reach the connection.
+/// Registers the connection to receive published messages, unless it is already registered.
 fn listen(call: &mut Call<'_>) -> Result<(), Reply> {
     let chains = call.shared.chains.as_ref();
     let chains = chains.ok_or_else(|| left_out::needs_chain(call.command.name))?;
@@ -216,7 +219,8 @@ fn unsubscribe(call: &mut Call<'_>, topic: Topic) -> Result<Reply, Reply> {
     if confirmations.is_empty() {
         confirmations.push(confirmation(call, topic, Reply::Nil));
     }
-    // Waiting messages go first, unless the confirmations are a part of `EXEC`'s reply.
+    // Send queued messages before the unsubscribe confirmations, unless the confirmations are part
+    // of `EXEC`'s reply.
     let is_step = call.settings.transaction.is_running;
     let listener = call.settings.subscriptions.listener().filter(|_| !is_step);
     let pushes = std::iter::from_fn(|| listener?.take()).chain(confirmations).collect();

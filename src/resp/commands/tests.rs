@@ -93,7 +93,7 @@ fn the_table_has_no_name_twice_and_says_something_of_each() {
     }
 }
 
-/// Key patterns are enforced only for the key positions that a row declares.
+/// A user's key patterns are enforced only for the key positions declared in the command table.
 #[test]
 fn what_reads_or_writes_names_its_keys_or_is_known_to_concern_all() {
     let all = ["KEYS", "SCAN", "DBSIZE", "FLUSHALL", "FLUSHDB"];
@@ -105,7 +105,7 @@ fn what_reads_or_writes_names_its_keys_or_is_known_to_concern_all() {
     }
 }
 
-/// A handler may rely on its row's arity, and on nothing more.
+/// A handler may assume only that its arguments match the arity in the command table.
 #[test]
 fn no_command_panics_at_the_fewest_words_that_its_row_allows_or_at_a_few_more() {
     for (table, has_chains) in [(&OF_CHAINS, true), (&compat::TABLE, false)] {

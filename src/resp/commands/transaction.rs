@@ -1,8 +1,9 @@
 //! `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`.
 //!
-//! The connection queues the commands of a transaction. `EXEC` makes one item of them, with the
-//! versions that `WATCH` has read, so the head executes all or none, with nothing in between.
-//! Commands that the node carries out by itself run at `EXEC`, and their replies travel along.
+//! The connection queues the commands of a transaction. `EXEC` encodes them as one [`Item`], with
+//! the key versions that `WATCH` has read, so the chain's head executes them atomically. Commands
+//! that the node answers itself run locally at `EXEC`, and their replies are embedded in the
+//! `Item`.
 
 use super::{executed, script};
 use crate::resp::chains::Chains;
@@ -97,7 +98,8 @@ const NOT_INSIDE: Reply = Reply::error("ERR Command not allowed inside a transac
 pub(super) fn queue(call: &mut Call<'_>) -> Option<Reply> {
     call.settings.transaction.steps.as_ref()?;
     let checked = check(call).map(drop);
-    // `SLOWLOG RESET` is not `RESET`.
+    // Use the subcommand's name only for `CLIENT`, so that `SLOWLOG RESET` is not mistaken for
+    // `RESET`.
     let name = if call.command.name == "CLIENT" { call.row.name } else { call.command.name };
     if checked.is_ok() && IMMEDIATE.contains(&name) {
         return None;
@@ -118,7 +120,8 @@ pub(super) fn queue(call: &mut Call<'_>) -> Option<Reply> {
     }
 }
 
-/// Checks a queued command's name, arity and rights. Returns its [`step`].
+/// Checks a queued command's name, arity and rights. Returns the command's definition if replicas
+/// execute it.
 fn check(call: &mut Call<'_>) -> Result<Option<&'static Spec>, Reply> {
     call.resolve()?;
     if ["SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "AUTH", "HELLO"].contains(&call.command.name) {
@@ -135,7 +138,8 @@ fn check(call: &mut Call<'_>) -> Result<Option<&'static Spec>, Reply> {
     executed::check_limits(call, chains, spec).map(|()| Some(spec))
 }
 
-/// Finds the command that replicas execute for a step. `None` if the node answers the step.
+/// Looks up the definition of a queued command that replicas execute. Returns `None` if the node
+/// answers the command itself.
 fn step(words: &[&[u8]]) -> Option<&'static Spec> {
     let spec = chainring_commands::lookup(words[0])?.resolve(words).ok();
     spec.filter(|spec| !matches!(spec.name(), "wait" | "waitaof"))
@@ -160,7 +164,7 @@ fn watch(call: &mut Call<'_>) -> CommandResult {
     let chain = chain.inspect_err(|_| call.settings.transaction.fail_watch())?;
     let key = ring::register(call.chains()?, keys.iter().map(|key| (db, *key)));
     let key = key.inspect_err(|_| call.settings.transaction.fail_watch())?;
-    // Only a proposer sees the version of a register.
+    // On a ring, only a Paxos proposer sees a key's version, so `WATCH` takes the write path.
     let item = Item::new(chain, key.is_none().then_some(Reads::Any), |run| run.watch(db, keys));
     let then = Then::Watch(db, keys.iter().map(|key| Key::from(*key)).collect());
     Ok(Action::Run(Item { then, key, writes: false, ..item }))
@@ -186,7 +190,7 @@ fn exec(call: &mut Call<'_>) -> CommandResult {
     let chain = executed::place(chains, keys.chain(watched.keys().map(|(_, key)| &key[..])))?;
     let of_watches = watched.keys().map(|(db, key)| (*db, &key[..]));
     let key = ring::register(chains, keys_in_databases(call.settings.db, &steps).chain(of_watches));
-    // Client libraries know this code word as the reply to `EXEC`.
+    // Use the error code `EXECABORT`, which client libraries recognize in a reply to `EXEC`.
     let why = &SEVERAL_KEYS["ERR ".len()..];
     let key =
         key.map_err(|_| Reply::Error(format!("EXECABORT Transaction discarded: {why}").into()))?;
@@ -223,7 +227,7 @@ fn keys_in_databases<'a>(
     })
 }
 
-/// Returns the database that a step selects, if it is a valid `SELECT`.
+/// Returns the database that a queued command selects, if it is a valid `SELECT`.
 fn selected(spec: &Spec, words: &[&[u8]]) -> Option<u8> {
     let db = number(words.get(1).filter(|_| spec.name() == "select")?)?;
     u8::try_from(db).ok().filter(|db| *db < DATABASES)
@@ -232,7 +236,8 @@ fn selected(spec: &Spec, words: &[&[u8]]) -> Option<u8> {
 /// Bounds the CPU time that `EXEC` takes at the client's node, which does nothing else meanwhile.
 struct Timer {
     began: Instant,
-    /// The thread's CPU time, first read after a millisecond because that takes a system call.
+    /// The thread's CPU time when measuring began. Reading it costs a system call, so measuring
+    /// begins only after `EXEC` has run for a millisecond.
     cpu_began: Option<Duration>,
 }
 
@@ -258,7 +263,7 @@ impl Timer {
     }
 }
 
-/// State accumulated while a transaction's steps are encoded.
+/// State accumulated while a transaction's commands are encoded.
 struct Steps {
     db: u8,
     scripts: Vec<Value>,
@@ -276,8 +281,8 @@ impl Steps {
         run.literal(&bytes);
     }
 
-    /// Encodes a step for the replicas. Returns `Err` with the reply if the node answers it
-    /// instead.
+    /// Encodes a queued command for the replicas. Returns `Err` with the reply if the node answers
+    /// the command instead.
     fn add_command(
         &mut self,
         call: &mut Call<'_>,
@@ -286,7 +291,7 @@ impl Steps {
         run: &mut RunWriter,
     ) -> Result<(), Reply> {
         let call = &mut Call { words, settings: call.settings, ..*call };
-        // Check again, since the user may have lost rights after the step was queued.
+        // Check again, since the user may have lost rights after the command was queued.
         let Some(spec) = check(call)? else {
             let Action::Reply(reply) = (call.row.run)(call)? else { return Err(NOT_INSIDE) };
             return Err(reply);

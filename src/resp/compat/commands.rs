@@ -1,4 +1,4 @@
-//! The commands on keys that single operations can express, and their replies.
+//! The Redis commands that can be expressed as single-key operations, and their replies.
 
 use super::operation::{each, exchange, one};
 use crate::resp::command::{ALL_KEYS, Call, Command, CommandResult, Flags, READ};
@@ -180,7 +180,8 @@ fn set(call: &mut Call<'_>) -> CommandResult {
             b"KEEPTTL" => return Err(NO_EXPIRY),
             _ => return Err(SYNTAX),
         };
-        // Only the conditions are compared: the new value may be long, and the options many.
+        // Check for conflicting options by comparing only the conditions. Comparing the new value
+        // too would be slow for a large value with many options.
         op = match (&op, &conditional) {
             (Op::Put(_), _) | (Op::Create(_), Op::Create(_)) | (Op::Update(_), Op::Update(_)) => {
                 conditional

@@ -1,7 +1,7 @@
 //! Executes a command on one key by [`Service::call`](crate::resp::Service::call).
 //!
-//! No operation both writes and returns the old value. So `SET … GET` and `GETSET` are an
-//! [`Exchange`] of several operations, which is linearizable all the same.
+//! No operation both writes and returns the old value. So `SET … GET` and `GETSET` are built from
+//! several operations, as a get-and-set ([`Exchange`]) that is still linearizable.
 
 use crate::resp::chains::Failure;
 use crate::resp::command::{Action, Call, CommandResult};
@@ -18,7 +18,8 @@ use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Makes a command's reply. Gives back the outcomes that mean the same for all commands.
+/// Converts an outcome to a command's reply. Returns the outcome as `Err` if it needs no
+/// command-specific handling.
 type ToReply = fn(Outcome) -> Result<Reply, Outcome>;
 
 const CONTENDED: &str =
@@ -30,7 +31,7 @@ struct Request {
     key: Key,
     op: Op,
     reads: Reads,
-    /// For an exchange: after how many attempts, or how long, it gives up.
+    /// For a get-and-set, the maximum number of attempts and the timeout.
     exchange: Option<(usize, Duration)>,
     reply: ToReply,
 }
@@ -40,7 +41,8 @@ pub(super) fn one(call: &Call<'_>, op: Op, reply: ToReply) -> CommandResult {
     Request::new(call, op, reply).checked()
 }
 
-/// Runs a write on the command's key. `reply` gets what a read would have found just before.
+/// Runs a get-and-set on the command's key. `reply` receives the outcome that a read just before
+/// the write would have had.
 pub(super) fn exchange(call: &Call<'_>, op: Op, reply: ToReply) -> CommandResult {
     let exchange = Some((call.shared.limits.exchange_tries, call.shared.limits.exchange_time));
     Request { exchange, ..Request::new(call, op, reply) }.checked()
@@ -80,7 +82,8 @@ impl Request {
         Item { key, stored, operation: Some(Box::new(self)), ..item }
     }
 
-    /// Returns `None` if an exchange has lost to other writers too often.
+    /// Executes the request. Returns `None` if a get-and-set gave up after repeated conflicts with
+    /// other writers.
     async fn outcome(self) -> Option<Outcome> {
         let Request { service, key, op, reads, exchange, .. } = self;
         let Some((max_tries, timeout)) = exchange else {

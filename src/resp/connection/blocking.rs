@@ -1,10 +1,12 @@
-//! The timers and wake-ups of a blocking command, which its queue parks between tries.
+//! Timers and wake-ups for a blocking command, which stays parked in its queue between attempts.
 //!
-//! Each try begins as a read, so an idle worker causes no write. A try that fails has taken
-//! nothing, and ends the command. A pop in the log is awaited as long as its client is connected.
+//! Each attempt starts as a read, so a client blocked on an empty list causes no writes. An attempt
+//! that fails has popped nothing, and ends the command. Once a pop is submitted to the log, its
+//! result is awaited for as long as the client stays connected.
 //!
-//! If that read finds an element for which other clients of the node have waited longer, they get a
-//! try first. The first in line skips the read when a write wakes it.
+//! If an attempt's initial read finds an element for which other clients of the node have waited
+//! longer, those clients retry first. The client that is first in line skips the read when a write
+//! wakes it.
 
 use super::{Connection, Finished};
 use crate::resp::chains::{Moves, Purpose, Unblock, Waiter, encoded};
@@ -17,14 +19,15 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-/// The interval between tries if the node's replica reports writes to the command's keys.
+/// The retry interval of a blocking command when the local replica reports writes to its keys.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The interval between tries if the node's replica is of another chain, or has no lease.
+/// The retry interval of a blocking command when the local replica belongs to another chain or has
+/// no lease.
 const POLL: Duration = Duration::from_millis(100);
 
-/// How often in a row a command yields to earlier waiters. An element that is still there then is
-/// in a key that they do not wait for, or of another type.
+/// Maximum number of consecutive times that a blocking command yields to earlier waiters. If an
+/// element remains after that, those waiters are waiting for a different key or data type.
 const TURNS: u8 = 3;
 
 const UNBLOCKED: Reply = Reply::error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
@@ -34,32 +37,34 @@ pub(super) struct Blocking {
     waiter: Waiter,
     chain: usize,
     db: u8,
-    /// Whether the command keeps waiting when its key gets another type, as in Redis. A move does
-    /// not: the error may be about its destination. Nor does a command on several keys: each try
-    /// would fail at that key, and never see the others.
+    /// Whether the command keeps waiting when its key changes type, as in Redis. False for a move
+    /// such as `BLMOVE`, where `WRONGTYPE` may refer to the destination. Also false for a multi-key
+    /// command, where every attempt would fail at the changed key and never reach the others.
     outlasts_types: bool,
-    /// The moment of the timeout, if any, and the reply for it. Set when a try first finds nothing.
+    /// The command's deadline, if any, and the reply to send on timeout. Set when an attempt first
+    /// finds no data.
     end: Option<(Option<Instant>, Reply)>,
     /// Whether the client has closed its side of the connection.
     has_ended: watch::Sender<bool>,
-    /// How often the command has yielded to earlier waiters since it last found nothing.
+    /// How many times the command has yielded to earlier waiters since it last found no data.
     turns: u8,
 }
 
 impl Blocking {
-    /// Returns a future that ends one deadline after the client has closed its side. A client that
-    /// only stopped sending can still read a reply until then.
+    /// Returns a future that completes `deadline` after the client has closed its side of the
+    /// connection. A client that only stopped sending can still read a reply until then.
     pub(super) fn abandoned(&self, deadline: Duration) -> BoxFuture<'static, ()> {
         let mut has_ended = self.has_ended.subscribe();
         Box::pin(async move {
-            let _ = has_ended.wait_for(|it| *it).await; // the sender outlives each try
+            let _ = has_ended.wait_for(|it| *it).await; // the sender outlives each attempt
             sleep(deadline).await;
         })
     }
 }
 
 impl Connection {
-    /// Registers a blocking command as a waiter before its first try, so that it misses no write.
+    /// Registers a blocking command as a waiter before its first attempt, so that it misses no
+    /// write.
     pub(super) fn prepare_to_block(&mut self, item: &Item) {
         let (Then::Block(spec, db, keys), Some(chains)) = (&item.then, &self.shared.chains) else {
             return;
@@ -70,7 +75,7 @@ impl Connection {
             "xreadgroup" => Purpose::ReadInGroup,
             _ => Purpose::Pop,
         };
-        // A move does not wait for its destination.
+        // A move such as `BLMOVE` waits only on its source key, not on its destination.
         let mut rows: Vec<_> = keys.iter().map(|key| main_row(*db, key)).collect();
         let destination = rows.pop_if(|_| is_move);
         let waiter = chains.events().waiters.enter(self.client.number, rows, purpose, destination);
@@ -87,8 +92,9 @@ impl Connection {
         });
     }
 
-    /// Holds the reply to a push back until blocked moves have taken the element to its
-    /// destination. So whoever learns of the push finds it there, as in Redis.
+    /// Delays the reply to a list push until blocked moves (such as `BLMOVE`) have moved the
+    /// element. A client that learns of the push then finds the element in the destination list, as
+    /// in Redis.
     pub(super) fn feed(&mut self, moves: Moves, slot: u64, reply: Reply) {
         self.running.push(Box::pin(async move {
             // A client that is stuck must not hold up others.
@@ -97,8 +103,8 @@ impl Connection {
         }));
     }
 
-    /// Returns whether the first command of a chain waits after this answer, and if so schedules
-    /// its wake-up.
+    /// Returns whether the first command queued for `chain` stays blocked after `answer`, and if so
+    /// schedules its wake-up.
     pub(super) fn goes_on_waiting(&mut self, chain: usize, answer: &Answer<'_>) -> bool {
         let (Some(blocking), Some(chains)) = (&mut self.blocking, &self.shared.chains) else {
             return false;
@@ -179,7 +185,8 @@ impl Connection {
         }
     }
 
-    /// Ends the blocked command with `reply` and returns its slot, unless a try is in flight.
+    /// Ends the blocked command with `reply` and returns its reply slot, unless an attempt is in
+    /// flight.
     fn cancel_blocking(&mut self, reply: Reply) -> Option<u64> {
         let command = self.runs.queues[self.blocking.as_ref()?.chain].cancel()?;
         self.blocking.take()?.waiter.give_up();
@@ -190,7 +197,7 @@ impl Connection {
     }
 }
 
-/// Checks a blocking command again, because its user may have changed while it waited.
+/// Rechecks the permissions for a blocking command, which may have changed while it waited.
 fn lost_right(client: &Client, item: &Item) -> Option<Refusal> {
     let (Then::Block(spec, _, keys), Some(user)) = (&item.then, client.user()) else { return None };
     let needs = if spec.needs_write() { Rights::READ.and(Rights::WRITE) } else { Rights::READ };

@@ -1,31 +1,33 @@
-//! Back-pressure for long commands: a connection reads on only while the node has memory for it.
+//! Back-pressure for large commands: a connection keeps reading a command only while the node has
+//! memory for it.
 //!
-//! The first [`FREE`] bytes of a command are always read. For more the connection asks the budget,
-//! a MiB at a time, and leaves its socket alone meanwhile, so that TCP holds the client up. What it
-//! was granted it keeps until the command is answered. A client that sends slowly loses its grant
-//! ([`Connection::give_up_intake`]), so that it holds up no other.
+//! The first [`FREE`] bytes of a command are always read. Beyond that, the connection reserves
+//! memory from the shared budget, a MiB at a time. While it waits for memory it does not read the
+//! socket, so TCP slows the client down. The reservation is held until the command is answered. A
+//! client that sends slowly loses its reservation ([`Connection::give_up_intake`]), so that it does
+//! not block other clients.
 
 use super::{Connection, Finished, SlotState};
 use crate::resp::budget::{BULK, Grant};
 use std::sync::Arc;
 use std::time::Instant;
 
-/// The bytes of a command that are read without a grant of memory.
+/// The number of bytes of a command that may be read without reserving memory.
 const FREE: usize = 32 << 10;
 
-/// The memory granted for a partly received command.
+/// The memory reserved for a partly received command.
 #[derive(Default)]
 pub(super) struct Intake {
     /// The bytes that may be read beyond [`FREE`].
     allowed: usize,
-    /// The grant for those bytes, and when it last grew.
+    /// The memory reservation for the `allowed` bytes, and the time it was last extended.
     grant: Option<(Grant, Instant)>,
-    /// Whether the connection waits for a larger grant.
+    /// Whether the connection is waiting to reserve more memory.
     pub(super) is_waiting: bool,
 }
 
 impl Connection {
-    /// Requests more memory if the partly received command is longer than allowed.
+    /// Requests more memory if the partly received command exceeds its current allowance.
     pub(super) fn ask_for_intake(&mut self) {
         let lacking = self.reader.announced().saturating_sub(FREE + self.intake.allowed);
         if lacking == 0 || !self.is_unfinished() || self.needs_login() {
@@ -47,7 +49,7 @@ impl Connection {
         }));
     }
 
-    /// Takes a grant that was requested at `asked`.
+    /// Stores a memory reservation that was requested at time `asked`.
     pub(super) fn take_intake(&mut self, grant: Grant, asked: Instant) {
         (self.intake.grant, self.intake.is_waiting) = (Some((grant, Instant::now())), false);
         if self.shared.budget.has_stalled(asked) {
@@ -55,7 +57,7 @@ impl Connection {
         }
     }
 
-    /// Moves the grant of a completely read command to that command's slot.
+    /// Moves the memory reservation of a fully received command to its entry in the reply queue.
     pub(super) fn pass_intake_on(&mut self) {
         if self.intake.allowed == 0 {
             return;
@@ -68,12 +70,13 @@ impl Connection {
         }
     }
 
-    /// Returns when the current grant last grew.
+    /// Returns when the memory reservation for the partly received command was last extended.
     pub(in crate::resp) fn intake_since(&self) -> Option<Instant> {
         self.intake.grant.as_ref().map(|(_, since)| *since)
     }
 
-    /// Releases the grant. The allowed bytes are still read, and count as ordinary memory.
+    /// Releases the memory reservation for the partly received command. The bytes that it covered
+    /// may still be read, and count as ordinary connection memory.
     pub(in crate::resp) fn give_up_intake(&mut self) {
         self.intake.grant = None;
     }

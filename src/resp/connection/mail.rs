@@ -1,4 +1,5 @@
-//! Passes published messages to the client, and orders changes of subscriptions with them.
+//! Passes published messages to the client, and orders subscription changes relative to those
+//! messages.
 
 use super::{Connection, Finished, SlotState};
 use crate::resp::chains::{Listener, Start};
@@ -14,12 +15,14 @@ pub(super) struct Deferred {
     change: Change,
     /// The memory that `words` holds.
     pub(super) bytes: usize,
-    /// The bytes of later commands that had arrived before the wait began.
+    /// The number of input bytes buffered after this command when it began to wait for message
+    /// delivery.
     pub(super) buffered: Option<usize>,
 }
 
 impl Connection {
-    /// Holds the next slot's confirmation back, and all later runs, until delivery passes `start`.
+    /// Holds back the subscription confirmation that is queued next, and all later data commands,
+    /// until messages have been delivered up to the log position `start`.
     pub(super) fn confirm_after(&mut self, start: Start) {
         self.unconfirmed.push_back((self.first + self.slots.len() as u64, start));
         if self.unconfirmed.len() == 1 {
@@ -27,8 +30,8 @@ impl Connection {
         }
     }
 
-    /// Releases the oldest confirmation, or waits on: its subscription stands, so it cannot be
-    /// refused any more.
+    /// Releases the oldest subscription confirmation if `has_passed`. After a timeout it keeps
+    /// waiting, because the subscription is already active and can no longer be refused.
     pub(super) fn confirm(&mut self, has_passed: bool) {
         if has_passed {
             self.unconfirmed.pop_front();
@@ -38,7 +41,8 @@ impl Connection {
         self.await_confirmation();
     }
 
-    /// Returns the slot of the oldest confirmation that is held back, or else `u64::MAX`.
+    /// Returns the reply slot of the oldest subscription confirmation that is held back, or else
+    /// `u64::MAX`.
     pub(super) fn first_unconfirmed(&self) -> u64 {
         self.unconfirmed.front().map_or(u64::MAX, |(slot, _)| *slot)
     }
@@ -74,7 +78,8 @@ impl Connection {
         }));
     }
 
-    /// Runs the deferred command if `reply` ends its wait. Returns the reply for the slot.
+    /// Runs the deferred subscription change, if `reply` is the result of its wait for message
+    /// delivery. Returns the reply to send for `slot`.
     pub(super) fn resume(&mut self, slot: u64, reply: Reply) -> Reply {
         let is_its_slot = slot == self.first && self.is_listing();
         let Some(deferred) = self.deferred.take_if(|_| is_its_slot) else { return reply };
@@ -102,7 +107,7 @@ impl Connection {
         reply
     }
 
-    /// Writes messages between two replies until `out` has `max` bytes, and returns whether it
+    /// Writes pub/sub messages between replies until `out` has `max` bytes, and returns whether it
     /// wrote any. A message overtakes neither the confirmation of a subscription nor the reply to a
     /// command that was in flight when it arrived, since that command may have published it.
     pub(super) fn emit_mail(&mut self, max: usize) -> bool {
@@ -128,7 +133,8 @@ impl Connection {
             return false;
         }
         self.mail_behind = None;
-        // The marked messages are older than the subscriptions that are still unconfirmed.
+        // Messages marked by `listener.mark()` predate the unconfirmed subscriptions, so they may
+        // be sent before the confirmations.
         let ahead = self.slots.iter().filter(|slot| comes_first(&slot.state)).count();
         if self.closing || ahead > self.unconfirmed.len() {
             return false;

@@ -1,8 +1,9 @@
-//! Feeds the parts of a split command into the connection's queues, and gathers their replies.
+//! Feeds the per-key parts of a split command into the connection's queues, and gathers their
+//! replies.
 //!
-//! Parts are ordinary items. Those that the queues have no room for wait in the [`Backlog`], and no
-//! further command is read meanwhile. A command whose reply grows large goes on only when it has a
-//! permit from the [`budget`](crate::resp::budget).
+//! Each per-key part is queued like an ordinary command. Parts that do not fit in the queues wait
+//! in the [`Backlog`], and no further command is read meanwhile. A command whose reply grows large
+//! continues only once it has a permit from the [`budget`](crate::resp::budget).
 
 use super::{Connection, Finished, Permit, Slot, SlotState};
 use crate::resp::budget::BULK;
@@ -16,12 +17,12 @@ use tokio::sync::OwnedSemaphorePermit;
 const NO_PERMIT: &str = "TRYAGAIN other large replies are being read; nothing was changed: ask for \
                        fewer keys at once";
 
-/// The parts of a command that are in no queue yet.
+/// The per-key parts of a split command that have not been queued yet.
 pub(super) struct Backlog {
     slot: u64,
     parts: Enumerate<std::vec::IntoIter<Part>>,
     item: Box<dyn Fn(Part) -> Item + Send>,
-    /// About how much memory the parts hold.
+    /// The estimated memory of `parts`, in bytes.
     pub(super) bytes: usize,
 }
 
@@ -40,7 +41,8 @@ fn size((key, value): &Part) -> usize {
 }
 
 impl Connection {
-    /// Lets a slot gather the replies to a split command. Returns the parts to send.
+    /// Prepares a reply slot to collect the per-key replies of a split command. Returns the parts
+    /// to send.
     pub(super) fn gather(&mut self, slot: u64, Split { kind, parts, item }: Split) -> Backlog {
         if let Some(slot) = self.slot(slot) {
             slot.state = SlotState::Gathering(Box::new(Tally::new(kind, parts.len())));
@@ -53,8 +55,8 @@ impl Connection {
         Backlog { slot, parts: parts.into_iter().enumerate(), item, bytes }
     }
 
-    /// Drops the parts that are no longer needed, and queues as many others as there is room for.
-    /// Returns whether there were any.
+    /// Drops the unsent parts of abandoned split commands, and queues as many remaining parts as
+    /// fit. Returns whether it made progress.
     pub(super) fn queue_parts(&mut self) -> bool {
         let mut any = false;
         while let Some(slot) = self.given_up.pop() {
@@ -75,7 +77,8 @@ impl Connection {
         any
     }
 
-    /// Changes the tally in a slot, and does what follows from its new state.
+    /// Applies `change` to the collected replies of the split command in `slot`. Then completes the
+    /// reply, abandons the command or requests a large-reply permit, as needed.
     pub(super) fn update_tally(&mut self, slot: u64, change: impl FnOnce(&mut Tally)) {
         let Some(Slot { state, grant, .. }) = self.slot(slot) else { return };
         let SlotState::Gathering(tally) = state else { return };
@@ -87,7 +90,8 @@ impl Connection {
             held = reply.heap_bytes();
             (*state, *grant) = (SlotState::Ready(reply), None);
         } else if tally.is_given_up() && !was_given_up {
-            // The queues must not change while the answers to a run are taken from them.
+            // Drop the unsent parts later: the caller may be matching results to queued commands,
+            // so the queues must not change now.
             self.given_up.push(slot);
         } else if held > BULK {
             self.request_permit(slot);
@@ -95,7 +99,8 @@ impl Connection {
         self.held = self.held + held - before;
     }
 
-    /// Returns the slot of the command that waits for a permit. Nothing is sent from there on.
+    /// Returns the reply slot of the command that is waiting for a large-reply permit. Neither that
+    /// command nor later ones are sent meanwhile.
     pub(super) fn awaits_permit(&self) -> Option<u64> {
         let Permit::Asked(slot) = self.permit else { return None };
         self.is_gathering(slot).then_some(slot)
@@ -120,7 +125,7 @@ impl Connection {
         }
     }
 
-    /// Takes the permit, or gives up the command that has waited too long for it.
+    /// Stores the large-reply permit, or fails the waiting command if no permit was obtained.
     pub(super) fn take_permit(&mut self, permit: Option<OwnedSemaphorePermit>) {
         let waiting = self.awaits_permit();
         self.permit = Permit::None;

@@ -1,15 +1,15 @@
 //! The effect of one command's failure on the rest of its pipeline.
 //!
-//! **One deadline, not one each.** When an operation misses its deadline and nothing else of its
-//! connection has succeeded lately, the commands that have arrived behind it are *shed*: they are
-//! refused without being sent. Otherwise each batch of a long pipeline would wait for a deadline of
-//! its own.
+//! **A pipeline times out only once.** When an operation misses its deadline and no other operation
+//! on its connection has succeeded lately, the commands that have arrived after it are *shed*: they
+//! are refused without being sent. Otherwise each batch of a long pipeline would wait for a
+//! deadline of its own.
 //!
-//! **`TRYAGAIN` speaks for the whole pipeline.** Some libraries send a whole pipeline again when
-//! one of its replies is `TRYAGAIN`; go-redis does for the first one. So that word stands only
-//! where no other command of the pipeline has changed anything, or still may. Elsewhere the reply
-//! is `UNKNOWN in a pipeline: …`, and goes on to say that this command changed nothing. A pipeline
-//! is all that a client sends until it has all replies.
+//! **`TRYAGAIN` applies to the whole pipeline.** Some libraries resend a whole pipeline when one of
+//! its replies is `TRYAGAIN`; go-redis does so if it is the first reply. So `TRYAGAIN` is sent only
+//! if no other command of the pipeline has changed data or still may. Otherwise the reply is
+//! `UNKNOWN in a pipeline: …`, whose text explains that this command changed nothing. A pipeline is
+//! everything that a client sends until it has received all outstanding replies.
 
 use super::{Connection, Slot, SlotState};
 use chainring_commands::Reply;
@@ -23,13 +23,15 @@ pub(super) struct Pipeline {
     pub(super) has_written: bool,
     /// Whether an operation has succeeded since `progress` was set.
     pub(super) has_progressed: bool,
-    /// When an operation last succeeded, or none was under way.
+    /// The last time that an operation succeeded or the connection had no operation in flight.
     progress: Instant,
-    /// The latest end of the period in which commands are refused without being sent.
+    /// The time at which load shedding ends at the latest. Until then, commands are refused without
+    /// being sent to the cluster.
     sheds_until: Option<Instant>,
-    /// Whether a reply waits until `unread` is known.
+    /// Whether a `TRYAGAIN` reply is held back until the socket has been checked for unread input.
     is_in_doubt: bool,
-    /// Whether the socket has unread bytes, if that was checked for this `advance`.
+    /// Whether the socket has unread bytes, if that was checked for the current call of
+    /// `Connection::advance`.
     unread: Option<bool>,
 }
 
@@ -45,7 +47,8 @@ impl Pipeline {
         }
     }
 
-    /// Returns whether commands are refused without being sent.
+    /// Returns whether the connection is shedding load: refusing commands without sending them to
+    /// the cluster.
     pub(super) fn sheds(&self) -> bool {
         self.sheds_until.is_some_and(|until| !self.has_progressed && Instant::now() < until)
     }
@@ -74,7 +77,8 @@ impl Connection {
         self.pipeline.unread = Some(unread);
     }
 
-    /// Keeps the time of the last success, and notes where a pipeline has ended.
+    /// Updates the time of the last successful operation, and resets the pipeline's state when the
+    /// pipeline ends.
     pub(super) fn follow_pipeline(&mut self, was_idle: bool) {
         let is_read = !self.full && self.reader.waiting() == 0;
         let pipeline = &mut self.pipeline;
@@ -93,8 +97,8 @@ impl Connection {
         }
     }
 
-    /// Records the failure of a run sent at `began`, and returns whether it timed out. If nothing
-    /// else has succeeded lately, the commands behind it are refused.
+    /// Records the failure of a request sent at `began`, and returns whether it timed out. If
+    /// nothing else has succeeded lately, the commands queued after it are refused.
     pub(super) fn note_failure(&mut self, began: Instant) -> bool {
         let long = self.service.deadline() / 4;
         let is_overdue = began.elapsed() > long;
@@ -105,13 +109,14 @@ impl Connection {
         is_overdue
     }
 
-    /// Refuses the operations of all commands that have arrived.
+    /// Starts shedding load: data commands that have already arrived are refused without being sent
+    /// to the cluster.
     pub(super) fn shed(&mut self) {
         self.pipeline.sheds_until = Some(Instant::now() + self.service.deadline() / 2);
     }
 
-    /// Turns a leading `TRYAGAIN` into `UNKNOWN` if the pipeline must not be sent again. Returns
-    /// `false` if more of the pipeline has to be read to decide that.
+    /// Turns a `TRYAGAIN` at the front of the reply queue into `UNKNOWN` if the pipeline must not
+    /// be sent again. Returns `false` if more of the pipeline has to be read to decide that.
     pub(super) fn judge_retry(&mut self) -> bool {
         let mut is_unsafe =
             self.pipeline.has_written || self.slots.iter().any(Slot::may_have_written);

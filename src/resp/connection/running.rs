@@ -1,7 +1,7 @@
 //! The futures of a connection, which end in any order.
 //!
-//! Most clients have one operation under way at a time. To poll that one again is less work than to
-//! keep account of which future has woken the connection, as is done where there are several.
+//! Most clients have one operation in flight at a time. Polling that single future directly is
+//! cheaper than tracking wake-ups in a `FuturesUnordered`, which is used for any further futures.
 
 use super::Finished;
 use futures_util::stream::{FuturesUnordered, Stream, StreamExt};
@@ -26,7 +26,8 @@ impl Running {
         self.lone.is_none() && self.others.is_empty()
     }
 
-    /// Adds an operation. It may be polled whenever the connection is.
+    /// Adds the future of a cluster operation. It may be polled on every poll of the connection,
+    /// even without a wake-up.
     pub fn push_operation(&mut self, operation: Awaited) {
         if self.is_empty() {
             self.lone = Some(operation);

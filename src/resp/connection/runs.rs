@@ -1,9 +1,11 @@
-//! Drives a connection's queues: sends their runs, and turns answers into replies.
+//! Sends a connection's queued commands to the cluster in groups (*runs*), and turns the results
+//! into replies.
 //!
-//! [`Queue`] decides the order, the route and the retries. This module adds sizes and I/O.
+//! [`Queue`] decides how commands are ordered, routed and retried. This module adds size limits and
+//! I/O.
 //!
-//! There is a queue for each chain. On a ring, and for a program's own service, there is one for
-//! each key that has commands, and `chain` is the number of that queue.
+//! There is one command queue per chain. On a ring or with a custom `Service`, there is instead one
+//! queue per key with pending commands, and `chain` is the index of that queue.
 
 use super::{Connection, Finished, Permit, SlotState};
 use crate::resp::Share;
@@ -19,22 +21,23 @@ use chainring_model::kv::Value;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// The size limit of a run: its commands, and the values that they are known to read.
+/// Maximum size of a group of commands sent together, including the known sizes of the values that
+/// they read.
 const RUN_BYTES: usize = 256 << 10;
 
 /// The bytes of queued commands at which a connection stops reading further ones.
 const QUEUED_BYTES: usize = 2 << 20;
 
-/// After how many bytes of commands and stored values the queues take no further part of a split
-/// command. So other connections wait behind a few large values, and not behind all of them.
+/// No further part of a split command is queued once the queued commands and the values that they
+/// read reach this size. Other connections then wait for only a few of the command's large values.
 const PART_BYTES: usize = 4 << 20;
 
-/// The commands of a connection that wait for their chains.
+/// A connection's commands that are waiting to be sent to the cluster or are in flight.
 #[derive(Default)]
 pub(super) struct Runs {
     /// The queue of each chain.
     pub(super) queues: Vec<Queue<Queued>>,
-    /// The memory reserved for the answers to the next run, for the queues that have any.
+    /// The memory reserved for the replies to a queue's next request, with the index of that queue.
     rooms: Vec<(usize, Share)>,
     /// The number of commands in all queues; `bytes` is their memory.
     count: usize,
@@ -85,7 +88,8 @@ impl Runs {
         self.count < max_items && self.bytes + self.stored < PART_BYTES
     }
 
-    /// Removes the parts of the command in a slot that are not in flight. Returns their number.
+    /// Removes the unsent per-key parts of the split command in reply slot `slot`. Returns how many
+    /// were removed.
     pub(super) fn drop_unsent(&mut self, slot: u64) -> usize {
         let mut dropped = Vec::new();
         for queue in &mut self.queues {
@@ -98,12 +102,12 @@ impl Runs {
         dropped.len()
     }
 
-    /// Returns the first command of a chain.
+    /// Returns the first command queued for `chain`.
     pub(super) fn first(&self, chain: usize) -> Option<&Queued> {
         self.queues[chain].commands().front()
     }
 
-    /// Replaces the encoded arguments of a chain's first command.
+    /// Replaces the encoded arguments of the first command queued for `chain`.
     pub(super) fn rewrite_first(&mut self, chain: usize, bytes: Vec<u8>) {
         if let Some(first) = self.queues[chain].first_mut() {
             self.bytes = self.bytes - first.item.bytes.len() + bytes.len();
@@ -111,7 +115,8 @@ impl Runs {
         }
     }
 
-    /// Ends a run's wait for memory for its answers. Returns whether it got any.
+    /// Resumes a queue that was waiting to reserve memory for its replies. Returns whether the
+    /// reservation succeeded.
     pub(super) fn give_room(&mut self, chain: usize, room: Option<Share>) -> bool {
         self.queues[chain].on_returned();
         room.map(|room| self.rooms.push((chain, room))).is_some()
@@ -122,7 +127,8 @@ impl Runs {
         self.rooms.retain(|(chain, _)| !self.queues[*chain].commands().is_empty());
     }
 
-    /// Returns the queue that has the commands on an item's key, or else an empty one.
+    /// Returns the index of the queue that holds commands on `item`'s key, or else of an unused
+    /// queue.
     fn queue_of_key(&mut self, item: &Item) -> usize {
         if self.is_empty() {
             self.queues.truncate(1);
@@ -152,7 +158,8 @@ impl Runs {
     }
 }
 
-/// Returns a queue's next run: commands before the slot `before` that can share a header.
+/// Returns the next group of commands to send from `queue`. They all precede reply slot `before`,
+/// and share the same user and RESP version.
 fn next_run(queue: &Queue<Queued>, before: u64) -> Option<(queue::Run, RunOptions<'_>)> {
     let first = queue.commands().front().filter(|first| first.slot < before)?;
     let (mut user, mut bytes) = (None, 0);
@@ -175,7 +182,7 @@ fn next_run(queue: &Queue<Queued>, before: u64) -> Option<(queue::Run, RunOption
 }
 
 impl Connection {
-    /// Queues the command in a slot, or a part of it, for its chain.
+    /// Queues a command, or one part of a split command, for its chain. The reply goes to `slot`.
     pub(super) fn enqueue(&mut self, slot: u64, mut item: Item) {
         if self.shared.chains.is_none() {
             item.chain = self.runs.queue_of_key(&item);
@@ -190,17 +197,20 @@ impl Connection {
         runs.queues[item.chain].push(Queued { slot, item, protocol });
     }
 
-    /// Sends a run to each chain that has none in flight. Returns whether it sent any.
+    /// Sends the next group of commands to each chain that has no request in flight. Returns
+    /// whether it sent anything.
     pub(super) fn send_runs(&mut self) -> bool {
         if self.runs.is_empty() {
             return false;
         }
         let before = self.awaits_permit().unwrap_or(u64::MAX).min(self.first_unconfirmed());
-        // The oldest command is sent in any case, since the buffered replies may wait for it.
+        // Send the oldest command even if the reply buffer is full, since the buffered replies may
+        // be waiting for its reply.
         let has_room = self.has_room_for_replies(self.reader.waiting());
         let before = if has_room { before } else { before.min(self.first + 1) };
         let mut any = false;
-        // Each key of a ring has a run of its own, and any of them may bring a large value.
+        // Limit concurrent reads on a ring, where each key is a separate request that may return a
+        // large value.
         let width = if self.shared.chains.is_none() { self.window.width() } else { usize::MAX };
         let mut reading = self.runs.queues.iter().filter(|queue| queue.is_reading()).count();
         for chain in 0..self.runs.queues.len() {
@@ -237,7 +247,7 @@ impl Connection {
         let (is_logged, began) = (options.reads.is_none(), self.began);
         let (room, deadline) = (room.filter(|_| !is_logged), self.service.deadline());
         if let Some(bytes) = expects.filter(|_| !is_logged && room.is_none()) {
-            // Large answers are asked for a few at a time.
+            // Reserve memory first, so that only a few reads with large replies are in flight.
             let (shared, has_permit) =
                 (Arc::clone(&self.shared), matches!(self.permit, Permit::Held(..)));
             self.running.push(Box::pin(async move {
@@ -276,7 +286,7 @@ impl Connection {
         true
     }
 
-    /// Handles the result of a chain's run, which was sent at `began`.
+    /// Handles the result of the group of commands that was sent to `chain` at `began`.
     pub(super) fn take_run(&mut self, chain: usize, result: RunResult, began: Instant) {
         let answers = match result {
             Ok(answers) => answers,
@@ -284,7 +294,8 @@ impl Connection {
         };
         self.pipeline.has_progressed = true;
         for answer in Answers::new(&answers).take(self.runs.queues[chain].on_returned()) {
-            // A command that goes on waiting counts as blocked, whatever the replica has found.
+            // A blocking command that keeps waiting counts as blocked, regardless of the replica's
+            // answer.
             let kind = match &answer {
                 _ if self.goes_on_waiting(chain, &answer) => queue::Answer::Blocked,
                 Answer::Reply(_) | Answer::Watched(_) | Answer::Blocked(_) => queue::Answer::Reply,
@@ -337,7 +348,7 @@ impl Connection {
         }
     }
 
-    /// Gives its reply to a command that has left its queue.
+    /// Records the reply to a command that has been removed from its queue.
     pub(super) fn answer(&mut self, Queued { slot, item, .. }: Queued, reply: Reply) {
         self.runs.count_out(&item);
         match (item.then, &reply) {
@@ -346,7 +357,8 @@ impl Connection {
                 return self.update_tally(slot, |tally| tally.take(index, reply, limit));
             }
             (Then::Watch(..), Reply::Error(_)) => self.settings.transaction.fail_watch(),
-            // Only a transaction that has run has an array of replies.
+            // `EXEC` returns an array only if the transaction, including its `SELECT`, was
+            // executed.
             (Then::Select(db), _)
                 if matches!(reply.as_encoded(), Some([b'*', b'0'..=b'9', ..])) =>
             {
@@ -370,7 +382,7 @@ impl Connection {
         }
     }
 
-    /// Splits a command that is too large by its keys, or refuses it.
+    /// Splits an oversized command by key, or refuses it if it cannot be split.
     fn split(&mut self, chain: usize, command: Queued) {
         let Queued { slot, ref item, protocol } = command;
         let split = if let Then::Split(spec, db, keys) = &item.then
@@ -382,7 +394,8 @@ impl Connection {
             return self.answer(command, TOO_LARGE);
         };
         self.runs.count_out(item);
-        // All parts are queued at once, since later commands are queued already.
+        // Queue all per-key parts at once, since they must precede later commands that are already
+        // queued.
         let parts = self.gather(slot, split).inspect(|item| self.runs.count_in(item));
         let parts = parts.map(|item| Queued { slot, item, protocol }).collect();
         self.runs.queues[chain].push_parts(parts);

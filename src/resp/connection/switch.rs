@@ -1,8 +1,9 @@
-//! `+switch-master`, for a connection that has subscribed to it.
+//! Sends Sentinel's `+switch-master` event to a connection that has subscribed to it.
 //!
-//! Each node names itself as the master. So when another node is gone, the master switches from
-//! that node to this one, which moves clients whose connection to it only hangs. A node that misses
-//! half of the cluster announces nothing, since it may be the one that is cut off.
+//! Each node reports itself as the master. When another node fails, this node announces a switch
+//! from the failed node to itself, which moves clients whose connection to the failed node hangs
+//! instead of closing. A node that cannot reach half of the cluster announces nothing, since it may
+//! itself be partitioned.
 
 use super::{Connection, Finished};
 use crate::address::Address;
@@ -23,7 +24,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 pub(in crate::resp) type Switch = [Address; 2];
 
 impl Connection {
-    /// Begins to watch the nodes if the connection has subscribed to the channel.
+    /// Starts watching for node failures if the connection has subscribed to `+switch-master`.
     pub(super) fn watch_switches(&mut self) {
         if std::mem::take(&mut self.settings.subscriptions.has_new)
             && !self.awaits_switch
@@ -33,7 +34,8 @@ impl Connection {
         }
     }
 
-    /// Queues a message for each switch, and keeps watching while the client is subscribed.
+    /// Queues a `+switch-master` message for each of `switches`, and keeps watching for node
+    /// failures while the client is subscribed.
     pub(super) fn publish_switches(&mut self, switches: &[Switch], gone: BTreeSet<u32>) {
         let (headings, names) = (self.headings(), self.shared.memo.masters());
         self.awaits_switch = false;
@@ -78,12 +80,13 @@ impl Connection {
         }));
     }
 
-    /// Returns the start of a message for each subscription that matches `+switch-master`.
+    /// Returns the message prefix (`message`, or `pmessage` and the pattern) for each subscription
+    /// that matches `+switch-master`.
     fn headings(&self) -> Vec<Vec<Reply>> {
         let names = |topic| self.settings.subscriptions.names(topic);
         let covers = |text: &&Vec<u8>| pattern(text).is_ok_and(|it| it.matches(CHANNEL.as_bytes()));
-        // A pattern such as `*` may be meant for a user's channels, unless the connection has asked
-        // a sentinel's question, or the pattern names the event.
+        // A pattern such as `*` may be meant only for application channels. It receives the event
+        // only if the connection has used `SENTINEL`, or the pattern starts with `+s`.
         let is_meant = |text: &&Vec<u8>| self.settings.is_of_sentinel || text.starts_with(b"+s");
         let patterns = names(Topic::Pattern).iter().filter(is_meant).filter(covers);
         let mut all: Vec<_> =

@@ -1,10 +1,9 @@
 //! Times the commands of a connection, for the server's statistics and its slow log.
 //!
 //! A command's latency runs from when it was read until its reply is written to the output buffer.
-//! This is on the path of every command, so it takes no lock, allocates nothing and reads no clock
-//! for a single one: commands that are read together share one reading of the clock, and so do
-//! replies that are written together. Neighbours with the same name and latency are counted at
-//! once.
+//! Timing is on the hot path, so it avoids per-command locks, allocations and clock reads: commands
+//! that are read together share one reading of the clock, and so do replies that are written
+//! together. Consecutive commands with the same name and latency are counted in one update.
 
 use crate::resp::client::Client;
 use crate::resp::command::Call;
@@ -16,15 +15,16 @@ use std::time::{Instant, SystemTime};
 /// The prefixes of the errors that refuse a command before it runs.
 const REJECTIONS: [&str; 3] = ["ERR wrong number of arguments", "NOPERM ", "OOM "];
 
-/// How many bytes of buffer for words an idle connection keeps.
+/// Maximum capacity of the argument buffer that an idle connection keeps.
 const IDLE_BYTES: usize = 4 << 10;
 
-/// The commands of a connection that have no reply yet.
+/// Timing state for a connection's unanswered commands.
 #[derive(Default)]
 pub(super) struct Timing {
-    /// The commands, in the order of their slots.
+    /// The unanswered commands, in reply order.
     commands: VecDeque<Timed>,
-    /// The commands' packed arguments from `start` on, kept for the slow log.
+    /// The commands' encoded arguments, kept for the slow log. Bytes before offset `start` are no
+    /// longer in use.
     words: Vec<u8>,
     start: usize,
 }
@@ -41,7 +41,7 @@ struct Timed {
 }
 
 impl Timing {
-    /// Starts to time the command in this slot, unless it is unknown.
+    /// Starts timing the command in reply slot `slot`. Unknown commands are not timed.
     #[inline]
     pub(super) fn begin(&mut self, slot: u64, since: Instant, call: &Call<'_>) {
         let (Call { command, row, words, .. }, container) = (call, call.container());
@@ -63,14 +63,15 @@ impl Timing {
         });
     }
 
-    /// Restarts the clock of a blocked command, which is the last one. Its wait is no latency.
+    /// Restarts the timer of the blocked command, which is always the newest command. Time spent
+    /// blocked does not count as latency.
     pub(super) fn wake(&mut self) {
         if let Some(last) = self.commands.back_mut() {
             last.since = Instant::now();
         }
     }
 
-    /// Counts the error reply in a slot.
+    /// Records the error reply to the command in `slot` in the statistics.
     #[cold]
     pub(super) fn fail(&mut self, slot: u64, error: &str, stats: &Stats) {
         let Some(timed) = self.find(slot) else { return stats.count_error(error) };
@@ -86,7 +87,8 @@ impl Timing {
         }
     }
 
-    /// Records the latencies of the slots before `end`, whose replies were just written.
+    /// Records the latencies of the commands before reply slot `end`, whose replies were just
+    /// written.
     pub(super) fn finish(&mut self, end: u64, stats: &Stats, client: &Client) {
         if self.commands.front().is_none_or(|first| first.slot >= end) {
             return;
@@ -99,7 +101,8 @@ impl Timing {
             if timed.is_rejected {
                 continue;
             }
-            // Commands that were read and answered together have one latency, and get one entry.
+            // Commands that were read and answered together have the same latency, and share one
+            // slow log entry.
             let is_first = last_since.replace(timed.since) != Some(timed.since);
             if threshold.is_some_and(|it| it.is_zero() || is_first && now - timed.since >= it) {
                 stats.slow_log.push(SlowCommand {
@@ -133,7 +136,7 @@ impl Timing {
         self.words.capacity().saturating_sub(IDLE_BYTES)
     }
 
-    /// Records that the script in this slot was executed, and has returned an error.
+    /// Records that the script in reply slot `slot` was executed, and has returned an error.
     pub(super) fn note_script_error(&mut self, slot: u64) {
         if let Some(timed) = self.find(slot) {
             timed.is_script_error = true;

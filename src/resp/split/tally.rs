@@ -1,10 +1,11 @@
-//! Merges the replies to the parts of a split command.
+//! Merges the replies to the per-key parts of a split command.
 //!
-//! Each part may end in another way. The merged error begins with `TRYAGAIN` only if nothing was
-//! changed, with `UNKNOWN` if something may have been, and counts the keys of each outcome.
+//! Each per-key part may have a different outcome. The merged error starts with `TRYAGAIN` only if
+//! nothing was changed, and with `UNKNOWN` if something may have changed. It reports the number of
+//! keys with each outcome.
 //!
-//! A command is given up as soon as its reply is sure to be an error and it changes nothing: when a
-//! key cannot be read, or the values exceed the limit of a reply.
+//! A read-only command is abandoned as soon as its reply is certain to be an error: when a key
+//! cannot be read, or the values exceed the reply size limit.
 
 use super::Kind;
 use crate::resp::item::{UNAVAILABLE, UNKNOWN, content};
@@ -13,25 +14,25 @@ use std::borrow::Cow;
 
 const TOO_MUCH: &str = "ERR the reply would be too large; ask for fewer keys at once";
 
-/// The replies to the parts of a command so far.
+/// Accumulates the per-key replies of a split command.
 pub(in crate::resp) struct Tally {
     kind: Kind,
     keys: usize,
-    /// How many parts have no reply yet.
+    /// The number of keys whose reply is outstanding.
     missing: usize,
-    /// The elements of the reply to `MGET`, and their bytes.
+    /// The elements of the reply to `MGET`. `held` is their total size in bytes.
     values: Vec<Reply>,
     held: usize,
     /// How many keys `DEL` or `EXISTS` has found.
     found: usize,
-    /// How many parts have ended in each way.
+    /// The number of keys that succeeded. The next three fields count the other outcomes.
     done: usize,
     refused: usize,
     unavailable: usize,
     unknown: usize,
-    /// The error of the first part that was refused.
+    /// The error for the first key whose operation was refused.
     refusal: Option<Cow<'static, str>>,
-    /// The reply, if it does not depend on further parts.
+    /// An error that becomes the command's reply regardless of the remaining keys.
     error: Option<Reply>,
 }
 
@@ -54,7 +55,8 @@ impl Tally {
         }
     }
 
-    /// Takes the reply to a part. The values may have `limit` bytes together, but one always fits.
+    /// Records the reply for the key at `index`. The values may total at most `limit` bytes, but a
+    /// single value is always accepted.
     pub fn take(&mut self, index: usize, reply: Reply, limit: usize) {
         self.missing -= 1;
         match reply {
@@ -84,33 +86,33 @@ impl Tally {
         }
     }
 
-    /// Makes `error` the reply, whatever else comes.
+    /// Makes `error` the command's reply, regardless of later per-key replies.
     pub fn give_up(&mut self, error: Reply) {
         self.error.get_or_insert(error);
         (self.values, self.held) = (Vec::new(), 0);
     }
 
-    /// Notes that so many parts will not be sent.
+    /// Records that `parts` of the per-key operations will not be sent.
     pub fn skip(&mut self, parts: usize) {
         self.missing -= parts;
     }
 
-    /// Returns whether the remaining parts need not be sent.
+    /// Returns whether the command has already failed, so that its remaining keys need not be sent.
     pub fn is_given_up(&self) -> bool {
         self.error.is_some() || self.kind.is_read() && self.refused + self.unavailable > 0
     }
 
-    /// Returns whether each part has its reply or was skipped.
+    /// Returns whether every key has been answered or skipped.
     pub fn is_whole(&self) -> bool {
         self.missing == 0
     }
 
-    /// Returns the bytes of the values so far.
+    /// Returns the total size of the values collected so far.
     pub fn held(&self) -> usize {
         self.held
     }
 
-    /// Takes the merged reply out, once the tally is whole.
+    /// Builds the merged reply. Call this only after every key has been answered or skipped.
     pub fn reply(&mut self) -> Reply {
         let Tally { kind, keys, done, refused, unavailable, unknown, .. } = *self;
         if let Some(error) = self.error.take() {
@@ -157,7 +159,7 @@ mod tests {
 
     fn reply(kind: Kind, outcomes: &[Reply]) -> String {
         let mut tally = Tally::new(kind, outcomes.len());
-        // The answers come in any order: here from the last to the first.
+        // Replies may arrive in any order, so feed them in reverse.
         for (index, outcome) in outcomes.iter().enumerate().rev() {
             assert!(!tally.is_whole());
             tally.take(index, outcome.clone(), 1 << 20);
@@ -254,7 +256,7 @@ mod tests {
         let away = "TRYAGAIN no replica could answer before the deadline for 1 of 60 keys; nothing was \
                     changed";
         assert_eq!(tally.reply(), Reply::error(away));
-        // A write goes on: its other keys are to be written all the same.
+        // A write is not abandoned when one key fails: the other keys must still be written.
         let mut tally = Tally::new(Kind::Set, 60);
         tally.take(0, UNAVAILABLE, 1 << 20);
         assert!(!tally.is_given_up());

@@ -1,12 +1,13 @@
-//! A histogram of durations from 1 µs to 90 s, whose buckets are about an eighth apart.
+//! A histogram of durations from 1 µs to 90 s, whose bucket bounds grow by about 12% each.
 //!
-//! `INFO` and the live page need fine buckets for percentiles, and Prometheus needs few. So the
-//! fine bounds include the round ones that are exported.
+//! `INFO` and the HTTP status page need fine-grained buckets for percentiles, while Prometheus
+//! needs only a few. The bucket bounds therefore include the round values that are exported to
+//! Prometheus.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-/// The upper bounds within a power of ten, in tenths.
+/// The buckets' upper bounds within each power of ten, in tenths: 25 means 2.5 times that power.
 const STEPS: [u64; 20] =
     [10, 11, 12, 14, 16, 18, 20, 22, 25, 28, 32, 36, 40, 45, 50, 56, 63, 71, 80, 90];
 
@@ -20,14 +21,14 @@ const BOUNDS: [u64; 8 * STEPS.len()] = {
     bounds
 };
 
-/// A histogram to which several threads add.
+/// A latency histogram that several threads can update concurrently.
 #[derive(Debug)]
 pub(crate) struct Histogram {
     micros: AtomicU64,
     buckets: [AtomicU64; BOUNDS.len()],
 }
 
-/// A histogram at one moment.
+/// A snapshot of a [`Histogram`].
 #[derive(Clone, Debug)]
 pub(crate) struct Latencies {
     /// The sum of all durations, in microseconds.
@@ -69,7 +70,8 @@ impl Latencies {
         self.buckets.iter().sum()
     }
 
-    /// Counts the durations up to `longest`. It is exact for 1, 2.5 and 5 times a power of ten.
+    /// Counts the durations up to `longest`. The count is exact if `longest` is 1, 2.5 or 5 times a
+    /// power of ten.
     pub fn count_up_to(&self, longest: Duration) -> u64 {
         let buckets = BOUNDS.partition_point(|bound| u128::from(*bound) <= longest.as_nanos());
         self.buckets[..buckets].iter().sum()

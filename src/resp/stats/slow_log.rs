@@ -1,4 +1,4 @@
-//! The newest commands that took long, for `SLOWLOG`.
+//! Stores the most recent slow commands, for `SLOWLOG`.
 
 use crate::resp::wire::Words;
 use std::collections::VecDeque;
@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
-/// How many words of a command are kept, and how many bytes of each: as many as in Redis.
+/// Maximum number of arguments logged per command. `WORD_BYTES` is the maximum length of each. Both
+/// match Redis.
 const WORDS: usize = 32;
 const WORD_BYTES: usize = 128;
 
@@ -27,7 +28,7 @@ struct Entries {
     max: usize,
 }
 
-/// A command that took long.
+/// An entry in the slow log.
 #[derive(Clone, Debug)]
 pub(in crate::resp) struct SlowCommand {
     pub(in crate::resp) at: SystemTime,
@@ -49,7 +50,7 @@ impl SlowLog {
     /// The largest `slowlog-max-len`. An entry holds up to about 4 KiB.
     pub(in crate::resp) const LONGEST: usize = 10_000;
 
-    /// Returns the duration from which a command is logged, or `None` if the log is off.
+    /// Returns the latency threshold for logging a command, or `None` if the log is off.
     #[inline]
     pub(in crate::resp) fn threshold(&self) -> Option<Duration> {
         u64::try_from(self.slower_than.load(Relaxed)).ok().map(Duration::from_micros)
@@ -92,11 +93,11 @@ impl SlowLog {
     }
 }
 
-/// Appends as much of a command as the log would keep: the number of words, and then of each its
-/// length and its first bytes.
+/// Encodes a command into `out`, truncated to the slow log's limits: the argument count, followed
+/// by each argument's length and leading bytes.
 #[inline]
 pub(in crate::resp) fn pack(words: &Words<'_>, out: &mut Vec<u8>) {
-    // A command has far less than 4 GiB.
+    // The lengths fit in `u32`, since a command is far smaller than 4 GiB.
     out.extend_from_slice(&(words.len() as u32).to_ne_bytes());
     for word in words.iter().take(kept_words(words.len())) {
         out.extend_from_slice(&(word.len() as u32).to_ne_bytes());

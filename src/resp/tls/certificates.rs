@@ -1,4 +1,4 @@
-//! Reads what a listener needs for TLS from files, and says why they cannot be used.
+//! Loads TLS certificates and keys from files, with descriptive errors for unusable files.
 
 use crate::files;
 use der::asn1::{AnyRef, GeneralizedTime, UtcTime};
@@ -100,7 +100,8 @@ impl Fields {
     }
 }
 
-/// Decodes a time. One before 1970, which `der` refuses, becomes the start of that year.
+/// Decodes a certificate timestamp. Times before 1970, which `der` rejects, are clamped to the Unix
+/// epoch.
 fn time(field: AnyRef<'_>) -> der::Result<SystemTime> {
     let since_1970 = match (field.tag(), field.value()) {
         (Tag::UtcTime, [b'5' | b'6', ..]) => return Ok(UNIX_EPOCH),
@@ -111,8 +112,8 @@ fn time(field: AnyRef<'_>) -> der::Result<SystemTime> {
     Ok(UNIX_EPOCH + since_1970)
 }
 
-/// Returns the period in which a whole certificate chain is valid. A root at its end does not
-/// count: clients have their own.
+/// Returns the period in which a whole certificate chain is valid. A root certificate at the end is
+/// ignored, since clients use their own copy.
 fn validity(chain: &[CertificateDer<'_>]) -> Result<Validity, String> {
     let mut all: Option<Validity> = None;
     for der in chain {
@@ -136,7 +137,8 @@ fn validity(chain: &[CertificateDer<'_>]) -> Result<Validity, String> {
     all.ok_or_else(|| "there is no certificate".to_string())
 }
 
-/// Builds the verifier of client certificates from a CA file. Without a file, clients need none.
+/// Builds the verifier of client certificates from a CA file. Without a file, clients need no
+/// certificate.
 pub(super) fn verifier(client_ca: Option<&Path>) -> Result<Arc<dyn ClientCertVerifier>, String> {
     let Some(path) = client_ca else { return Ok(WebPkiClientVerifier::no_client_auth()) };
     let refused = |error: String| {
@@ -163,7 +165,7 @@ pub(super) fn configure(
 }
 
 fn provider() -> Arc<CryptoProvider> {
-    // The other provider is a large library in C.
+    // Use `ring`, because the alternative provider, aws-lc, is a large C library.
     #[expect(deprecated, reason = "only that it has no post-quantum algorithms")]
     Arc::new(ring::default_provider())
 }

@@ -1,4 +1,5 @@
-//! Logs why a TLS handshake failed over a certificate. The client learns only the name of an alert.
+//! Logs the cause of certificate-related TLS handshake failures. The client sees only a TLS alert
+//! code.
 
 use rustls::{AlertDescription, CertificateError, Error};
 use std::collections::BTreeMap;
@@ -7,10 +8,10 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::net::tcp::ReadHalf;
 
-/// How long the same cause is not logged again: any client can cause these lines.
+/// Minimum interval between log lines for the same cause, since any client can trigger them.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Logs the cause of a connection's error, if that is a certificate.
+/// Logs the cause of a connection error if it is a certificate problem.
 pub(super) fn log_refusal(input: &ReadHalf<'_>, error: &io::Error) {
     static LOGGED: Mutex<BTreeMap<&str, Instant>> = Mutex::new(BTreeMap::new());
     let Some(cause) = error.get_ref().and_then(|error| cause(error.downcast_ref()?)) else {

@@ -1,4 +1,4 @@
-//! The parts of `INFO` that count from the start, or from the last `CONFIG RESETSTAT`.
+//! The `INFO` counters, which accumulate since startup or the last `CONFIG RESETSTAT`.
 
 use super::line;
 use crate::resp::Lines;
