@@ -139,7 +139,7 @@ fn without_syncs_a_power_cut_breaks_the_store() {
         .output()
         .unwrap();
     let said = String::from_utf8_lossy(&control.stderr);
-    let found_wrong = said.contains("of 1") && said.contains(" cuts");
+    let found_wrong = said.contains("power cuts left a wrong store");
     let stumbled = control.status.code().is_none();
     assert!(found_wrong || stumbled, "a store without syncs survived everything: {said}");
 }
@@ -148,7 +148,7 @@ fn without_syncs_a_power_cut_breaks_the_store() {
 #[ignore = "the child of another test, and fails"]
 fn child_that_does_not_count_syncs() {
     let (cuts, wrong) = cut(false, 40);
-    assert_eq!(wrong, 0, "of {cuts} cuts");
+    assert_eq!(wrong, 0, "{wrong} of {cuts} power cuts left a wrong store");
 }
 
 #[test]

@@ -266,7 +266,7 @@ where
         }
     }
 
-    /// Adds an actor with its initialised store. Ids count up from 0; there are at most 60 actors.
+    /// Adds an actor with its initialised store. Ids count up from 0; there are at most 63 actors.
     pub fn actor(mut self, actor: A, store: Option<A::Storage>) -> Self {
         self.inner.actors.push(actor);
         self.stores.push(store);

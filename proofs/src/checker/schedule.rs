@@ -48,7 +48,7 @@ pub(crate) const OUTSIDE: usize = 60;
 /// Returns each actor's name by id: its role's letter and its number in that role. Senders outside
 /// the model are `x0`, `x1` and so on.
 pub fn names<A: Depict>(actors: &[A]) -> Vec<String> {
-    let nobody = std::iter::repeat_n('-', OUTSIDE - actors.len());
+    let nobody = std::iter::repeat_n('-', OUTSIDE.saturating_sub(actors.len()));
     let letters = actors.iter().map(Depict::letter).chain(nobody).chain(['x'; 4]);
     let letters: Vec<_> = letters.collect();
     let name = |(place, letter): (usize, &char)| {

@@ -191,7 +191,7 @@ mod tests {
             troubles.note(at(port), PeerErrorKind::Foreign, at(port));
         }
         troubles.note(at(1), PeerErrorKind::WrongSource, at(77));
-        let signed: Vec<_> = (troubles.all().iter())
+        let reported: Vec<_> = (troubles.all().iter())
             .map(|it| (it.peer, it.trouble, it.count, it.last.port()))
             .collect();
         let expected = [
@@ -200,7 +200,7 @@ mod tests {
             (Some(at(2)), PeerErrorKind::Foreign, 1, 2),
             (None, PeerErrorKind::Foreign, 998, 1000),
         ];
-        assert_eq!(signed, expected);
+        assert_eq!(reported, expected);
         troubles.set_peers([at(2)]);
         assert_eq!(troubles.all().len(), 2, "one that is in the book no more is forgotten");
         troubles.set_peers([at(2), at(1000)]);

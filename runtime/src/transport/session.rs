@@ -379,18 +379,20 @@ mod tests {
     fn linked() -> [(Sessions, SocketAddr); 2] {
         let keys = [Key::from_bytes([1; 32])];
         let at = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
-        let nodes = [(1, 2), (2, 1)].map(|(mine, peer_boot_id)| {
+        let nodes = [(1, 2), (2, 1)].map(|(mine, peer)| {
             let sessions = Sessions::new(9, u128::from(mine), &keys);
-            sessions.set_peers(&[at(peer_boot_id)], Id::from(usize::from(mine)));
+            sessions.set_peers(&[at(peer)], Id::from(usize::from(mine)));
             (sessions, at(mine))
         });
-        let mut signed = Vec::new();
-        nodes[0].0.handshake(Instant::now(), &mut |handshake, _| signed.push(handshake.to_vec()));
+        let mut in_flight = Vec::new();
+        nodes[0]
+            .0
+            .handshake(Instant::now(), &mut |handshake, _| in_flight.push(handshake.to_vec()));
         let mut to = 1;
-        while let Some(mut handshake) = signed.pop() {
+        while let Some(mut handshake) = in_flight.pop() {
             let ((sessions, _), (_, from)) = (&nodes[to], &nodes[1 - to]);
             let (_, body) = sessions.open(&mut handshake, *from).unwrap();
-            signed.extend(sessions.on_handshake(*from, &Handshake::read(body).unwrap()).answer);
+            in_flight.extend(sessions.on_handshake(*from, &Handshake::read(body).unwrap()).answer);
             to = 1 - to;
         }
         nodes
@@ -449,20 +451,20 @@ mod tests {
     fn what_sealing_and_opening_a_datagram_costs() {
         let [(sender, at), (receiver, there)] = linked();
         for length in [100, 1400, 60_000] {
-            let (normalize, rounds) = (datagram(length), 200_000_000 / (length as u32 + 2000));
-            let mut buffer = normalize.clone();
+            let (plaintext, rounds) = (datagram(length), 200_000_000 / (length as u32 + 2000));
+            let mut buffer = plaintext.clone();
             let mut time = |what: &str, run: &mut dyn FnMut(&mut Vec<u8>)| {
                 let best = (0..7).map(|_| {
-                    let boot_id = Instant::now();
+                    let start = Instant::now();
                     (0..rounds / 7).for_each(|_| run(&mut buffer));
-                    boot_id.elapsed() / (rounds / 7)
+                    start.elapsed() / (rounds / 7)
                 });
                 println!("{length} bytes: {what} {:?}", best.min().unwrap_or_default());
             };
-            time("copied", &mut |buffer| buffer.copy_from_slice(&normalize));
+            time("copied", &mut |buffer| buffer.copy_from_slice(&plaintext));
             time("checksum", &mut |buffer| assert_ne!(wire::checksum(buffer), [1; 16]));
             time("sealed", &mut |buffer| assert!(sender.seal(buffer, there)));
-            let mut sealed = normalize.clone();
+            let mut sealed = plaintext.clone();
             assert!(sender.seal(&mut sealed, there));
             time("copied and opened", &mut |buffer| {
                 buffer.copy_from_slice(&sealed);

@@ -126,7 +126,7 @@ mod tests {
     /// Probes a simulated path with MTU `passes`, and returns the MTU changes that the search
     /// reports.
     fn probe(search: &mut Search, now: &mut Instant, passes: usize, seconds: u32) -> Vec<usize> {
-        let mut take_change = Vec::new();
+        let mut changes = Vec::new();
         for _ in 0..seconds * 100 {
             *now += Duration::from_millis(10);
             match search.candidate(*now) {
@@ -134,9 +134,9 @@ mod tests {
                 Some(size) => search.was_lost(size),
                 None => {}
             }
-            take_change.extend(search.take_change(*now));
+            changes.extend(search.take_change(*now));
         }
-        take_change
+        changes
     }
 
     #[test]
