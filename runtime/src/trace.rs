@@ -47,7 +47,7 @@ use crate::store::Position;
 use frames::{Frames, Rest, write};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use stateright::actor::{Actor, Command, Id};
+use stateright::actor::{Actor, Command, Envelope, Id};
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::fmt::Debug;
@@ -116,6 +116,13 @@ pub trait Traced: Sized {
     /// from the sender's trace. The default is `false`.
     fn may_be_proxied(_msg: &Self::Msg) -> bool {
         false
+    }
+
+    /// Formats a message for a replay's error, or returns `None` to use its `Debug` output. The
+    /// state is that of the replayed actor, which is the sender or the receiver.
+    #[doc(hidden)]
+    fn print(_: Envelope<&Self::Msg>, _is_to_client: bool, _: &Self::State) -> Option<String> {
+        None
     }
 }
 

@@ -10,21 +10,21 @@ use crate::node::protocol::followers;
 use crate::node::protocol::{ActorConfig, ClientEvent, Protocol, Role, StoreOf};
 use crate::node::protocol::{Has, has};
 use crate::node::session::door::LANES;
-use chainring_model::chain::encoding::Message;
+use chainring_model::chain::encoding::{Message, route};
 use chainring_model::chain::msg::{Invoke, Opened, Return};
 use chainring_model::chain::{
     ChainActor, ChainState, Gateway, GatewayState, Key, Msg, Nested, Reads, Replica, ReplicaState,
     Row, Timer, View,
 };
 use chainring_model::coordinator::{self, Coordinator};
-use chainring_model::encoding::Route;
+use chainring_model::encoding::{Route, print_decoded};
 use chainring_model::kv::{self, Op, OpId};
 use chainring_model::session::Sessions;
 use chainring_model::shipped::ChainActors;
 use chainring_model::store::Store;
 use chainring_runtime::trace::digest_of;
 use machine::Redis;
-use stateright::actor::Id;
+use stateright::actor::{Envelope, Id};
 
 /// Chain replication.
 pub(crate) struct ChainProtocol;
@@ -166,6 +166,25 @@ impl Protocol for ChainProtocol {
 
     fn of_views(msg: coordinator::MsgOf<View>) -> Msg {
         Msg::Views(msg)
+    }
+
+    fn print(sent: Envelope<&Msg>, is_to_client: bool, state: &Self::State) -> Option<String> {
+        let route = match state {
+            _ if is_to_client => Route::ToClient,
+            ChainState::Replica(replica) => route(sent.src, sent.dst, &replica.view),
+            _ => Route::ToPeer,
+        };
+        let decoded = Message::decode(sent.msg.clone(), route);
+        match decoded {
+            Message::ReadBatch(_)
+            | Message::WriteBatch(_)
+            | Message::Synced { .. }
+            | Message::CommitNotice { .. }
+            | Message::CommitQuery { .. }
+            | Message::Committed { .. }
+            | Message::DataDiverged { .. } => Some(print_decoded(&decoded)),
+            _ => None,
+        }
     }
 
     fn asks_for_view(msg: &Msg) -> bool {

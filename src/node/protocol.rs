@@ -29,7 +29,7 @@ use chainring_model::store::OrderedKey;
 use chainring_runtime::store::LmdbStore;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use stateright::actor::Id;
+use stateright::actor::{Envelope, Id};
 use std::fmt::Debug;
 use std::hash::Hash;
 
@@ -106,6 +106,11 @@ pub(crate) trait Protocol: Sized + Send + Sync + 'static {
 
     /// Wraps a coordinator message in this protocol's message type.
     fn of_views(msg: coordinator::MsgOf<Self::View>) -> Self::Msg;
+
+    /// Formats a message whose meaning differs from its variant's name, or returns `None`. `state`
+    /// is the sender's or the receiver's.
+    fn print(sent: Envelope<&Self::Msg>, is_to_client: bool, state: &Self::State)
+    -> Option<String>;
 
     /// Returns whether a message asks for a newer view.
     fn asks_for_view(msg: &Self::Msg) -> bool;

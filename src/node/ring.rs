@@ -13,6 +13,7 @@ use crate::node::protocol::{ActorConfig, ClientEvent, Protocol, Role, StoreOf};
 use crate::node::protocol::{Has, has};
 use chainring_model::chain::Reads;
 use chainring_model::coordinator::{self, Coordinator};
+use chainring_model::encoding::{Route, print_decoded};
 use chainring_model::kv::{self, Op, OpId};
 use chainring_model::membership::{self, Member};
 use chainring_model::ring::listing::Page;
@@ -25,7 +26,7 @@ use chainring_model::session::Sessions;
 use chainring_model::shipped::RingActors;
 use chainring_model::store::Store;
 use chainring_runtime::trace::digest_of;
-use stateright::actor::Id;
+use stateright::actor::{Envelope, Id};
 
 /// A quorum ring.
 pub(crate) struct RingProtocol;
@@ -164,6 +165,11 @@ impl Protocol for RingProtocol {
 
     fn of_views(msg: coordinator::MsgOf<View>) -> Msg {
         Msg::Views(msg)
+    }
+
+    fn print(sent: Envelope<&Msg>, is_to_client: bool, _: &Self::State) -> Option<String> {
+        let route = if is_to_client { Route::ToClient } else { Route::ToPeer };
+        ring::encoding::Message::decode(sent.msg, route).map(|decoded| print_decoded(&decoded))
     }
 
     fn asks_for_view(msg: &Msg) -> bool {

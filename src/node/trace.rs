@@ -114,7 +114,7 @@ mod tests {
     use chainring_model::chain::Reads;
     use chainring_model::kv::{Op, OpId};
     use chainring_runtime::trace::Traced;
-    use stateright::actor::{Actor, Command, Out};
+    use stateright::actor::{Actor, Command, Envelope, Out};
     use std::borrow::Cow;
 
     /// Checks which client invocations a replay accepts in three cases: while earlier invocations
@@ -158,6 +158,19 @@ mod tests {
         let (mut second, _) = start(&saved);
         assert!(!may(&mut second, 1, 2, 1), "of the start before");
         assert!(may(&mut second, 2, 0, 1), "lanes begin anew");
+    }
+
+    #[test]
+    fn a_replay_names_a_message_by_its_meaning() {
+        fn print<P: Protocol>(msg: &P::Msg, is_to_client: bool) -> Option<String> {
+            let sent = Envelope { src: 0.into(), dst: 1.into(), msg };
+            Trace::<P>::print(sent, is_to_client, &P::stopped())
+        }
+        let query = chain::encoding::Message::CommitQuery { epoch: 3 }.encode();
+        assert_eq!(print::<ChainProtocol>(&query, false).unwrap(), "CommitQuery { epoch: 3 }");
+        let rewrite = ring::encoding::Message::Rewrite { epoch: 3, key: "k".into() }.encode();
+        assert!(print::<RingProtocol>(&rewrite, true).unwrap().starts_with("Rewrite {"));
+        assert_eq!(print::<RingProtocol>(&rewrite, false), None);
     }
 
     #[test]

@@ -380,7 +380,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         let id = Id::from(index);
         self.record(Envelope { src, dst: id, msg: &msg }, true);
         let names = &self.names;
-        let text = || Self::print(src, id, &msg);
+        let text = || self.print(src, id, &msg);
         let line = || format!("{} > {}: {}", names[usize::from(src)], names[index], text());
         let line = self.trace.is_some().then(line);
         let name = |_: &Self| line.clone().unwrap_or_default();
@@ -388,7 +388,8 @@ impl<'a, S: Subject> Engine<'a, S> {
         if is_barrier {
             self.settle(index);
         }
-        self.see(id, || Cause::Hears(Heard::on::<S::Actor>(src, &msg, Self::route(src, id))));
+        let route = self.route(src, id);
+        self.see(id, || Cause::Hears(Heard::on::<S::Actor>(src, &msg, route)));
         self.step(id, name, |actor, state, out| actor.on_msg(id, state, src, msg, out));
         if is_barrier {
             self.settle(index);
@@ -526,7 +527,7 @@ impl<'a, S: Subject> Engine<'a, S> {
             let next = if *is_last { envelope.take() } else { envelope.clone() };
             let Some(next) = next else { return };
             if self.trace.is_some() {
-                let (name, msg) = (self.name(dst), Self::print(next.src, dst, &next.msg));
+                let (name, msg) = (self.name(dst), self.print(next.src, dst, &next.msg));
                 let wait = at - now;
                 let line = format!("    -> {name}: {msg} in {}.{:03} ms", wait / MS, wait % MS);
                 self.tell(|_| line);
@@ -685,19 +686,22 @@ impl<'a, S: Subject> Engine<'a, S> {
         names.collect::<Vec<_>>().join("+")
     }
 
-    fn route(src: Id, dst: Id) -> Route {
-        if src == dst { Route::ToSelf } else { Route::ToPeer }
+    fn route(&self, src: Id, dst: Id) -> Route {
+        match self.scene.states.get(usize::from(dst)) {
+            _ if src == dst => Route::ToSelf,
+            Some(receiver) => S::Actor::route(src, dst, receiver),
+            None => Route::ToPeer,
+        }
     }
 
-    fn print(src: Id, dst: Id, msg: &MsgOf<S>) -> String {
-        S::Actor::print(msg, Self::route(src, dst))
+    fn print(&self, src: Id, dst: Id, msg: &MsgOf<S>) -> String {
+        S::Actor::print(msg, self.route(src, dst))
     }
 
     fn tell_said(&mut self, said: Envelope<&MsgOf<S>>, how: &str) {
         if self.trace.is_some() {
             let name = self.name(said.dst);
-            let line =
-                format!("    -> {name}: {} {how}", Self::print(said.src, said.dst, said.msg));
+            let line = format!("    -> {name}: {} {how}", self.print(said.src, said.dst, said.msg));
             self.tell(|_| line);
         }
     }

@@ -11,7 +11,7 @@ use crate::codec;
 use crate::disk::Failed;
 use crate::driver::{Event, Step};
 use serde::Serialize;
-use stateright::actor::{Actor, Id, Out};
+use stateright::actor::{Actor, Envelope, Id, Out};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::{self, Display, Formatter};
@@ -435,16 +435,42 @@ impl<P: Traced> FileReplay<'_, P> {
         if replayed == recorded && replayed_state == recorded_state {
             return Ok(());
         }
-        // The `-` format flag asks `Debug` implementations to print encoded values in their
-        // decoded, readable form.
+        let event = match event {
+            Cause::Deliver { src, msg } => {
+                format!("Deliver {{ src: {src:?}, msg: {} }}", self.print(id, *src, id, msg))
+            }
+            Cause::Start { .. } | Cause::Timeout { .. } => format!("{event:?}"),
+        };
         Err(ReplayError::Disagrees {
             path: self.path.to_path_buf(),
             step: self.step,
             actor: usize::from(id),
-            event: shorten(format!("{event:-?}")),
-            recorded: shorten(format!("state {recorded_state:016x}, {recorded:-?}")),
-            replayed: shorten(format!("state {replayed_state:016x}, {replayed:-?}")),
+            event: shorten(event),
+            recorded: self.print_result(id, recorded_state, recorded),
+            replayed: self.print_result(id, replayed_state, &replayed),
         })
+    }
+
+    /// Formats the state digest and the outputs of a step of actor `id`.
+    fn print_result(&self, id: Id, state: u64, out: &[OutputOf<'_, P>]) -> String {
+        let out = out.iter().map(|output| match output {
+            Output::Send { dst, msg } => {
+                format!("Send {{ dst: {dst:?}, msg: {} }}", self.print(id, id, *dst, msg))
+            }
+            Output::Set { .. } | Output::Cancel { .. } | Output::Save { .. } => {
+                format!("{output:?}")
+            }
+        });
+        shorten(format!("state {state:016x}, [{}]", out.collect::<Vec<_>>().join(", ")))
+    }
+
+    /// Formats a message that actor `id` sent or received.
+    fn print(&self, id: Id, src: Id, dst: Id, msg: &P::Msg) -> String {
+        let is_to_client = self.actors.values().any(|actor| actor.client == Some(dst));
+        // The `-` format flag asks `Debug` implementations to print encoded values in their
+        // decoded, readable form.
+        P::print(Envelope { src, dst, msg }, is_to_client, &self.actors[&id].state)
+            .unwrap_or_else(|| format!("{msg:-?}"))
     }
 
     /// Checks a step's timing, and records the timers that it sets or cancels.

@@ -3,7 +3,7 @@
 use super::{Protocol, StoreOf, actors_with};
 use crate::config::{Cluster, Tuning};
 use chainring_runtime::trace::{Made, Traced};
-use stateright::actor::Id;
+use stateright::actor::{Envelope, Id};
 use std::marker::PhantomData;
 use std::time::Duration;
 
@@ -32,6 +32,10 @@ impl<P: Protocol> Traced for Trace<P> {
     /// the latest view, which go to standby coordinators and change no state.
     fn may_be_proxied(msg: &P::Msg) -> bool {
         P::asks_for_view(msg)
+    }
+
+    fn print(sent: Envelope<&P::Msg>, is_to_client: bool, state: &P::State) -> Option<String> {
+        P::print(sent, is_to_client, state)
     }
 
     fn actors(node: u32, file: &str) -> Result<Vec<Made<P::Actor>>, String> {
