@@ -9,6 +9,7 @@ mod export;
 
 use super::{ActorObservers, Observe};
 use crate::config::Tuning;
+use chainring_commands::{Answer, Answers};
 use chainring_model::kv::{OpId, Outcome, Refusal};
 use chainring_runtime::clock::{BootClock, Clock};
 use chainring_runtime::driver::{Observer, Step};
@@ -99,13 +100,8 @@ impl Spans {
     pub fn end_root(&mut self, operation: OpId, outcome: &Outcome) {
         let is_its = |span: &Span| span.is_root && span.operation == operation;
         let Some(place) = self.open.iter().position(is_its) else { return };
-        let error = match outcome {
-            Outcome::Unknown => Some("the outcome was not known before the deadline"),
-            Outcome::Refused(Refusal::Unavailable) => Some("no replica answered in time"),
-            _ => None,
-        };
         let span = self.open.remove(place);
-        self.end(Span { error, ..span });
+        self.end(Span { error: error(outcome), ..span });
     }
 
     /// Emits a span that covers only the replica's current step.
@@ -154,5 +150,38 @@ impl Spans {
     fn trace_id(&self, OpId { gateway, incarnation, lane, seq }: OpId) -> u128 {
         let numbers = [usize::from(gateway) as u64, incarnation.into(), lane.into(), seq];
         xxh3_128_with_seed(numbers.map(u64::to_le_bytes).as_flattened(), self.cluster)
+    }
+}
+
+/// Returns the error of a root span. The text of an error reply is left out, because it may quote a
+/// key or a value.
+fn error(outcome: &Outcome) -> Option<&'static str> {
+    match outcome {
+        Outcome::Unknown => Some("the outcome was not known before the deadline"),
+        Outcome::Refused(Refusal::Unavailable) => Some("no replica answered in time"),
+        _ => {
+            let first = Answers::new(outcome.replies()?.first()?.as_deref()?).next()?;
+            matches!(first, Answer::Reply([b'-', ..])).then_some("the command returned an error")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_reply_to_the_first_command_is_an_error_of_the_span() {
+        let error_of = |replies: [&[u8]; 2]| {
+            let run = |reply: &[u8]| {
+                let answer = [&[0, 0, 0, 0, reply.len() as u8][..], reply].concat();
+                assert_eq!(Answers::new(&answer).next(), Some(Answer::Reply(reply)));
+                Some(answer.into())
+            };
+            error(&Outcome::of_runs(replies.into_iter().map(run).collect()))
+        };
+        let (wrong, number) = (b"-WRONGTYPE secret\r\n", b":-1\r\n");
+        assert_eq!(error_of([wrong, number]), Some("the command returned an error"));
+        assert_eq!(error_of([number, wrong]), None);
     }
 }
