@@ -20,11 +20,11 @@
 //! | `session` | carries a client's operation to a gateway, and its outcome back |
 //! | `topics` | messages between nodes that bypass the actors |
 //! | `shaper` | which messages are dropped or delayed on purpose |
-//! | `board` | the status that each actor publishes after its steps |
+//! | `observe` | the status that each actor publishes after its steps |
 //! | `members`, `level` | which nodes there are and where; which feature level all of them support |
 //! | `time` | the cluster-wide clock that commands read |
 //! | `operate` | answers operators' commands, and listings of keys |
-//! | `chain`, `ring` | each protocol's implementation of `protocol`, `board` and `operate` |
+//! | `chain`, `ring` | each protocol's implementation of `protocol`, `observe` and `operate` |
 //! | [`stores`], [`trace`] | create and open a node's stores; replay its recorded steps |
 //! | `service` | the node as the Redis server sees it |
 //! | `http` | metrics, health probes and the live page |
@@ -32,7 +32,6 @@
 //! [`Store`]: chainring_model::store::Store
 
 mod alarm;
-mod board;
 mod chain;
 mod descriptors;
 mod follow;
@@ -42,17 +41,18 @@ mod level;
 mod links;
 mod loops;
 mod members;
+mod observe;
 mod operate;
 mod placement;
 mod protocol;
 mod ring;
+mod server_options;
 mod service;
 mod session;
 mod shaper;
 pub mod shard;
 pub mod stores;
 mod syncs;
-mod terms;
 mod time;
 mod topics;
 pub mod trace;
@@ -62,7 +62,6 @@ mod witness;
 use crate::config::{self, Cluster, KeysError, NodeConfig, Tuning};
 use crate::resp::{Chains, Server, ServerOptions};
 use crate::status::me;
-use board::{ActorObservers, ActorStatus, StatusRegistry};
 use chain::ChainProtocol;
 use chainring_model::release::Release;
 #[cfg(feature = "mutants")]
@@ -79,6 +78,7 @@ use http::peer_listener;
 use level::Level;
 use loops::Loops;
 use members::Membership;
+use observe::{ActorObservers, ActorStatus, StatusRegistry};
 use operate::{Access, AuditLink, Context, Operate, greeting, watch_contact, watch_disks};
 use operate::{Clocks, Stopping, clock_listener, watch_clocks, watch_coordinators, watch_levels};
 #[cfg(feature = "mutants")]
@@ -87,7 +87,7 @@ use protocol::{ActorConfig, Protocol, Role, actors_with};
 use ring::RingProtocol;
 use serde::Serialize;
 use service::NodeService;
-use session::door::{GatewayClient, MessageSender};
+use session::client::{GatewayClient, MessageSender};
 use shaper::{Heartbeats, NodeShaper};
 use stateright::actor::Id;
 use std::future::Future;
@@ -364,7 +364,7 @@ impl<P: Operate> Running<P> {
         let level = Level::open(&node.directory(base)).map_err(StoresError::Disk)?;
         let deadline = tuning.deadline(cluster);
         let configs = actors_with::<P>(cluster, node, deadline);
-        let mut terms = terms::of(cluster, tuning, node, base, configs.len())?;
+        let mut terms = server_options::of(cluster, tuning, node, base, configs.len())?;
         terms.limits.exchange_time = deadline;
         let hash_tags = placement::hash_tags(cluster, tuning, node, base)?;
         let http = http::Port::open(tuning.http.unwrap_or_default(), node.id).await?;
@@ -381,7 +381,7 @@ impl<P: Operate> Running<P> {
         let (time, is_traced) = (time::Time::new(), trace.is_some());
         let watches = ActorObservers::of(&board, is_traced);
         #[cfg(feature = "otlp")]
-        let watches = board::spans::WithSpans::new(watches, tuning, cluster.cluster, node.id);
+        let watches = observe::spans::WithSpans::new(watches, tuning, cluster.cluster, node.id);
         let driver = driver::<P>(configs, Timed(disks, http.syncs()), watches, trace);
         let heartbeats = Heartbeats::new();
         let driver = driver.shaped(NodeShaper::<P>::new(heartbeats.clone()));
@@ -541,12 +541,12 @@ fn follow_files(
     let access =
         Arc::new(Access::new(terms.tls.clone(), cluster.users_fingerprint_with(&members.tuning)));
     if let Some(file) = file {
-        let follower = terms::Follower::new(&cluster, &members.own, base, terms, &access);
+        let follower = server_options::Follower::new(&cluster, &members.own, base, terms, &access);
         beside.spawn(follow::follow(file, Arc::clone(members), follower));
         beside.spawn(keys::follow(cluster, base.to_path_buf(), Arc::clone(transport)));
     }
     if let Some(tls) = &terms.tls {
-        beside.spawn(terms::renew(tls.clone(), Arc::clone(&access)));
+        beside.spawn(server_options::renew(tls.clone(), Arc::clone(&access)));
     }
     access
 }

@@ -297,7 +297,7 @@ fn the_parts_of_a_node_import_downward_only() {
         &[
             &["protocol", "shard", "time", "topics"],
             &["session", "shaper"],
-            &["board"],
+            &["observe"],
             &["level", "members"],
             &["operate"],
             &["chain", "ring"],

@@ -54,6 +54,7 @@ pub mod checker {
     pub mod crash_points;
     pub mod disks;
     pub mod entry;
+    mod expand;
     pub mod explore;
     pub mod graph;
     mod idle;
@@ -62,14 +63,13 @@ pub mod checker {
     pub(crate) mod memo;
     pub mod model;
     pub mod reduce;
-    mod retell;
     pub mod run;
     pub mod schedule;
     pub mod state;
     mod stateright;
     mod step;
+    pub(crate) mod step_log;
     mod sync;
-    pub(crate) mod told;
     pub(crate) mod walk;
 
     pub use chainring_model::prune::Prune;

@@ -1,7 +1,7 @@
 //! Connects the chain replication protocol to a node.
 
-mod board;
 pub(crate) mod machine;
+mod observe;
 mod operate;
 mod traffic;
 
@@ -9,7 +9,7 @@ use crate::config::{Cluster, NodeConfig};
 use crate::node::protocol::followers;
 use crate::node::protocol::{ActorConfig, ClientEvent, Protocol, Role, StoreOf};
 use crate::node::protocol::{Has, has};
-use crate::node::session::door::LANES;
+use crate::node::session::client::LANES;
 use chainring_model::chain::encoding::{Message, route};
 use chainring_model::chain::msg::{Invoke, Opened, Return};
 use chainring_model::chain::{

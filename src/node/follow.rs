@@ -1,6 +1,6 @@
 //! Reloads the cluster file when it changes while the node runs.
 
-use super::terms::Follower;
+use super::server_options::Follower;
 use crate::config::{Cluster, Tuning};
 use crate::files;
 use crate::node::members::Membership;

@@ -13,7 +13,7 @@ pub(crate) use gossip::DIGEST;
 use crate::address::Address;
 use crate::config::{Addresses, Changes, Cluster, NodeConfig, Tuning, UNRESOLVED};
 use crate::members::{Members, UNCONFIRMED};
-use crate::node::board::Roster;
+use crate::node::observe::Roster;
 use crate::status::NodeHealth;
 use chainring_model::roster::Record;
 use chainring_runtime::transport::{AddressBook, Transport};

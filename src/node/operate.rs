@@ -26,7 +26,7 @@ pub(crate) use links::{LinkWarnings, greeting};
 pub(crate) use room::watch_disks;
 pub(crate) use stopping::Stopping;
 
-use crate::node::board::Observe;
+use crate::node::observe::Observe;
 use crate::node::shaper::Heartbeats;
 use crate::resp::{Chains, Lines, MembershipRequest};
 use crate::status::NodeHealth;

@@ -1,7 +1,7 @@
 //! Connects the quorum ring protocol to a node.
 
-mod board;
 mod machine;
+mod observe;
 mod operate;
 mod traffic;
 

@@ -5,7 +5,7 @@
 
 use crate::address::Address;
 use crate::node::operate::{Context, Operate};
-use crate::node::session::door::GatewayClient;
+use crate::node::session::client::GatewayClient;
 use crate::resp::{
     Chains, ClientAddresses, DEADLINE, Lines, MembershipRequest, Position, ScanPage, Service,
     Stored,

@@ -1,10 +1,10 @@
 //! The path of a client's operation to a gateway, and back.
 //!
-//! A node has a gateway for each chain, or a single gateway for the ring. The `door` module
+//! A node has a gateway for each chain, or a single gateway for the ring. The `client` module
 //! implements a gateway's client, [`shard`](super::shard) maps keys to chains, and `batches`
 //! combines many commands into one operation.
 
 pub(crate) mod batches;
-pub(crate) mod door;
+pub(crate) mod client;
 pub(crate) mod sizes;
 mod turns;

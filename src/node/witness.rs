@@ -5,13 +5,13 @@
 //! length as the disk's position, a small file for other nodes' positions, and a thread. The node's
 //! other actors start only after the detector's verdict.
 
-mod farewell;
 mod gate;
+mod shutdown;
 
-pub(super) use farewell::ShutdownNotifier;
+pub(super) use shutdown::ShutdownNotifier;
 
-use self::farewell::Announced;
 use self::gate::PeerFilter;
+use self::shutdown::Announced;
 use super::NodeError;
 use crate::config::{Cluster, NodeConfig};
 use chainring_model::witness::{Mark, Memory, Msg, Past, Start, Timeouts, Verdict, Witness};

@@ -5,7 +5,7 @@ use super::chains::Chains;
 use super::client::Clients;
 use super::cursor::Cursors;
 use super::guard::Authenticator;
-use super::memo::InfoCache;
+use super::info_cache::InfoCache;
 use super::stats::Stats;
 use super::tls::Tls;
 use super::wire::Bounds;

@@ -13,7 +13,7 @@
 use super::checked::{Action, ActionIn, ActionOf, Checked};
 use super::intern::Interned;
 use super::state::{CheckedState, Effect, EffectOf, Internable, System, effects, opened};
-use super::told::{Told, tell};
+use super::step_log::{Told, tell};
 use crate::history::Recorder;
 use crate::sorted::insertion_sort;
 use chainring_model::prune::Prune;

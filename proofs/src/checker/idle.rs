@@ -18,7 +18,7 @@ use super::checked::{Action, ActionIn, Checked, Reception, Step};
 use super::run::Spare;
 use super::state::{CheckedState, Internable};
 use super::step::Touched;
-use super::told::is_heard;
+use super::step_log::is_heard;
 use crate::history::Recorder;
 use chainring_model::prune::Prune;
 use stateright::actor::{ActorModelAction, Envelope, Id};
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
     use crate::catalogue::{self, Question};
     use crate::checker::graph::Graph;
-    use crate::checker::told::listen;
+    use crate::checker::step_log::listen;
     use stateright::Model;
 
     /// Executes each step predicted to be a self-loop, checks the prediction, and counts these

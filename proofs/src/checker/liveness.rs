@@ -73,7 +73,7 @@ use super::reduce::Heard;
 use super::run::{Options, Progress, Watcher};
 use super::schedule::{show, show_decoded};
 use super::state::{CheckedState, Effect, EffectOf, EnvelopeOf, Internable, System};
-use super::told::{Told, tell};
+use super::step_log::{Told, tell};
 use crate::claim::Claim;
 use crate::history::Recorder;
 use crate::picture::AGAIN;

@@ -27,7 +27,7 @@ use super::schedule;
 use super::state::{CheckedState, EnvelopeOf, Internable, Reception, System, opened};
 use super::stateright::to_stateright;
 use super::step::Touched;
-use super::told::{Told, listen, tell};
+use super::step_log::{Told, listen, tell};
 use crate::history::Recorder;
 use crate::picture;
 use chainring_model::encoding::Route;

@@ -244,7 +244,7 @@ use super::checked::{Reception, Reminder, Sent, Step};
 use super::intern::Interned;
 use super::state::{CheckedState, Effect, EffectOf, EnvelopeOf, Internable, Near, System};
 use super::step::Touched;
-use super::told::{Told, is_heard, tell};
+use super::step_log::{Told, is_heard, tell};
 use crate::history::Recorder;
 use chainring_model::prune::Prune;
 use smallvec::SmallVec;

@@ -4,7 +4,7 @@ use super::checked::{Action, ActionIn, ActionOf, Checked, Reception, Sent, Step}
 use super::disks::Change;
 use super::intern::{Interned, Mix};
 use super::state::{Arrival, Effect, EffectOf, EnvelopeOf, Internable, System, effects, opened};
-use super::told::{Told, tell};
+use super::step_log::{Told, tell};
 use crate::history::Recorder;
 use chainring_model::prune::Prune;
 use stateright::actor::{ActorModelAction, Envelope, Id, Out, is_no_op, is_no_op_with_timer};

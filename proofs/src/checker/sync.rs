@@ -7,7 +7,7 @@ use super::intern::Interned;
 use super::reduce::Cause;
 use super::state::{CheckedState, EnvelopeOf, Internable, System, opened};
 use super::step::Touched;
-use super::told::{Told, tell};
+use super::step_log::{Told, tell};
 use crate::claim::PERSIST_THEN_SEND;
 use crate::history::Recorder;
 use crate::sorted::insertion_sort;

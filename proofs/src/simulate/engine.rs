@@ -15,9 +15,9 @@
 //!
 //! A run can also be [scripted](Lead): the caller then chooses each event.
 
-mod led;
+mod scripted;
 
-pub use led::{Lead, Lead as ScriptedEvent};
+pub use scripted::{Lead, Lead as ScriptedEvent};
 
 use super::dice::Dice;
 use super::scene::{Figures, Link, MsgOf, Role, Scene, SceneOf, Sent, Subject};

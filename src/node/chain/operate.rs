@@ -3,10 +3,10 @@
 mod audit;
 mod chains;
 mod digests;
-mod frozen;
 mod handover;
 mod leave;
 mod reform;
+mod snapshot;
 mod status;
 mod warnings;
 

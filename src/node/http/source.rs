@@ -1,7 +1,7 @@
 //! The sources of the statistics that the HTTP port serves.
 
 use crate::config::NodeConfig;
-use crate::node::board::SeenView;
+use crate::node::observe::SeenView;
 use crate::node::operate::{Context, Operate};
 use crate::resp::{Histogram, Monitor};
 use chainring_runtime::driver::Outbox;

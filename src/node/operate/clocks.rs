@@ -7,8 +7,8 @@ mod report;
 
 use super::{Context, Operate};
 use crate::config::{NodeConfig, Protocol};
-use crate::node::board::ActorStatus;
 use crate::node::level::STORED_TIME;
+use crate::node::observe::ActorStatus;
 use crate::node::time::{Time, monotonic};
 use crate::node::topics::{CLOCKS, Listener};
 use crate::status::NodeHealth;

@@ -10,7 +10,7 @@
 
 use super::{Context, Operate};
 use crate::config::{Cluster, NodeConfig};
-use crate::node::board::ActorStatus;
+use crate::node::observe::ActorStatus;
 use chainring_model::coordinator::View as _;
 use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,11 +2,11 @@
 
 use super::{Access, Clocks, Operate};
 use crate::config::{Cluster, NodeConfig};
-use crate::node::board::{ActorStatus, Roster, StatusRegistry};
 use crate::node::level::Level;
 use crate::node::members::Membership;
+use crate::node::observe::{ActorStatus, Roster, StatusRegistry};
 use crate::node::protocol::Role;
-use crate::node::session::door::GatewayClient;
+use crate::node::session::client::GatewayClient;
 use crate::resp::Lines;
 use crate::tell;
 use chainring_commands::Placement;

@@ -3,7 +3,7 @@
 //! discover new coordinators.
 
 use super::{Context, Operate};
-use crate::node::board::ActorStatus;
+use crate::node::observe::ActorStatus;
 use crate::node::protocol::Role;
 use chainring_model::coordinator::msg::{Ask, Install};
 use chainring_model::coordinator::{self, Msg, MsgOf, View};

@@ -9,7 +9,7 @@
 use super::greeting::DISK;
 use super::{Context, Operate};
 use crate::config::Settings;
-use crate::node::board::ActorStatus;
+use crate::node::observe::ActorStatus;
 use crate::status::{ENOUGH_ROOM, nearly_full};
 use chainring_model::coordinator::View as _;
 use chainring_runtime::codec;

@@ -7,7 +7,7 @@ mod registers;
 mod rewrites;
 mod status;
 
-use crate::node::board::ActorStatus;
+use crate::node::observe::ActorStatus;
 use crate::node::operate::{Context, Operate};
 use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;

@@ -8,7 +8,7 @@
 //! [`resend`] decides which runs are retried. Persistent runs, which have no deadline once sent,
 //! are batched separately so that all other runs keep their deadline.
 
-use super::door::GatewayClient;
+use super::client::GatewayClient;
 use crate::node::protocol::Traffic;
 use crate::resp::{Failure, Run};
 use chainring_model::chain::Reads;

@@ -15,7 +15,7 @@ pub(super) use counters::reset;
 
 use crate::resp::chains::Chains;
 use crate::resp::command::{Action, Call, Command, CommandResult, LOCAL};
-use crate::resp::memo::Count;
+use crate::resp::info_cache::Count;
 use crate::resp::service::DynService;
 use crate::resp::shared::Shared;
 use crate::resp::syntax::{Argument, Kind};

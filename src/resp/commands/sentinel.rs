@@ -4,7 +4,7 @@
 //! again when its connection breaks. Every node serves every key, so each acts as a sentinel and
 //! names itself as the master. A client that lists all nodes as sentinels thus fails over by
 //! itself. Any master name gets the same answer; a list of all masters shows this node under each
-//! of [`memo::MASTERS`].
+//! of [`info_cache::MASTERS`].
 //!
 //! A node that is [cut off](crate::resp::Service::is_cut_off) from the majority reports no master,
 //! so that the library asks the next sentinel.
@@ -15,7 +15,7 @@
 
 use crate::address::Address;
 use crate::resp::command::{Action, Call, Command, CommandResult, HELP, LOCAL};
-use crate::resp::memo;
+use crate::resp::info_cache;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::words::printable;
 use chainring_commands::Reply;
@@ -155,7 +155,9 @@ fn masters(call: &mut Call<'_>) -> CommandResult {
     if call.service.is_cut_off() {
         return Ok(Action::Reply(Reply::Array(Vec::new())));
     }
-    Ok(Action::Reply(Reply::Array(memo::MASTERS.map(|name| master(call, name.as_bytes())).into())))
+    Ok(Action::Reply(Reply::Array(
+        info_cache::MASTERS.map(|name| master(call, name.as_bytes())).into(),
+    )))
 }
 
 /// Describes this node as the master called `name`.

@@ -14,7 +14,7 @@
 use crate::checker::checked::{ActionIn, Checked};
 use crate::checker::intern::Interned;
 use crate::checker::state::{CheckedState, Internable, System, opened};
-use crate::checker::told::{Told, listen};
+use crate::checker::step_log::{Told, listen};
 use crate::history::Recorder;
 use crate::never_explored;
 use crate::picture::named;

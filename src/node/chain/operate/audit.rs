@@ -3,9 +3,9 @@
 //! snapshot on a separate thread.
 
 use super::digests::{BUCKETS, Range};
-use crate::node::board::ActorStatus;
 use crate::node::chain::ChainProtocol;
-use crate::node::chain::board::Snapshot;
+use crate::node::chain::observe::Snapshot;
+use crate::node::observe::ActorStatus;
 use crate::node::operate::{AuditLink, Context};
 use crate::node::protocol::Role;
 use crate::status::{NodeHealth, me};

@@ -144,7 +144,8 @@ impl Backend for Node {
     fn freeze(&self) -> BoxFuture<'_, Option<BackupSnapshot>> {
         Box::pin(async {
             let lookout = self.context.board.with_role(Role::Replica).next()?.status().lookout;
-            let rows = super::frozen::take(&lookout, || self.follows(self.own()).is_some()).await?;
+            let rows =
+                super::snapshot::take(&lookout, || self.follows(self.own()).is_some()).await?;
             let store = rows.store.clone();
             let is_too_old = Box::new(move || store.is_too_old());
             Some(BackupSnapshot {

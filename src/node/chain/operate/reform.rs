@@ -1,7 +1,7 @@
 //! Handles an operator's requests to force-remove members and to re-bootstrap a chain.
 
-use crate::node::board::ActorStatus;
 use crate::node::chain::ChainProtocol;
+use crate::node::observe::ActorStatus;
 use crate::node::operate::Context;
 use crate::node::protocol::Role;
 use chainring_model::chain::{Msg, Report};

@@ -1,7 +1,7 @@
 //! The status of a chain's node, for `INFO` and `CHAINRING STATUS`.
 
-use crate::node::board::ActorStatus;
 use crate::node::chain::ChainProtocol;
+use crate::node::observe::ActorStatus;
 use crate::node::operate::Context;
 use crate::node::operate::yes_or_no;
 use crate::node::protocol::Role;

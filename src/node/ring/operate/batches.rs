@@ -9,7 +9,7 @@
 use super::pace::Pace;
 use crate::node::ring::RingProtocol;
 use crate::node::session::batches::{Runs, settle, take_batch};
-use crate::node::session::door::GatewayClient;
+use crate::node::session::client::GatewayClient;
 use crate::node::session::sizes::Sizes;
 use crate::node::time::with_clock;
 use crate::resp::{LARGE, Run};

@@ -6,11 +6,11 @@
 //! [`listing`](chainring_model::ring::listing) merges the answers. A key on which replicas differ
 //! is read, as by `GET`.
 
-use crate::node::board::ActorStatus;
+use crate::node::observe::ActorStatus;
 use crate::node::operate::Context;
 use crate::node::protocol::has;
 use crate::node::ring::RingProtocol;
-use crate::node::session::door::ListQuery;
+use crate::node::session::client::ListQuery;
 use crate::resp::{Position, Stored};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Op, Outcome, Refusal};

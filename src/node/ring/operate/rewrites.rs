@@ -6,7 +6,7 @@
 use crate::node::operate::Context;
 use crate::node::protocol::Role;
 use crate::node::ring::{RingProtocol, named};
-use crate::node::session::door::GatewayClient;
+use crate::node::session::client::GatewayClient;
 use chainring_commands::{Header, RunWriter};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Batch, Key, Op, Outcome, Refusal, Value};

@@ -1,12 +1,12 @@
 //! A ring node's `INFO` fields and `CHAINRING STATUS` reply.
 
-use crate::node::board::ActorStatus;
+use crate::node::observe::ActorStatus;
 use crate::node::operate::Context;
 use crate::node::operate::yes_or_no;
 use crate::node::protocol::{ActorConfig, Role};
 use crate::node::ring::RingProtocol;
-use crate::node::ring::board::Repairs;
-use crate::node::session::door::GatewayClient;
+use crate::node::ring::observe::Repairs;
+use crate::node::session::client::GatewayClient;
 use crate::resp::Lines;
 use crate::status::{
     RingCoordinatorStatus, RingCopiesStatus, RingGatewayStatus, RingLostStatus, RingNodeStatus,

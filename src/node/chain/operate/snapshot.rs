@@ -1,6 +1,6 @@
 //! A snapshot of a replica for a backup.
 
-use crate::node::chain::board::{ReplicaMonitor, Snapshot};
+use crate::node::chain::observe::{ReplicaMonitor, Snapshot};
 use chainring_commands::{Bytes, Order, Row, Rows, Table};
 use chainring_model::chain::{self, Key};
 use chainring_model::store::Store;

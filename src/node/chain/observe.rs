@@ -1,20 +1,20 @@
 //! Observes a chain's actors, and keeps their status.
 
 mod expired;
-mod lookout;
+mod monitor;
 #[cfg(feature = "otlp")]
 mod spans;
 
-pub(crate) use lookout::Snapshot;
+pub(crate) use monitor::Snapshot;
 
-use crate::node::board::hearing::SuspicionLog;
-use crate::node::board::{ActorStatus, Observe};
 use crate::node::chain::ChainProtocol;
+use crate::node::observe::suspicions::SuspicionLog;
+use crate::node::observe::{ActorStatus, Observe};
 use crate::node::protocol::{Protocol, Role};
 use crate::status::Learning;
 use chainring_model::chain::{ChainState, Msg, Place as Progress, Report, Transfer, View};
 use chainring_runtime::driver::{Event, Step};
-pub(super) use lookout::ReplicaMonitor;
+pub(super) use monitor::ReplicaMonitor;
 use stateright::actor::Id;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -186,7 +186,7 @@ impl Observe for ChainProtocol {
     type ObserverState = ObserverState;
 
     #[cfg(feature = "otlp")]
-    const SPANS: crate::node::board::spans::Rules<Self> = spans::RULES;
+    const SPANS: crate::node::observe::spans::Rules<Self> = spans::RULES;
 
     fn describe_view(view: &View, nodes: &dyn Fn(&[Id]) -> String) -> String {
         let learner = view.learner().map(|learner| format!(", learner {}", nodes(&[learner])));

@@ -2,8 +2,8 @@
 //! first command. A write adds `replicate` and `sync` spans at each member, and a read adds a
 //! `read` span at each replica that receives it.
 
-use crate::node::board::spans::{Rules, Spans};
 use crate::node::chain::ChainProtocol;
+use crate::node::observe::spans::{Rules, Spans};
 use crate::node::protocol::Protocol;
 use chainring_model::chain::encoding::is_synced;
 use chainring_model::chain::{ChainState, Msg};

@@ -10,8 +10,8 @@ mod tombstones;
 
 pub(crate) use repairs::Repairs;
 
-use crate::node::board::hearing::SuspicionLog;
-use crate::node::board::{ActorStatus, Observe};
+use crate::node::observe::suspicions::SuspicionLog;
+use crate::node::observe::{ActorStatus, Observe};
 use crate::node::protocol::Protocol;
 use crate::node::ring::RingProtocol;
 use chainring_model::coordinator;
@@ -94,7 +94,7 @@ impl Observe for RingProtocol {
     type ObserverState = ObserverState;
 
     #[cfg(feature = "otlp")]
-    const SPANS: crate::node::board::spans::Rules<Self> = spans::RULES;
+    const SPANS: crate::node::observe::spans::Rules<Self> = spans::RULES;
 
     fn describe_view(view: &View, nodes: &dyn Fn(&[Id]) -> String) -> String {
         let named = |ids: BTreeSet<Id>| nodes(&ids.into_iter().collect::<Vec<_>>());

@@ -4,10 +4,10 @@
 //! copies the status to a shared `StatusRegistry` after each relevant step, and the membership view
 //! whenever it changes.
 
-pub(super) mod hearing;
 mod sizes;
 #[cfg(feature = "otlp")]
 pub(super) mod spans;
+pub(super) mod suspicions;
 mod views;
 
 pub(crate) use views::SeenView;

@@ -3,7 +3,7 @@
 use super::checked::{Action, ActionIn, Checked};
 use super::intern::Interned;
 use super::state::{CheckedState, EnvelopeOf, Internable, opened};
-use super::told::{Told, listen};
+use super::step_log::{Told, listen};
 use crate::history::Recorder;
 use crate::picture::{AGAIN, Calls, Cause, Ending, Event, Heard, Picture, Sent, Stage};
 use chainring_model::encoding::Route;

@@ -3,7 +3,7 @@
 
 use super::StepOf;
 use super::log::word;
-use crate::node::board::spans::{Rules, Spans};
+use crate::node::observe::spans::{Rules, Spans};
 use crate::node::ring::RingProtocol;
 use chainring_model::kv::OpId;
 use chainring_model::ring::Msg;
