@@ -226,7 +226,7 @@ struct Running<P: Operate> {
     inboxes: Vec<(Id, Inbox<P::Msg>)>,
     context: Arc<Context<P>>,
     stopping: Stopping,
-    farewell: witness::ShutdownNotifier,
+    notifier: witness::ShutdownNotifier,
     server: Option<Server<NodeService<P>>>,
     loops: Loops,
     /// Background tasks, which are aborted when the node stops.
@@ -364,8 +364,8 @@ impl<P: Operate> Running<P> {
         let level = Level::open(&node.directory(base)).map_err(StoresError::Disk)?;
         let deadline = tuning.deadline(cluster);
         let configs = actors_with::<P>(cluster, node, deadline);
-        let mut terms = server_options::of(cluster, tuning, node, base, configs.len())?;
-        terms.limits.exchange_time = deadline;
+        let mut server_options = server_options::of(cluster, tuning, node, base, configs.len())?;
+        server_options.limits.exchange_time = deadline;
         let hash_tags = placement::hash_tags(cluster, tuning, node, base)?;
         let http = http::Port::open(tuning.http.unwrap_or_default(), node.id).await?;
         let (configs, disks) = open_stores::<P>(cluster, hash_tags, node, configs, base).await?;
@@ -377,9 +377,9 @@ impl<P: Operate> Running<P> {
             Endpoint::bind(node.udp, transport_config(cluster, tuning, hash_tags, keys))?;
 
         let roster = Arc::clone(&members.roster);
-        let board = StatusRegistry::of(&configs, &roster);
+        let registry = StatusRegistry::of(&configs, &roster);
         let (time, is_traced) = (time::Time::new(), trace.is_some());
-        let watches = ActorObservers::of(&board, is_traced);
+        let watches = ActorObservers::of(&registry, is_traced);
         #[cfg(feature = "otlp")]
         let watches = observe::spans::WithSpans::new(watches, tuning, cluster.cluster, node.id);
         let driver = driver::<P>(configs, Timed(disks, http.syncs()), watches, trace);
@@ -394,8 +394,9 @@ impl<P: Operate> Running<P> {
         let is_led = false;
         let inboxes: Vec<_> = driver.inboxes().collect();
         let post: Arc<OnceLock<Mutex<Out<P::Msg>>>> = Arc::default();
-        let doors = doors(node, &board, &inboxes, &courier(Arc::clone(&post)), deadline);
-        let routes = routes(node, &inboxes, &doors);
+        let clients =
+            gateway_clients(node, &registry, &inboxes, &courier(Arc::clone(&post)), deadline);
+        let routes = routes(node, &inboxes, &clients);
         let ((of_audit, heard), (of_clocks, clocks)) = (audit_listener(), clock_listener());
         let ((of_peers, peers), (of_stops, stopping)) =
             (peer_listener(), Stopping::listener(heartbeats));
@@ -416,20 +417,21 @@ impl<P: Operate> Running<P> {
         witness.await_verdict(&mut receiver).await?;
         admit(&members, || ()).await?; // a late reply may report that this node was removed
         let turns = driver.start(Router::new(routes, transport_ref.post()))?;
-        let (mut actors, farewell) = (JoinSet::new(), witness.farewell());
+        let (mut actors, notifier) = (JoinSet::new(), witness.notifier());
         actors.spawn(time.scope(is_traced, async { Ok(turns::turn(turns, receiver).await?) }));
         actors.spawn(async { Err(witness.run_background().await) });
         actors.spawn(until_removed(Arc::clone(&members)));
-        let access = follow_files(options.follow, base, &members, &terms, &transport, &mut beside);
+        let access =
+            follow_files(options.follow, base, &members, &server_options, &transport, &mut beside);
         let context = Arc::new(Context {
             node: node.clone(),
             dir: node.directory(base),
-            doors,
+            clients,
             hash_tags,
             roster,
             members: Arc::clone(&members),
             level,
-            board,
+            registry,
             transport: Arc::clone(&transport),
             access,
             room,
@@ -444,8 +446,8 @@ impl<P: Operate> Running<P> {
         let (server, resp) = (None, node.resp);
         let loops = Loops::start(cluster.loops).map_err(NodeError::Loops)?;
         let front = NodeService::of(Arc::clone(&context), chains);
-        Running { actors, inboxes, context, stopping, farewell, server, loops, beside, resp, http }
-            .open(front, terms, peers)
+        Running { actors, inboxes, context, stopping, notifier, server, loops, beside, resp, http }
+            .open(front, server_options, peers)
             .await
     }
 
@@ -453,13 +455,13 @@ impl<P: Operate> Running<P> {
     async fn open(
         mut self,
         front: NodeService<P>,
-        terms: ServerOptions,
+        options: ServerOptions,
         peers: http::PeerMessages,
     ) -> Result<Self, NodeError> {
         let context = &self.context;
         let opened = async {
-            for door in &context.doors {
-                door.opened().await;
+            for client in &context.clients {
+                client.opened().await;
             }
             context.clocks.compared().await;
         };
@@ -471,7 +473,7 @@ impl<P: Operate> Running<P> {
         }
         let address = self.resp;
         let failed = |source| NodeError::Resp { address, source };
-        let server = Server::bind(address, front, terms).await.map_err(failed)?;
+        let server = Server::bind(address, front, options).await.map_err(failed)?;
         self.resp = server.local_addr().map_err(failed)?;
         self.http.attach(Arc::clone(context), server.monitor(), peers);
         self.server = Some(server.on(self.loops.handles.clone()));
@@ -504,10 +506,10 @@ impl<P: Operate> Running<P> {
             }
         }
         self.beside.abort_all();
-        self.farewell.announce_and_wait().await;
+        self.notifier.announce_and_wait().await;
         self.inboxes.iter().for_each(|(_, inbox)| inbox.stop());
         ended(&mut self.actors).await?;
-        self.farewell.announce().await;
+        self.notifier.announce().await;
         Ok(())
     }
 }
@@ -533,19 +535,20 @@ fn follow_files(
     file: Option<PathBuf>,
     base: &Path,
     members: &Arc<Membership>,
-    terms: &ServerOptions,
+    options: &ServerOptions,
     transport: &Arc<OnceLock<Transport>>,
     beside: &mut JoinSet<()>,
 ) -> Arc<Access> {
     let cluster = members.cluster();
     let access =
-        Arc::new(Access::new(terms.tls.clone(), cluster.users_fingerprint_with(&members.tuning)));
+        Arc::new(Access::new(options.tls.clone(), cluster.users_fingerprint_with(&members.tuning)));
     if let Some(file) = file {
-        let follower = server_options::Follower::new(&cluster, &members.own, base, terms, &access);
+        let follower =
+            server_options::Follower::new(&cluster, &members.own, base, options, &access);
         beside.spawn(follow::follow(file, Arc::clone(members), follower));
         beside.spawn(keys::follow(cluster, base.to_path_buf(), Arc::clone(transport)));
     }
-    if let Some(tls) = &terms.tls {
+    if let Some(tls) = &options.tls {
         beside.spawn(server_options::renew(tls.clone(), Arc::clone(&access)));
     }
     access
@@ -685,41 +688,41 @@ fn driver<P: Operate>(
 }
 
 /// Creates the in-process client of each gateway.
-fn doors<P: Operate>(
+fn gateway_clients<P: Operate>(
     node: &NodeConfig,
-    board: &StatusRegistry<P>,
+    registry: &StatusRegistry<P>,
     inboxes: &[(Id, Inbox<P::Msg>)],
     courier: &Arc<MessageSender<P::Msg>>,
     deadline: Duration,
 ) -> Vec<GatewayClient<P>> {
     let is_gateway = |status: &ActorStatus<P>| status.config.role == Role::Gateway;
-    let gateways = board.actors().iter().zip(inboxes);
+    let gateways = registry.actors().iter().zip(inboxes);
     let gateways = gateways.filter(|(status, _)| is_gateway(status)).map(|(_, inbox)| inbox);
-    let door = |(id, gateway): (Id, &(Id, Inbox<P::Msg>))| {
+    let client = |(id, gateway): (Id, &(Id, Inbox<P::Msg>))| {
         GatewayClient::new(
             id,
             gateway.clone(),
             Arc::clone(courier),
-            Arc::clone(board.sizes()),
+            Arc::clone(registry.sizes()),
             deadline,
         )
     };
-    node.doors().zip(gateways).map(door).collect()
+    node.doors().zip(gateways).map(client).collect()
 }
 
 /// Builds the routes to this process's actors and to the gateways' clients.
 fn routes<P: Operate>(
     node: &NodeConfig,
     inboxes: &[(Id, Inbox<P::Msg>)],
-    doors: &[GatewayClient<P>],
+    clients: &[GatewayClient<P>],
 ) -> Routes<P::Msg> {
     let mut routes = Routes::new();
     for (id, inbox) in inboxes {
         routes = routes.inbox(*id, inbox.clone());
     }
-    for (id, door) in node.doors().zip(doors) {
-        let door: GatewayClient<P> = door.clone();
-        routes = routes.listener(id, move |src, _, msg| door.deliver(src, msg));
+    for (id, client) in node.doors().zip(clients) {
+        let client: GatewayClient<P> = client.clone();
+        routes = routes.listener(id, move |src, _, msg| client.deliver(src, msg));
     }
     routes
 }

@@ -54,10 +54,10 @@ impl Protocol for ChainProtocol {
             // `Role::Member` never occurs: a chain's cluster file is rejected if it configures the
             // ring's failure detector.
             Role::Replica | Role::Member => {
-                let door = node.doors().zip(cluster.chains()).find(|(_, its)| *its == chain);
+                let client = node.doors().zip(cluster.chains()).find(|(_, its)| *its == chain);
                 let replica = actors.executing(&Redis).replica();
                 ChainActor::Replica(
-                    door.into_iter().fold(replica, |it, (door, _)| it.telling(door)),
+                    client.into_iter().fold(replica, |it, (client, _)| it.telling(client)),
                 )
             }
             Role::Coordinator => {
@@ -67,7 +67,7 @@ impl Protocol for ChainProtocol {
             }
             Role::Gateway => {
                 let nearest = (chain == node.chain).then(|| node.replica());
-                let client = of.door.unwrap_or(of.id);
+                let client = of.client.unwrap_or(of.id);
                 let gateway = actors.gateway(client, nearest, cluster.starting_view(chain));
                 ChainActor::Gateway(gateway.persistent_from(LANES))
             }

@@ -78,21 +78,21 @@ pub(crate) struct ActorStatus<P: Observe> {
     /// The list of nodes, for finding an actor's node.
     roster: Roster,
     /// The newest logged epoch of each chain. Actors share it, so that a node logs a view once.
-    told: Arc<Mutex<BTreeMap<u32, u64>>>,
+    logged: Arc<Mutex<BTreeMap<u32, u64>>>,
     views: Arc<Views>,
 }
 
 impl<P: Observe> StatusRegistry<P> {
     /// Creates a registry with an empty status for each actor.
     pub fn of(actors: &[(ActorConfig, P::Actor)], roster: &Roster) -> Self {
-        let (told, views) = (Arc::default(), Arc::default());
+        let (logged, views) = (Arc::default(), Arc::default());
         let actor = |(config, _): &(ActorConfig, P::Actor)| {
             Arc::new(ActorStatus {
                 config: *config,
                 status: Mutex::default(),
                 view: Mutex::new(None),
                 roster: Arc::clone(roster),
-                told: Arc::clone(&told),
+                logged: Arc::clone(&logged),
                 views: Arc::clone(&views),
             })
         };
@@ -160,8 +160,8 @@ impl<P: Observe> ActorStatus<P> {
 
     /// Marks a view as logged. Returns `false` if it, or a newer one, was logged before.
     fn is_news(&self, chain: u32, epoch: u64) -> bool {
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
-        let newest = told.entry(chain).or_default();
+        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let newest = logged.entry(chain).or_default();
         let is_news = epoch > *newest;
         *newest = epoch.max(*newest);
         is_news
@@ -178,11 +178,11 @@ pub(crate) struct ActorObservers<P: Observe>(Vec<Watch<P>>, SizeScanner<P>);
 
 impl<P: Observe> ActorObservers<P> {
     /// Creates an observer for each actor in the status registry, with a tracer if `traced`.
-    pub fn of(board: &StatusRegistry<P>, traced: bool) -> Self {
+    pub fn of(registry: &StatusRegistry<P>, traced: bool) -> Self {
         let watch = |actor| Watch::new(Arc::clone(actor), traced.then(Tracer::default));
         ActorObservers(
-            board.actors().iter().map(watch).collect(),
-            SizeScanner::new(Arc::clone(&board.sizes)),
+            registry.actors().iter().map(watch).collect(),
+            SizeScanner::new(Arc::clone(&registry.sizes)),
         )
     }
 }

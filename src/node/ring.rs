@@ -66,7 +66,7 @@ impl Protocol for RingProtocol {
                 RingActor::Coordinator(actors.coordinator(followers, give_up).reconfigurable())
             }
             Role::Gateway => {
-                let gateway = actors.gateway(of.door.into_iter().collect());
+                let gateway = actors.gateway(of.client.into_iter().collect());
                 RingActor::Gateway(gateway.executing(&machine::Redis))
             }
         }

@@ -69,7 +69,7 @@ impl Follower {
         started: &Cluster,
         node: &NodeConfig,
         base: &Path,
-        terms: &ServerOptions,
+        options: &ServerOptions,
         access: &Arc<Access>,
     ) -> Self {
         Follower {
@@ -78,7 +78,7 @@ impl Follower {
             // This fails only without a current directory, in which case relative paths are
             // unusable anyway.
             base: std::path::absolute(base.join(".")).unwrap_or_default(),
-            guard: terms.guard.clone(),
+            guard: options.guard.clone(),
             had_users: !started.users.is_empty(),
             access: Arc::clone(access),
         }

@@ -36,9 +36,9 @@ impl<P: Operate> Service for NodeService<P> {
     const LONGEST_KEY: usize = P::LONGEST_KEY;
 
     async fn call(&self, key: Key, op: Op, reads: Reads) -> Outcome {
-        let doors = &self.0.doors;
-        match doors.get(self.0.place(&key)) {
-            Some(door) => door.call(key, op, reads).await,
+        let clients = &self.0.clients;
+        match clients.get(self.0.place(&key)) {
+            Some(client) => client.call(key, op, reads).await,
             None => Outcome::Refused(Refusal::Unavailable), // every key has a gateway
         }
     }
@@ -48,11 +48,11 @@ impl<P: Operate> Service for NodeService<P> {
     }
 
     fn deadline(&self) -> Duration {
-        self.0.doors.first().map_or(DEADLINE, GatewayClient::deadline)
+        self.0.clients.first().map_or(DEADLINE, GatewayClient::deadline)
     }
 
     fn size_hint(&self, key: &Key) -> usize {
-        self.0.board.sizes().of(key)
+        self.0.registry.sizes().of(key)
     }
 
     fn is_cut_off(&self) -> bool {
@@ -93,7 +93,7 @@ impl<P: Operate> Service for NodeService<P> {
 
     fn gone(&self) -> BTreeSet<u32> {
         let mut newest: BTreeMap<u32, P::View> = BTreeMap::new();
-        for actor in self.0.board.actors() {
+        for actor in self.0.registry.actors() {
             let Some(view) = actor.view() else { continue };
             let known = newest.get(&actor.config.chain);
             if known.is_none_or(|known| known.epoch() < view.epoch()) {

@@ -123,8 +123,8 @@ mod tests {
         let node = "[[node]]\nid = 1\nudp = \"127.0.0.1:1\"\nresp = \"127.0.0.1:2\"\nreplica = 0\n\
                     gateway = 1\ndoor = 2\n";
         let file = format!("cluster = 1\nprotocol = \"{}\"\n{node}", P::NAME);
-        let (gateway, actor, door) = Trace::<P>::actors(1, &file).unwrap().pop().unwrap();
-        let door = door.expect("gateways come last");
+        let (gateway, actor, client) = Trace::<P>::actors(1, &file).unwrap().pop().unwrap();
+        let client = client.expect("gateways come last");
         let start = |store: &StoreOf<P>| {
             let mut out = Out::new();
             let state = actor.on_start(gateway, &Some(store.clone()), &mut out);
@@ -138,7 +138,7 @@ mod tests {
             let id = OpId { gateway, incarnation, lane, seq };
             let call = P::invoke(id, "key".into(), Op::Get, Reads::Any);
             let judged = Trace::<P>::judge(gateway, state, &call);
-            actor.on_msg(gateway, state, door, call, &mut Out::new());
+            actor.on_msg(gateway, state, client, call, &mut Out::new());
             judged == Ok(true)
         };
         let mut store = StoreOf::<P>::in_memory();
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_door_is_held_to_what_its_gateway_allows() {
+    fn a_client_is_held_to_what_its_gateway_allows() {
         judges::<ChainProtocol>(chain::Timer::Deadline(0));
         judges::<RingProtocol>(ring::Timer::Deadline(0));
     }

@@ -37,8 +37,8 @@ where
             Next::Ended => return Ok(()),
             Next::Now => None,
             Next::Wait(pause) if !more => {
-                let patience = receiver.patience();
-                Some(pause.map_or(patience, |pause| pause.min(patience)))
+                let timeout = receiver.patience();
+                Some(pause.map_or(timeout, |pause| pause.min(timeout)))
             }
             Next::Wait(_) => None,
         };

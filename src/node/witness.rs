@@ -220,7 +220,7 @@ impl Prepared {
 
 impl Running {
     /// Returns the handle that announces the final journal position to peers at shutdown.
-    pub fn farewell(&self) -> ShutdownNotifier {
+    pub fn notifier(&self) -> ShutdownNotifier {
         let (journal, announced) = (self.journal.clone(), self.announced.clone());
         ShutdownNotifier { witness: self.witness.inbox(), id: self.id, journal, announced }
     }

@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn many_strangers_are_closed_before_a_user_and_few_are_not() {
+    fn many_unauthenticated_clients_are_closed_before_a_user_and_few_are_not() {
         let budget = Arc::new(Budget::new(1000, 100));
         let user = budget.open(0);
         user.note(700);

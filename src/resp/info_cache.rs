@@ -112,10 +112,10 @@ mod tests {
 
     #[test]
     fn a_master_name_cannot_put_an_address_into_a_switch_message() {
-        let memo = InfoCache::default();
+        let info_cache = InfoCache::default();
         for name in ["mymaster a b host 1", "mymaster\u{2003}host", "shop"] {
-            memo.note_master(name.to_string());
+            info_cache.note_master(name.to_string());
         }
-        assert_eq!(memo.masters(), ["mymaster", "chainring", "shop"]);
+        assert_eq!(info_cache.masters(), ["mymaster", "chainring", "shop"]);
     }
 }

@@ -60,11 +60,11 @@ impl<S: Service> Server<S> {
     pub async fn bind(
         addr: impl ToSocketAddrs,
         service: S,
-        terms: impl Into<ServerOptions>,
+        options: impl Into<ServerOptions>,
     ) -> io::Result<Self> {
         let listener = TcpListener::bind(addr).await?;
         rustix::net::listen(&listener, BACKLOG)?;
-        let shared = Arc::new(Shared::new(terms.into(), service.chains()));
+        let shared = Arc::new(Shared::new(options.into(), service.chains()));
         Ok(Server { listener, service, shared, workers: Vec::new() })
     }
 
@@ -237,12 +237,12 @@ mod tests {
 
     #[test]
     fn a_client_hears_of_addresses_of_its_own_family() {
-        for (seen, told) in [
+        for (seen, expected) in [
             ("[::ffff:10.0.0.1]:6379", "10.0.0.1:6379"),
             ("10.0.0.1:6379", "10.0.0.1:6379"),
             ("[fe80::1%2]:6379", "[fe80::1%2]:6379"),
         ] {
-            assert_eq!(plain(seen.parse().unwrap()).to_string(), told);
+            assert_eq!(plain(seen.parse().unwrap()).to_string(), expected);
         }
     }
 }

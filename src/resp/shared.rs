@@ -103,7 +103,7 @@ pub(super) struct Shared {
     /// The clients that are connected.
     pub(super) clients: Arc<Clients>,
     /// Cached statistics for `INFO`, and master names for `SENTINEL`.
-    pub(super) memo: InfoCache,
+    pub(super) info_cache: InfoCache,
     pub(super) stats: Stats,
     /// Whether the server has been told to shut down.
     pub(super) is_stopping: AtomicBool,
@@ -166,7 +166,7 @@ impl Shared {
             clients: Arc::clone(guard.clients()),
             guard,
             tls,
-            memo: InfoCache::default(),
+            info_cache: InfoCache::default(),
             stats: Stats::default(),
             is_stopping: AtomicBool::new(false),
             budget: Arc::new(Budget::new(limits.memory_bytes, limits.reply_bytes)),

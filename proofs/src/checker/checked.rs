@@ -31,7 +31,7 @@ where
 {
     pub(crate) inner: ActorModel<A, (), H>,
     pub(super) stores: Vec<Option<A::Storage>>,
-    pub(super) mortal: Vec<Id>,
+    pub(super) crash_targets: Vec<Id>,
     pub(super) processes: Vec<Vec<Id>>,
     pub(super) crashes: u8,
     pub(super) slow: Vec<Id>,
@@ -237,7 +237,7 @@ where
         Checked {
             inner,
             stores: Vec::new(),
-            mortal: Vec::new(),
+            crash_targets: Vec::new(),
             processes: Vec::new(),
             crashes: 0,
             slow: Vec::new(),
@@ -280,11 +280,11 @@ where
         self
     }
 
-    /// Lets the actors in `mortal` crash and recover, one at a time, with at most `crashes` crashes
-    /// in total.
-    pub fn crashes(mut self, crashes: u8, mortal: impl IntoIterator<Item = Id>) -> Self {
+    /// Lets the actors in `crash_targets` crash and recover, one at a time, with at most `crashes`
+    /// crashes in total.
+    pub fn crashes(mut self, crashes: u8, crash_targets: impl IntoIterator<Item = Id>) -> Self {
         self.crashes = crashes;
-        self.mortal = mortal.into_iter().collect();
+        self.crash_targets = crash_targets.into_iter().collect();
         self
     }
 

@@ -13,7 +13,7 @@
 use super::checked::{Action, ActionIn, ActionOf, Checked};
 use super::intern::Interned;
 use super::state::{CheckedState, Effect, EffectOf, Internable, System, effects, opened};
-use super::step_log::{Told, tell};
+use super::step_log::{StepEvent, log_event};
 use crate::history::Recorder;
 use crate::sorted::insertion_sort;
 use chainring_model::prune::Prune;
@@ -71,7 +71,8 @@ where
         for id in ids() {
             if !is_up(&id) && self.process(id).first() == Some(&id) {
                 actions.push(Action::Step(ActorModelAction::Recover(id)));
-            } else if is_up(&id) && state.crashes < self.crashes && self.mortal.contains(&id) {
+            } else if is_up(&id) && state.crashes < self.crashes && self.crash_targets.contains(&id)
+            {
                 actions.push(Action::Step(ActorModelAction::Crash(id)));
             }
         }
@@ -88,7 +89,7 @@ where
         let mut next = last.clone();
         match action {
             Action::Perform(id) => {
-                tell::<A>(|| Told::Performs(*id));
+                log_event::<A>(|| StepEvent::Performs(*id));
                 let queue = next.undone.get_mut(id)?;
                 let effect = queue.pop_front()?;
                 if queue.is_empty() {
@@ -97,7 +98,7 @@ where
                 self.carry_out(&mut next, *id, &effect);
             }
             Action::Step(ActorModelAction::Deliver { src, dst, msg }) => {
-                tell::<A>(|| Told::Hears(Envelope { src: *src, dst: *dst, msg: *msg }));
+                log_event::<A>(|| StepEvent::Hears(Envelope { src: *src, dst: *dst, msg: *msg }));
                 let index = usize::from(*dst);
                 let mut state = Cow::Borrowed(&*last.system.actor_states[index]);
                 let mut out = Out::new();
@@ -114,7 +115,7 @@ where
                 self.decide(&mut next, *dst, out, order);
             }
             Action::Step(ActorModelAction::Timeout(id, timer)) => {
-                tell::<A>(|| Told::Fires(*id, timer.clone()));
+                log_event::<A>(|| StepEvent::Fires(*id, timer.clone()));
                 let index = usize::from(*id);
                 let mut state = Cow::Borrowed(&*last.system.actor_states[index]);
                 let mut out = Out::new();
@@ -129,7 +130,7 @@ where
             Action::Step(ActorModelAction::Crash(id)) => {
                 next.crashes += 1;
                 for id in self.process(*id) {
-                    tell::<A>(|| Told::Crashes(id));
+                    log_event::<A>(|| StepEvent::Crashes(id));
                     self.crash(&mut next.system, id);
                     next.undone.remove(&id);
                     self.lose_disk(&mut next.system, id);
@@ -153,7 +154,7 @@ where
     }
 
     fn start(&self, state: &mut CheckedState<A, H>, id: Id, order: Order) {
-        tell::<A>(|| Told::Starts(id));
+        log_event::<A>(|| StepEvent::Starts(id));
         let index = usize::from(id);
         let mut out = Out::new();
         let storage = state.system.actor_storages[index].map(|saved| Interned::get(saved).clone());
@@ -166,7 +167,7 @@ where
     /// Replaces an actor's in-memory state.
     fn believe(&self, system: &mut System<A, H>, id: Id, state: A::State) {
         let state = Interned::new(state);
-        tell::<A>(|| Told::Becomes(id, state));
+        log_event::<A>(|| StepEvent::Becomes(id, state));
         system.actor_states[usize::from(id)] = state;
     }
 
@@ -185,8 +186,8 @@ where
         for effect in timers {
             self.carry_out(state, id, &effect);
         }
-        let is_mortal = self.process(id).iter().any(|one| self.mortal.contains(one));
-        if is_mortal && !rest.is_empty() {
+        let is_crash_target = self.process(id).iter().any(|one| self.crash_targets.contains(one));
+        if is_crash_target && !rest.is_empty() {
             state.undone.insert(id, rest.into());
         } else {
             for effect in rest {
@@ -199,7 +200,7 @@ where
     fn carry_out(&self, state: &mut CheckedState<A, H>, id: Id, effect: &EffectOf<A>) {
         let system = &mut state.system;
         if let Effect::Send(envelope) = effect {
-            tell::<A>(|| Told::Sends(*envelope));
+            log_event::<A>(|| StepEvent::Sends(*envelope));
         }
         if let Effect::Send(envelope) = effect
             && let Some(history) = system.history.sent(opened(envelope))

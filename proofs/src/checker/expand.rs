@@ -3,7 +3,7 @@
 use super::checked::{Action, ActionIn, Checked};
 use super::intern::Interned;
 use super::state::{CheckedState, EnvelopeOf, Internable, opened};
-use super::step_log::{Told, listen};
+use super::step_log::{StepEvent, with_log};
 use crate::history::Recorder;
 use crate::picture::{AGAIN, Calls, Cause, Ending, Event, Heard, Picture, Sent, Stage};
 use chainring_model::encoding::Route;
@@ -29,12 +29,12 @@ where
         let Some((stem, cycle)) = path.split_once(&format!("/{AGAIN}/")) else {
             return Ok(self.picture_of(&walk(path)?));
         };
-        let once = self.retell(&walk(stem)?).events.len();
-        let mut teller = self.retell(&walk(&format!("{stem}/{cycle}"))?);
-        for event in teller.events.iter_mut().skip(once) {
+        let once = self.expand(&walk(stem)?).events.len();
+        let mut expander = self.expand(&walk(&format!("{stem}/{cycle}"))?);
+        for event in expander.events.iter_mut().skip(once) {
             (event.is_again, event.is_shown) = (true, event.is_shown || event.is_step);
         }
-        Ok(teller.picture(Calls::All))
+        Ok(expander.picture(Calls::All))
     }
 
     /// Returns the sequence diagram of a path, with the invariants that its last state violates.
@@ -46,11 +46,11 @@ where
             }
         }
         if violated.is_empty() {
-            return self.retell(steps).picture(Calls::All);
+            return self.expand(steps).picture(Calls::All);
         }
         // Client calls without any effect do not explain the violation, so they are omitted.
         let ending = Some(Ending::violated(&violated));
-        Picture { ending, ..self.retell(steps).picture(Calls::Needed) }
+        Picture { ending, ..self.expand(steps).picture(Calls::Needed) }
     }
 
     /// Parses a path of action indices and returns its states.
@@ -70,36 +70,36 @@ where
     }
 
     /// Replays a path and collects all events, including those that reductions merge into one step.
-    fn retell(&self, steps: &Steps<A, H>) -> Teller<'_, A, H> {
-        let mut teller = Teller::new(self);
-        for (state, told) in self.beginnings() {
+    fn expand(&self, steps: &Steps<A, H>) -> Expander<'_, A, H> {
+        let mut expander = Expander::new(self);
+        for (state, logged) in self.beginnings() {
             if steps.first().is_some_and(|(first, _)| *first == state) {
-                teller.take(told, true);
+                expander.take(logged, true);
                 break;
             }
         }
         for (state, action) in steps {
             let Some(action) = action else { break };
-            let (next, told) = listen(|| self.next_state(state, action.clone()));
-            let first = teller.events.len();
-            teller.take(told, false);
+            let (next, logged) = with_log(|| self.next_state(state, action.clone()));
+            let first = expander.events.len();
+            expander.take(logged, false);
             // In a model with crash points, the history does not record a delivery that leaves the
             // receiver unchanged. The diagram must not show an invocation there either.
             if next.is_some_and(|next| next.system.history == state.system.history) {
-                teller.stages.retain(|(of, it)| *of < first || !matches!(it, Stage::Begins(_)));
+                expander.stages.retain(|(of, it)| *of < first || !matches!(it, Stage::Begins(_)));
             }
             if let (Action::CrashAfter(_, count), Some(event)) =
-                (action, teller.events.get_mut(first))
+                (action, expander.events.get_mut(first))
             {
                 event.cause = Cause::Crashes(*count);
             }
         }
-        teller
+        expander
     }
 }
 
 /// Converts the checker's step log into diagram events.
-struct Teller<'a, A: Internable, H: Recorder<A::Msg>>
+struct Expander<'a, A: Internable, H: Recorder<A::Msg>>
 where
     A: Prune,
 {
@@ -113,7 +113,7 @@ where
     called: Vec<usize>,
 }
 
-impl<'a, A, H> Teller<'a, A, H>
+impl<'a, A, H> Expander<'a, A, H>
 where
     A: Prune + Internable,
     H: Recorder<A::Msg>,
@@ -124,7 +124,7 @@ where
             Some(begun) => begun.actor_states.clone(),
             None => ids.clone().map(|id| Interned::new(model.down(Id::from(id)))).collect(),
         };
-        Teller { model, events: Vec::new(), stages: Vec::new(), states, called: ids.collect() }
+        Expander { model, events: Vec::new(), stages: Vec::new(), states, called: ids.collect() }
     }
 
     fn picture(self, calls: Calls) -> Picture {
@@ -142,37 +142,39 @@ where
     }
 
     /// Converts the log of one model step, or of the start-up, into events.
-    fn take(&mut self, told: Vec<Told<A>>, is_beginning: bool) {
+    fn take(&mut self, logged: Vec<StepEvent<A>>, is_beginning: bool) {
         let (mut is_first, mut at_once, mut aside) = (!is_beginning, false, false);
-        for told in told {
+        for logged in logged {
             let mut stages = Vec::new();
-            let (id, cause) = match told {
-                Told::AtOnce => {
+            let (id, cause) = match logged {
+                StepEvent::AtOnce => {
                     at_once = true;
                     continue;
                 }
-                Told::Aside => {
+                StepEvent::Aside => {
                     aside = true;
                     continue;
                 }
-                told
-                @ (Told::Reorders(_) | Told::Becomes(..) | Told::Sends(_) | Told::Waits(_)) => {
-                    self.note(told);
+                logged @ (StepEvent::Reorders(_)
+                | StepEvent::Becomes(..)
+                | StepEvent::Sends(_)
+                | StepEvent::Waits(_)) => {
+                    self.note(logged);
                     continue;
                 }
-                Told::Starts(id) => (id, Cause::Starts),
-                Told::Hears(envelope) => {
+                StepEvent::Starts(id) => (id, Cause::Starts),
+                StepEvent::Hears(envelope) => {
                     stages = A::stages_of_message(opened(&envelope));
                     (envelope.dst, Cause::Hears(self.heard(&envelope)))
                 }
-                Told::Fires(id, timer) => (id, Cause::Fires(format!("{timer:?}"))),
-                Told::Crashes(id) => {
+                StepEvent::Fires(id, timer) => (id, Cause::Fires(format!("{timer:?}"))),
+                StepEvent::Crashes(id) => {
                     self.states[usize::from(id)] = Interned::new(self.model.down(id));
                     (id, Cause::Crashes(0))
                 }
-                Told::Loses(envelope) => (envelope.dst, Cause::Loses(self.heard(&envelope))),
-                Told::Syncs(id) => (id, Cause::Syncs),
-                Told::Performs(id) => (id, Cause::Performs),
+                StepEvent::Loses(envelope) => (envelope.dst, Cause::Loses(self.heard(&envelope))),
+                StepEvent::Syncs(id) => (id, Cause::Syncs),
+                StepEvent::Performs(id) => (id, Cause::Performs),
             };
             // An actor's messages to itself, and steps that only send, are drawn only if a later
             // event depends on them.
@@ -209,32 +211,32 @@ where
     }
 
     /// Applies a consequence of the last event: a state change, a sent message or a permutation.
-    fn note(&mut self, told: Told<A>) {
+    fn note(&mut self, logged: StepEvent<A>) {
         let (mut marks, mut sent) = (Vec::new(), None);
-        match told {
-            Told::Reorders(order) => {
+        match logged {
+            StepEvent::Reorders(order) => {
                 let called = order.iter().map(|old| self.called[*old]).collect::<Vec<_>>();
                 self.called.splice(..order.len(), called);
                 let states = order.iter().map(|old| self.states[*old]).collect::<Vec<_>>();
                 self.states.splice(..order.len(), states);
             }
-            Told::Becomes(id, state) => {
+            StepEvent::Becomes(id, state) => {
                 let before = std::mem::replace(&mut self.states[usize::from(id)], state);
                 marks = A::marks(&before, &state);
                 let actor = &self.model.actors()[usize::from(id)];
                 self.stage(actor.stages_of_change(id, &before, &state));
             }
-            Told::Sends(envelope) => sent = Some(self.sent(&envelope, false)),
-            Told::Waits(envelope) => sent = Some(self.sent(&envelope, true)),
-            Told::Starts(_)
-            | Told::Hears(_)
-            | Told::Fires(..)
-            | Told::Crashes(_)
-            | Told::Loses(_)
-            | Told::Syncs(_)
-            | Told::Performs(_)
-            | Told::AtOnce
-            | Told::Aside => {} // handled by `take`
+            StepEvent::Sends(envelope) => sent = Some(self.sent(&envelope, false)),
+            StepEvent::Waits(envelope) => sent = Some(self.sent(&envelope, true)),
+            StepEvent::Starts(_)
+            | StepEvent::Hears(_)
+            | StepEvent::Fires(..)
+            | StepEvent::Crashes(_)
+            | StepEvent::Loses(_)
+            | StepEvent::Syncs(_)
+            | StepEvent::Performs(_)
+            | StepEvent::AtOnce
+            | StepEvent::Aside => {} // handled by `take`
         }
         if let Some(event) = self.events.last_mut() {
             event.marks.extend(marks);

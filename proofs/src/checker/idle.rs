@@ -18,7 +18,7 @@ use super::checked::{Action, ActionIn, Checked, Reception, Step};
 use super::run::Spare;
 use super::state::{CheckedState, Internable};
 use super::step::Touched;
-use super::step_log::is_heard;
+use super::step_log::is_logging;
 use crate::history::Recorder;
 use chainring_model::prune::Prune;
 use stateright::actor::{ActorModelAction, Envelope, Id};
@@ -36,7 +36,7 @@ where
         spare: &mut Spare<CheckedState<A, H>>,
     ) -> bool {
         let (system, Action::Step(action)) = (&last.system, action) else { return false };
-        if is_heard() {
+        if is_logging() {
             return false; // a step must be executed to be logged
         }
         let only_sends = |id: Id, step: &Step<A>| {
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
     use crate::catalogue::{self, Question};
     use crate::checker::graph::Graph;
-    use crate::checker::step_log::listen;
+    use crate::checker::step_log::with_log;
     use stateright::Model;
 
     /// Executes each step predicted to be a self-loop, checks the prediction, and counts these
@@ -120,7 +120,7 @@ mod tests {
                 model.actions(state, &mut actions);
                 let is_idle = |action: &_| model.is_idle(state, action, &mut Spare::default());
                 for action in actions.into_iter().filter(is_idle) {
-                    let (next, _) = listen::<A, _>(|| model.next_state(state, action.clone()));
+                    let (next, _) = with_log::<A, _>(|| model.next_state(state, action.clone()));
                     assert!(next.is_none(), "{action:?} leads from {state:?} to {next:?}");
                     idle += 1;
                 }

@@ -73,7 +73,7 @@ use super::reduce::Heard;
 use super::run::{Options, Progress, Watcher};
 use super::schedule::{show, show_decoded};
 use super::state::{CheckedState, Effect, EffectOf, EnvelopeOf, Internable, System};
-use super::step_log::{Told, tell};
+use super::step_log::{StepEvent, log_event};
 use crate::claim::Claim;
 use crate::history::Recorder;
 use crate::picture::AGAIN;
@@ -160,7 +160,7 @@ impl<A: Internable, H> Fair<A, H> {
 /// A full state graph, with the events that its edges refer to by index.
 struct Whole<A: Internable> {
     net: Net,
-    deeds: Vec<DeedOf<A>>,
+    events: Vec<DeedOf<A>>,
     /// The number of initial states. They have the lowest indices.
     firsts: u32,
     /// For each non-initial state, the predecessor and the edge label through which it was
@@ -244,7 +244,7 @@ where
                 continue;
             };
             assert!(step.state.is_none(), "{envelope:?} is no mere question");
-            tell::<A>(|| Told::Hears(envelope));
+            log_event::<A>(|| StepEvent::Hears(envelope));
             for effect in &step.effects {
                 let Effect::Send(answer) = effect else { unreachable!("an answer is a message") };
                 system.network.insert(self.one_of(answer));
@@ -284,7 +284,7 @@ where
 }
 
 /// Converts an action to its fairness event, if it has one.
-fn deed_of<A: Internable>(action: &ActionIn<A>) -> Option<DeedOf<A>> {
+fn event_of<A: Internable>(action: &ActionIn<A>) -> Option<DeedOf<A>> {
     let action = match action {
         Action::Step(action) => action,
         Action::Sync(id) => return Some(Deed::Syncs(*id)),
@@ -303,8 +303,8 @@ fn deed_of<A: Internable>(action: &ActionIn<A>) -> Option<DeedOf<A>> {
 }
 
 /// Converts a fairness event back to its action.
-fn action_of<A: Internable>(deed: &DeedOf<A>) -> ActionIn<A> {
-    Action::Step(match deed.clone() {
+fn action_of<A: Internable>(event: &DeedOf<A>) -> ActionIn<A> {
+    Action::Step(match event.clone() {
         Deed::Arrives(Envelope { src, dst, msg }) => ActorModelAction::Deliver { src, dst, msg },
         Deed::Fires(id, timer) => ActorModelAction::Timeout(id, timer),
         Deed::Crashes(id, 0) => ActorModelAction::Crash(id),
@@ -319,7 +319,7 @@ struct Builder<'a, A: Internable + Prune, H: Recorder<A::Msg>> {
     model: &'a Checked<A, H>,
     fair: &'a Fair<A, H>,
     whole: Whole<A>,
-    deeds: Numbers<DeedOf<A>>,
+    events: Numbers<DeedOf<A>>,
     marks: Numbers<Mark>,
     known: HashMap<u64, u32>,
     queue: VecDeque<CheckedState<A, H>>,
@@ -356,8 +356,8 @@ where
             else {
                 continue;
             };
-            let Some(deed) = deed_of::<A>(&action) else { continue };
-            let mark = self.mark(state, deed, &effects);
+            let Some(event) = event_of::<A>(&action) else { continue };
+            let mark = self.mark(state, event, &effects);
             let to = self.number(next, (from, mark));
             self.whole.net.edges.push((to, mark));
         }
@@ -366,11 +366,11 @@ where
     fn mark(
         &mut self,
         state: &CheckedState<A, H>,
-        deed: DeedOf<A>,
+        event: DeedOf<A>,
         effects: &[EffectOf<A>],
     ) -> u32 {
-        let is_due = (self.fair.due)(state, &deed);
-        let id = match &deed {
+        let is_due = (self.fair.due)(state, &event);
+        let id = match &event {
             Deed::Arrives(envelope) => Some(envelope.dst),
             Deed::Fires(id, _) | Deed::Recovers(id) | Deed::Syncs(id) => Some(*id),
             Deed::Crashes(..) => None,
@@ -380,19 +380,19 @@ where
             match effect {
                 Effect::Send(envelope) => {
                     let envelope = self.model.one_of(envelope);
-                    sends.insert(self.deeds.of(Deed::Arrives(envelope)));
+                    sends.insert(self.events.of(Deed::Arrives(envelope)));
                 }
                 Effect::Set(timer, _) | Effect::Cancel(timer) => {
                     if let Some(id) = id {
-                        ends.insert(self.deeds.of(Deed::Fires(id, timer.clone())));
+                        ends.insert(self.events.of(Deed::Fires(id, timer.clone())));
                     }
                 }
                 Effect::Save(_) => {}
             }
         }
-        let deed = self.deeds.of(deed);
+        let event = self.events.of(event);
         let (ends, sends) = (ends.into_iter().collect(), sends.into_iter().collect());
-        self.marks.of(Mark { deed, is_due, ends, sends })
+        self.marks.of(Mark { event, is_due, ends, sends })
     }
 }
 
@@ -407,32 +407,32 @@ impl<A: Internable> Whole<A> {
         assert_eq!(model.pruning, Pruning::Senders, "other reductions lose what is asked here");
         let net = Net::default();
         let open = vec![Vec::new(); fair.claims.len()];
-        let whole = Whole { net, deeds: Vec::new(), firsts: 0, parents: Vec::new(), open };
-        let (deeds, marks) = (Numbers::new(), Numbers::new());
+        let whole = Whole { net, events: Vec::new(), firsts: 0, parents: Vec::new(), open };
+        let (events, marks) = (Numbers::new(), Numbers::new());
         let (known, queue) = (HashMap::new(), VecDeque::new());
-        let mut builder = Builder { model, fair, whole, deeds, marks, known, queue };
+        let mut builder = Builder { model, fair, whole, events, marks, known, queue };
         for mut state in model.init_states() {
             state.system.history = model.inner.init_history.clone();
             builder.number(state, (0, 0));
         }
         builder.whole.firsts = builder.whole.parents.len() as u32;
-        let (start, mut told) = (Instant::now(), Instant::now());
+        let (start, mut reported) = (Instant::now(), Instant::now());
         let mut from = 0;
         while let Some(state) = builder.queue.pop_front() {
             builder.expand(from, &state);
             from += 1;
-            if told.elapsed() >= Duration::from_secs(1)
+            if reported.elapsed() >= Duration::from_secs(1)
                 && let Some(watcher) = progress
             {
-                told = Instant::now();
+                reported = Instant::now();
                 let unique_states = builder.whole.parents.len();
                 let (states, elapsed) = (builder.whole.net.edges.len(), start.elapsed());
                 watcher.tell(&Progress { unique_states, states, depth: 0, elapsed });
             }
         }
-        let Builder { mut whole, deeds, marks, .. } = builder;
+        let Builder { mut whole, events, marks, .. } = builder;
         whole.net.starts.push(whole.net.edges.len());
-        (whole.net.marks, whole.deeds) = (marks.1, deeds.1);
+        (whole.net.marks, whole.events) = (marks.1, events.1);
         whole
     }
 
@@ -448,17 +448,17 @@ impl<A: Internable> Whole<A> {
         A: Clone + Prune + Internable<Timer: Hash, Random = ()>,
         H: Recorder<A::Msg>,
     {
-        let deed = |mark: u32| action_of::<A>(&self.deeds[self.mark(mark).deed as usize]);
+        let event = |mark: u32| action_of::<A>(&self.events[self.mark(mark).event as usize]);
         let shown =
             |action: &ActionIn<A>| show_decoded(model.format_action(action), show(action, names));
         let cycle = self.net.cycle(part);
-        let rounds = cycle.iter().map(|(_, mark, _): &Edge| deed(*mark));
+        let rounds = cycle.iter().map(|(_, mark, _): &Edge| event(*mark));
         let rounds: Vec<_> = rounds.collect();
         let cycle = rounds.iter().map(shown).collect();
         let (mut at, mut actions) = (part.states[0], Vec::new());
         while at >= self.firsts {
             let (parent, mark) = self.parents[at as usize];
-            actions.push(deed(mark));
+            actions.push(event(mark));
             at = parent;
         }
         actions.reverse();
@@ -559,7 +559,7 @@ where
     });
     let edges = edges.collect();
     let mark =
-        |Mark { deed, is_due, ends, sends }: &Mark| (*deed, *is_due, ends.clone(), sends.clone());
+        |Mark { event, is_due, ends, sends }: &Mark| (*event, *is_due, ends.clone(), sends.clone());
     let marks = net.marks.iter().map(mark).collect();
     let open = fair.claims.iter().zip(&open).map(|((claim, _), open)| {
         let open = open.iter().enumerate().filter(|(_, is_open)| **is_open);

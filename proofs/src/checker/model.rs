@@ -27,7 +27,7 @@ use super::schedule;
 use super::state::{CheckedState, EnvelopeOf, Internable, Reception, System, opened};
 use super::stateright::to_stateright;
 use super::step::Touched;
-use super::step_log::{Told, listen, tell};
+use super::step_log::{StepEvent, log_event, with_log};
 use crate::history::Recorder;
 use crate::picture;
 use chainring_model::encoding::Route;
@@ -40,7 +40,7 @@ use std::collections::BTreeSet;
 pub use super::checked::{Action, Checked, Pruning};
 
 /// An initial state, and the start-up events that produced it.
-pub(crate) type Beginning<A, H> = (CheckedState<A, H>, Vec<Told<A>>);
+pub(crate) type Beginning<A, H> = (CheckedState<A, H>, Vec<StepEvent<A>>);
 
 impl<A, H> Checked<A, H>
 where
@@ -64,7 +64,7 @@ where
     /// Returns the initial states, each with its start-up events.
     pub(crate) fn beginnings(&self) -> Vec<Beginning<A, H>> {
         let doomed = self.doomed().into_iter();
-        doomed.map(|doomed| listen(|| self.first_state(doomed))).collect()
+        doomed.map(|doomed| with_log(|| self.first_state(doomed))).collect()
     }
 
     /// Builds the initial state in which the actors in `doomed` may later crash.
@@ -127,7 +127,7 @@ where
             && let Some(representative) = &self.representative
             && let Some(order) = (representative.order)(&next.system)
         {
-            tell::<A>(|| Told::Reorders(order.to_vec()));
+            log_event::<A>(|| StepEvent::Reorders(order.to_vec()));
             (representative.reorder)(&mut next.system, &order);
         }
         next != last
@@ -218,9 +218,10 @@ where
             }
         }
         if state.crashes < self.crashes && !system.crashed.contains(&true) {
-            let is_mortal = |id: &Id| self.mortal.contains(id) && system.disks.may_crash(*id);
-            let mortal = ids().filter(is_mortal);
-            mortal.for_each(|id| step(ActorModelAction::Crash(id)));
+            let is_crash_target =
+                |id: &Id| self.crash_targets.contains(id) && system.disks.may_crash(*id);
+            let crash_targets = ids().filter(is_crash_target);
+            crash_targets.for_each(|id| step(ActorModelAction::Crash(id)));
         }
         let is_first = |id: &Id| self.process(*id).first() == Some(id);
         let crashed = ids().filter(|id| system.crashed[usize::from(*id)] && is_first(id));

@@ -244,7 +244,7 @@ use super::checked::{Reception, Reminder, Sent, Step};
 use super::intern::Interned;
 use super::state::{CheckedState, Effect, EffectOf, EnvelopeOf, Internable, Near, System};
 use super::step::Touched;
-use super::step_log::{Told, is_heard, tell};
+use super::step_log::{StepEvent, is_logging, log_event};
 use crate::history::Recorder;
 use chainring_model::prune::Prune;
 use smallvec::SmallVec;
@@ -306,8 +306,8 @@ where
         while let Some((envelope, step)) = self.next_local(system, *touched) {
             delivered += 1;
             assert!(delivered < MOST, "local messages never end: {envelope:?} is one of them");
-            if is_heard() && self.sent(&envelope).is_near {
-                tell::<A>(|| Told::AtOnce);
+            if is_logging() && self.sent(&envelope).is_near {
+                log_event::<A>(|| StepEvent::AtOnce);
             }
             self.deliver(step, system, &envelope, touched);
         }

@@ -179,8 +179,8 @@ impl<State> Default for Spare<State> {
 
 impl Watcher {
     /// Wraps a progress callback.
-    pub fn new(told: impl Fn(&Progress) + Send + Sync + 'static) -> Self {
-        Watcher(Arc::new(told))
+    pub fn new(callback: impl Fn(&Progress) + Send + Sync + 'static) -> Self {
+        Watcher(Arc::new(callback))
     }
 
     /// Reports progress to the callback.

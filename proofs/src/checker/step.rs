@@ -4,7 +4,7 @@ use super::checked::{Action, ActionIn, ActionOf, Checked, Reception, Sent, Step}
 use super::disks::Change;
 use super::intern::{Interned, Mix};
 use super::state::{Arrival, Effect, EffectOf, EnvelopeOf, Internable, System, effects, opened};
-use super::step_log::{Told, tell};
+use super::step_log::{StepEvent, log_event};
 use crate::history::Recorder;
 use chainring_model::prune::Prune;
 use stateright::actor::{ActorModelAction, Envelope, Id, Out, is_no_op, is_no_op_with_timer};
@@ -227,7 +227,7 @@ where
     ) {
         let index = usize::from(id);
         if let Some(state) = step.state {
-            tell::<A>(|| Told::Becomes(id, state));
+            log_event::<A>(|| StepEvent::Becomes(id, state));
             system.actor_states[index] = state;
             touched.add(id);
         }
@@ -267,7 +267,7 @@ where
 
     /// Puts a message in flight, and records it in the history.
     pub(super) fn send(&self, system: &mut System<A, H>, sent: &Sent<A>, touched: &mut Touched) {
-        tell::<A>(|| Told::Sends(sent.envelope));
+        log_event::<A>(|| StepEvent::Sends(sent.envelope));
         touched.add(sent.envelope.dst);
         if sent.is_heeded
             && let Some(history) = self.record(&system.history, &sent.envelope, false)
@@ -316,7 +316,7 @@ where
         if is_barrier {
             self.sync(system, envelope.dst, touched); // no message is waiting for these saves
         }
-        tell::<A>(|| Told::Hears(*envelope));
+        log_event::<A>(|| StepEvent::Hears(*envelope));
         if is_barrier {
             self.take_whole(step, system, envelope.dst, touched);
         } else {
@@ -328,7 +328,7 @@ where
     pub(super) fn start_up(&self, system: &mut System<A, H>, id: Id, touched: &mut Touched) {
         let index = usize::from(id);
         let step = self.started(id, system.actor_storages[index]);
-        tell::<A>(|| Told::Starts(id));
+        log_event::<A>(|| StepEvent::Starts(id));
         self.set_crashed(system, id, false);
         if self.inner.actors[index].starts_durably() {
             self.take_whole(step, system, id, touched);
@@ -379,16 +379,16 @@ where
             }
             ActorModelAction::Timeout(id, timer) => {
                 let step = self.expire(system, *id, timer)?;
-                tell::<A>(|| Told::Fires(*id, timer.clone()));
+                log_event::<A>(|| StepEvent::Fires(*id, timer.clone()));
                 self.take(step, system, *id, &mut touched);
             }
             ActorModelAction::Drop(envelope) => {
-                tell::<A>(|| Told::Loses(*envelope));
+                log_event::<A>(|| StepEvent::Loses(*envelope));
                 system.network.remove(envelope);
             }
             ActorModelAction::Crash(id) => {
                 for id in self.process(*id) {
-                    tell::<A>(|| Told::Crashes(id));
+                    log_event::<A>(|| StepEvent::Crashes(id));
                     self.crash(system, id);
                     touched.add(id);
                 }

@@ -2,7 +2,7 @@
 //!
 //! The [reductions](super::reduce) merge several actor steps into one: they deliver local messages,
 //! send eagerly, merge equivalent senders and permute symmetric nodes. To show the real events, a
-//! step is executed again inside [`listen`], which logs each one. A search runs with the log off.
+//! step is executed again inside [`with_log`], which logs each one. A search runs with the log off.
 
 use super::intern::Interned;
 use super::state::{EnvelopeOf, Internable};
@@ -11,7 +11,7 @@ use std::any::Any;
 use std::cell::{Cell, RefCell};
 
 /// An event in the log of a model step.
-pub(crate) enum Told<A: Internable> {
+pub(crate) enum StepEvent<A: Internable> {
     /// An actor starts.
     Starts(Id),
     /// An actor receives a message.
@@ -43,35 +43,35 @@ pub(crate) enum Told<A: Internable> {
 }
 
 thread_local! {
-    static IS_HEARD: Cell<bool> = const { Cell::new(false) };
-    static TOLD: RefCell<Vec<Box<dyn Any>>> = const { RefCell::new(Vec::new()) };
+    static IS_LOGGING: Cell<bool> = const { Cell::new(false) };
+    static EVENTS: RefCell<Vec<Box<dyn Any>>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Logs an event, if called inside [`listen`].
-pub(crate) fn tell<A: Internable>(what: impl FnOnce() -> Told<A>) {
-    if IS_HEARD.get() {
+/// Logs an event, if called inside [`with_log`].
+pub(crate) fn log_event<A: Internable>(what: impl FnOnce() -> StepEvent<A>) {
+    if IS_LOGGING.get() {
         record(Box::new(what()));
     }
 }
 
 #[cold]
 fn record(event: Box<dyn Any>) {
-    TOLD.with_borrow_mut(|told| told.push(event));
+    EVENTS.with_borrow_mut(|logged| logged.push(event));
 }
 
-/// Returns whether this thread is inside [`listen`].
-pub(crate) fn is_heard() -> bool {
-    IS_HEARD.get()
+/// Returns whether this thread is inside [`with_log`].
+pub(crate) fn is_logging() -> bool {
+    IS_LOGGING.get()
 }
 
 /// Runs `done`, and returns its result with the events that it logged on this thread.
-pub(crate) fn listen<A: Internable, R>(done: impl FnOnce() -> R) -> (R, Vec<Told<A>>) {
-    IS_HEARD.set(true);
+pub(crate) fn with_log<A: Internable, R>(done: impl FnOnce() -> R) -> (R, Vec<StepEvent<A>>) {
+    IS_LOGGING.set(true);
     let result = done();
-    IS_HEARD.set(false);
+    IS_LOGGING.set(false);
     (result, take_recorded())
 }
 
-fn take_recorded<A: Internable>() -> Vec<Told<A>> {
-    TOLD.take().into_iter().filter_map(|it| Some(*it.downcast().ok()?)).collect()
+fn take_recorded<A: Internable>() -> Vec<StepEvent<A>> {
+    EVENTS.take().into_iter().filter_map(|it| Some(*it.downcast().ok()?)).collect()
 }

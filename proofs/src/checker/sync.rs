@@ -7,7 +7,7 @@ use super::intern::Interned;
 use super::reduce::Cause;
 use super::state::{CheckedState, EnvelopeOf, Internable, System, opened};
 use super::step::Touched;
-use super::step_log::{Told, tell};
+use super::step_log::{StepEvent, log_event};
 use crate::claim::PERSIST_THEN_SEND;
 use crate::history::Recorder;
 use crate::sorted::insertion_sort;
@@ -129,7 +129,7 @@ where
             if self.leaves_at_once(opened(envelope)) {
                 self.send(system, sent, touched);
             } else {
-                tell::<A>(|| Told::Waits(*envelope));
+                log_event::<A>(|| StepEvent::Waits(*envelope));
                 waiting.push(sent);
             }
         }
@@ -182,17 +182,17 @@ where
             return false;
         }
         let (id, envelope) = (sent.envelope.src, &sent.envelope);
-        tell::<A>(|| Told::Aside);
-        tell::<A>(|| match cause {
-            Cause::Heard(envelope) => Told::Hears(envelope),
-            Cause::Fired(timer) => Told::Fires(id, timer.clone()),
+        log_event::<A>(|| StepEvent::Aside);
+        log_event::<A>(|| match cause {
+            Cause::Heard(envelope) => StepEvent::Hears(envelope),
+            Cause::Fired(timer) => StepEvent::Fires(id, timer.clone()),
         });
         if system.disks.have_all_of(id) || self.leaves_at_once(opened(envelope)) {
-            tell::<A>(|| Told::Sends(*envelope));
+            log_event::<A>(|| StepEvent::Sends(*envelope));
             system.network.insert(self.under_way(sent));
             return true;
         }
-        tell::<A>(|| Told::Waits(*envelope));
+        log_event::<A>(|| StepEvent::Waits(*envelope));
         self.change_disks(system, Change::Wait(*envelope));
         false
     }
@@ -204,7 +204,7 @@ where
             return;
         }
         let awaited = Interned::get(system.disks).released(id);
-        tell::<A>(|| Told::Syncs(id));
+        log_event::<A>(|| StepEvent::Syncs(id));
         self.keep(system, id, system.disks.silent(id) + 1, touched);
         awaited.for_each(|envelope| self.send(system, &self.sent(envelope), touched));
     }
@@ -212,7 +212,7 @@ where
     /// Executes an [`Action::Sync`](super::checked::Action::Sync).
     pub(super) fn sync_next(&self, system: &mut System<A, H>, id: Id, touched: &mut Touched) {
         if self.stays_slow && system.disks.silent(id) > 0 {
-            tell::<A>(|| Told::Syncs(id));
+            log_event::<A>(|| StepEvent::Syncs(id));
             self.keep(system, id, 1, touched);
         } else {
             self.sync(system, id, touched);
@@ -242,7 +242,7 @@ where
         }
         for id in (0..system.actor_storages.len()).map(Id::from) {
             while !system.disks.have_all_of(id) {
-                tell::<A>(|| Told::AtOnce);
+                log_event::<A>(|| StepEvent::AtOnce);
                 self.sync(system, id, touched);
             }
         }
@@ -259,10 +259,10 @@ where
         }
         let of = |id: &Id| self.process(*id);
         if self.stays_slow {
-            return vec![self.mortal.iter().flat_map(of).collect()];
+            return vec![self.crash_targets.iter().flat_map(of).collect()];
         }
         let is_slow = |id: &&Id| of(id).iter().any(|id| self.slow.contains(id));
-        let (slow, others): (Vec<&Id>, Vec<_>) = self.mortal.iter().partition(is_slow);
+        let (slow, others): (Vec<&Id>, Vec<_>) = self.crash_targets.iter().partition(is_slow);
         let others: BTreeSet<_> = others.into_iter().flat_map(of).collect();
         let slow = slow.into_iter().map(|id| of(id).into_iter().collect());
         let kinds: Vec<BTreeSet<Id>> = slow.chain([others]).filter(|it| !it.is_empty()).collect();

@@ -20,7 +20,7 @@ use super::checked::Checked;
 use super::run::Trace;
 use super::state::Internable;
 use crate::history::{Decisions, History, Recorder};
-use crate::simulate::dice::Dice;
+use crate::simulate::dice::SeededRng;
 use crate::simulate::workload::KEYS;
 use chainring_model::prune::Prune;
 use chance::Chance;
@@ -85,15 +85,15 @@ where
     History: Recorder<A::Msg>,
 {
     /// Runs one random walk.
-    pub fn run(&self, dice: Dice) -> Run {
-        self.wander(dice).0
+    pub fn run(&self, rng: SeededRng) -> Run {
+        self.wander(rng).0
     }
 
     /// Runs a walk and replays it in the model. Returns whether both end with the same actors and
     /// disks.
     #[cfg(test)]
-    pub fn agrees_with_model(&self, dice: Dice) -> bool {
-        let (_, moves, live) = self.wander(dice);
+    pub fn agrees_with_model(&self, rng: SeededRng) -> bool {
+        let (_, moves, live) = self.wander(rng);
         let system = self.replay(&moves).1.system;
         system.actor_states.iter().map(|state| &**state).eq(&live.states)
             && system
@@ -105,10 +105,10 @@ where
     }
 
     /// Runs one walk, and returns its result, its moves and its final state.
-    fn wander(&self, mut dice: Dice) -> (Run, Vec<MoveOf<A>>, Live<A>) {
-        let length = dice.pick(self.lengths);
+    fn wander(&self, mut rng: SeededRng) -> (Run, Vec<MoveOf<A>>, Live<A>) {
+        let length = rng.pick(self.lengths);
         let mut live = self.start();
-        let mut chance = Chance::new(dice);
+        let mut chance = Chance::new(rng);
         let (mut moves, mut run) = (Vec::new(), Run::default());
         let mut left = length;
         let mut quiet = 0;

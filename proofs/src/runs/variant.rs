@@ -187,7 +187,7 @@ impl Variant {
         let stepper = self.stepper();
         let sight = stepper.sight(path)?;
         let first = stepper.first();
-        let starts = first.iter().map(|state| state.mortal()).collect();
+        let starts = first.iter().map(|state| state.crash_targets()).collect();
         let mut places = path.split('/').map(|place| place.parse::<usize>().ok());
         let (mut before, mut state) = (None, first.into_iter().nth(places.next()??)?);
         for place in places {

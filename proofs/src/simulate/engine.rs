@@ -19,9 +19,9 @@ mod scripted;
 
 pub use scripted::{Lead, Lead as ScriptedEvent};
 
-use super::dice::Dice;
+use super::dice::SeededRng;
 use super::scene::{Figures, Link, MsgOf, Role, Scene, SceneOf, Sent, Subject};
-use super::weather::{MS, Micros, SECOND, Weather};
+use super::weather::{FaultProfile, MS, Micros, SECOND};
 use crate::claim::Claim;
 use crate::history::Recorder;
 use crate::picture::{Cause, Depict, Event, Heard, Sent as Said};
@@ -37,7 +37,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 /// The time after faults stop within which all work must finish.
-const PATIENCE: Micros = 90 * SECOND;
+const FINISH_TIMEOUT: Micros = 90 * SECOND;
 
 /// How long a simulation continues after all work has finished.
 const AFTERMATH: Micros = 200 * MS;
@@ -66,13 +66,13 @@ pub struct Run {
 pub struct Engine<'a, S: Subject> {
     subject: &'a S,
     properties: Vec<Property<S>>,
-    dice: Dice,
-    weather: Weather,
+    rng: SeededRng,
+    profile: FaultProfile,
     actors: Vec<S::Actor>,
     names: Vec<String>,
     homes: Vec<Option<usize>>,
     scene: SceneOf<S>,
-    seats: Vec<Seat<S::Actor>>,
+    slots: Vec<ActorSlot<S::Actor>>,
     processes: Vec<Process>,
     thoughts: Thoughts<MsgOf<S>>,
     faults: Faults,
@@ -93,7 +93,7 @@ pub struct Engine<'a, S: Subject> {
 type Thoughts<Msg> = VecMap<(Id, u32), (Micros, Envelope<Msg>)>;
 
 /// An actor's inbox, timers and unsynced saves.
-struct Seat<A: Actor> {
+struct ActorSlot<A: Actor> {
     inbox: Vec<(Id, A::Msg)>,
     /// Each timer's deadline and sequence number.
     deadlines: VecMap<A::Timer, (Micros, u64)>,
@@ -106,10 +106,10 @@ struct Seat<A: Actor> {
     unsynced: Vec<(Micros, A::Storage)>,
 }
 
-impl<A: Actor> Seat<A> {
+impl<A: Actor> ActorSlot<A> {
     /// Creates an empty inbox, with no timers or unsynced saves.
     fn new(now: Micros) -> Self {
-        Seat {
+        ActorSlot {
             inbox: Vec::new(),
             deadlines: VecMap::new(),
             busy: 0,
@@ -151,28 +151,28 @@ enum Next {
 }
 
 impl<'a, S: Subject> Engine<'a, S> {
-    /// Picks a random fault profile and starts all actors. `is_told` turns tracing on.
-    pub fn new(subject: &'a S, mut dice: Dice, is_told: bool) -> Self {
-        let weather = Weather::draw(&mut dice);
-        let mut engine = Engine::down(subject, dice, weather, is_told);
-        engine.tell(|this| format!("{:?}", this.weather));
+    /// Picks a random fault profile and starts all actors. `is_traced` turns tracing on.
+    pub fn new(subject: &'a S, mut rng: SeededRng, is_traced: bool) -> Self {
+        let profile = FaultProfile::draw(&mut rng);
+        let mut engine = Engine::down(subject, rng, profile, is_traced);
+        engine.tell(|this| format!("{:?}", this.profile));
         (0..engine.actors.len()).for_each(|index| engine.start(Id::from(index)));
         engine
     }
 
     /// Creates a simulation in which no actor has started.
-    fn down(subject: &'a S, mut dice: Dice, weather: Weather, is_told: bool) -> Self {
+    fn down(subject: &'a S, mut rng: SeededRng, profile: FaultProfile, is_traced: bool) -> Self {
         let cast = subject.cast();
         let count = cast.len();
         let homes: Vec<_> = cast.iter().map(|role| role.process).collect();
         let processes = (0..homes.iter().flatten().max().map_or(0, |last| last + 1)).map(|home| {
             let members = (0..count).filter(|index| homes[*index] == Some(home)).map(Id::from);
-            let rate = MILLION - weather.drift + dice.below(2 * weather.drift + 1);
+            let rate = MILLION - profile.drift + rng.below(2 * profile.drift + 1);
             Process { members: members.collect(), rate, paused: 0, back: None }
         });
         let processes = processes.collect();
-        let often = [weather.crash, weather.pause, weather.cut, weather.drag];
-        let next = often.map(|mean| mean.map(|mean| dice.about(mean).min(weather.calm)));
+        let often = [profile.crash, profile.pause, profile.cut, profile.drag];
+        let next = often.map(|mean| mean.map(|mean| rng.about(mean).min(profile.calm)));
         let down = |(index, role): (usize, &Role<S::Actor>)| {
             role.actor.on_start(Id::from(index), &None, &mut Out::new())
         };
@@ -191,12 +191,12 @@ impl<'a, S: Subject> Engine<'a, S> {
         Engine {
             properties: subject.properties().into_iter().filter(always).collect(),
             subject,
-            dice,
+            rng,
             names: cast.iter().map(|role| role.name.clone()).collect(),
             actors: cast.into_iter().map(|role| role.actor).collect(),
             homes,
             scene,
-            seats: (0..count).map(|_| Seat::new(0)).collect(),
+            slots: (0..count).map(|_| ActorSlot::new(0)).collect(),
             processes,
             thoughts: VecMap::new(),
             faults: Faults { next, cut: None, drags: Vec::new() },
@@ -206,9 +206,9 @@ impl<'a, S: Subject> Engine<'a, S> {
             figures: Figures::default(),
             is_news: false,
             fell: None,
-            trace: is_told.then(Vec::new),
+            trace: is_traced.then(Vec::new),
             events: Vec::new(),
-            weather,
+            profile,
         }
     }
 
@@ -218,7 +218,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         while self.fell.is_none() {
             let Some((at, next)) = self.next() else { break };
             self.scene.now = self.scene.now.max(at);
-            if self.scene.now > self.weather.calm + PATIENCE {
+            if self.scene.now > self.profile.calm + FINISH_TIMEOUT {
                 self.fell = Some(Claim::DidNotFinish.name());
                 break;
             }
@@ -250,7 +250,7 @@ impl<'a, S: Subject> Engine<'a, S> {
     }
 
     fn is_calm(&self) -> bool {
-        self.scene.now >= self.weather.calm
+        self.scene.now >= self.profile.calm
     }
 
     /// Returns the earliest pending event and its time.
@@ -258,11 +258,11 @@ impl<'a, S: Subject> Engine<'a, S> {
         let arrival = self.scene.sent.first_key_value().map(|((at, _), _)| (*at, Next::Arrival));
         let thoughts = (self.thoughts.iter())
             .map(|((id, number), (at, _))| (*at, Next::Thought(*id, *number)));
-        let turns = self.seats.iter().enumerate().filter_map(|(index, seat)| {
-            let due = seat.deadlines.iter().map(|(_, (due, _))| *due).min();
-            let wanted = if seat.inbox.is_empty() { due? } else { self.scene.now };
+        let turns = self.slots.iter().enumerate().filter_map(|(index, slot)| {
+            let due = slot.deadlines.iter().map(|(_, (due, _))| *due).min();
+            let wanted = if slot.inbox.is_empty() { due? } else { self.scene.now };
             let paused = self.homes[index].map_or(0, |home| self.processes[home].paused);
-            let at = wanted.max(seat.busy).max(paused);
+            let at = wanted.max(slot.busy).max(paused);
             (!self.scene.down[index]).then_some((at, Next::Turn(index)))
         });
         let restarts = self.processes.iter().enumerate();
@@ -282,7 +282,7 @@ impl<'a, S: Subject> Engine<'a, S> {
                 let Envelope { src, dst, msg } = envelope;
                 let index = usize::from(dst);
                 if self.scene.down.get(index) == Some(&false) {
-                    self.seats[index].inbox.push((src, msg));
+                    self.slots[index].inbox.push((src, msg));
                 }
             }
             Next::Thought(id, number) => {
@@ -305,23 +305,23 @@ impl<'a, S: Subject> Engine<'a, S> {
             Next::Fault(kind) => self.strike(kind),
             Next::Unprompted => {
                 let is_calm = self.is_calm();
-                for envelope in self.subject.say(&self.scene, is_calm, &mut self.dice) {
+                for envelope in self.subject.say(&self.scene, is_calm, &mut self.rng) {
                     self.tell(|this| {
                         format!("{}: unprompted", this.names[usize::from(envelope.src)])
                     });
                     self.say(envelope, Link::Network);
                 }
                 let mean = self.subject.unprompted();
-                self.unprompted = mean.map(|mean| self.scene.now + 1 + self.dice.about(mean));
+                self.unprompted = mean.map(|mean| self.scene.now + 1 + self.rng.about(mean));
             }
         }
     }
 
     /// Completes the disk syncs whose completion time has been reached.
     fn sync(&mut self) {
-        for (seat, disk) in self.seats.iter_mut().zip(&mut self.scene.disks) {
-            let due = seat.unsynced.iter().take_while(|(at, _)| *at <= self.scene.now).count();
-            if let Some((_, saved)) = seat.unsynced.drain(..due).next_back() {
+        for (slot, disk) in self.slots.iter_mut().zip(&mut self.scene.disks) {
+            let due = slot.unsynced.iter().take_while(|(at, _)| *at <= self.scene.now).count();
+            if let Some((_, saved)) = slot.unsynced.drain(..due).next_back() {
                 *disk = Some(saved);
                 self.is_news = true;
             }
@@ -331,12 +331,12 @@ impl<'a, S: Subject> Engine<'a, S> {
     /// Syncs all of an actor's saves immediately. Used at start-up and for messages that act as
     /// sync barriers.
     fn settle(&mut self, index: usize) {
-        let seat = &mut self.seats[index];
-        if let Some((_, saved)) = seat.unsynced.drain(..).next_back() {
+        let slot = &mut self.slots[index];
+        if let Some((_, saved)) = slot.unsynced.drain(..).next_back() {
             self.scene.disks[index] = Some(saved);
             self.is_news = true;
         }
-        seat.durable = seat.durable.min(self.scene.now);
+        slot.durable = slot.durable.min(self.scene.now);
         for sent in self.scene.sent.values_mut().filter(|sent| sent.envelope.src == index.into()) {
             sent.leaves = sent.leaves.min(self.scene.now);
         }
@@ -345,10 +345,10 @@ impl<'a, S: Subject> Engine<'a, S> {
     /// Runs one event-loop iteration of an actor: expired timers first, then its inbox.
     fn turn(&mut self, index: usize) {
         let now = self.scene.now;
-        let batch = std::mem::take(&mut self.seats[index].inbox);
+        let batch = std::mem::take(&mut self.slots[index].inbox);
         let mark = self.serial;
         loop {
-            let deadlines = &self.seats[index].deadlines;
+            let deadlines = &self.slots[index].deadlines;
             let due = deadlines.iter().filter(|(_, (due, age))| *due <= now && *age < mark);
             let Some((timer, _)) = due.min_by_key(|(_, place)| *place) else { break };
             let timer = timer.clone();
@@ -361,15 +361,15 @@ impl<'a, S: Subject> Engine<'a, S> {
             }
         }
         if self.homes[index].is_some() {
-            let turn = if self.is_calm() { 10..100 } else { self.weather.turn.clone() };
-            self.seats[index].busy = now + self.dice.within(turn);
+            let turn = if self.is_calm() { 10..100 } else { self.profile.turn.clone() };
+            self.slots[index].busy = now + self.rng.within(turn);
         }
     }
 
     /// Fires an actor's timer.
     fn fire(&mut self, index: usize, timer: &<S::Actor as Actor>::Timer) {
         let id = Id::from(index);
-        self.seats[index].deadlines.remove(timer);
+        self.slots[index].deadlines.remove(timer);
         let name = |this: &Self| format!("{}: {:?}", this.names[index], timer);
         self.see(id, || Cause::Fires(format!("{timer:?}")));
         self.step(id, name, |actor, state, out| actor.on_timeout(id, state, timer, out));
@@ -434,8 +434,8 @@ impl<'a, S: Subject> Engine<'a, S> {
         let (index, now) = (usize::from(id), self.scene.now);
         let out = uncovered(&self.actors[index], out);
         if out.iter().any(|command| matches!(command, Command::Save(_))) {
-            let commit = self.dice.within(self.weather.commit.clone()).max(1);
-            self.seats[index].durable = self.seats[index].durable.max(now + commit);
+            let commit = self.rng.within(self.profile.commit.clone()).max(1);
+            self.slots[index].durable = self.slots[index].durable.max(now + commit);
         }
         for command in out {
             match command {
@@ -447,10 +447,10 @@ impl<'a, S: Subject> Engine<'a, S> {
                 Command::SetTimer(timer, range) => {
                     let due = now + self.duration(index, range);
                     self.serial += 1;
-                    self.seats[index].deadlines.insert(timer, (due, self.serial - 1));
+                    self.slots[index].deadlines.insert(timer, (due, self.serial - 1));
                 }
                 Command::CancelTimer(timer) => {
-                    self.seats[index].deadlines.remove(&timer);
+                    self.slots[index].deadlines.remove(&timer);
                 }
                 Command::Save(storage) => self.save(id, storage),
                 Command::ChooseRandom(..) => {} // simulated actors make no random choices
@@ -460,8 +460,8 @@ impl<'a, S: Subject> Engine<'a, S> {
 
     fn save(&mut self, id: Id, storage: <S::Actor as Actor>::Storage) {
         let index = usize::from(id);
-        let durable = self.seats[index].durable;
-        self.seats[index].unsynced.push((durable, storage.clone()));
+        let durable = self.slots[index].durable;
+        self.slots[index].unsynced.push((durable, storage.clone()));
         let before = self.scene.stores[index].replace(storage);
         self.is_news = true;
         if let Some(before) = before
@@ -475,7 +475,7 @@ impl<'a, S: Subject> Engine<'a, S> {
     /// simulation time.
     fn duration(&mut self, index: usize, range: Range<Duration>) -> Micros {
         let micros = |duration: Duration| duration.as_micros() as u64;
-        let drawn = self.dice.within(micros(range.start)..micros(range.end));
+        let drawn = self.rng.within(micros(range.start)..micros(range.end));
         let rate = self.homes[index].map_or(MILLION, |home| self.processes[home].rate);
         (u128::from(drawn) * u128::from(MILLION) / u128::from(rate)) as u64
     }
@@ -506,20 +506,20 @@ impl<'a, S: Subject> Engine<'a, S> {
         self.subject.count(&self.scene, said, &mut self.figures);
         let (from, to) = (self.home(src), self.home(dst));
         let waits = !self.actors[usize::from(src)].leaves_at_once(src, dst, msg);
-        let leaves = if waits { now.max(self.seats[usize::from(src)].durable) } else { now };
+        let leaves = if waits { now.max(self.slots[usize::from(src)].durable) } else { now };
         if link == Link::Inside || from == to {
             self.tell_said(said, "at once");
             return self.send(leaves, leaves + 1, envelope);
         }
         let is_calm = self.is_calm();
-        if !is_calm && (self.dice.chance(self.weather.lost) || self.is_cut(from, to)) {
+        if !is_calm && (self.rng.chance(self.profile.lost) || self.is_cut(from, to)) {
             self.figures.add("messages lost", 1);
             return self.tell_said(said, "and it is lost");
         }
-        let doubled = !is_calm && self.dice.chance(self.weather.doubled);
+        let doubled = !is_calm && self.rng.chance(self.profile.doubled);
         let mut envelope = Some(envelope);
         for is_last in if doubled { &[false, true][..] } else { &[true] } {
-            let journey = self.weather.journey(&mut self.dice, is_calm);
+            let journey = self.profile.journey(&mut self.rng, is_calm);
             let drags = self.faults.drags.iter();
             let drag = drags.filter(|drag| (Some(drag.0), Some(drag.1)) == (from, to));
             let dragged: Micros = drag.filter(|drag| drag.2 > now).map(|drag| drag.3).sum();
@@ -544,8 +544,8 @@ impl<'a, S: Subject> Engine<'a, S> {
     /// Picks a client's think time. It is either very short, or lasts until the next multiple of
     /// 400 ms so that clients send at about the same time and contend.
     fn think(&mut self) -> Micros {
-        let hardly = self.dice.below(8 * MS);
-        if self.dice.below(10) < 7 {
+        let hardly = self.rng.below(8 * MS);
+        if self.rng.below(10) < 7 {
             return hardly;
         }
         let beat = 400 * MS;
@@ -587,15 +587,15 @@ impl<'a, S: Subject> Engine<'a, S> {
     /// Injects a fault, and schedules the next one of its kind.
     fn strike(&mut self, kind: usize) {
         let now = self.scene.now;
-        let weather = &self.weather;
-        let mean = [weather.crash, weather.pause, weather.cut, weather.drag][kind];
+        let profile = &self.profile;
+        let mean = [profile.crash, profile.pause, profile.cut, profile.drag][kind];
         // Schedule the next fault event no later than `calm`, the time at which faults stop. An
         // event at that time clears all faults.
-        let next = mean.map(|mean| (now + 1 + self.dice.about(mean)).min(self.weather.calm));
+        let next = mean.map(|mean| (now + 1 + self.rng.about(mean)).min(self.profile.calm));
         self.faults.next[kind] = next;
         let count = self.processes.len() as u64;
-        let home = self.dice.below(count) as usize;
-        let spell = self.weather.spell(&mut self.dice);
+        let home = self.rng.below(count) as usize;
+        let spell = self.profile.spell(&mut self.rng);
         match kind {
             0 => self.crash(home, now + spell),
             1 => {
@@ -607,11 +607,11 @@ impl<'a, S: Subject> Engine<'a, S> {
                 }
             }
             2 => {
-                let alone = self.dice.below(2) == 0;
+                let alone = self.rng.below(2) == 0;
                 let side = (0..count as usize)
-                    .map(|it| if alone { it == home } else { self.dice.below(2) == 0 });
+                    .map(|it| if alone { it == home } else { self.rng.below(2) == 0 });
                 let side: Vec<_> = side.collect();
-                let one_way = self.dice.below(3) == 0;
+                let one_way = self.rng.below(3) == 0;
                 self.figures.add("partitions", 1);
                 let cut: Vec<_> = (0..side.len()).filter(|it| side[*it]).collect();
                 self.tell(|this| {
@@ -622,10 +622,10 @@ impl<'a, S: Subject> Engine<'a, S> {
                 self.faults.cut = Some((side, now + spell, one_way));
             }
             _ => {
-                let to = self.dice.below(count) as usize;
+                let to = self.rng.below(count) as usize;
                 let slowness =
-                    self.dice.pick(&[10 * MS..400 * MS, 10 * MS..400 * MS, SECOND..4 * SECOND]);
-                let slowness = self.dice.within(slowness);
+                    self.rng.pick(&[10 * MS..400 * MS, 10 * MS..400 * MS, SECOND..4 * SECOND]);
+                let slowness = self.rng.within(slowness);
                 self.faults.drags.retain(|drag| drag.2 > now);
                 self.faults.drags.push((home, to, now + spell, slowness));
                 self.figures.add("slow links", 1);
@@ -642,7 +642,7 @@ impl<'a, S: Subject> Engine<'a, S> {
             return; // the process is already down
         }
         let members = self.processes[home].members.clone();
-        let disk = self.dice.chance(self.weather.disk)
+        let disk = self.rng.chance(self.profile.disk)
             && self.scene.lost.is_empty()
             && self.subject.can_spare(&self.scene, &members);
         self.tell(|this| {
@@ -670,7 +670,7 @@ impl<'a, S: Subject> Engine<'a, S> {
         self.see(id, || Cause::Crashes(0));
         self.scene.down[index] = true;
         self.scene.states[index] = self.actors[index].on_start(id, &None, &mut Out::new());
-        self.seats[index] = Seat::new(now);
+        self.slots[index] = ActorSlot::new(now);
         self.scene.sent.retain(|_, sent| sent.envelope.src != id || sent.leaves <= now);
         self.scene.stores[index] = self.scene.disks[index].clone();
     }

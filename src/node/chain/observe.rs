@@ -60,7 +60,7 @@ pub(crate) struct Status {
     /// resync.
     pub is_disputed: bool,
     /// Lets other tasks wait for a snapshot of the replica, or for the replica to stop.
-    pub lookout: Arc<ReplicaMonitor>,
+    pub monitor: Arc<ReplicaMonitor>,
     /// The members that the coordinator has not heard from for too long.
     pub suspects: Vec<Id>,
     /// The removed replicas that the coordinator has not heard from since their removal.
@@ -85,7 +85,7 @@ pub(crate) struct ObserverState {
     /// The chain's count of expired keys, as last read.
     expired: expired::Count,
     /// Logs when the coordinator starts or stops suspecting a node.
-    hearing: SuspicionLog,
+    suspicions: SuspicionLog,
     /// The replicas that cannot rejoin because another coordinator receives no messages from them.
     /// Each maps to the time when it began waiting, or to `None` once the warning is logged.
     waiting: BTreeMap<Id, Option<Duration>>,
@@ -220,14 +220,14 @@ impl Observe for ChainProtocol {
                     status.retained = replica.retained;
                     status.retained_bytes = replica.held.bytes as u64;
                     status.note_resync(has_diverged, learning.is_none());
-                    status.lookout.observe(step.id, replica);
+                    status.monitor.observe(step.id, replica);
                     if notes.learning != learning {
                         notes.learns(learning, status, actor.node_of(actor.config.id));
                     }
                 });
             }
             ChainState::Coordinator(coordinator) => {
-                notes.hearing.observe(actor, step, &coordinator.suspects);
+                notes.suspicions.observe(actor, step, &coordinator.suspects);
                 notes.waits(actor, step.now, &coordinator.unheard);
                 let unheard = coordinator.unheard.iter();
                 let unheard = unheard.filter(|(_, (by, _))| *by == actor.config.id);
@@ -249,7 +249,7 @@ impl Observe for ChainProtocol {
             ChainState::Stopped => {
                 if let (Role::Replica, Event::Deliver { src, .. }) = (actor.config.role, step.event)
                 {
-                    actor.update(|status| status.lookout.stop(*src));
+                    actor.update(|status| status.monitor.stop(*src));
                 }
             }
             ChainState::Gateway(_) | ChainState::Script(_) => {}

@@ -57,12 +57,12 @@ impl Operate for ChainProtocol {
     }
 
     async fn audit(node: Arc<Context<Self>>, link: AuditLink<Msg>) -> u32 {
-        let Some(replica) = node.board.with_role(Role::Replica).next().cloned() else {
+        let Some(replica) = node.registry.with_role(Role::Replica).next().cloned() else {
             return std::future::pending().await;
         };
-        let lookout = replica.status().lookout;
+        let monitor = replica.status().monitor;
         tokio::select! {
-            member = lookout.stopped() => replica.node_of(member).unwrap_or_default(),
+            member = monitor.stopped() => replica.node_of(member).unwrap_or_default(),
             never = audit::run(&node, &replica, link) => match never {},
         }
     }

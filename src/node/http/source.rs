@@ -60,7 +60,7 @@ impl<P: Operate> NodeInfo for Context<P> {
     }
 
     fn views(&self) -> Vec<SeenView> {
-        self.board.views().all()
+        self.registry.views().all()
     }
 
     fn owners(&self, positions: u64) -> Vec<u32> {

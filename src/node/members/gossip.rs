@@ -74,8 +74,8 @@ pub(super) async fn ask(members: Arc<Membership>, transport: Arc<OnceLock<Transp
                     let remote = Remote::ask(&requester, &peer.into(), ANSWER_TIMEOUT).ok();
                     let remote = remote.filter(|remote| remote.is_of(&known))?;
                     let is_removed = remote.members().has_forgotten(&own);
-                    let is_told = !is_removed && remote.relay(&known).is_ok();
-                    Some((id, peer, digests.filter(|_| is_told), remote))
+                    let is_relayed = !is_removed && remote.relay(&known).is_ok();
+                    Some((id, peer, digests.filter(|_| is_relayed), remote))
                 });
             }
         }
@@ -126,12 +126,12 @@ async fn reply(members: &Membership, taken: Result<(), String>) -> Answer {
 }
 
 fn take(members: &Membership, text: &str, is_final: bool) -> Result<(), String> {
-    let told = Members::parse(text)?;
-    if let Some(id) = members.lock().known.conflict(&told) {
+    let received = Members::parse(text)?;
+    if let Some(id) = members.lock().known.conflict(&received) {
         return Err(format!("the cluster has another node {id} already"));
     }
     if !is_final {
-        members.check_removals(&told)?;
+        members.check_removals(&received)?;
     }
-    members.learn(&told)
+    members.learn(&received)
 }

@@ -95,17 +95,17 @@ mod tests {
     #[test]
     fn silence_is_said_once_and_so_is_its_end() {
         let ms = Duration::from_millis;
-        let mut hearing = SuspicionLog::default();
-        hearing.last_message.insert(2, ms(1_000));
-        assert_eq!(hearing.changes(ms(1_200), [].into()), []);
+        let mut suspicions = SuspicionLog::default();
+        suspicions.last_message.insert(2, ms(1_000));
+        assert_eq!(suspicions.changes(ms(1_200), [].into()), []);
         let suspected = Change::Suspected { node: 2, silence: Some(ms(310)) };
-        assert_eq!(hearing.changes(ms(1_310), [2].into()), [suspected]);
-        assert_eq!(hearing.changes(ms(1_400), [2].into()), []);
+        assert_eq!(suspicions.changes(ms(1_310), [2].into()), [suspected]);
+        assert_eq!(suspicions.changes(ms(1_400), [2].into()), []);
         let never = Change::Suspected { node: 3, silence: None };
-        assert_eq!(hearing.changes(ms(1_500), [2, 3].into()), [never]);
-        hearing.last_message.insert(2, ms(1_600));
+        assert_eq!(suspicions.changes(ms(1_500), [2, 3].into()), [never]);
+        suspicions.last_message.insert(2, ms(1_600));
         // Node 3 was removed from the view without sending a message, so it has not recovered.
-        assert_eq!(hearing.changes(ms(1_600), [].into()), [Change::Recovered { node: 2 }]);
-        assert_eq!(hearing.changes(ms(1_700), [].into()), []);
+        assert_eq!(suspicions.changes(ms(1_600), [].into()), [Change::Recovered { node: 2 }]);
+        assert_eq!(suspicions.changes(ms(1_700), [].into()), []);
     }
 }

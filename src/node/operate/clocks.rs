@@ -139,7 +139,7 @@ impl<P: Operate> Context<P> {
     /// Builds the `Timekeeper` actor from the current peers, quorum size and clock readings.
     fn timekeeper(&self) -> Timekeeper {
         let own = &self.node;
-        let view = |door| self.gateway(door).and_then(ActorStatus::view);
+        let view = |index| self.gateway(index).and_then(ActorStatus::view);
         let (protocol, mut nodes): (_, Vec<_>) = self.with_roster(|cluster| {
             (cluster.protocol, cluster.nodes.iter().map(|it| (it.id, it.replica())).collect())
         });
@@ -154,7 +154,7 @@ impl<P: Operate> Context<P> {
                 (members.len().min(PANEL), members.iter().eq([&own.replica()]))
             }
             (Protocol::Chain, Some(chain)) => {
-                let views = (0..self.doors.len()).filter_map(view);
+                let views = (0..self.clients.len()).filter_map(view);
                 let groups = views.flat_map(|it| [it.leased().len(), it.coordinators().len()]);
                 let serves_alone = chain.leased() == [own.replica()]
                     && chain.coordinators().iter().all(|it| *it == own.coordinator_actor());

@@ -83,8 +83,8 @@ impl Contact {
         self.round += 1;
         self.answered.insert(node.node.id, self.round);
         let mut is_in_contact = false;
-        for (number, door) in node.doors.iter().enumerate() {
-            let (heard, has_written) = door.take_contact();
+        for (number, client) in node.clients.iter().enumerate() {
+            let (heard, has_written) = client.take_contact();
             if has_written {
                 self.written = self.round;
             }
@@ -123,7 +123,7 @@ impl Contact {
                 asked
             });
             for (actor, probe) in probes {
-                door.send(actor, probe);
+                client.send(actor, probe);
             }
         }
         // `written` starts at 0, so a newly started node also gets a grace period of `rounds`.

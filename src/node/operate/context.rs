@@ -25,13 +25,13 @@ pub(crate) struct Context<P: Operate> {
     /// The directory of the node's stores.
     pub dir: PathBuf,
     /// The client of each chain's gateway, in the order of the chains.
-    pub doors: Vec<GatewayClient<P>>,
+    pub clients: Vec<GatewayClient<P>>,
     /// Whether Redis hash tags (`{...}`) decide where a key is placed. See [`Context::placement`].
     pub hash_tags: bool,
     pub roster: Roster,
     pub members: Arc<Membership>,
     pub level: Level,
-    pub board: StatusRegistry<P>,
+    pub registry: StatusRegistry<P>,
     pub transport: Arc<OnceLock<Transport>>,
     /// The node's users and TLS certificate.
     pub access: Arc<Access>,
@@ -52,7 +52,7 @@ impl<P: Operate> Context<P> {
     /// Returns the sections of `INFO`.
     pub fn sections(&self) -> Vec<(String, Lines)> {
         let line = |name: &str, value: String| (name.to_string(), value);
-        let under_way: usize = self.doors.iter().map(GatewayClient::under_way).sum();
+        let under_way: usize = self.clients.iter().map(GatewayClient::under_way).sum();
         let mut chainring = vec![
             line("protocol", P::NAME.to_string()),
             line("node", self.node.id.to_string()),
@@ -90,13 +90,13 @@ impl<P: Operate> Context<P> {
 
     /// Returns how keys are spread over the chains.
     pub fn placement(&self) -> Placement {
-        let chains = self.doors.len() as u32; // one gateway per chain
+        let chains = self.clients.len() as u32; // one gateway per chain
         Placement { chains, hash_tags: self.hash_tags }
     }
 
     /// Returns the status of the gateway to the chain with the zero-based index `number`.
     pub fn gateway(&self, number: usize) -> Option<&ActorStatus<P>> {
-        self.board.with_role(Role::Gateway).nth(number).map(|actor| &**actor)
+        self.registry.with_role(Role::Gateway).nth(number).map(|actor| &**actor)
     }
 
     /// Returns the cluster's number.

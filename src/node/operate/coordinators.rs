@@ -20,7 +20,7 @@ const ROUND: Duration = Duration::from_millis(500);
 impl<P: Operate> Context<P> {
     /// Returns the status of the node's coordinator, or `None` if it is only a standby.
     pub fn coordinator(&self) -> Option<&Arc<ActorStatus<P>>> {
-        let actor = self.board.with_role(Role::Coordinator).next()?;
+        let actor = self.registry.with_role(Role::Coordinator).next()?;
         actor.view()?.coordinators().contains(&actor.config.id).then_some(actor)
     }
 
@@ -78,7 +78,7 @@ impl<P: Operate> Context<P> {
 
     /// Returns the newest view of a chain that any actor of this node knows.
     pub(super) fn newest_view(&self, chain: u32) -> Option<P::View> {
-        let actors = self.board.actors().iter().filter(|it| it.config.chain == chain);
+        let actors = self.registry.actors().iter().filter(|it| it.config.chain == chain);
         actors.filter_map(|actor| actor.view()).max_by_key(View::epoch)
     }
 
@@ -90,8 +90,8 @@ impl<P: Operate> Context<P> {
     }
 
     fn tell(&self, coordinator: Id, msg: MsgOf<P::View>) {
-        if let Some(door) = self.doors.get(self.node.chain as usize - 1) {
-            door.send(coordinator, P::of_views(msg));
+        if let Some(client) = self.clients.get(self.node.chain as usize - 1) {
+            client.send(coordinator, P::of_views(msg));
         }
     }
 
@@ -117,16 +117,16 @@ impl<P: Operate> Context<P> {
     /// may all have been replaced.
     fn ask_standbys(&self, round: usize) {
         let asks = |role| matches!(role, Role::Replica | Role::Gateway);
-        for actor in self.board.actors().iter().filter(|actor| asks(actor.config.role)) {
+        for actor in self.registry.actors().iter().filter(|actor| asks(actor.config.role)) {
             let Some(view) = actor.view().filter(|it| !it.coordinators().is_empty()) else {
                 continue;
             };
             let mut others = self.with_roster(|it| it.coordinator_actors(actor.config.chain));
             others.retain(|other| !view.coordinators().contains(other));
             let other = round.checked_rem(others.len()).map(|place| others[place]);
-            if let Some((other, door)) = other.zip(self.doors.first()) {
+            if let Some((other, client)) = other.zip(self.clients.first()) {
                 let ask = P::of_views(Msg::Ask(Ask { epoch: view.epoch() }));
-                door.send_for(actor.config.id, other, ask);
+                client.send_for(actor.config.id, other, ask);
             }
         }
     }
@@ -140,7 +140,7 @@ pub(crate) async fn watch_coordinators<P: Operate>(node: Arc<Context<P>>) {
     for round in 0.. {
         tick.tick().await;
         node.ask_standbys(round);
-        let own = node.board.with_role(Role::Coordinator).next();
+        let own = node.registry.with_role(Role::Coordinator).next();
         let Some((own, view)) = own.zip(node.newest_view(node.node.chain)) else { continue };
         node.offer_standby(&view);
         // Active coordinators do not send new views to a standby, so pass the view on locally.

@@ -148,7 +148,7 @@ impl<P: Operate> Context<P> {
 
     /// Returns the members of known views that are missing from this node's cluster file.
     fn unknown_members(&self) -> BTreeSet<Id> {
-        let views = self.board.actors().iter();
+        let views = self.registry.actors().iter();
         let views = views.filter_map(|actor| Some((actor.config.chain, actor.view()?)));
         self.with_roster(|cluster| {
             let unknown_members = views.flat_map(|(chain, view)| {

@@ -75,7 +75,7 @@ impl<P: Operate> Context<P> {
         let announced: BTreeSet<_> = others.chain(is_own.then_some(self.node.id)).collect();
         let mut full = Vec::new();
         if !announced.is_empty() {
-            full.extend((0..self.doors.len()).map(|door| self.members_among(&announced, door)));
+            full.extend((0..self.clients.len()).map(|index| self.members_among(&announced, index)));
         }
         let before = self.full_disks();
         *self.lock_full() = full;
@@ -89,9 +89,9 @@ impl<P: Operate> Context<P> {
     }
 
     /// Returns the subset of `nodes` that are members of the chain or ring served by the gateway
-    /// with index `door`. Failed nodes and learners are excluded.
-    fn members_among(&self, nodes: &BTreeSet<u32>, door: usize) -> BTreeSet<u32> {
-        let Some(view) = self.gateway(door).and_then(ActorStatus::view) else {
+    /// at `index`. Failed nodes and learners are excluded.
+    fn members_among(&self, nodes: &BTreeSet<u32>, index: usize) -> BTreeSet<u32> {
+        let Some(view) = self.gateway(index).and_then(ActorStatus::view) else {
             return BTreeSet::new();
         };
         let members = match view.leased() {

@@ -30,7 +30,7 @@ pub(crate) struct ActorConfig {
     /// The one-based number of the actor's chain.
     pub chain: u32,
     /// The id of the gateway's client. `None` for other roles.
-    pub door: Option<Id>,
+    pub client: Option<Id>,
     /// The time that a gateway allows for an operation.
     pub deadline: Duration,
 }
@@ -50,16 +50,16 @@ pub(crate) fn actors_with<P: Protocol>(
     deadline: Duration,
 ) -> Vec<(ActorConfig, P::Actor)> {
     let chain = node.chain;
-    let config = |id, role| ActorConfig { id, role, chain, door: None, deadline };
+    let config = |id, role| ActorConfig { id, role, chain, client: None, deadline };
     let mut configs = vec![config(node.replica(), Role::Replica)];
     configs.extend(node.coordinator().map(|id| config(id, Role::Coordinator)));
     configs.extend(node.member().map(|id| config(id, Role::Member)));
     let gateways = node.gateways().zip(node.doors()).zip(cluster.chains());
-    configs.extend(gateways.map(|((id, door), chain)| ActorConfig {
+    configs.extend(gateways.map(|((id, client), chain)| ActorConfig {
         id,
         role: Role::Gateway,
         chain,
-        door: Some(door),
+        client: Some(client),
         deadline,
     }));
     // The standby coordinator comes last, because the journals of earlier releases lack its store.

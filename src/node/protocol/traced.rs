@@ -47,7 +47,7 @@ impl<P: Protocol> Traced for Trace<P> {
         let tuning = Tuning::parse(file).map_err(|error| error.to_string())?;
         let deadline = tuning.explicit_deadline().unwrap_or(LEGACY_DEADLINE);
         let actors = actors_with::<P>(&cluster, node, deadline).into_iter();
-        Ok(actors.map(|(config, actor)| (config.id, actor, config.door)).collect())
+        Ok(actors.map(|(config, actor)| (config.id, actor, config.client)).collect())
     }
 
     /// Validates a client's invocation against the gateway's state. Returns `Ok(false)` if `msg` is

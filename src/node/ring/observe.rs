@@ -56,7 +56,7 @@ pub(crate) struct Status {
 #[derive(Default)]
 pub(crate) struct ObserverState {
     /// Logs changes in the failure detector's suspicions.
-    hearing: SuspicionLog,
+    suspicions: SuspicionLog,
     operations: log::ObserverState,
     round: repairs::Round,
     tombstones: tombstones::Count,
@@ -157,7 +157,7 @@ impl Observe for RingProtocol {
             }
             RingState::Member(member) => {
                 let (alive, gone) = (member.alive().count(), member.gone());
-                notes.hearing.observe(actor, step, &gone);
+                notes.suspicions.observe(actor, step, &gone);
                 actor.update(|status| (status.alive, status.gone) = (alive, gone));
             }
             RingState::Oracle(_) | RingState::Script(_) | RingState::Stopped => {}

@@ -27,7 +27,7 @@ impl Operate for RingProtocol {
     }
 
     fn gone(node: &Context<Self>) -> BTreeSet<Id> {
-        let members = node.board.with_role(Role::Member);
+        let members = node.registry.with_role(Role::Member);
         members.flat_map(|member| member.status().gone).collect()
     }
 
@@ -38,7 +38,7 @@ impl Operate for RingProtocol {
     }
 
     fn order(node: &Context<Self>, order: MembershipRequest) -> Result<(), String> {
-        let door = node.doors.first().ok_or("the node has no gateway")?; // never fails
+        let client = node.clients.first().ok_or("the node has no gateway")?; // never fails
         let view = node.gateway(0).and_then(ActorStatus::view);
         let view = view.ok_or("the node's gateway has not started")?;
         if view.coordinators.is_empty() {
@@ -61,7 +61,7 @@ impl Operate for RingProtocol {
                 return Err(cannot_spare(&view));
             }
             MembershipRequest::Belong(wanted) => {
-                door.send(node.node.replica(), Msg::Belong(Belong { wanted }));
+                client.send(node.node.replica(), Msg::Belong(Belong { wanted }));
                 return Ok(());
             }
             MembershipRequest::Reform(epoch, _) if epoch != view.epoch => {
@@ -83,7 +83,7 @@ impl Operate for RingProtocol {
             }
         };
         for coordinator in &view.coordinators {
-            door.send(*coordinator, Msg::Views(coordinator::Msg::Report(report.clone())));
+            client.send(*coordinator, Msg::Views(coordinator::Msg::Report(report.clone())));
         }
         Ok(())
     }

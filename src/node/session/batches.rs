@@ -60,7 +60,7 @@ struct Queue {
 /// Combines the client commands from `runs` into batches and sends them to the gateway, until the
 /// channel closes.
 pub(crate) async fn gather<P: Traffic>(
-    door: GatewayClient<P>,
+    client: GatewayClient<P>,
     mut runs: mpsc::UnboundedReceiver<Run>,
 ) {
     let mut queues: [Queue; QUEUES.len()] = Default::default();
@@ -68,18 +68,18 @@ pub(crate) async fn gather<P: Traffic>(
     loop {
         // Persistent batches have no deadline and may never finish, so the commands queued after
         // them need their own timeout.
-        let due = queues[PERSISTENT].runs.front().map(|(_, arrived)| *arrived + door.deadline());
+        let due = queues[PERSISTENT].runs.front().map(|(_, arrived)| *arrived + client.deadline());
         tokio::select! {
             biased;
             Some((number, batch, outcome)) = in_flight.next() => {
                 let Queue { runs, in_flight }: &mut Queue = &mut queues[number];
                 *in_flight -= 1;
-                for run in settle(batch, &outcome, runs, door.deadline()).into_iter().rev() {
+                for run in settle(batch, &outcome, runs, client.deadline()).into_iter().rev() {
                     queues[queue_of(&run.0)].runs.push_front(run);
                 }
             }
             Some(()) = OptionFuture::from(due.map(sleep_until)) => {
-                refuse_older(&mut queues[PERSISTENT].runs, door.deadline());
+                refuse_older(&mut queues[PERSISTENT].runs, client.deadline());
             }
             count = runs.recv_many(&mut arrived, usize::MAX) => if count == 0 { return },
         }
@@ -102,7 +102,7 @@ pub(crate) async fn gather<P: Traffic>(
                 queue.in_flight += 1;
                 let (op, batch) = take_batch(&mut queue.runs);
                 let reads = reads.unwrap_or_default();
-                let outcome = door.invoke(Batch::chain_key(), op, reads, number == PERSISTENT);
+                let outcome = client.invoke(Batch::chain_key(), op, reads, number == PERSISTENT);
                 in_flight.push(async move { (number, batch, outcome.await) });
             }
         }

@@ -268,31 +268,31 @@ impl<P: Traffic> GatewayClient<P> {
     pub async fn invoke(&self, key: Key, op: Op, reads: Reads, is_persistent: bool) -> Outcome {
         // An operation that was never sent has no effect.
         const UNSENT: Outcome = Outcome::Refused(Refusal::Unavailable);
-        let door = &self.0;
+        let client = &self.0;
         let incarnation = self.opened().await;
         let is_write = !op.is_read();
         let _turn = if P::SERIALIZES_KEY_WRITES && op.batch().is_none() {
-            let Some(turn) = door.wait(door.turns.wait(key.clone(), !is_write)).await else {
+            let Some(turn) = client.wait(client.turns.wait(key.clone(), !is_write)).await else {
                 return UNSENT;
             };
             Some(turn)
         } else {
             None
         };
-        let old = if is_write && P::MOVES_OLD_VALUE { door.sizes.of(&key) } else { 0 };
+        let old = if is_write && P::MOVES_OLD_VALUE { client.sizes.of(&key) } else { 0 };
         let mut share = None;
         // Persistent writes bypass the limit on bytes in flight. They have no deadline, so they
         // could hold their share indefinitely and block other writes.
         if is_write && !is_persistent && op.bytes() + old > LARGE {
-            let entering = door.writes.enter(op.bytes() + old, Instant::now().into_std());
+            let entering = client.writes.enter(op.bytes() + old, Instant::now().into_std());
             // Boxed, to keep the future of a small operation small.
             let Some(entered) = Box::pin(entering).await else { return UNSENT };
             share = Some(Box::new(entered));
         }
         // Fast path: a request slot is usually free, which avoids setting up a wait.
-        let lane = match door.lanes.try_acquire() {
+        let lane = match client.lanes.try_acquire() {
             Ok(lane) => lane,
-            Err(_) => match door.wait(door.lanes.acquire()).await {
+            Err(_) => match client.wait(client.lanes.acquire()).await {
                 Some(Ok(lane)) => lane,
                 Some(Err(_)) | None => return UNSENT, // the semaphore is never closed
             },
@@ -301,17 +301,17 @@ impl<P: Traffic> GatewayClient<P> {
         // the gateway returns the operation, even if the caller is cancelled earlier.
         lane.forget();
         let written = op.values()[0].map_or(0, |value| value.len());
-        let (id, replies) = door.begin(incarnation, is_write, is_persistent, share);
-        if !door.to_gateway.try_deliver(door.id, P::invoke(id, key.clone(), op, reads)) {
+        let (id, replies) = client.begin(incarnation, is_write, is_persistent, share);
+        if !client.to_gateway.try_deliver(client.id, P::invoke(id, key.clone(), op, reads)) {
             // The gateway never received the operation, so it certainly had no effect.
             self.returned(id, UNSENT);
         }
         let outcome = replies.await.unwrap_or(Outcome::Unknown);
         match &outcome {
             _ if outcome.replies().is_some() => {}
-            Outcome::Value(value) => door.sizes.note(&key, value.len()),
-            Outcome::Done => door.sizes.note(&key, written),
-            Outcome::Number(_) | Outcome::Refused(Refusal::Absent) => door.sizes.note(&key, 0),
+            Outcome::Value(value) => client.sizes.note(&key, value.len()),
+            Outcome::Done => client.sizes.note(&key, written),
+            Outcome::Number(_) | Outcome::Refused(Refusal::Absent) => client.sizes.note(&key, 0),
             Outcome::Refused(_) | Outcome::Unknown => {}
         }
         outcome
@@ -319,12 +319,12 @@ impl<P: Traffic> GatewayClient<P> {
 
     /// Lists keys, with retries. Returns `None` if there is no result by the deadline.
     pub async fn run_query<E: ListQuery<P>>(&self, mut enquiry: E) -> Option<E::Answer> {
-        let door = &self.0;
-        let ticket = door.tickets.fetch_add(1, Ordering::Relaxed);
+        let client = &self.0;
+        let ticket = client.tickets.fetch_add(1, Ordering::Relaxed);
         let (notify, mut replies) = mpsc::channel(ANSWERS);
-        door.state().questions.insert(ticket, notify);
-        let _forget = Forget { door, ticket };
-        let end = Instant::now() + door.deadline;
+        client.state().questions.insert(ticket, notify);
+        let _forget = Forget { client, ticket };
+        let end = Instant::now() + client.deadline;
         while Instant::now() < end {
             for (dst, msg) in enquiry.ask(ticket) {
                 self.send(dst, msg);
@@ -342,13 +342,13 @@ impl<P: Traffic> GatewayClient<P> {
 
 /// A guard that unregisters a request to list keys when its caller finishes or is cancelled.
 struct Forget<'a, P: Protocol> {
-    door: &'a Inner<P>,
+    client: &'a Inner<P>,
     ticket: u64,
 }
 
 impl<P: Protocol> Drop for Forget<'_, P> {
     fn drop(&mut self) {
-        self.door.state().questions.remove(&self.ticket);
+        self.client.state().questions.remove(&self.ticket);
     }
 }
 
@@ -410,38 +410,39 @@ mod tests {
     const SOON: Duration = Duration::from_millis(20);
 
     /// Creates a client whose gateway never runs.
-    fn door() -> GatewayClient<ChainProtocol> {
+    fn client() -> GatewayClient<ChainProtocol> {
         let [gateway, id] = [0, 1].map(Id::from);
         let script = Script { gateway, reads: Reads::Any, lanes: Vec::new(), lists: None };
         let disk = MemoryDisk::<StoreOf<ChainProtocol>>::new();
         let driver = Driver::new(gateway, ChainNode::Script(script), disk);
         let courier = Arc::new(|_, _, _| ());
-        let door = GatewayClient::new(id, (gateway, driver.inbox()), courier, Arc::default(), SOON);
-        door.deliver(gateway, Msg::Opened(Opened { incarnation: 1 }));
-        door
+        let client =
+            GatewayClient::new(id, (gateway, driver.inbox()), courier, Arc::default(), SOON);
+        client.deliver(gateway, Msg::Opened(Opened { incarnation: 1 }));
+        client
     }
 
     #[tokio::test]
     async fn a_client_that_leaves_takes_no_room_with_it() {
-        let door = door();
-        let lanes = door.0.lanes.acquire_many(LANES).await.unwrap();
-        let write = door.call("k".into(), Op::Put(vec![0; 1 << 20].into()), Reads::Any);
+        let client = client();
+        let lanes = client.0.lanes.acquire_many(LANES).await.unwrap();
+        let write = client.call("k".into(), Op::Put(vec![0; 1 << 20].into()), Reads::Any);
         assert!(timeout(SOON, write).await.is_err());
         drop(lanes);
-        let all = door.0.writes.enter(usize::MAX, Instant::now().into_std());
+        let all = client.0.writes.enter(usize::MAX, Instant::now().into_std());
         assert!(timeout(Duration::from_secs(60), all).await.unwrap().is_some());
-        assert_eq!(door.0.lanes.available_permits(), LANES as usize);
+        assert_eq!(client.0.lanes.available_permits(), LANES as usize);
     }
 
     #[tokio::test]
     async fn waiting_ends_with_a_refusal_only_behind_a_failure() {
-        let door = door();
+        let client = client();
         for failures in [0, 1] {
             let held = async {
                 tokio::time::sleep(SOON * 2).await;
-                door.0.late.fetch_add(failures, Ordering::Relaxed);
+                client.0.late.fetch_add(failures, Ordering::Relaxed);
             };
-            assert_eq!(door.0.wait(held).await.is_some(), failures == 0);
+            assert_eq!(client.0.wait(held).await.is_some(), failures == 0);
         }
     }
 }

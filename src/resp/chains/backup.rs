@@ -77,12 +77,12 @@ impl Chains {
             return Err("ERR this node is taking another backup");
         }
         let running = Running(Arc::clone(self.events()));
-        let frozen = tokio::select! {
-            frozen = self.node().freeze() => frozen,
+        let snapshot = tokio::select! {
+            snapshot = self.node().freeze() => snapshot,
             () = self.nudge() => None,
             () = tokio::time::sleep(SNAPSHOT_TIMEOUT) => None,
         };
-        let BackupSnapshot { chain, index, rows, is_too_old } = frozen.ok_or(
+        let BackupSnapshot { chain, index, rows, is_too_old } = snapshot.ok_or(
             "TRYAGAIN this node is no member of its chain with a lease, or has entries that do not \
              commit",
         )?;

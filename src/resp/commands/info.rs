@@ -86,7 +86,7 @@ fn info(call: &mut Call<'_>) -> CommandResult {
                 Some(chains) => databases(chains, &shared).await,
                 None if shared.ring.is_some() => {
                     count(&service, &shared).await;
-                    shared.memo.databases().clone()
+                    shared.info_cache.databases().clone()
                 }
                 None => keyspace(count(&service, &shared).await),
             };
@@ -98,7 +98,7 @@ fn info(call: &mut Call<'_>) -> CommandResult {
         &**call.service,
         call.shared,
         local,
-        &call.shared.memo.databases(),
+        &call.shared.info_cache.databases(),
     )))
 }
 
@@ -125,7 +125,7 @@ impl Sections {
 /// keys times out.
 async fn databases(chains: &Chains, shared: &Shared) -> Lines {
     let _ = tokio::time::timeout(COUNT_TIME, count_databases(chains, shared)).await;
-    shared.memo.databases().clone()
+    shared.info_cache.databases().clone()
 }
 
 /// Counts the keys of each database for `# Keyspace`. Returns their sum.
@@ -134,14 +134,14 @@ async fn count_databases(chains: &Chains, shared: &Shared) -> Option<u64> {
     let lines = counts.iter().map(|(db, [keys, expires])| {
         (db.clone(), format!("keys={keys},expires={expires},avg_ttl=0"))
     });
-    *shared.memo.databases() = lines.collect();
+    *shared.info_cache.databases() = lines.collect();
     Some(counts.values().map(|[keys, _]| keys).sum())
 }
 
 /// Returns the cached key count, after refreshing it if it is stale. `None` if no count has
 /// succeeded yet.
 async fn count(service: &Arc<dyn DynService>, shared: &Arc<Shared>) -> Option<u64> {
-    let counted = &shared.memo.counted;
+    let counted = &shared.info_cache.counted;
     let mut begins = false;
     counted.send_if_modified(|count| {
         let now = Instant::now();
@@ -171,7 +171,7 @@ async fn count(service: &Arc<dyn DynService>, shared: &Arc<Shared>) -> Option<u6
                 Some(ring) => count_databases(ring, &shared).await,
                 None => service.size().await,
             };
-            shared.memo.counted.send_modify(|count| {
+            shared.info_cache.counted.send_modify(|count| {
                 let before = count.filter(|count| count.is_known && keys.is_none());
                 let (took, is_known) = (at.elapsed(), keys.is_some());
                 let keys = keys.unwrap_or_default();
@@ -261,7 +261,7 @@ fn server(shared: &Shared, local: SocketAddr) -> Lines {
         line("arch_bits", usize::BITS),
         line("multiplexing_api", "epoll"),
         line("process_id", std::process::id()),
-        line("run_id", shared.memo.run()),
+        line("run_id", shared.info_cache.run()),
         line("tcp_port", local.port()),
         line("server_time_usec", now.as_micros()),
         line("uptime_in_seconds", uptime),
@@ -350,7 +350,7 @@ fn persistence() -> Lines {
 fn stats(shared: &Shared) -> Lines {
     let mut all = counters::stats(shared);
     let commands = shared.commands.load(Ordering::Relaxed);
-    all.push(line("instantaneous_ops_per_sec", shared.memo.commands_a_second(commands)));
+    all.push(line("instantaneous_ops_per_sec", shared.info_cache.commands_a_second(commands)));
     let [_, channels, patterns] = subscribers(shared);
     all.extend([line("pubsub_channels", channels), line("pubsub_patterns", patterns)]);
     all
@@ -370,7 +370,7 @@ fn replication(shared: &Shared, is_cut_off: bool) -> Lines {
         false => lines(&[("role", "master")]),
     };
     all.extend(lines(&[("connected_slaves", "0"), ("master_failover_state", "no-failover")]));
-    all.push(line("master_replid", shared.memo.run()));
+    all.push(line("master_replid", shared.info_cache.run()));
     all.extend(lines(&[
         ("master_replid2", "0000000000000000000000000000000000000000"),
         ("master_repl_offset", "0"),

@@ -83,7 +83,7 @@ const MYID: Command = Command {
     arity: 2,
     since: "6.2.0",
     summary: "Returns a 40-digit id that changes when this node restarts.",
-    run: |call| Ok(Action::Reply(Reply::text(call.shared.memo.run()))),
+    run: |call| Ok(Action::Reply(Reply::text(call.shared.info_cache.run()))),
     ..ROW
 };
 
@@ -136,7 +136,7 @@ pub(super) fn others(call: &Call<'_>) -> Vec<(u32, Address)> {
 fn note(call: &mut Call<'_>) {
     call.settings.is_of_sentinel = true;
     if let Some(name) = call.words.get(2) {
-        call.shared.memo.note_master(printable(name, 128).to_string());
+        call.shared.info_cache.note_master(printable(name, 128).to_string());
     }
 }
 
@@ -165,7 +165,7 @@ fn master(call: &Call<'_>, name: &[u8]) -> Reply {
     let others = call.service.doors().others.len().to_string();
     let quorum = "1";
     let name = printable(name, 128);
-    let mut fields = instance(&name, &own(call), call.shared.memo.run(), "master");
+    let mut fields = instance(&name, &own(call), call.shared.info_cache.run(), "master");
     fields.extend([
         field("role-reported", "master"),
         field("config-epoch", "0"),

@@ -37,7 +37,7 @@ impl Connection {
     /// Queues a `+switch-master` message for each of `switches`, and keeps watching for node
     /// failures while the client is subscribed.
     pub(super) fn publish_switches(&mut self, switches: &[Switch], gone: BTreeSet<u32>) {
-        let (headings, names) = (self.headings(), self.shared.memo.masters());
+        let (headings, names) = (self.headings(), self.shared.info_cache.masters());
         self.awaits_switch = false;
         if headings.is_empty() || self.closing {
             return;
@@ -73,9 +73,9 @@ impl Connection {
             let is_well = 2 * gone.len() <= others.len() && !service.is_cut_off();
             let has_left = |node: &u32| is_well && gone.contains(node) && !before.contains(node);
             let left = others.iter().filter(|(node, _)| has_left(node));
-            let told =
+            let previous =
                 left.map(|(node, at)| service.announced(Some(*node)).unwrap_or((*at).into()));
-            let switches = told.map(|old| [old, own.clone()]).collect();
+            let switches = previous.map(|old| [old, own.clone()]).collect();
             Finished::Switched(switches, gone)
         }));
     }

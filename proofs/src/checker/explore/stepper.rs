@@ -60,7 +60,7 @@ pub(crate) trait Position: Any + Send + Sync {
     fn equals(&self, other: &dyn Position) -> bool;
 
     /// Returns the names of the actors that may still crash.
-    fn mortal(&self) -> Vec<String>;
+    fn crash_targets(&self) -> Vec<String>;
 
     /// Returns the state as text.
     fn snapshot(&self) -> Snapshot;
@@ -209,10 +209,11 @@ where
         downcast(other).is_some_and(|(_, other)| self.state == *other)
     }
 
-    fn mortal(&self) -> Vec<String> {
+    fn crash_targets(&self) -> Vec<String> {
         let names = self.model.names();
-        let mortal = self.model.mortal.iter().filter(|id| self.state.system.disks.may_crash(**id));
-        mortal.map(|id| names[usize::from(*id)].clone()).collect()
+        let crash_targets =
+            self.model.crash_targets.iter().filter(|id| self.state.system.disks.may_crash(**id));
+        crash_targets.map(|id| names[usize::from(*id)].clone()).collect()
     }
 
     fn snapshot(&self) -> Snapshot {

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) struct Mark {
     /// The event that the step performs.
-    pub(super) deed: u32,
+    pub(super) event: u32,
     /// Whether weak fairness applied to the event in the source state.
     pub(super) is_due: bool,
     /// The timeouts that the step cancels or re-arms.
@@ -140,15 +140,15 @@ impl Net {
             return Judgement::Unfair;
         }
         let withheld = tallies.iter().filter(|(_, tally)| tally.is_withheld(states.len()));
-        let withheld: BTreeSet<_> = withheld.map(|(deed, _)| *deed).collect();
+        let withheld: BTreeSet<_> = withheld.map(|(event, _)| *event).collect();
         if withheld.is_empty() { Judgement::Fair } else { Judgement::Without(withheld) }
     }
 
     /// Counts an edge's event as enabled in `tallies`. If `is_taken` is set, also records the
     /// events that the edge performs or cancels and the messages that it sends.
     fn count(&self, tallies: &mut BTreeMap<u32, Tally>, mark: u32, is_taken: bool) {
-        let Mark { deed, is_due, ends, sends } = self.mark(mark);
-        let tally = tallies.entry(*deed).or_default();
+        let Mark { event, is_due, ends, sends } = self.mark(mark);
+        let tally = tallies.entry(*event).or_default();
         tally.possible += 1;
         tally.due += usize::from(*is_due);
         if is_taken {
@@ -177,8 +177,8 @@ impl Net {
             let serves = |state: u32, edge: Option<(u32, u32)>| match edge {
                 None => !self.asks(state, unmet),
                 Some((_, mark)) => {
-                    let Mark { deed, ends, .. } = self.mark(mark);
-                    *deed == unmet.0 || ends.contains(&unmet.0)
+                    let Mark { event, ends, .. } = self.mark(mark);
+                    *event == unmet.0 || ends.contains(&unmet.0)
                 }
             };
             match self.way(part, end, serves) {
@@ -192,8 +192,8 @@ impl Net {
     /// must also apply to the event in that state.
     fn asks(&self, state: u32, (asked, matters): (u32, bool)) -> bool {
         let asks = |mark: u32| {
-            let Mark { deed, is_due, .. } = self.mark(mark);
-            *deed == asked && (*is_due || !matters)
+            let Mark { event, is_due, .. } = self.mark(mark);
+            *event == asked && (*is_due || !matters)
         };
         self.edges_of(state).iter().any(|(_, mark)| asks(*mark))
     }
@@ -212,7 +212,7 @@ impl Net {
         let mut unmet = tallies
             .iter()
             .filter(|(_, tally)| tally.is_denied(states.len()) || tally.is_withheld(states.len()));
-        unmet.next().map(|(deed, tally)| (*deed, tally.is_denied(states.len())))
+        unmet.next().map(|(event, tally)| (*event, tally.is_denied(states.len())))
     }
 
     /// Returns the shortest path inside `part` that ends with a `wanted` state or edge.
@@ -365,10 +365,10 @@ mod tests {
         let mut net = Net::default();
         for state in 0..states {
             net.starts.push(net.edges.len());
-            for (_, to, deed, is_due, sends) in edges.iter().filter(|edge| edge.0 == state) {
+            for (_, to, event, is_due, sends) in edges.iter().filter(|edge| edge.0 == state) {
                 net.edges.push((*to, net.marks.len() as u32));
                 let (ends, sends) = (Vec::new(), sends.to_vec());
-                net.marks.push(Mark { deed: *deed, is_due: *is_due, ends, sends });
+                net.marks.push(Mark { event: *event, is_due: *is_due, ends, sends });
             }
         }
         net.starts.push(net.edges.len());
@@ -431,26 +431,26 @@ mod tests {
     #[test]
     fn all_sets_of_edges_say_the_same() {
         let mut seed = 1_u32;
-        let mut dice = |sides: u32| {
+        let mut rng = |sides: u32| {
             seed = seed.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
             (seed >> 16) % sides
         };
         let mut stalled = 0;
         for _ in 0..3000 {
-            let states = 1 + dice(4);
+            let states = 1 + rng(4);
             let mut edges: Vec<(u32, u32, u32, bool, Vec<u32>)> = Vec::new();
-            for _ in 0..dice(9) {
-                let (from, to, deed) = (dice(states), dice(states), dice(4));
-                let sends = if dice(3) == 0 { vec![dice(4)] } else { Vec::new() };
-                if !edges.iter().any(|(other, _, of, ..)| (*other, *of) == (from, deed)) {
-                    edges.push((from, to, deed, dice(2) == 0, sends));
+            for _ in 0..rng(9) {
+                let (from, to, event) = (rng(states), rng(states), rng(4));
+                let sends = if rng(3) == 0 { vec![rng(4)] } else { Vec::new() };
+                if !edges.iter().any(|(other, _, of, ..)| (*other, *of) == (from, event)) {
+                    edges.push((from, to, event, rng(2) == 0, sends));
                 }
             }
             let edges: Vec<_> = (edges.iter())
-                .map(|(from, to, deed, due, sends)| (*from, *to, *deed, *due, &sends[..]))
+                .map(|(from, to, event, due, sends)| (*from, *to, *event, *due, &sends[..]))
                 .collect();
             let net = net(states, &edges);
-            let open: Vec<_> = (0..states).map(|_| dice(4) > 0).collect();
+            let open: Vec<_> = (0..states).map(|_| rng(4) > 0).collect();
             let found = stays(&net, &open).is_some();
             assert_eq!(found, is_there_a_way(&net, &open), "{edges:?} {open:?}");
             stalled += u32::from(found);

@@ -14,7 +14,7 @@
 use crate::checker::checked::{ActionIn, Checked};
 use crate::checker::intern::Interned;
 use crate::checker::state::{CheckedState, Internable, System, opened};
-use crate::checker::step_log::{Told, listen};
+use crate::checker::step_log::{StepEvent, with_log};
 use crate::history::Recorder;
 use crate::never_explored;
 use crate::picture::named;
@@ -49,7 +49,7 @@ where
     H: Recorder<A::Msg>,
 {
     let names = model.names();
-    let told = |why: String| named(&why, &names);
+    let with_names = |why: String| named(&why, &names);
     let (begun, beginning) =
         model.beginnings().into_iter().nth(first).ok_or("no such first state")?;
     let beginning: Vec<_> = beginning.into_iter().filter_map(|it| lead(it, &begun)).collect();
@@ -58,13 +58,13 @@ where
     let subject = Simulated(model);
     let mut run = Engine::led(&subject, model.in_flight.iter().cloned());
     for lead in beginning.iter().chain(&stem) {
-        run.follow(lead).map_err(told)?;
+        run.follow(lead).map_err(with_names)?;
     }
     let idle = idle(model, &start.system);
     let mut said = None;
     for _ in 0..ROUNDS {
         for lead in idle.iter().chain(&cycle) {
-            run.follow(lead).map_err(told)?;
+            run.follow(lead).map_err(with_names)?;
         }
         compare(&run, &start.system, &names)?;
         said.get_or_insert_with(|| different(&run));
@@ -89,9 +89,9 @@ where
 {
     let mut leads = Vec::new();
     for action in actions {
-        let (taken, told) = listen(|| model.fair_step(&state, action, instant));
+        let (taken, logged) = with_log(|| model.fair_step(&state, action, instant));
         let (next, _) = taken?;
-        leads.extend(told.into_iter().filter_map(|it| lead(it, &next)));
+        leads.extend(logged.into_iter().filter_map(|it| lead(it, &next)));
         state = next;
     }
     Some((state, leads))
@@ -99,24 +99,24 @@ where
 
 /// Converts an event of a model step that ends in `next` to a simulator event. Returns `None` for
 /// effects such as sends and state changes, which the simulator computes itself.
-fn lead<A: Internable, H>(told: Told<A>, next: &CheckedState<A, H>) -> Option<Lead<A>> {
-    match told {
-        Told::Starts(id) => Some(Lead::Starts(id)),
-        Told::Hears(envelope) => Some(Lead::Arrives(opened(&envelope).to_cloned_msg())),
-        Told::Fires(id, timer) => Some(Lead::Fires(id, timer)),
-        Told::Crashes(id) => {
+fn lead<A: Internable, H>(logged: StepEvent<A>, next: &CheckedState<A, H>) -> Option<Lead<A>> {
+    match logged {
+        StepEvent::Starts(id) => Some(Lead::Starts(id)),
+        StepEvent::Hears(envelope) => Some(Lead::Arrives(opened(&envelope).to_cloned_msg())),
+        StepEvent::Fires(id, timer) => Some(Lead::Fires(id, timer)),
+        StepEvent::Crashes(id) => {
             let disk = next.system.actor_storages[usize::from(id)];
             Some(Lead::Crashes(id, disk.map(|disk| Interned::get(disk).clone())))
         }
-        Told::Loses(_)
-        | Told::Syncs(_)
-        | Told::Performs(_)
-        | Told::AtOnce
-        | Told::Aside
-        | Told::Becomes(..)
-        | Told::Sends(_)
-        | Told::Waits(_)
-        | Told::Reorders(_) => None,
+        StepEvent::Loses(_)
+        | StepEvent::Syncs(_)
+        | StepEvent::Performs(_)
+        | StepEvent::AtOnce
+        | StepEvent::Aside
+        | StepEvent::Becomes(..)
+        | StepEvent::Sends(_)
+        | StepEvent::Waits(_)
+        | StepEvent::Reorders(_) => None,
     }
 }
 

@@ -67,13 +67,13 @@ impl<State> Stack<State> {
 struct Search<'a, W: Model> {
     options: &'a Options,
     seen: Seen,
-    board: Mutex<Board<W>>,
+    shared: Mutex<SharedWork<W>>,
     /// Signals that work is available or that the search is over.
     changed: Condvar,
 }
 
 /// The shared work queue, counters and discoveries, updated every [`STINT`] states.
-struct Board<W: Model> {
+struct SharedWork<W: Model> {
     /// Work that no thread has taken.
     offered: Stack<W::State>,
     /// The number of idle threads. The search is complete when all threads are idle and `offered`
@@ -114,7 +114,7 @@ where
     let search = Search {
         options,
         seen: Seen::default(),
-        board: Mutex::new(Board { offered, idle: 0, is_over: false, progress, found }),
+        shared: Mutex::new(SharedWork { offered, idle: 0, is_over: false, progress, found }),
         changed: Condvar::new(),
     };
     let mut searchers: Vec<_> =
@@ -125,9 +125,9 @@ where
     drop(searchers[0].keep_new(search.seen.access(0)));
     let jobs = searchers.iter_mut().map(|searcher| Box::new(|| searcher.work()) as Job<'_>);
     run_threads(jobs.collect(), &|| search.watch(start));
-    let (model, board) = (&searchers[0].model, lock(&search.board));
-    let progress = Progress { elapsed: start.elapsed(), ..board.progress };
-    Explored::new(model, &mut |name| Some(trace(model, board.found.get(name)?)), progress)
+    let (model, shared) = (&searchers[0].model, lock(&search.shared));
+    let progress = Progress { elapsed: start.elapsed(), ..shared.progress };
+    Explored::new(model, &mut |name| Some(trace(model, shared.found.get(name)?)), progress)
         .report(options)
 }
 
@@ -150,13 +150,14 @@ impl<W: Model> Search<'_, W> {
         let most = self.options.most.unwrap_or(Duration::MAX);
         while let Some(left) = most.checked_sub(start.elapsed()) {
             let pause = left.min(Duration::from_secs(1));
-            let woken = self.changed.wait_timeout_while(lock(&self.board), pause, |it| !it.is_over);
-            let (board, _) = woken.unwrap_or_else(PoisonError::into_inner);
-            if board.is_over {
+            let woken =
+                self.changed.wait_timeout_while(lock(&self.shared), pause, |it| !it.is_over);
+            let (shared, _) = woken.unwrap_or_else(PoisonError::into_inner);
+            if shared.is_over {
                 return;
             }
-            let progress = Progress { elapsed: start.elapsed(), ..board.progress };
-            drop(board);
+            let progress = Progress { elapsed: start.elapsed(), ..shared.progress };
+            drop(shared);
             if let Some(watcher) = &self.options.progress {
                 watcher.tell(&progress);
             }
@@ -165,9 +166,9 @@ impl<W: Model> Search<'_, W> {
 
     /// Records the path to an example or a counterexample of a property.
     fn note(&self, property: &Property<W>, way: &Way) {
-        let mut board = lock(&self.board);
-        board.found.entry(property.name).or_insert_with(|| way.clone());
-        board.is_over |= self.options.stops_at(property.name, &property.expectation);
+        let mut shared = lock(&self.shared);
+        shared.found.entry(property.name).or_insert_with(|| way.clone());
+        shared.is_over |= self.options.stops_at(property.name, &property.expectation);
     }
 }
 
@@ -176,7 +177,7 @@ struct End<'a, W: Model>(&'a Search<'a, W>);
 
 impl<W: Model> Drop for End<'_, W> {
     fn drop(&mut self) {
-        lock(&self.0.board).is_over = true;
+        lock(&self.0.shared).is_over = true;
         self.0.changed.notify_all();
     }
 }
@@ -216,23 +217,23 @@ where
     /// Publishes this thread's state counts. Then offers work to idle threads, or waits for work if
     /// this thread has none. Returns whether the search continues.
     fn trade(&mut self) -> bool {
-        let Search { options, board, changed, .. } = self.search;
-        let (mut board, counted) = (lock(board), std::mem::take(&mut self.counted));
-        board.progress.unique_states += counted.unique_states;
-        board.progress.states += counted.states;
-        board.progress.depth = board.progress.depth.max(counted.depth);
+        let Search { options, shared, changed, .. } = self.search;
+        let (mut shared, counted) = (lock(shared), std::mem::take(&mut self.counted));
+        shared.progress.unique_states += counted.unique_states;
+        shared.progress.states += counted.states;
+        shared.progress.depth = shared.progress.depth.max(counted.depth);
         if self.stack.is_empty() {
-            board.idle += 1;
-            board.is_over |= board.idle >= options.threads && board.offered.is_empty();
-            let woken = changed.wait_while(board, |it| !it.is_over && it.offered.is_empty());
-            board = woken.unwrap_or_else(PoisonError::into_inner);
-            board.idle -= 1;
-            self.stack = std::mem::replace(&mut board.offered, Stack::new());
-        } else if board.idle > 0 && board.offered.is_empty() {
-            board.offered = self.stack.split();
+            shared.idle += 1;
+            shared.is_over |= shared.idle >= options.threads && shared.offered.is_empty();
+            let woken = changed.wait_while(shared, |it| !it.is_over && it.offered.is_empty());
+            shared = woken.unwrap_or_else(PoisonError::into_inner);
+            shared.idle -= 1;
+            self.stack = std::mem::replace(&mut shared.offered, Stack::new());
+        } else if shared.idle > 0 && shared.offered.is_empty() {
+            shared.offered = self.stack.split();
             changed.notify_all();
         }
-        !board.is_over
+        !shared.is_over
     }
 
     /// Generates a state's successors, and evaluates the undecided properties in the state.

@@ -17,7 +17,7 @@ use super::{Walked, kind};
 use crate::checker::intern::Mix;
 use crate::checker::state::Internable;
 use crate::history::{History, Recorder};
-use crate::simulate::dice::Dice;
+use crate::simulate::dice::SeededRng;
 use chainring_model::prune::Prune;
 use stateright::actor::Id;
 use std::collections::BTreeSet;
@@ -86,7 +86,7 @@ struct Odds {
 
 /// The random scheduler that chooses a walk's moves.
 pub(super) struct Chance {
-    dice: Dice,
+    rng: SeededRng,
     odds: Odds,
     /// The hash salt that decides which links are slow.
     salt: u64,
@@ -101,30 +101,30 @@ pub(super) struct Chance {
 }
 
 impl Odds {
-    fn draw(dice: &mut Dice) -> Self {
+    fn draw(rng: &mut SeededRng) -> Self {
         Odds {
-            slow: dice.pick(&[0, 10, 10, 25]),
-            spread: dice.pick(&[16, 20]),
-            trickle: dice.pick(&[0, 0, 350_000]),
-            stall: dice.pick(&[0, 500_000, 500_000]),
-            timer: dice.pick(&[2, 4, 8, 8]),
-            repeating: dice.pick(&[4, 12, 24]),
-            giving_up: dice.pick(&[8, 14, 20, 40, 40]),
-            tiring: dice.pick(&[6, 16, 16]),
-            slow_disks: dice.below(3) == 0,
-            redraw: dice.pick(&[0, 0, 10_000]),
-            crash: dice.pick(&[0, 0, 3_000, 15_000]),
-            duplicate: dice.pick(&[0, 50_000, 200_000]),
-            loss: dice.pick(&[0, 0, 50_000]),
+            slow: rng.pick(&[0, 10, 10, 25]),
+            spread: rng.pick(&[16, 20]),
+            trickle: rng.pick(&[0, 0, 350_000]),
+            stall: rng.pick(&[0, 500_000, 500_000]),
+            timer: rng.pick(&[2, 4, 8, 8]),
+            repeating: rng.pick(&[4, 12, 24]),
+            giving_up: rng.pick(&[8, 14, 20, 40, 40]),
+            tiring: rng.pick(&[6, 16, 16]),
+            slow_disks: rng.below(3) == 0,
+            redraw: rng.pick(&[0, 0, 10_000]),
+            crash: rng.pick(&[0, 0, 3_000, 15_000]),
+            duplicate: rng.pick(&[0, 50_000, 200_000]),
+            loss: rng.pick(&[0, 0, 50_000]),
         }
     }
 }
 
 impl Chance {
-    pub fn new(mut dice: Dice) -> Self {
-        let (odds, salt) = (Odds::draw(&mut dice), dice.below(u64::MAX));
+    pub fn new(mut rng: SeededRng) -> Self {
+        let (odds, salt) = (Odds::draw(&mut rng), rng.below(u64::MAX));
         let (kinds, fired, chosen) = (Vec::new(), Vec::new(), Link::default());
-        let mut chance = Chance { dice, odds, salt, kinds, stalled: 0, fired, chosen };
+        let mut chance = Chance { rng, odds, salt, kinds, stalled: 0, fired, chosen };
         chance.place_of("crash".to_string());
         chance
     }
@@ -141,17 +141,17 @@ impl Chance {
         History: Recorder<A::Msg>,
     {
         self.admit(live);
-        if self.dice.chance(self.odds.redraw) {
-            self.salt = self.dice.below(u64::MAX);
+        if self.rng.chance(self.odds.redraw) {
+            self.salt = self.rng.below(u64::MAX);
         }
         self.chosen = Link::default();
-        let mortal = &walked.model.mortal;
-        let down = mortal.iter().copied().find(|id| live.down[usize::from(*id)]);
-        if down.is_some() && self.dice.below(4) == 0 {
+        let crash_targets = &walked.model.crash_targets;
+        let down = crash_targets.iter().copied().find(|id| live.down[usize::from(*id)]);
+        if down.is_some() && self.rng.below(4) == 0 {
             return down.map(Move::Recover);
         }
-        if down.is_none() && self.dice.chance(self.odds.crash) {
-            return Some(Move::Crash(self.dice.pick(mortal)));
+        if down.is_none() && self.rng.chance(self.odds.crash) {
+            return Some(Move::Crash(self.rng.pick(crash_targets)));
         }
         let messages = live.network.iter().map(|(envelope, link)| {
             let is_outside = usize::from(envelope.src) >= live.states.len();
@@ -205,7 +205,7 @@ impl Chance {
         if is_taken && live.is_ahead_of_disk(envelope.dst) {
             kind.has_caused_save = true;
             self.fired.retain(|timer| timer.src != link.dst);
-            if kind.stalls && self.dice.below(3) > 0 {
+            if kind.stalls && self.rng.below(3) > 0 {
                 self.stalled |= 1 << link.src;
             }
         }
@@ -214,7 +214,7 @@ impl Chance {
             () if kind.name == "Scan" => 600_000,
             () => self.odds.duplicate,
         };
-        if !self.dice.chance(stays) {
+        if !self.rng.chance(stays) {
             live.network.retain(|(other, of)| *of != Some(link) || other != envelope);
         }
     }
@@ -224,11 +224,11 @@ impl Chance {
         live.network.retain_mut(|(envelope, link)| {
             link.is_some() || {
                 *link = Some(self.link(envelope.src, envelope.dst, &envelope.msg));
-                !self.dice.chance(self.odds.loss)
+                !self.rng.chance(self.odds.loss)
             }
         });
         while live.network.len() > NETWORK {
-            live.network.remove(self.dice.below(NETWORK as u64) as usize);
+            live.network.remove(self.rng.below(NETWORK as u64) as usize);
         }
         for (id, timers) in live.timers.iter_mut().enumerate() {
             for (timer, link) in timers.iter_mut().filter(|(_, link)| link.is_none()) {
@@ -253,7 +253,7 @@ impl Chance {
                 _ => self.odds.timer,
             };
             let [trickles, stalls] =
-                [self.odds.trickle, self.odds.stall].map(|odds| self.dice.chance(odds));
+                [self.odds.trickle, self.odds.stall].map(|odds| self.rng.chance(odds));
             let (has_had_effect, has_caused_save) = (false, false);
             self.kinds.push(Kind {
                 name,
@@ -289,7 +289,7 @@ impl Chance {
 
     /// Picks an index with probability proportional to its weight, or `None` if all weights are 0.
     fn pick(&mut self, weights: &[u64]) -> Option<usize> {
-        let mut left = self.dice.below(weights.iter().sum());
+        let mut left = self.rng.below(weights.iter().sum());
         weights.iter().position(|weight| {
             let is_here = left < *weight;
             left = left.wrapping_sub(*weight);

@@ -6,9 +6,9 @@
 //! survives.
 
 use super::Engine;
-use crate::simulate::dice::Dice;
+use crate::simulate::dice::SeededRng;
 use crate::simulate::scene::{MsgOf, SceneOf, StorageOf, Subject};
-use crate::simulate::weather::{MS, Micros, Weather};
+use crate::simulate::weather::{FaultProfile, MS, Micros};
 use stateright::actor::{Actor, Envelope, Id};
 
 /// An event of a scripted simulation.
@@ -27,7 +27,7 @@ pub enum Lead<A: Actor> {
 impl<'a, S: Subject> Engine<'a, S> {
     /// Creates a scripted simulation with these messages in flight and no actor started.
     pub fn led(subject: &'a S, under_way: impl IntoIterator<Item = Envelope<MsgOf<S>>>) -> Self {
-        let mut engine = Engine::down(subject, Dice::new(0), Weather::fair(), false);
+        let mut engine = Engine::down(subject, SeededRng::new(0), FaultProfile::fair(), false);
         under_way.into_iter().for_each(|envelope| engine.send(0, 0, envelope));
         engine
     }
@@ -52,7 +52,7 @@ impl<'a, S: Subject> Engine<'a, S> {
             }
             Lead::Fires(id, timer) => {
                 let index = usize::from(*id);
-                let deadline = self.seats[index].deadlines.get(timer).copied();
+                let deadline = self.slots[index].deadlines.get(timer).copied();
                 let (due, _) = deadline.ok_or_else(|| format!("{id:?} has not set {timer:?}"))?;
                 self.scene.now = self.scene.now.max(due);
                 self.fire(index, timer);
@@ -77,7 +77,7 @@ impl<'a, S: Subject> Engine<'a, S> {
 
     /// Returns the timers that an actor has set, in order.
     pub fn timers(&self, id: Id) -> impl Iterator<Item = &<S::Actor as Actor>::Timer> {
-        self.seats[usize::from(id)].deadlines.iter().map(|(timer, _)| timer)
+        self.slots[usize::from(id)].deadlines.iter().map(|(timer, _)| timer)
     }
 
     /// Returns the arrival time and sender of a message's newest copy. Falls back to an equal
@@ -91,7 +91,7 @@ impl<'a, S: Subject> Engine<'a, S> {
 
     /// Returns whether `disk` is an actor's synced store or one of its unsynced saves.
     fn has_saved(&self, index: usize, disk: Option<&StorageOf<S>>) -> bool {
-        let mut unsynced = self.seats[index].unsynced.iter();
+        let mut unsynced = self.slots[index].unsynced.iter();
         self.scene.disks[index].as_ref() == disk || unsynced.any(|(_, saved)| Some(saved) == disk)
     }
 }

@@ -173,8 +173,8 @@ impl Audit<'_> {
     /// Waits for a snapshot from the replica's next step. Times out in an idle chain without
     /// coordinators, whose replicas take no steps.
     async fn snapshot(&mut self) -> Option<Box<Snapshot>> {
-        let lookout = self.replica.status().lookout;
-        timeout(ROUND / 2, lookout.snapshot()).await.ok()?
+        let monitor = self.replica.status().monitor;
+        timeout(ROUND / 2, monitor.snapshot()).await.ok()?
     }
 
     fn deliver(&mut self, src: Id, msg: audit::Msg) {
@@ -214,7 +214,7 @@ fn dispute() -> String {
 
 /// Adds the audit's problems and warnings to `health`.
 pub(super) fn health(node: &Context<ChainProtocol>, health: &mut NodeHealth) {
-    let Some(replica) = node.board.with_role(Role::Replica).next() else { return };
+    let Some(replica) = node.registry.with_role(Role::Replica).next() else { return };
     let status = replica.status();
     if status.is_resyncing {
         let copies = node.with_roster(|cluster| cluster.copies(node.node.chain));

@@ -36,17 +36,17 @@ struct Node {
 
 /// Starts the tasks that batch client commands, delete expired keys and poll the replica's status.
 pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<()>) -> Chains {
-    let runs = context.doors.iter().map(|door| {
+    let runs = context.clients.iter().map(|client| {
         let (runs, gathered) = mpsc::unbounded_channel();
-        tasks.spawn(gather(door.clone(), gathered));
+        tasks.spawn(gather(client.clone(), gathered));
         runs
     });
     let (node, queues) = (Node { context: Arc::clone(context) }, runs.collect());
     let events = Arc::new(Events::default());
-    let (told, sizes) = (Arc::clone(&events), Arc::clone(context.board.sizes()));
+    let (listener, sizes) = (Arc::clone(&events), Arc::clone(context.registry.sizes()));
     let was_large = Arc::<AtomicBool>::default();
     let is_large = Arc::clone(&was_large);
-    context.doors[node.own()].on_commit(move |index, effects| {
+    context.clients[node.own()].on_commit(move |index, effects| {
         for (key, value) in effects.writes.iter().take_while(|(key, _)| key.table() == Table::Plain)
         {
             sizes.note(key, value.as_ref().map_or(0, |value| value.len()));
@@ -54,7 +54,7 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
         if effects.writes.len() > SMALL_SLICE {
             is_large.store(true, Relaxed);
         }
-        told.committed(index, effects);
+        listener.committed(index, effects);
     });
     let chains = Chains::new(node.clone(), queues, Arc::clone(&events));
     tasks.spawn(sweep(node.clone(), chains.clone(), was_large));
@@ -117,11 +117,11 @@ impl Backend for Node {
     }
 
     fn size_hint(&self, key: &[u8]) -> usize {
-        self.context.board.sizes().of(key)
+        self.context.registry.sizes().of(key)
     }
 
     fn members(&self) -> usize {
-        let views = self.context.board.with_role(Role::Gateway).filter_map(|it| it.view());
+        let views = self.context.registry.with_role(Role::Gateway).filter_map(|it| it.view());
         views.map(|view| view.chain.len()).min().unwrap_or(0)
     }
 
@@ -130,7 +130,7 @@ impl Backend for Node {
     }
 
     fn member(&self, chain: usize) -> Option<Member> {
-        let replica = self.context.board.with_role(Role::Replica).next()?;
+        let replica = self.context.registry.with_role(Role::Replica).next()?;
         let (view, status) = (replica.view().filter(|_| chain == self.own())?, replica.status());
         let has_lease = status.lease || view.coordinators.is_empty();
         let member = Member { committed: status.committed, received: status.received, has_lease };
@@ -138,14 +138,14 @@ impl Backend for Node {
     }
 
     fn expired(&self) -> u64 {
-        self.context.board.with_role(Role::Replica).map(|replica| replica.status().expired).sum()
+        self.context.registry.with_role(Role::Replica).map(|replica| replica.status().expired).sum()
     }
 
     fn freeze(&self) -> BoxFuture<'_, Option<BackupSnapshot>> {
         Box::pin(async {
-            let lookout = self.context.board.with_role(Role::Replica).next()?.status().lookout;
+            let monitor = self.context.registry.with_role(Role::Replica).next()?.status().monitor;
             let rows =
-                super::snapshot::take(&lookout, || self.follows(self.own()).is_some()).await?;
+                super::snapshot::take(&monitor, || self.follows(self.own()).is_some()).await?;
             let store = rows.store.clone();
             let is_too_old = Box::new(move || store.is_too_old());
             Some(BackupSnapshot {

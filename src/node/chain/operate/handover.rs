@@ -34,7 +34,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 pub(super) async fn run(node: &Context<ChainProtocol>, heartbeats: &Heartbeats) {
     let (replica, chain) = (node.node.replica(), node.node.chain);
     let (copies, grant) = node.with_roster(|it| (it.copies(chain), it.timeouts.views().grant));
-    let view = || node.board.with_role(Role::Replica).next()?.view();
+    let view = || node.registry.with_role(Role::Replica).next()?.view();
     // Leave only if `min-copies` members remain, because the force-remove request sent below would
     // otherwise lower that minimum. The request carries the epoch, so it applies only to the view
     // checked here.
@@ -43,7 +43,7 @@ pub(super) async fn run(node: &Context<ChainProtocol>, heartbeats: &Heartbeats) 
             && view.chain.len() > view.enough(copies).max(1)
             && !view.coordinators.is_empty()
     };
-    let Some(door) = node.doors.get(chain as usize - 1) else { return };
+    let Some(client) = node.clients.get(chain as usize - 1) else { return };
     // Also skip the handover if the nodes' settings differ, since another node may have a higher
     // `min-copies`.
     if !view().is_some_and(|it| can_leave(&it))
@@ -57,7 +57,7 @@ pub(super) async fn run(node: &Context<ChainProtocol>, heartbeats: &Heartbeats) 
     while let Some(view) = view().filter(|view| can_leave(view) && Instant::now() < end) {
         let report = Report::Reform { epoch: view.epoch, lost: [replica].into() };
         for coordinator in view.coordinators {
-            door.send(coordinator, Msg::Views(coordinator::Msg::Report(report.clone())));
+            client.send(coordinator, Msg::Views(coordinator::Msg::Report(report.clone())));
         }
         sleep(RETRY_INTERVAL).await;
     }

@@ -11,8 +11,8 @@ use chainring_model::chain;
 /// # Errors
 /// When the chain's members are fixed, or too few would remain.
 pub(super) fn order(node: &Context<ChainProtocol>, wanted: bool) -> Result<(), String> {
-    let door = node.doors.first().ok_or("the node has no gateway")?; // never fails
-    let view = node.board.with_role(Role::Replica).next().and_then(|actor| actor.view());
+    let client = node.clients.first().ok_or("the node has no gateway")?; // never fails
+    let view = node.registry.with_role(Role::Replica).next().and_then(|actor| actor.view());
     let (view, replica) = (view.ok_or("the node's replica has not started")?, node.node.replica());
     if view.coordinators.is_empty() {
         return Err("this chain has no coordinators, so its members are fixed".to_string());
@@ -23,13 +23,13 @@ pub(super) fn order(node: &Context<ChainProtocol>, wanted: bool) -> Result<(), S
             "the chain would have fewer members than min-copies ({least}): add another node first"
         ));
     }
-    door.send(replica, chain::belong(wanted));
+    client.send(replica, chain::belong(wanted));
     Ok(())
 }
 
 /// Adds a warning to `health` if the node was told to leave.
 pub(super) fn health(node: &Context<ChainProtocol>, health: &mut NodeHealth) {
-    health.is_leaving = node.board.with_role(Role::Replica).any(|it| it.status().is_leaving);
+    health.is_leaving = node.registry.with_role(Role::Replica).any(|it| it.status().is_leaving);
     if health.is_leaving {
         let (me, id) = (me(), node.node.id);
         health.warnings.push(format!(

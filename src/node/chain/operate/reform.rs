@@ -20,7 +20,7 @@ pub(super) fn order(
     named: &[u32],
 ) -> Result<(), String> {
     let index = (node.node.chain as usize).saturating_sub(1);
-    let door = node.doors.get(index).ok_or("the node has no gateway")?; // never fails
+    let client = node.clients.get(index).ok_or("the node has no gateway")?; // never fails
     let view = node
         .gateway(index)
         .and_then(ActorStatus::view)
@@ -51,7 +51,7 @@ pub(super) fn order(
     );
     let report = Report::Reform { epoch, lost };
     for coordinator in &view.coordinators {
-        door.send(*coordinator, Msg::Views(coordinator::Msg::Report(report.clone())));
+        client.send(*coordinator, Msg::Views(coordinator::Msg::Report(report.clone())));
     }
     Ok(())
 }
@@ -63,8 +63,8 @@ pub(super) fn order(
 /// When the epoch is not current, or the chain cannot be re-bootstrapped from this node.
 pub(super) fn rebootstrap(node: &Context<ChainProtocol>, epoch: u64) -> Result<(), String> {
     let index = (node.node.chain as usize).saturating_sub(1);
-    let door = node.doors.get(index).ok_or("the node has no gateway")?; // never fails
-    let actor = node.board.with_role(Role::Replica).next().ok_or("the node has no replica")?;
+    let client = node.clients.get(index).ok_or("the node has no gateway")?; // never fails
+    let actor = node.registry.with_role(Role::Replica).next().ok_or("the node has no replica")?;
     let view = actor.view().ok_or("the node's replica has not started")?;
     let replica = node.node.replica();
     if view.coordinators.is_empty() {
@@ -97,6 +97,6 @@ pub(super) fn rebootstrap(node: &Context<ChainProtocol>, epoch: u64) -> Result<(
          the lost member had are lost"
     );
     let report = Report::BeginAnew { epoch };
-    door.send(replica, Msg::Views(coordinator::Msg::Report(report)));
+    client.send(replica, Msg::Views(coordinator::Msg::Report(report)));
     Ok(())
 }

@@ -10,13 +10,13 @@ use std::ops::Bound::{self, Excluded, Included, Unbounded};
 /// Takes a snapshot that covers every write acknowledged before this call. A member with a lease
 /// has received all such writes, but may not know yet that they are committed.
 pub(super) async fn take(
-    lookout: &ReplicaMonitor,
+    monitor: &ReplicaMonitor,
     has_lease: impl Fn() -> bool,
 ) -> Option<Box<Snapshot>> {
-    let mut snapshot = lookout.snapshot().await.filter(|_| has_lease())?;
+    let mut snapshot = monitor.snapshot().await.filter(|_| has_lease())?;
     let received = snapshot.last;
     while snapshot.committed < received.min(snapshot.last) {
-        snapshot = lookout.snapshot().await?;
+        snapshot = monitor.snapshot().await?;
     }
     Some(snapshot)
 }

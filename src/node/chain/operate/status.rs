@@ -16,7 +16,7 @@ use stateright::actor::Id;
 pub(super) fn lines(node: &Context<ChainProtocol>) -> Lines {
     let line = |name: &str, value: String| (name.to_string(), value);
     let mut lines = Vec::new();
-    for actor in node.board.with_role(Role::Replica) {
+    for actor in node.registry.with_role(Role::Replica) {
         let view = view(actor);
         let members: Vec<_> = view.chain.iter().map(|id| node.node_of(*id)).collect();
         let status = actor.status();
@@ -51,7 +51,7 @@ pub(super) fn lines(node: &Context<ChainProtocol>) -> Lines {
 
 /// Returns the reply to `CHAINRING STATUS`.
 pub(super) fn status(node: &Context<ChainProtocol>) -> String {
-    let replica = node.board.with_role(Role::Replica).next().map(|actor| {
+    let replica = node.registry.with_role(Role::Replica).next().map(|actor| {
         let (view, status) = (view(actor), actor.status());
         ReplicaStatus {
             actor: number(actor.config.id),
@@ -65,12 +65,12 @@ pub(super) fn status(node: &Context<ChainProtocol>) -> String {
             min_copies: node.with_roster(|cluster| cluster.copies(actor.config.chain)),
         }
     });
-    let gateways = node.board.with_role(Role::Gateway).zip(&node.doors);
-    let gateways = gateways.map(|(actor, door)| GatewayStatus {
+    let gateways = node.registry.with_role(Role::Gateway).zip(&node.clients);
+    let gateways = gateways.map(|(actor, client)| GatewayStatus {
         actor: number(actor.config.id),
         chain: actor.config.chain,
         view: ViewStatus::from(&view(actor)),
-        under_way: door.under_way(),
+        under_way: client.under_way(),
     });
     let coordinator = node.coordinator().map(|actor| {
         let status = actor.status();

@@ -65,7 +65,7 @@ impl Warnings {
     /// Warns if this member has had no read lease for `LEASELESS`, which means that it cannot reach
     /// a majority of the coordinators.
     fn leases(&mut self, node: &Context<ChainProtocol>) {
-        let Some(actor) = node.board.with_role(Role::Replica).next() else { return };
+        let Some(actor) = node.registry.with_role(Role::Replica).next() else { return };
         let Some(view) = actor.view() else { return };
         let needs = view.chain.contains(&actor.config.id) && !view.coordinators.is_empty();
         if !needs || actor.status().lease {
@@ -92,7 +92,7 @@ impl Warnings {
 
     /// Warns once per epoch if the chain has fewer members than `min-copies`.
     fn copies(&mut self, node: &Context<ChainProtocol>, copies: usize) {
-        let Some(actor) = node.board.with_role(Role::Replica).next() else { return };
+        let Some(actor) = node.registry.with_role(Role::Replica).next() else { return };
         let Some(view) = actor.view() else { return };
         let degraded_epoch =
             (view.chain.len() < copies && !view.chain.is_empty()).then_some(view.epoch);
@@ -120,7 +120,7 @@ impl Warnings {
     /// Returns whether writes are pending with no commit since the last check. Warns if the stall
     /// persists.
     fn stalls(&mut self, node: &Context<ChainProtocol>) -> bool {
-        let Some(actor) = node.board.with_role(Role::Replica).next() else { return false };
+        let Some(actor) = node.registry.with_role(Role::Replica).next() else { return false };
         let is_member = actor.view().is_some_and(|view| view.chain.contains(&actor.config.id));
         let status = actor.status();
         let (committed, received) = (status.committed, status.received);

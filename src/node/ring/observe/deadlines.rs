@@ -74,9 +74,9 @@ impl Deadlines {
             (arcs.earliest, arcs.first) = (vec![i64::MIN; ARCS], i64::MIN);
         }
         (arcs.first < now).then(|| {
-            let (tell, told) = oneshot::channel();
-            arcs.question = Some((now, tell));
-            told
+            let (sender, receiver) = oneshot::channel();
+            arcs.question = Some((now, sender));
+            receiver
         })
     }
 
@@ -93,9 +93,9 @@ impl Deadlines {
         for (key, deadline) in msg.into_iter().flat_map(brought) {
             arcs.note(position(key), deadline);
         }
-        if let Some((now, tell)) = arcs.question.take() {
+        if let Some((now, sender)) = arcs.question.take() {
             // If the requester has stopped waiting, the expired keys are found again after `GRACE`.
-            let _ = tell.send(arcs.search(id, view, store, now));
+            let _ = sender.send(arcs.search(id, view, store, now));
         }
     }
 
@@ -187,9 +187,9 @@ mod tests {
         let deadlines = Deadlines::default();
         let due = |store: &MapStore<_, _>, now| {
             let mut count = 0;
-            while let Some(mut told) = deadlines.ask(now) {
+            while let Some(mut receiver) = deadlines.ask(now) {
                 deadlines.observe(id, &view, store, None);
-                count += told.try_recv().expect("the step answers").0.len();
+                count += receiver.try_recv().expect("the step answers").0.len();
             }
             count
         };

@@ -35,7 +35,7 @@ const SLOW: Duration = Duration::from_millis(2);
 
 /// The queued client commands for each key that has a batch pending or in flight.
 struct Queues<'a> {
-    door: &'a GatewayClient<RingProtocol>,
+    client: &'a GatewayClient<RingProtocol>,
     sizes: &'a Sizes,
     waiting: HashMap<Key, Runs>,
     /// The keys whose next batch is ready to send: `[0]` if it starts with a write, `[1]` if with a
@@ -58,13 +58,13 @@ struct Ended {
 /// Combines the client commands from `runs` into per-key batches and sends them to the gateway,
 /// until the channel closes.
 pub(super) async fn gather(
-    door: GatewayClient<RingProtocol>,
+    client: GatewayClient<RingProtocol>,
     sizes: Arc<Sizes>,
     mut runs: mpsc::UnboundedReceiver<Run>,
 ) {
-    let (door, sizes) = (&door, &*sizes);
+    let (client, sizes) = (&client, &*sizes);
     let (waiting, paces) = Default::default();
-    let mut queues = Queues { door, sizes, waiting, paces, hottest: None };
+    let mut queues = Queues { client, sizes, waiting, paces, hottest: None };
     let (mut in_flight, mut resting) = (FuturesUnordered::new(), FuturesUnordered::new());
     let mut arrived = Vec::new();
     loop {
@@ -102,7 +102,7 @@ pub(super) async fn gather(
                 };
                 in_flight.push(async move {
                     let may_rest = batch.len() > 1 && !op.is_read();
-                    let outcome = door.call(key.clone(), op, Reads::Any).await;
+                    let outcome = client.call(key.clone(), op, Reads::Any).await;
                     Ended { key, batch, outcome, pace, group: now, may_rest }
                 });
             }
@@ -130,7 +130,7 @@ impl Queues<'_> {
                 let length = busy.get().len() + 1;
                 if self.hottest.as_ref().is_none_or(|(_, longest)| length > *longest) {
                     self.hottest = Some((busy.key().clone(), length));
-                    self.door.note_hottest(length);
+                    self.client.note_hottest(length);
                 }
             }
         }
@@ -142,7 +142,7 @@ impl Queues<'_> {
         let Entry::Occupied(busy) = self.waiting.entry(key) else { return };
         if let Some((_, longest)) = self.hottest.as_mut().filter(|(key, _)| key == busy.key()) {
             *longest = busy.get().len();
-            self.door.note_hottest(*longest);
+            self.client.note_hottest(*longest);
         }
         match busy.get().front() {
             Some((run, _)) => {
@@ -161,7 +161,7 @@ impl Queues<'_> {
                 note_size(self.sizes, key, run, reply);
             }
         }
-        let again = settle(batch, outcome, waiting, self.door.deadline());
+        let again = settle(batch, outcome, waiting, self.client.deadline());
         again.into_iter().rev().for_each(|run| waiting.push_front(run));
     }
 }

@@ -38,18 +38,18 @@ pub(super) async fn stored(
     from: Position,
     limit: usize,
 ) -> Option<Stored> {
-    let (door, gateway) = (node.doors.first()?, node.gateway(0)?);
+    let (client, gateway) = (node.clients.first()?, node.gateway(0)?);
     let after = from.after.map(|key| (position(&key), key));
     let limit = limit.clamp(1, PAGE);
     let merge = Merge { gateway, after, limit, view: None, answers: BTreeMap::new() };
-    let ((found, end), deadlines) = door.run_query(merge).await?;
+    let ((found, end), deadlines) = client.run_query(merge).await?;
     // Read each key on which replicas disagree, to learn whether it exists. If any read fails, the
     // whole page fails.
     let resolve = async |(key, is_agreed): (Key, bool)| {
         if is_agreed {
             return Ok(Some((key.clone(), deadlines.get(&key).copied())));
         }
-        match door.call(key.clone(), Op::Get, Reads::Any).await {
+        match client.call(key.clone(), Op::Get, Reads::Any).await {
             Outcome::Value(value) => Ok(Some((key, value.deadline()))),
             Outcome::Refused(Refusal::Absent) => Ok(None),
             outcome => Err(outcome),

@@ -30,7 +30,8 @@ struct Node {
 /// Starts the tasks that batch client commands and delete expired keys.
 pub(super) fn start(context: &Arc<Context<RingProtocol>>, tasks: &mut JoinSet<()>) -> Chains {
     let (runs, gathered) = mpsc::unbounded_channel();
-    let batches = gather(context.doors[0].clone(), Arc::clone(context.board.sizes()), gathered);
+    let batches =
+        gather(context.clients[0].clone(), Arc::clone(context.registry.sizes()), gathered);
     // The batching task needs the cluster's clock, because it executes keyless commands such as
     // `TIME` itself.
     tasks.spawn(context.clocks.time.scope(false, batches));
@@ -42,7 +43,7 @@ pub(super) fn start(context: &Arc<Context<RingProtocol>>, tasks: &mut JoinSet<()
 /// Deletes the replica's expired keys by ordinary commands, so that each expiry time is checked
 /// again against a quorum's value.
 async fn delete_due_keys(node: Arc<Context<RingProtocol>>, ring: Chains) {
-    let Some(replica) = node.board.with_role(Role::Replica).next() else {
+    let Some(replica) = node.registry.with_role(Role::Replica).next() else {
         return std::future::pending().await;
     };
     let deadlines = replica.status().deadlines;
@@ -51,7 +52,7 @@ async fn delete_due_keys(node: Arc<Context<RingProtocol>>, ring: Chains) {
         while let Some(found) = node.now().and_then(|now| deadlines.ask(now)) {
             // Wake the replica, because the search for expired keys runs only after one of its
             // steps.
-            node.doors[0].send(node.node.replica(), Message::Wake.encode());
+            node.clients[0].send(node.node.replica(), Message::Wake.encode());
             let Ok(Ok((keys, has_more))) = timeout(POLL_INTERVAL, found).await else { break };
             let delete = async |(db, name): (u8, Key)| _ = ring.expire(db, &name).await;
             stream::iter(keys).for_each_concurrent(CONCURRENCY, delete).await;
@@ -81,7 +82,7 @@ impl Backend for Node {
     }
 
     fn size_hint(&self, key: &[u8]) -> usize {
-        self.context.board.sizes().of(key)
+        self.context.registry.sizes().of(key)
     }
 
     fn members(&self) -> usize {

@@ -23,19 +23,19 @@ const CONCURRENCY: usize = 32;
 
 /// Rewrites the keys that the replica requests, until the node stops.
 pub(super) async fn run_background(node: Arc<Context<RingProtocol>>) {
-    let replica = node.board.with_role(Role::Replica).next();
-    let (Some(replica), Some(door)) = (replica, node.doors.first()) else { return };
+    let replica = node.registry.with_role(Role::Replica).next();
+    let (Some(replica), Some(client)) = (replica, node.clients.first()) else { return };
     loop {
         let keys = replica.status().rewrites.take();
         tokio::time::sleep(PAUSE).await;
-        stream::iter(keys).for_each_concurrent(CONCURRENCY, |key| rewrite(door, key)).await;
+        stream::iter(keys).for_each_concurrent(CONCURRENCY, |key| rewrite(client, key)).await;
     }
 }
 
 /// Rewrites a key with its current value by compare-and-swap, so that a concurrent write is never
 /// overwritten.
-async fn rewrite(door: &GatewayClient<RingProtocol>, key: Key) {
-    let value = match door.call(key.clone(), Op::Get, Reads::Any).await {
+async fn rewrite(client: &GatewayClient<RingProtocol>, key: Key) {
+    let value = match client.call(key.clone(), Op::Get, Reads::Any).await {
         Outcome::Value(value) => value,
         Outcome::Refused(Refusal::Absent) => Value::from(""),
         _ => return,
@@ -49,5 +49,5 @@ async fn rewrite(door: &GatewayClient<RingProtocol>, key: Key) {
     } else {
         Op::CompareAndSwap { expected: value.clone(), new: value }
     };
-    door.call(key, op, Reads::Any).await;
+    client.call(key, op, Reads::Any).await;
 }

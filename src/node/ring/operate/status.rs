@@ -31,7 +31,7 @@ pub(super) fn lines(node: &Context<RingProtocol>) -> Lines {
         nodes.join(" ")
     };
     let mut lines = Vec::new();
-    for actor in node.board.with_role(Role::Replica) {
+    for actor in node.registry.with_role(Role::Replica) {
         let Some(view) = actor.view() else { continue };
         let is_member = view.members().contains(&actor.config.id);
         let status = actor.status();
@@ -55,7 +55,7 @@ pub(super) fn lines(node: &Context<RingProtocol>) -> Lines {
             line("coordinator_suspects", nodes(status.gone)),
         ]);
     }
-    for actor in node.board.with_role(Role::Member) {
+    for actor in node.registry.with_role(Role::Member) {
         let status = actor.status();
         lines.extend([line("alive", status.alive.to_string()), line("gone", nodes(status.gone))]);
     }
@@ -66,7 +66,7 @@ pub(super) fn lines(node: &Context<RingProtocol>) -> Lines {
 pub(super) fn status(node: &Context<RingProtocol>) -> String {
     let view = |actor: &ActorStatus<RingProtocol>| actor.view();
     let numbers = |ids: BTreeSet<Id>| ids.into_iter().map(number).collect::<Vec<_>>();
-    let replica = node.board.with_role(Role::Replica).next().and_then(|actor| {
+    let replica = node.registry.with_role(Role::Replica).next().and_then(|actor| {
         let (view, id) = (view(actor)?, actor.config.id);
         Some(RingReplicaStatus {
             actor: number(id),
@@ -77,10 +77,10 @@ pub(super) fn status(node: &Context<RingProtocol>) -> String {
             view: RingViewStatus::from(&view),
         })
     });
-    let gateway = node.board.with_role(Role::Gateway).next().and_then(|actor| {
+    let gateway = node.registry.with_role(Role::Gateway).next().and_then(|actor| {
         let epoch = view(actor)?.epoch;
-        let under_way = node.doors.iter().map(GatewayClient::under_way).sum();
-        let hottest = node.doors.iter().map(GatewayClient::hottest).max().unwrap_or(0);
+        let under_way = node.clients.iter().map(GatewayClient::under_way).sum();
+        let hottest = node.clients.iter().map(GatewayClient::hottest).max().unwrap_or(0);
         Some(RingGatewayStatus { actor: number(actor.config.id), epoch, under_way, hottest })
     });
     let coordinator = node.coordinator().and_then(|actor| {
