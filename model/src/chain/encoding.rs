@@ -3,7 +3,7 @@
 //!
 //! [`Msg`], [`Report`], [`Key`] and [`Row`] fix the bytes on the wire and on disk. Several of their
 //! variants have more than one meaning, and only this module tells those apart. Handlers match on
-//! [`Message`] and [`Reported`]. How a batch fits into an [`Op`](crate::kv::Op) is the same for
+//! [`Message`] and `Reported`. How a batch fits into an [`Op`](crate::kv::Op) is the same for
 //! both protocols, and is in `kv/batch.rs`.
 
 use super::msg::{
