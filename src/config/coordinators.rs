@@ -48,6 +48,13 @@ impl Cluster {
             && actor.min(mirrored(actor)) <= self.given_out.actor
     }
 
+    /// Returns whether a replica's node was forgotten.
+    pub(crate) fn has_forgotten_replica(&self, replica: Id) -> bool {
+        self.nodes.iter().all(|node| node.replica() != replica)
+            && self.has_forgotten()
+            && usize::from(replica) <= self.given_out.actor as usize
+    }
+
     /// The view that a chain's new stores begin with. If the file may lack a part of the first
     /// view, it is one of epoch 0 in which nothing is served, and which says whom to ask.
     pub(crate) fn starting_view(&self, chain: u32) -> chain::View {

@@ -244,6 +244,18 @@ fn an_interrupted_recover_is_finished_and_the_ring_misses_its_copies() {
 }
 
 #[test]
+fn a_replaced_node_leaves_a_ring_that_restarts_before_it_detects_the_failure() {
+    let mut cluster = Cluster::of(Protocol::Ring, 3);
+    until_healthy(&cluster, "3 of 3 nodes");
+    lose(&mut cluster, 3);
+    until_prints(&cluster, "replace 3", true, "replaces node 3");
+    (0..2).for_each(|node| cluster.kill(node));
+    (0..2).for_each(|node| cluster.restart(node));
+    start_newest(&mut cluster);
+    until_healthy(&cluster, "3 of 3 nodes");
+}
+
+#[test]
 fn a_ring_with_keys_in_another_database_is_not_restored_into() {
     let cluster = Cluster::of(Protocol::Ring, 1);
     let (backup, into) = (cluster.dir.path().join("backup"), cluster.file());

@@ -4,6 +4,7 @@ mod batches;
 mod lists;
 mod pace;
 mod registers;
+mod removed;
 mod rewrites;
 mod status;
 
@@ -97,7 +98,7 @@ impl Operate for RingProtocol {
     }
 
     async fn run_background(node: Arc<Context<Self>>) {
-        rewrites::run_background(node).await;
+        tokio::join!(rewrites::run_background(Arc::clone(&node)), removed::report(&node));
     }
 }
 
