@@ -135,9 +135,8 @@ fn history() -> (Vec<Vec<u8>>, Vec<Event>, Vec<State>) {
     (before, std::mem::take(&mut watch().events), states)
 }
 
-/// Simulates a power cut after each I/O event. Returns how many disk images were tried, and how
-/// many of them failed to recover correctly.
-fn cut(syncs_count: bool) -> (usize, usize) {
+/// Checks a power cut at every write, and returns the number of cuts. Panics at the first loss.
+fn cut(syncs_count: bool) -> usize {
     let (before, events, states) = history();
     let turns = [0, 1].map(|of| {
         let is_header = |event: &&Event| match event {
@@ -147,8 +146,7 @@ fn cut(syncs_count: bool) -> (usize, usize) {
         events.iter().filter(is_header).count()
     });
     assert!(turns.iter().all(|&turns| turns > 1), "the files should have taken turns: {turns:?}");
-    let mut wrong = 0;
-    let cuts = power::each_cut(before, &events, syncs_count, |cut| {
+    power::each_cut(before, &events, syncs_count, |cut| {
         let dir = power::quick_dir();
         for name in ["journal", "replica", "gateway"] {
             fs::create_dir(dir.path().join(name)).unwrap();
@@ -164,23 +162,18 @@ fn cut(syncs_count: bool) -> (usize, usize) {
             next => *found == last.content || next.is_some_and(|next| *found == next.content),
         };
         if !found.as_ref().is_ok_and(fits) {
-            wrong += 1;
-            if wrong <= 3 {
-                let rows = found.map(|found| found.map(|rows| rows.len()));
-                println!("cut {}, after state {}: {rows:?}", cut.number, cut.returned);
-            }
+            let rows = found.map(|found| found.map(|rows| rows.len()));
+            panic!("data was lost at cut {}, after state {}: {rows:?}", cut.number, cut.returned);
         }
-    });
-    (cuts, wrong)
+    })
 }
 
 #[test]
 fn every_power_cut_leaves_what_was_committed() {
     let _turn = turn();
-    let (cuts, wrong) = cut(true);
+    let cuts = cut(true);
     println!("{cuts} cuts");
     assert!(cuts > 1000);
-    assert_eq!(wrong, 0, "of {cuts} cuts");
 }
 
 /// Without syncs, a power cut may corrupt the data file badly enough to crash LMDB, so this test
@@ -192,15 +185,14 @@ fn without_syncs_a_power_cut_loses_what_was_committed() {
         .output()
         .unwrap();
     let said = String::from_utf8_lossy(&control.stderr);
-    let found_wrong = said.contains("cuts lost nothing") || control.status.code().is_none();
+    let found_wrong = said.contains("data was lost at cut") || control.status.code().is_none();
     assert!(found_wrong, "a node without syncs survived everything: {said}");
 }
 
 #[test]
 #[ignore = "the child of another test, and fails"]
 fn child_that_does_not_count_syncs() {
-    let (cuts, wrong) = cut(false);
-    assert_eq!(wrong, 0, "not all {cuts} cuts lost nothing");
+    cut(false);
 }
 
 #[test]

@@ -174,6 +174,7 @@ fn what_only_stalls_breaks_nothing_else() {
 /// An independent program with another algorithm reaches the same verdicts, on real protocols and
 /// on mutants.
 #[test]
+#[ignore = "takes a minute; .ci/run runs it"]
 fn another_checker_says_the_same() {
     let python = Command::new("python3").arg("--version").stdout(Stdio::null()).status();
     if !python.is_ok_and(|status| status.success()) {
