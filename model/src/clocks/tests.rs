@@ -170,3 +170,28 @@ fn a_node_trusts_its_own_clock_only_while_it_serves_alone_and_hears_no_other() {
     assert_eq!(node.compare(&[]), Some(8));
     assert_eq!(Node::start(0, 7).state.offset(), Some(7));
 }
+
+#[test]
+fn a_prompt_answer_resets_the_count_of_late_ones() {
+    let mut node = Node::start(1, 0);
+    for (trip, late) in [(200 * MS, 1), (0, 0)] {
+        assert_eq!(node.hear(1, YEAR, trip), None);
+        assert_eq!(node.state.late.len(), late);
+    }
+}
+
+#[test]
+fn a_late_answer_does_not_support_a_clock_that_is_ahead() {
+    let mut node = Node::start(2, 0);
+    node.compare(&[0]);
+    node.hear(1, -500 * MS, 900 * MS);
+    assert_eq!(node.hear(2, 100 * MS, 0), Some(0));
+}
+
+#[test]
+fn a_stale_answer_does_not_replace_a_fresh_one() {
+    let mut node = Node::start(2, 0);
+    node.hear(1, YEAR, 0);
+    node.hear(1, 0, 1000 * MS);
+    assert_eq!(node.hear(2, YEAR, 0), Some(YEAR));
+}

@@ -230,3 +230,10 @@ fn a_replica_outside_the_chain_redirects_a_read_batch() {
     let sent = started(replica(), 1, view.clone(), []).hears(GATEWAY, read);
     assert_eq!(sent, [(GATEWAY, Msg::Redirect(crate::chain::msg::Redirect { view }))]);
 }
+
+#[test]
+fn a_replica_outside_the_chain_answers_no_eventual_read() {
+    let mut outside = started(replica().executing(&Appends), 1, view(5, &[0], None), []);
+    let sent = outside.hears(GATEWAY, read(&["x"], Reads::Eventual));
+    assert!(matches!(sent[..], [(GATEWAY, Msg::Redirect(_))]), "{sent:?}");
+}
