@@ -29,9 +29,9 @@ ends-chain-gone 150400 1439492
 ends-chain-alone 7649 53302
 ends-chain-told 35004 382956
 ends-chain-back 101270 1011383
-ends-grow 118847 915860
+ends-grow 118847 914999
 ends-grow-join 6813 47910
-ends-return 187294 1468627
+ends-return 187289 1466749
 ends-copies-head 26692 177587
 ends-copies-tail 401 1167
 ends-older-head 28 188
