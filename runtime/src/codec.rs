@@ -60,6 +60,17 @@ pub const MAX_WEIGHT: usize = 1 << 30;
 /// messages below half of this.
 pub const MAX_MESSAGE_WEIGHT: usize = 64 << 20;
 
+/// Maximum encoded length of a row, a trace record or a large message.
+pub(crate) const MAX_LARGE_BYTES: usize = 2 << 30;
+
+/// Estimated memory that such a value may take for each of its bytes, if that is more than the
+/// usual limit. A state transfer of deleted rows with short keys needs about half of this.
+const WEIGHT_PER_BYTE: usize = 96;
+
+/// Maximum estimated memory of such a value. Estimates are about three times too high for lists of
+/// short rows.
+const MAX_LARGE_WEIGHT: usize = 16 << 30;
+
 /// Overhead of an allocation: its header, rounding and reference counts.
 const ALLOCATION: usize = 32;
 /// Minimum capacities of a non-empty list and map.
@@ -101,15 +112,51 @@ pub fn encode_into<T: Serialize + ?Sized>(
     value: &T,
     bytes: &mut Vec<u8>,
 ) -> Result<(), CodecError> {
+    encode_within(value, bytes, MAX_BYTES)
+}
+
+/// Appends the bytes of `value`, but gives up as soon as they exceed `limit`.
+pub(crate) fn encode_within<T: Serialize + ?Sized>(
+    value: &T,
+    bytes: &mut Vec<u8>,
+    limit: usize,
+) -> Result<(), CodecError> {
+    append(value, bytes, limit, limit).map(drop)
+}
+
+/// Appends the bytes of a value of up to [`MAX_LARGE_BYTES`]. A long value is measured first, so
+/// that `bytes` grows only once.
+pub(crate) fn encode_large_into<T: Serialize + ?Sized>(
+    value: &T,
+    bytes: &mut Vec<u8>,
+) -> Result<(), CodecError> {
     let start = bytes.len();
-    let mut appender = Appender { bytes, start, refused: None };
+    let length = append(value, bytes, MAX_BYTES / 2, MAX_LARGE_BYTES)?;
+    if bytes.len() == start + length {
+        return Ok(());
+    }
+    bytes.truncate(start);
+    bytes.reserve_exact(length);
+    encode_within(value, bytes, MAX_LARGE_BYTES)
+}
+
+/// Appends at most `copied` bytes of `value`, and returns its whole length.
+fn append<T: Serialize + ?Sized>(
+    value: &T,
+    bytes: &mut Vec<u8>,
+    copied: usize,
+    limit: usize,
+) -> Result<usize, CodecError> {
+    let start = bytes.len();
+    let mut appender = Appender { bytes, length: 0, copied, limit };
     let result = bincode::serde::encode_into_writer(value, &mut appender, CONFIG);
-    let refused = appender.refused;
-    result.map_err(|e| {
+    let length = appender.length;
+    result.map(|()| length).map_err(|e| {
         bytes.truncate(start);
-        match refused {
-            Some(length) => CodecError::TooLong { length },
-            None => CodecError::Encode(e.to_string()),
+        if length > limit {
+            CodecError::TooLong { length }
+        } else {
+            CodecError::Encode(e.to_string())
         }
     })
 }
@@ -124,6 +171,22 @@ pub fn decode_message<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, usize), C
     decode_within(bytes, MAX_MESSAGE_WEIGHT)
 }
 
+/// Decodes a row or a trace record, which may be longer than [`MAX_BYTES`].
+pub(crate) fn decode_large<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
+    decode_any(bytes, large_weight(bytes, MAX_WEIGHT)).map(|(value, _)| value)
+}
+
+/// Decodes a message that may be longer than [`MAX_BYTES`], and returns it with its weight.
+pub(crate) fn decode_large_message<T: DeserializeOwned>(
+    bytes: &[u8],
+) -> Result<(T, usize), CodecError> {
+    decode_any(bytes, large_weight(bytes, MAX_MESSAGE_WEIGHT))
+}
+
+fn large_weight(bytes: &[u8], usual: usize) -> usize {
+    bytes.len().saturating_mul(WEIGHT_PER_BYTE).clamp(usual, MAX_LARGE_WEIGHT)
+}
+
 fn decode_within<T: DeserializeOwned>(
     bytes: &[u8],
     limit: usize,
@@ -131,6 +194,11 @@ fn decode_within<T: DeserializeOwned>(
     if bytes.len() > MAX_BYTES {
         return Err(CodecError::TooLong { length: bytes.len() });
     }
+    decode_any(bytes, limit)
+}
+
+/// Decodes a value of any length whose weight is at most `limit`.
+fn decode_any<T: DeserializeOwned>(bytes: &[u8], limit: usize) -> Result<(T, usize), CodecError> {
     let Some(capacity) = limit.checked_sub(size_of::<T>()) else {
         return Err(CodecError::Decode("it would take too much memory".to_string()));
     };
@@ -146,22 +214,23 @@ fn decode_within<T: DeserializeOwned>(
 
 const CONFIG: Configuration = config::standard();
 
-/// Appends to a vector, up to [`MAX_BYTES`].
+/// Appends to a vector, up to `copied` bytes. Further bytes are only counted, up to `limit`.
 struct Appender<'a> {
     bytes: &'a mut Vec<u8>,
-    start: usize,
-    refused: Option<usize>,
+    length: usize,
+    copied: usize,
+    limit: usize,
 }
 
 impl Writer for Appender<'_> {
     #[inline]
     fn write(&mut self, more: &[u8]) -> Result<(), EncodeError> {
-        let length = self.bytes.len() - self.start + more.len();
-        if length > MAX_BYTES {
-            self.refused = Some(length);
+        self.length += more.len();
+        if self.length <= self.copied {
+            self.bytes.extend_from_slice(more);
+        } else if self.length > self.limit {
             return Err(EncodeError::UnexpectedEnd);
         }
-        self.bytes.extend_from_slice(more);
         Ok(())
     }
 }
@@ -779,5 +848,17 @@ mod tests {
             let _ = decode::<Vec<(String, Option<u64>)>>(&bytes);
         }
         assert!(accepted > 1000);
+    }
+
+    #[test]
+    fn a_large_value_is_encoded_into_one_allocation_and_only_decoded_on_request() {
+        let (value, mut bytes) = (vec!["x".repeat(MAX_BYTES / 4); 5], vec![7]);
+        encode_large_into(&value, &mut bytes).unwrap();
+        assert_eq!((bytes[0], bytes.capacity()), (7, bytes.len()));
+        assert!(decode_large::<Vec<String>>(&bytes[1..]).unwrap() == value);
+        assert!(matches!(decode::<Vec<String>>(&bytes[1..]), Err(CodecError::TooLong { .. })));
+        let too_long = vec![&value[0][..]; MAX_LARGE_BYTES / value[0].len()];
+        let (before, refused) = (bytes.len(), encode_large_into(&too_long, &mut bytes));
+        assert!(matches!(refused, Err(CodecError::TooLong { .. })) && bytes.len() == before);
     }
 }

@@ -10,9 +10,9 @@
 //! - **Large messages** are fragmented and reassembled, and only missing fragments are
 //!   retransmitted. Retransmission is best effort; without it, a message of a thousand fragments
 //!   would hardly ever arrive. A message that is not complete within [`TransportConfig::patience`]
-//!   is lost, and counted.
+//!   is lost, and counted. A Chainring node also carries messages of up to 2 GiB (module `large`).
 //! - **Bounds.** Buffered incoming and outgoing messages are bounded in bytes, per peer and in
-//!   total. No allocation is sized by a length that a peer declares.
+//!   total. Memory is filled only as bytes arrive, whatever length a peer declares.
 //! - **Authentication.** A datagram must be encrypted for this very process with the cluster's
 //!   [`Key`] (module `session`), and a message must come from its source's address in the
 //!   [`AddressBook`]. All else is dropped and counted. Without keys, which is allowed only on
@@ -34,6 +34,7 @@ mod book;
 mod bundle;
 mod counters;
 mod fragmenter;
+mod large;
 mod lossy;
 mod outbox;
 mod path;
@@ -63,6 +64,8 @@ use thiserror::Error;
 pub use self::advice::bind_advice;
 pub use self::book::AddressBook;
 pub use self::counters::TransportCounters;
+#[doc(hidden)]
+pub use self::large::{LargeMessages, Purpose};
 pub use self::lossy::{Faults, LossyLink};
 pub use self::outbox::UdpOutbox;
 pub use self::peer_errors::{PeerErrorKind, PeerErrors};
@@ -74,6 +77,7 @@ pub use crate::compat::{Post, Trouble, Troubled};
 use self::book::Reader;
 use self::counters::add;
 use self::fragmenter::{Fragmenter, Limits};
+use self::large::{Event, INBOX_WEIGHT, OnLarge, PATIENCE_FACTOR, Transfers};
 use self::outbox::SharedSocket;
 use self::peer_errors::normalize;
 use self::probe::Probe;
@@ -298,7 +302,8 @@ impl Endpoint {
             greetings: Default::default(),
             new_greeting: Default::default(),
             listener: Default::default(),
-            large: Mutex::new(Fragmenter::new(limits, fastrand::u64(..))),
+            fragmenter: Mutex::new(Fragmenter::new(limits, fastrand::u64(..))),
+            transfers: Transfers::new(limits),
         });
         let has_greeting = (1..=LONGEST_GREETING).contains(&config.greeting.len());
         let mut receiver = Receiver {
@@ -312,6 +317,11 @@ impl Endpoint {
             next_greeting: (0, Instant::now()),
             next_handshake: None,
             reassembly: Reassembly::new(config.held_per_peer, config.held, config.patience),
+            large_reassembly: Reassembly::of_large(
+                Arc::clone(&shared.transfers.arrivals),
+                config.patience.saturating_mul(PATIENCE_FACTOR),
+            ),
+            on_large: None,
             stop: Arc::new(AtomicBool::new(false)),
             to_answer: Vec::new(),
             bitmap: Vec::new(),
@@ -358,7 +368,14 @@ pub struct Transport {
 impl Transport {
     /// Creates an outbox for one actor.
     pub fn post<Msg: Serialize>(&self) -> UdpOutbox<Msg> {
-        UdpOutbox::new(Arc::clone(&self.shared), self.book.reader())
+        UdpOutbox::new(Arc::clone(&self.shared), self.book.reader(), None)
+    }
+
+    /// Returns whether a message above [`TransportConfig::largest`] is being sent or received, and
+    /// has made progress in the last half second.
+    #[doc(hidden)]
+    pub fn is_carrying_large(&self) -> bool {
+        self.shared.transfers.is_progressing()
     }
 
     /// Returns the socket's local address.
@@ -482,6 +499,9 @@ pub struct Receiver<Msg> {
     /// When the next handshake is due, if traffic is encrypted.
     next_handshake: Option<Instant>,
     reassembly: Reassembly,
+    large_reassembly: Reassembly,
+    /// `None` if messages above [`TransportConfig::largest`] are refused.
+    on_large: Option<OnLarge>,
     stop: Arc<AtomicBool>,
     /// Fragments to acknowledge after the current batch of datagrams, at most one per message.
     to_answer: Vec<(SocketAddr, Fragment)>,
@@ -547,7 +567,9 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         if self.shared.lossy.is_some() {
             return Duration::from_millis(1);
         }
-        let pause = if self.reassembly.is_waiting() || self.shared.large().is_busy() {
+        let is_sending =
+            || self.shared.fragmenter().is_busy() || self.shared.transfers.fragmenter().is_busy();
+        let pause = if self.reassembly.is_waiting() || is_sending() {
             TICK
         } else if self.shared.is_pacing.load(Ordering::Relaxed) {
             PACE
@@ -567,7 +589,8 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         self.peers.dedup();
         self.heard = vec![false; self.peers.len()];
         self.shared.paths.retain(|to| self.is_known(to));
-        self.shared.large().retain(|to| self.is_known(to));
+        self.shared.fragmenter().retain(|to| self.is_known(to));
+        self.shared.transfers.fragmenter().retain(|to| self.is_known(to));
         self.shared.troubles.set_peers(self.peers.iter().copied());
         let here = self.book.ids().filter(|id| self.routes.contains(*id));
         self.shared.sessions.set_peers(&self.peers, here.min().unwrap_or(Id::from(0)));
@@ -650,8 +673,29 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
                     let shared = &*self.shared;
                     let mut send = |datagram: &mut [u8], to| shared.send(datagram, to);
                     let (now, counters) = (Instant::now(), &shared.counters);
-                    let mut large = shared.large();
-                    large.acknowledged(from, &acknowledgement, now, counters, &mut send);
+                    shared.fragmenter().acknowledged(
+                        from,
+                        &acknowledgement,
+                        now,
+                        counters,
+                        &mut send,
+                    );
+                    let mut large = shared.transfers.fragmenter();
+                    if large.is_addressed(&acknowledgement) {
+                        shared.transfers.note_progress(now);
+                        large.acknowledged(from, &acknowledgement, now, counters, &mut send);
+                    }
+                }
+                Ok(())
+            }
+            Kind::Repeat | Kind::Missing => {
+                let name @ (src, dst, _) = wire::read_fingerprint(body)?;
+                let (sender, event) = match kind {
+                    Kind::Repeat => (src, Event::Repeat(name)),
+                    _ => (dst, Event::Missing(name)),
+                };
+                if self.is_from(sender, from) {
+                    self.pass_large(from, event);
                 }
                 Ok(())
             }
@@ -669,7 +713,9 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
                         self.shared.send_sealed(&answer, from);
                     }
                     if is_new {
-                        self.shared.large().restart(from);
+                        self.shared.fragmenter().restart(from);
+                        self.shared.transfers.fragmenter().restart(from);
+                        self.large_reassembly.forget(from);
                         self.shared.greetings().remove(&normalize(from));
                     }
                     if is_established {
@@ -769,13 +815,22 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
             add(&counters.nobody_here, 1);
             return;
         }
-        if fragment.total as usize > self.shared.largest {
+        let is_large = fragment.total as usize > self.shared.largest;
+        if is_large && (self.on_large.is_none() || fragment.total as usize > codec::MAX_LARGE_BYTES)
+        {
             add(&counters.fragments_refused, 1);
             return;
         }
         let now = Instant::now();
-        match self.reassembly.take(from, &fragment, bytes, now) {
+        let reassembly = if is_large { &mut self.large_reassembly } else { &mut self.reassembly };
+        match reassembly.take(from, &fragment, bytes, now) {
+            FragmentOutcome::Kept if is_large => self.shared.transfers.note_progress(now),
             FragmentOutcome::Kept => {}
+            FragmentOutcome::CompleteLarge(message, reservation) => {
+                add(&counters.large_received, 1);
+                let name = (fragment.src, fragment.dst, fragment.checksum);
+                self.pass_large(from, Event::Arrived(name, message, reservation));
+            }
             FragmentOutcome::Complete(message) => {
                 add(&counters.large_received, 1);
                 self.deliver(from, fragment.src, fragment.dst, &message);
@@ -795,6 +850,12 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         }
     }
 
+    fn pass_large(&self, from: SocketAddr, event: Event) {
+        if let Some(on_large) = &self.on_large {
+            on_large(from, event);
+        }
+    }
+
     fn deliver(&self, from: SocketAddr, src: Id, dst: Id, message: &[u8]) {
         let counters = &self.shared.counters;
         if !self.routes.contains(dst) {
@@ -802,7 +863,13 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
             add(if is_taken { &counters.messages_received } else { &counters.nobody_here }, 1);
             return;
         }
-        match codec::decode_message::<Msg>(message) {
+        // A message of many short rows can be large in memory only.
+        let decoded = match self.on_large {
+            Some(_) => codec::decode_large_message::<Msg>(message)
+                .map(|(msg, weight)| (msg, weight.min(INBOX_WEIGHT))),
+            None => codec::decode_message(message),
+        };
+        match decoded {
             Ok((msg, weight)) => {
                 add(&counters.messages_received, 1);
                 // This cannot fail: `dst` was just found in the routes.
@@ -831,7 +898,9 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
     fn acknowledge(&mut self) {
         for (to, fragment) in self.to_answer.drain(..) {
             let bitmap = &mut self.bitmap;
-            let Some(below) = self.reassembly.progress(to, &fragment, bitmap) else {
+            let is_large = fragment.total as usize > self.shared.largest;
+            let reassembly = if is_large { &self.large_reassembly } else { &self.reassembly };
+            let Some(below) = reassembly.progress(to, &fragment, bitmap) else {
                 continue;
             };
             let (src, dst) = answers(&fragment);
@@ -860,8 +929,10 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
             let is_heard = peer.is_ok_and(|peer| std::mem::take(&mut self.heard[peer]));
             shared.is_pacing.fetch_or(path.tick(is_heard, shared, now), Ordering::Relaxed);
         }
-        shared.large().tick(now, &shared.counters, &mut send);
-        add(&shared.counters.large_incomplete, self.reassembly.expire(now));
+        shared.fragmenter().tick(now, &shared.counters, &mut send);
+        shared.transfers.fragmenter().tick(now, &shared.counters, &mut send);
+        let expired = self.reassembly.expire(now) + self.large_reassembly.expire(now);
+        add(&shared.counters.large_incomplete, expired);
         if let Some(link) = &shared.lossy {
             link.release(&shared.socket, now);
         }

@@ -60,6 +60,8 @@ pub(super) struct Limits {
 /// All fragmented messages being sent. Invariant: `kept` is their total length.
 pub(super) struct Fragmenter {
     limits: Limits,
+    /// Whether a message expires only when its peer acknowledges nothing for the whole timeout.
+    is_patient: bool,
     nonce: u64,
     started: u64,
     kept: usize,
@@ -82,6 +84,8 @@ struct Peer {
     rto: Duration,
     /// Start of the retransmission timer: the last acknowledgement or timeout.
     acked: Instant,
+    /// When the peer last acknowledged a new fragment.
+    progressed: Instant,
     /// Whether nothing was acknowledged since the last timeout. The peer may just be busy, with a
     /// full buffer, so only part of a window is resent.
     is_backing_off: bool,
@@ -99,7 +103,7 @@ struct QueueSummary {
 }
 
 /// A message's source, destination and checksum. Collisions have a chance of one in 4 billion.
-type Fingerprint = (Id, Id, u32);
+pub(super) type Fingerprint = (Id, Id, u32);
 
 /// A message being sent. Invariant: each fragment below `next` is acknowledged, in `flying` or in
 /// `missing`.
@@ -125,7 +129,22 @@ struct InFlight {
 impl Fragmenter {
     pub fn new(limits: Limits, nonce: u64) -> Self {
         let (peers, peer_limits, datagram) = Default::default();
-        Self { limits, nonce, started: 0, kept: 0, peers, peer_limits, datagram }
+        Self { limits, is_patient: false, nonce, started: 0, kept: 0, peers, peer_limits, datagram }
+    }
+
+    /// Keeps messages for as long as their peer acknowledges fragments.
+    pub fn patient(self) -> Self {
+        Self { is_patient: true, ..self }
+    }
+
+    /// Returns the total length of the messages that a peer has not fully acknowledged.
+    pub fn queued(&self, to: SocketAddr) -> usize {
+        self.peers.get(&to).map_or(0, |peer| peer.summary.kept)
+    }
+
+    /// Returns whether this message is queued for a peer.
+    pub fn is_sending(&self, to: SocketAddr, name: Fingerprint) -> bool {
+        self.peers.get(&to).is_some_and(|peer| peer.summary.known.contains(&name))
     }
 
     /// Sets the maximum datagram size and the window for a peer, in bytes.
@@ -161,12 +180,23 @@ impl Fragmenter {
         counters: &AtomicCounters,
         send: &mut dyn FnMut(&mut [u8], SocketAddr),
     ) {
-        let checksum = crc32fast::hash(&bytes);
-        let name = (src, dst, checksum);
-        let peer = self.peers.get(&to);
-        if peer.is_some_and(|peer| peer.summary.known.contains(&name)) {
+        self.start_named(to, (src, dst, crc32fast::hash(&bytes)), bytes, now, counters, send);
+    }
+
+    /// Works like [`start`](Self::start), for a message whose checksum is known.
+    pub fn start_named(
+        &mut self,
+        to: SocketAddr,
+        name @ (src, dst, checksum): Fingerprint,
+        bytes: Vec<u8>,
+        now: Instant,
+        counters: &AtomicCounters,
+        send: &mut dyn FnMut(&mut [u8], SocketAddr),
+    ) {
+        if self.is_sending(to, name) {
             return;
         }
+        let peer = self.peers.get(&to).filter(|peer| !peer.messages.is_empty());
         let share = self.limits.kept / SHARE;
         let is_over = peer.is_some_and(|peer| {
             let is_silent = peer.rto >= MAX_RTO;
@@ -184,7 +214,7 @@ impl Fragmenter {
             dst,
             nonce: self.nonce,
             number: self.started,
-            // The cast is safe: the caller limits the length to far below 4 GiB.
+            // The cast is safe: the caller limits the length to 2 GiB.
             total: bytes.len() as u32,
             checksum,
             size: limits.fragment,
@@ -199,6 +229,7 @@ impl Fragmenter {
             round_trip: Duration::ZERO,
             rto: self.limits.repeat,
             acked: now,
+            progressed: now,
             is_backing_off: false,
         });
         if peer.messages.is_empty() {
@@ -223,6 +254,11 @@ impl Fragmenter {
         peer.pump(to, limits, &mut self.datagram, now, counters, send);
     }
 
+    /// Returns whether an acknowledgement is for this fragmenter.
+    pub fn is_addressed(&self, acknowledgement: &Acknowledgement<'_>) -> bool {
+        acknowledgement.nonce == self.nonce
+    }
+
     /// Processes an acknowledgement, and refills the window.
     pub fn acknowledged(
         &mut self,
@@ -232,7 +268,7 @@ impl Fragmenter {
         counters: &AtomicCounters,
         send: &mut dyn FnMut(&mut [u8], SocketAddr),
     ) {
-        if acknowledgement.nonce != self.nonce {
+        if !self.is_addressed(acknowledgement) {
             return;
         }
         let Some(peer) = self.peers.get_mut(&from) else {
@@ -254,6 +290,9 @@ impl Fragmenter {
             peer.messages.remove(at);
             peer.on_ack(now, round_trip, &self.limits);
         } else {
+            if self.is_patient {
+                peer.in_flight -= message.resume_at(acknowledgement.below, peer.is_backing_off);
+            }
             let (mut acked, mut newest) = (false, 0);
             let mut landed = 0;
             let whole = message.whole;
@@ -298,9 +337,11 @@ impl Fragmenter {
         send: &mut dyn FnMut(&mut [u8], SocketAddr),
     ) {
         for (to, peer) in &mut self.peers {
-            let Peer { messages, summary, in_flight, .. } = peer;
+            let Peer { messages, summary, in_flight, progressed, .. } = peer;
+            let is_recent = |time| now.saturating_duration_since(time) < self.limits.timeout;
             messages.retain(|message| {
-                let keep = now.saturating_duration_since(message.queued_at) < self.limits.timeout;
+                let keep =
+                    is_recent(message.queued_at) || self.is_patient && is_recent(*progressed);
                 if !keep {
                     self.kept -= message.bytes.len();
                     summary.remove(message);
@@ -409,7 +450,7 @@ impl Peer {
     /// the timeout keeps its backed-off value (Karn & Partridge, SIGCOMM '87). Otherwise a slow
     /// peer would get everything twice, and slow down further.
     fn on_ack(&mut self, now: Instant, round_trip: Option<Duration>, limits: &Limits) {
-        (self.acked, self.is_backing_off) = (now, false);
+        (self.acked, self.progressed, self.is_backing_off) = (now, now, false);
         if let Some(round_trip) = round_trip {
             let before = if self.round_trip.is_zero() { round_trip } else { self.round_trip };
             self.round_trip = (before * 7 + round_trip) / 8;
@@ -438,6 +479,25 @@ impl Message {
         self.next = 0;
         self.flying.clear();
         self.missing.clear();
+    }
+
+    /// Continues at the receiver's first missing fragment if that is ahead, or if the receiver has
+    /// lost what it had acknowledged. A late acknowledgement looks like such a loss, so it counts
+    /// only when the transfer stalls or has nothing left to send. Returns the bytes that are no
+    /// longer in flight.
+    fn resume_at(&mut self, first_missing: u32, is_stalled: bool) -> usize {
+        self.next = self.next.max(first_missing);
+        let mut open = self.flying.iter().map(|it| &it.index).chain(&self.missing);
+        if !(is_stalled || self.next == self.whole.count())
+            || first_missing == self.next
+            || open.any(|index| *index <= first_missing)
+        {
+            return 0;
+        }
+        let flying = self.flying_bytes();
+        self.restart();
+        self.next = first_missing;
+        flying
     }
 
     fn name(&self) -> Fingerprint {
@@ -629,5 +689,21 @@ mod tests {
         let mut send = |it: &mut [u8], to| out.send(it, to);
         large.start(up, ids, vec![1; 5 * FRAGMENT], late, &counters, &mut send);
         assert_eq!(out.0.iter().filter(|(_, _, to)| *to == up).count(), 5);
+    }
+
+    #[test]
+    fn a_patient_transfer_expires_only_without_progress() {
+        let mut large = Fragmenter::new(limits(), 7).patient();
+        let (mut now, to) = (Instant::now(), "127.0.0.1:1".parse().unwrap());
+        let (counters, src, dst) = (AtomicCounters::default(), Id::from(1), Id::from(2));
+        large.start(to, (src, dst), vec![0; 10 * FRAGMENT], now, &counters, &mut |_, _| ());
+        for below in [1, 2, 3, 3] {
+            assert_eq!(large.queued(to), 10 * FRAGMENT);
+            let ack = Acknowledgement { src, dst, nonce: 7, number: 0, below, bitmap: &[] };
+            large.acknowledged(to, &ack, now, &counters, &mut |_, _| ());
+            now += limits().timeout * 3 / 4;
+            large.tick(now, &counters, &mut |_, _| ());
+        }
+        assert!(!large.is_busy());
     }
 }

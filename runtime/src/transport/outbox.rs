@@ -2,9 +2,8 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::marker::PhantomData;
 use std::net::{SocketAddr, UdpSocket};
-use std::panic::AssertUnwindSafe;
+use std::panic::{AssertUnwindSafe, RefUnwindSafe, UnwindSafe};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Instant;
@@ -16,6 +15,7 @@ use super::book::Reader;
 use super::bundle::Bundle;
 use super::counters::{AtomicCounters, add};
 use super::fragmenter::Fragmenter;
+use super::large::{Purpose, Transfers};
 use super::lossy::LossyLink;
 use super::path::{Admitted, Path, Paths, Sender};
 use super::peer_errors::{ErrorTable, PeerErrorKind};
@@ -23,7 +23,7 @@ use super::probe::Probe;
 use super::request::Request;
 use super::session::Sessions;
 use super::wire::{self, HEADER, Kind, Rejection};
-use crate::codec;
+use crate::codec::{self, CodecError};
 use crate::driver::Outbox;
 
 /// The socket and state that a node's outboxes and its receiver share.
@@ -46,7 +46,8 @@ pub(super) struct SharedSocket {
     /// A pending replacement for this node's greeting (its self-description). The local `Receiver`
     /// takes it and sends it to the peers.
     pub new_greeting: Mutex<Option<Vec<u8>>>,
-    pub large: Mutex<Fragmenter>,
+    pub fragmenter: Mutex<Fragmenter>,
+    pub transfers: Transfers,
     pub listener: OnceLock<Listener>,
 }
 
@@ -68,7 +69,9 @@ impl Sender for SharedSocket {
     }
 
     fn set_limits(&self, to: SocketAddr, size: usize, window: usize) {
-        self.large().set_limits(to, size, window);
+        self.fragmenter().set_limits(to, size, window);
+        // Both windows together must leave space in the peer's buffer for short messages.
+        self.transfers.fragmenter().set_limits(to, size, window / 2);
     }
 }
 
@@ -176,8 +179,8 @@ impl SharedSocket {
     }
 
     /// Locks the fragmenter, ignoring poisoning, since no update can panic halfway.
-    pub fn large(&self) -> MutexGuard<'_, Fragmenter> {
-        self.large.lock().unwrap_or_else(PoisonError::into_inner)
+    pub fn fragmenter(&self) -> MutexGuard<'_, Fragmenter> {
+        self.fragmenter.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -197,8 +200,18 @@ pub struct UdpOutbox<Msg> {
     indexes: hashbrown::HashMap<Id, usize>,
     peers: Vec<Peer>,
     bundle: Bundle,
-    msg: PhantomData<fn(Msg)>,
+    large: Option<LargeSender<Msg>>,
 }
+
+/// An outbox's way to the thread for [large](super::large) messages.
+pub(super) struct LargeSender<Msg> {
+    pub purpose: fn(&Msg) -> Purpose,
+    pub send: Box<SendLarge<Msg>>,
+}
+
+/// Queues a message for a peer, with its source and destination. Returns `false` if it is dropped.
+type SendLarge<Msg> =
+    dyn Fn(SocketAddr, (Id, Id), Msg) -> bool + Send + Sync + UnwindSafe + RefUnwindSafe;
 
 /// The datagram being assembled for one peer. Invariant: `datagram` is either empty, or holds a
 /// header and at least one message and is no longer than the MTU.
@@ -210,9 +223,13 @@ struct Peer {
 }
 
 impl<Msg> UdpOutbox<Msg> {
-    pub(super) fn new(shared: Arc<SharedSocket>, book: Reader) -> Self {
+    pub(super) fn new(
+        shared: Arc<SharedSocket>,
+        book: Reader,
+        large: Option<LargeSender<Msg>>,
+    ) -> Self {
         let (indexes, peers, bundle) = Default::default();
-        Self { shared, book, indexes, peers, bundle, msg: PhantomData }
+        Self { shared, book, indexes, peers, bundle, large }
     }
 
     fn index(&mut self, src: Id, dst: Id) -> Option<usize> {
@@ -246,12 +263,24 @@ impl<Msg: Serialize> Outbox<Msg> for UdpOutbox<Msg> {
         }
         let record = datagram.len();
         let message = wire::begin_record(datagram, src, dst);
-        let encoded = codec::encode_into(&msg, datagram);
-        let length = datagram.len() - message;
-        if encoded.is_err() || length > shared.largest {
-            add(&shared.counters.not_sendable, 1);
+        let encoded = codec::encode_within(&msg, datagram, shared.largest);
+        let arrivals = &shared.transfers.arrivals;
+        let is_needless = |large: &LargeSender<Msg>| {
+            !arrivals.is_empty()
+                && arrivals.makes_needless(ids, (large.purpose)(&msg), &datagram[message..])
+        };
+        if encoded.is_err() || self.large.as_ref().is_some_and(is_needless) {
             datagram.truncate(if record == HEADER { 0 } else { record });
             datagram.shrink_to(shared.mtu.max(64 << 10));
+            match (encoded, &self.large) {
+                (Ok(()), _) => {}
+                (Err(CodecError::TooLong { .. }), Some(large)) => {
+                    path.note_fragmented(ids, Instant::now());
+                    let is_queued = (large.send)(path.to, ids, msg);
+                    add(&shared.counters.large_given_up, u64::from(!is_queued));
+                }
+                (Err(_), _) => add(&shared.counters.not_sendable, 1),
+            }
             return;
         }
         add(&shared.counters.messages_sent, 1);
@@ -268,7 +297,7 @@ impl<Msg: Serialize> Outbox<Msg> for UdpOutbox<Msg> {
             let mut send = |datagram: &mut [u8], to| shared.send(datagram, to);
             let now = Instant::now();
             path.note_fragmented(ids, now);
-            shared.large().start(path.to, ids, bytes, now, &shared.counters, &mut send);
+            shared.fragmenter().start(path.to, ids, bytes, now, &shared.counters, &mut send);
             return;
         }
         wire::end_record(datagram, message);

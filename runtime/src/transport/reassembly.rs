@@ -3,13 +3,18 @@
 //! Declared lengths are not trusted: a message grows only as its fragments arrive. In-order
 //! fragments are appended, and out-of-order fragments wait in a map. Memory is bounded per peer and
 //! in total. A fragment beyond the bound is not acknowledged, so its sender retransmits it.
+//!
+//! A [large](super::large) message reserves its whole length at once, so that it is never moved.
+//! Its pages are still touched only as its fragments arrive.
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use stateright::actor::Id;
 
+use super::large::{Arrivals, Reservation};
 use super::wire::{BITMAP, Fragment};
 
 /// Estimated memory overhead of an incomplete message. Counting it keeps a flood of tiny messages
@@ -30,6 +35,8 @@ pub(super) struct Reassembly {
     timeout: Duration,
     peers: HashMap<SocketAddr, Peer>,
     held: usize,
+    /// The memory for large messages, if this reassembles those.
+    arrivals: Option<Arc<Arrivals>>,
 }
 
 #[derive(Default)]
@@ -45,6 +52,9 @@ struct Peer {
 struct Partial {
     fragment: Fragment,
     head: Vec<u8>,
+    /// The checksum of `head`.
+    checksum: crc32fast::Hasher,
+    reservation: Option<Reservation>,
     next: u32,
     ahead: BTreeMap<u32, Box<[u8]>>,
     held: usize,
@@ -58,6 +68,8 @@ pub(super) enum FragmentOutcome {
     Kept,
     /// The fragment completed this message.
     Complete(Vec<u8>),
+    /// The fragment completed this large message.
+    CompleteLarge(Vec<u8>, Reservation),
     /// The completed message has a wrong checksum.
     Damaged,
     /// The fragment is a duplicate.
@@ -69,7 +81,17 @@ pub(super) enum FragmentOutcome {
 
 impl Reassembly {
     pub fn new(per_peer: usize, in_total: usize, timeout: Duration) -> Self {
-        Self { per_peer, in_total, timeout, peers: HashMap::new(), held: 0 }
+        Self { per_peer, in_total, timeout, peers: HashMap::new(), held: 0, arrivals: None }
+    }
+
+    /// Creates the reassembly of large messages, whose memory `arrivals` bounds.
+    pub fn of_large(arrivals: Arc<Arrivals>, timeout: Duration) -> Self {
+        Self { arrivals: Some(arrivals), ..Self::new(usize::MAX, usize::MAX, timeout) }
+    }
+
+    /// Drops the incomplete messages of a peer that has restarted.
+    pub fn forget(&mut self, peer: SocketAddr) {
+        self.held -= self.peers.remove(&peer).map_or(0, |peer| peer.held);
     }
 
     /// Adds a fragment that [`Fragment::read`] has validated.
@@ -102,11 +124,20 @@ impl Reassembly {
         if peer.held + cost > self.per_peer || self.held + cost > self.in_total {
             return FragmentOutcome::Refused;
         }
+        let (mut head, mut reservation, total) = (Vec::new(), None, fragment.total as usize);
+        if let Some(arrivals) = self.arrivals.as_ref().filter(|_| known.is_none()) {
+            reservation = arrivals.reserve((fragment.src, fragment.dst), total);
+            if reservation.is_none() || head.try_reserve_exact(total).is_err() {
+                return FragmentOutcome::Refused;
+            }
+        }
         peer.held += cost;
         self.held += cost;
         let partial = peer.partial.entry(name).or_insert_with(|| Partial {
             fragment: *fragment,
-            head: Vec::new(),
+            head,
+            checksum: crc32fast::Hasher::new(),
+            reservation,
             next: 0,
             ahead: BTreeMap::new(),
             held: 0,
@@ -115,11 +146,9 @@ impl Reassembly {
         partial.held += cost;
         partial.touched = now;
         if in_order {
-            partial.head.extend_from_slice(bytes);
-            partial.next += 1;
+            partial.append(bytes);
             while let Some(bytes) = partial.ahead.remove(&partial.next) {
-                partial.head.extend_from_slice(&bytes);
-                partial.next += 1;
+                partial.append(&bytes);
             }
         } else {
             partial.ahead.insert(fragment.index, bytes.into());
@@ -133,10 +162,12 @@ impl Reassembly {
         peer.held -= partial.held;
         self.held -= partial.held;
         peer.remember(name);
-        if crc32fast::hash(&partial.head) == fragment.checksum {
-            FragmentOutcome::Complete(partial.head)
-        } else {
-            FragmentOutcome::Damaged
+        if partial.checksum.finalize() != fragment.checksum {
+            return FragmentOutcome::Damaged;
+        }
+        match partial.reservation {
+            Some(reservation) => FragmentOutcome::CompleteLarge(partial.head, reservation),
+            None => FragmentOutcome::Complete(partial.head),
         }
     }
 
@@ -188,6 +219,14 @@ impl Reassembly {
     /// Returns whether any message is incomplete.
     pub fn is_waiting(&self) -> bool {
         self.held > 0
+    }
+}
+
+impl Partial {
+    fn append(&mut self, fragment: &[u8]) {
+        self.head.extend_from_slice(fragment);
+        self.checksum.update(fragment);
+        self.next += 1;
     }
 }
 

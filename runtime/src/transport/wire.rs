@@ -6,7 +6,8 @@
 //! |---|---|
 //! | 4 | `CHRG` |
 //! | 1 | version of this layout: [`VERSION`] |
-//! | 1 | kind: 1 messages, 2 fragment, 3 ack, 4 greeting, 5 handshake, 6 request, 7 reply |
+//! | 1 | kind: 1 messages, 2 fragment, 3 ack, 4 greeting, 5 handshake, 6 request, 7 reply, |
+//! | | 8 repeat, 9 missing |
 //! | 8 | cluster |
 //! | 4 | session id; 0 without encryption |
 //! | 8 | the sender's datagram counter, used as the nonce |
@@ -33,6 +34,9 @@
 //! *Acknowledgement*: its own source and destination, and the message's nonce and number, 8 bytes
 //! each; the index of the first missing fragment (4 bytes); then a bitmap of received fragments
 //! from that index on, lowest bit first.
+//!
+//! *Repeat* asks a receiver to deliver a [large](super::large) message again, and *missing* answers
+//! that it has no copy. Both have the message's source and destination (8 bytes each) and CRC-32.
 //!
 //! *Greeting*: the sender's self-description. It is accepted with any cluster id.
 //!
@@ -79,6 +83,8 @@ pub(super) enum Kind {
     Handshake = 5,
     Request = 6,
     Reply = 7,
+    Repeat = 8,
+    Missing = 9,
 }
 
 /// Why an incoming datagram is rejected.
@@ -147,6 +153,8 @@ pub(super) fn header(datagram: &[u8], cluster: u64) -> Result<Header, Rejection>
         5 => Kind::Handshake,
         6 => Kind::Request,
         7 => Kind::Reply,
+        8 => Kind::Repeat,
+        9 => Kind::Missing,
         _ => return Err(Rejection::Damaged),
     };
     let mut fields = Fields(&header[6..]);
@@ -303,6 +311,18 @@ impl<'a> Acknowledgement<'a> {
             }
         }
     }
+}
+
+/// Writes a message's source, destination and checksum.
+pub(super) fn write_fingerprint(datagram: &mut Vec<u8>, (src, dst, checksum): (Id, Id, u32)) {
+    datagram.extend([src, dst].into_iter().flat_map(|it| id(it).to_le_bytes()));
+    datagram.extend_from_slice(&checksum.to_le_bytes());
+}
+
+/// Parses a message's source, destination and checksum.
+pub(super) fn read_fingerprint(bytes: &[u8]) -> Result<(Id, Id, u32), Rejection> {
+    let mut fields = Fields(bytes);
+    Ok((fields.id()?, fields.id()?, fields.u32()?))
 }
 
 /// A handshake message.

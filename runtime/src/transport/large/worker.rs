@@ -1,0 +1,175 @@
+//! The thread that encodes and decodes large messages, and keeps them for a protocol's retries.
+
+use std::net::SocketAddr;
+use std::sync::Weak;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use stateright::actor::Id;
+
+use super::{Event, INBOX_WEIGHT, Purpose, Transfers};
+use crate::codec;
+use crate::driver::Routes;
+use crate::transport::PeerErrorKind;
+use crate::transport::counters::add;
+use crate::transport::fragmenter::Fingerprint;
+use crate::transport::outbox::SharedSocket;
+use crate::transport::wire::{self, Kind};
+
+/// Interval at which kept messages are checked for expiry.
+const EXPIRY_INTERVAL: Duration = Duration::from_millis(250);
+
+pub(super) enum Job<Msg> {
+    /// A message for a peer, with its source and destination.
+    Send(SocketAddr, (Id, Id), Msg),
+    Receive(SocketAddr, Event),
+}
+
+/// A message that was sent or received lately.
+struct Kept<Msg> {
+    peer: SocketAddr,
+    name: Fingerprint,
+    /// The message; `None` for a [`Purpose::Page`].
+    msg: Option<Msg>,
+    bytes: usize,
+    used: Instant,
+}
+
+/// The thread's state. Its references are weak, so that it keeps no socket open.
+pub(super) struct Worker<Msg> {
+    routes: Weak<Routes<Msg>>,
+    purpose: fn(&Msg) -> Purpose,
+    sent: Vec<Kept<Msg>>,
+    received: Vec<Kept<Msg>>,
+}
+
+impl<Msg: Clone + PartialEq + Serialize + DeserializeOwned> Worker<Msg> {
+    pub fn new(routes: Weak<Routes<Msg>>, purpose: fn(&Msg) -> Purpose) -> Self {
+        Worker { routes, purpose, sent: Vec::new(), received: Vec::new() }
+    }
+
+    pub fn run(mut self, jobs: &Receiver<Job<Msg>>, shared: &Weak<SharedSocket>) {
+        loop {
+            let is_idle = self.sent.is_empty() && self.received.is_empty();
+            let job = jobs.recv_timeout(if is_idle { Duration::MAX } else { EXPIRY_INTERVAL });
+            let Some(shared) = shared.upgrade() else { return };
+            match job {
+                Ok(Job::Send(to, ids, msg)) => self.send(&shared, to, ids, msg),
+                Ok(Job::Receive(from, event)) => self.receive(&shared, from, event),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return,
+            }
+            expire(&mut self.sent, &shared.transfers);
+            expire(&mut self.received, &shared.transfers);
+        }
+    }
+
+    fn send(&mut self, shared: &SharedSocket, to: SocketAddr, (src, dst): (Id, Id), msg: Msg) {
+        let SharedSocket { transfers, counters, .. } = shared;
+        let is_page = (self.purpose)(&msg) == Purpose::Page;
+        let mut earlier =
+            self.sent.iter_mut().filter(|it| (it.peer, it.name.0, it.name.1) == (to, src, dst));
+        if is_page {
+            if earlier.any(|it| it.msg.is_none() && it.is_in_transit(transfers)) {
+                return;
+            }
+        } else if let Some(same) = earlier.find(|it| it.msg.as_ref() == Some(&msg)) {
+            same.used = Instant::now();
+            if !same.is_in_transit(transfers) {
+                notify(shared, Kind::Repeat, same.name, to);
+            }
+            return;
+        }
+        if transfers.fragmenter().queued(to) >= transfers.allowance {
+            return add(&counters.large_given_up, 1);
+        }
+        let mut encoded = Vec::new();
+        let checksum = working(transfers, || {
+            codec::encode_large_into(&msg, &mut encoded).map(|()| crc32fast::hash(&encoded))
+        });
+        let Ok(checksum) = checksum else { return add(&counters.not_sendable, 1) };
+        add(&counters.messages_sent, 1);
+        add(&counters.large_sent, 1);
+        let (name, bytes, now) = ((src, dst, checksum), encoded.len(), Instant::now());
+        let mut send = |datagram: &mut [u8], to| shared.send(datagram, to);
+        transfers.fragmenter().start_named(to, name, encoded, now, counters, &mut send);
+        self.sent.push(Kept { peer: to, name, msg: (!is_page).then_some(msg), bytes, used: now });
+    }
+
+    fn receive(&mut self, shared: &SharedSocket, peer: SocketAddr, event: Event) {
+        let SharedSocket { transfers, counters, .. } = shared;
+        let Some(routes) = self.routes.upgrade() else { return };
+        let deliver = |(src, dst, _): Fingerprint, msg, weight: usize| {
+            add(&counters.messages_received, 1);
+            // This cannot fail: the receiver has found `dst` in the routes.
+            let _ = routes.deliver(src, dst, msg, weight.min(INBOX_WEIGHT));
+        };
+        match event {
+            Event::Arrived(name, encoded, reservation) => {
+                let decoded = working(transfers, || codec::decode_large_message::<Msg>(&encoded));
+                let bytes = encoded.len();
+                drop((encoded, reservation));
+                let Ok((msg, weight)) = decoded else {
+                    shared.troubles.note(peer, PeerErrorKind::Undecodable, peer);
+                    return add(&counters.damaged, 1);
+                };
+                if (self.purpose)(&msg) != Purpose::Page {
+                    let (msg, used) = (Some(msg.clone()), Instant::now());
+                    self.received.push(Kept { peer, name, msg, bytes, used });
+                }
+                deliver(name, msg, weight);
+            }
+            Event::Repeat(name) => match self.received.iter_mut().rfind(|it| it.name == name) {
+                Some(Kept { msg: Some(msg), bytes, used, .. }) => {
+                    *used = Instant::now();
+                    deliver(name, msg.clone(), *bytes);
+                }
+                _ => notify(shared, Kind::Missing, name, peer),
+            },
+            // The protocol's next retry starts a new transfer.
+            Event::Missing(name) => {
+                self.sent.retain(|it| it.name != name || it.is_in_transit(transfers));
+            }
+        }
+    }
+}
+
+impl<Msg> Kept<Msg> {
+    fn is_in_transit(&self, transfers: &Transfers) -> bool {
+        transfers.fragmenter().is_sending(self.peer, self.name)
+    }
+}
+
+/// Drops the messages that were not used lately, and the oldest ones beyond the allowance. A
+/// message that is being sent stays.
+fn expire<Msg>(kept: &mut Vec<Kept<Msg>>, transfers: &Transfers) {
+    let (now, mut newer) = (Instant::now(), kept.iter().map(|it| it.bytes).sum::<usize>());
+    kept.retain_mut(|it| {
+        newer -= it.bytes;
+        if it.is_in_transit(transfers) {
+            it.used = now;
+            return true;
+        }
+        newer <= transfers.allowance && now.duration_since(it.used) < transfers.retention
+    });
+}
+
+/// Runs `work`, which counts as progress of a transfer.
+fn working<T>(transfers: &Transfers, work: impl FnOnce() -> T) -> T {
+    transfers.is_working.store(true, Relaxed);
+    let result = work();
+    transfers.note_progress(Instant::now());
+    transfers.is_working.store(false, Relaxed);
+    result
+}
+
+/// Sends a datagram that names a message.
+fn notify(shared: &SharedSocket, kind: Kind, name: Fingerprint, to: SocketAddr) {
+    let mut datagram = Vec::new();
+    wire::begin(&mut datagram, kind, shared.cluster);
+    wire::write_fingerprint(&mut datagram, name);
+    shared.send(&mut datagram, to);
+}
