@@ -1,12 +1,15 @@
 //! Frames the records of a trace file with a length and a checksum.
+//!
+//! A long record has several frames, of which all but the last are full and have their checksum
+//! inverted. So a damaged length can still be told from a torn end.
 
 use crate::codec;
 use serde::Serialize;
 use std::fs::File;
 use std::io::{self, BufReader, Read};
 
-/// Maximum length of a trace record: twice the maximum length of a message.
-const MAX_RECORD_LEN: usize = 16 << 20;
+/// Maximum length of a frame.
+const MAX_FRAME_LEN: usize = 16 << 20;
 
 /// Reads the valid records of a trace file.
 pub(super) struct Frames {
@@ -48,26 +51,32 @@ impl Frames {
     /// Returns the next record's bytes, or `None` at the end of the file or at a torn or corrupt
     /// record.
     pub(super) fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
-        let mut head = [0; 8];
-        if !fill(&mut self.reader, &mut head)? {
-            return Ok(None);
+        let (mut bytes, mut end) = (Vec::new(), self.whole);
+        loop {
+            let mut head = [0; 8];
+            if !fill(&mut self.reader, &mut head)? {
+                return Ok(None);
+            }
+            let [l0, l1, l2, l3, c0, c1, c2, c3] = head;
+            let (start, length) = (bytes.len(), u32::from_le_bytes([l0, l1, l2, l3]) as usize);
+            if length > MAX_FRAME_LEN || start + length > codec::MAX_LARGE_BYTES {
+                break;
+            }
+            if self.reader.by_ref().take(length as u64).read_to_end(&mut bytes)? < length {
+                return Ok(None);
+            }
+            end += 8 + length as u64;
+            match crc32fast::hash(&bytes[start..]) ^ u32::from_le_bytes([c0, c1, c2, c3]) {
+                0 => {
+                    self.whole = end;
+                    return Ok(Some(bytes));
+                }
+                u32::MAX if length == MAX_FRAME_LEN => {}
+                _ => break,
+            }
         }
-        let [l0, l1, l2, l3, c0, c1, c2, c3] = head;
-        let length = u32::from_le_bytes([l0, l1, l2, l3]) as usize;
-        if length > MAX_RECORD_LEN {
-            self.damaged = true;
-            return Ok(None);
-        }
-        let mut bytes = vec![0; length];
-        if !fill(&mut self.reader, &mut bytes)? {
-            return Ok(None);
-        }
-        if crc32fast::hash(&bytes) != u32::from_le_bytes([c0, c1, c2, c3]) {
-            self.damaged = true;
-            return Ok(None);
-        }
-        self.whole += 8 + length as u64;
-        Ok(Some(bytes))
+        self.damaged = true;
+        Ok(None)
     }
 }
 
@@ -84,14 +93,52 @@ fn fill(reader: &mut impl Read, bytes: &mut [u8]) -> io::Result<bool> {
 pub(super) fn write(bytes: &mut Vec<u8>, record: &impl Serialize) {
     let start = bytes.len();
     bytes.extend_from_slice(&[0; 8]);
-    if let Err(error) = codec::encode_into(record, bytes) {
+    if let Err(error) = codec::encode_large_into(record, bytes) {
         // The record exceeds the codec's limit. A replay will report the missing step.
         tracing::error!(%error, "a step was too large for the trace");
         bytes.truncate(start);
         return;
     }
-    let length = (bytes.len() - start - 8) as u32; // bounded by the codec's limit
-    let crc = crc32fast::hash(&bytes[start + 8..]);
-    bytes[start..start + 4].copy_from_slice(&length.to_le_bytes());
-    bytes[start + 4..start + 8].copy_from_slice(&crc.to_le_bytes());
+    frame(bytes, start);
+}
+
+/// Frames the record that follows an empty header at `start`.
+fn frame(bytes: &mut Vec<u8>, start: usize) {
+    let end = bytes.len();
+    let last = (end - start - 8).saturating_sub(1) / MAX_FRAME_LEN;
+    bytes.resize(end + 8 * last, 0);
+    for number in (0..=last).rev() {
+        let from = start + 8 + number * MAX_FRAME_LEN;
+        let (body, to) = (from..end.min(from + MAX_FRAME_LEN), from + 8 * number);
+        let crc = crc32fast::hash(&bytes[body.clone()]);
+        let head = [body.len() as u32, if number == last { crc } else { !crc }];
+        bytes.copy_within(body, to);
+        bytes[to - 8..to].copy_from_slice(head.map(u32::to_le_bytes).as_flattened());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_of_several_frames_is_read_whole_or_not_at_all() {
+        let (long, mut bytes) = ("abc".repeat(MAX_FRAME_LEN * 3 / 4), Vec::new());
+        ["first", &long, "last"].iter().for_each(|record| write(&mut bytes, record));
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let read = |bytes: &[u8]| {
+            std::fs::write(&file, bytes).unwrap();
+            let mut frames = Frames::of(file.reopen().unwrap()).unwrap();
+            let records = std::iter::from_fn(|| frames.next().unwrap());
+            let records: Vec<String> =
+                records.map(|it| codec::decode_large(&it).unwrap()).collect();
+            (records, frames.rest(), frames.whole)
+        };
+        let (records, rest, _) = read(&bytes);
+        assert!(records == ["first", &long, "last"] && rest == Rest::Nothing);
+        let second = 14 + 8 + MAX_FRAME_LEN;
+        assert_eq!(read(&bytes[..second]), (vec!["first".into()], Rest::TornEnd, 14));
+        bytes[second + 100] ^= 1;
+        assert_eq!(read(&bytes), (vec!["first".into()], Rest::Damage, 14));
+    }
 }

@@ -199,7 +199,7 @@ pub fn began<P: Traced>(path: &Path) -> Result<Option<Duration>, ReplayError> {
     let read = |source| ReplayError::Read { path: path.to_path_buf(), source };
     let mut frames = Frames::of(File::open(path).map_err(read)?).map_err(read)?;
     while let Some(bytes) = frames.next().map_err(read)? {
-        if let Ok(RecordOf::<'static, P>::Step { now, .. }) = codec::decode(&bytes) {
+        if let Ok(RecordOf::<'static, P>::Step { now, .. }) = codec::decode_large(&bytes) {
             return Ok(Some(now));
         }
     }
@@ -242,7 +242,7 @@ impl ReplayState {
         let mut frames = Frames::of(File::open(path).map_err(read)?).map_err(read)?;
         let starts_before = self.replayed.starts;
         while let Some(bytes) = frames.next().map_err(read)? {
-            let record: RecordOf<'static, P> = codec::decode(&bytes)
+            let record: RecordOf<'static, P> = codec::decode_large(&bytes)
                 .map_err(|error| replay.no_trace(format!("a record does not decode ({error})")))?;
             match record {
                 Record::Header { format, process, about } => {
