@@ -11,7 +11,8 @@
 //! The journal has two fixed-length files (module `file`). When a record does not fit, the journal
 //! rotates to the other file, checkpoints the full file, and recycles it. So no commit has to
 //! allocate disk space. Files that fill within seconds grow when they are recycled. A save that
-//! fits in neither file bypasses the journal: its commit waits for the checkpoint.
+//! fits in neither file bypasses the journal: its commit waits for the checkpoint, which applies
+//! it in one LMDB transaction. So a save of any size is durable whole or not at all.
 //!
 //! # When stores are slower than the journal
 //!
@@ -65,7 +66,7 @@ mod recovery;
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -137,6 +138,34 @@ pub struct Journal<K, V> {
     has_unlisted_store: bool,
     length: Length,
     room: FreeSpace,
+    activity: Activity,
+    upgrade: Upgrade,
+    is_upgraded: bool,
+}
+
+/// A live view of what a journal is doing.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct Activity(Arc<AtomicBool>);
+
+impl Activity {
+    /// Returns whether a save that is too large for the journal is being written to its store. That
+    /// may take seconds, during which all other saves wait.
+    pub fn is_writing_large(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+/// A switch that raises a journal's stores to the newest [format](crate::store::FORMAT).
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct Upgrade(Arc<AtomicBool>);
+
+impl Upgrade {
+    /// Asks for the upgrade. It is durable before any later save, and cannot be undone.
+    pub fn request(&self) {
+        self.0.store(true, Ordering::Release);
+    }
 }
 
 /// A live view of a journal's id and its count of durable records.
@@ -236,6 +265,9 @@ where
             has_unlisted_store,
             length: Length { journal: Identity(journal), records: Arc::new(number.into()) },
             room,
+            activity: Activity::default(),
+            upgrade: Upgrade::default(),
+            is_upgraded: false,
         })
     }
 
@@ -262,8 +294,29 @@ where
         self.room.clone()
     }
 
+    /// Returns a live view of what the journal is doing.
+    #[doc(hidden)]
+    pub fn activity(&self) -> Activity {
+        self.activity.clone()
+    }
+
+    /// Returns the switch that raises the stores' format.
+    #[doc(hidden)]
+    pub fn upgrade(&self) -> Upgrade {
+        self.upgrade.clone()
+    }
+
+    fn upgrade_if_requested(&mut self) -> Result<(), DiskError> {
+        if !self.is_upgraded && self.upgrade.0.load(Ordering::Acquire) {
+            self.shared.upgrade()?;
+            self.is_upgraded = true;
+        }
+        Ok(())
+    }
+
     fn try_commit(&mut self, saves: &mut Vec<(usize, LmdbStore<K, V>)>) -> Result<(), DiskError> {
         self.shared.check_running()?;
+        self.upgrade_if_requested()?;
         for (index, save) in saves.iter() {
             let StoreState { published, at, .. } = &self.stores[*index];
             save.check_descent(published, *at)?;
@@ -287,7 +340,13 @@ where
         let saves =
             saves.map(|(index, store)| (index, Save { store, record, at_once: !is_recorded }));
         let submitted = self.shared.submit(saves);
-        if is_recorded { Ok(()) } else { self.shared.wait_for(submitted) }
+        if is_recorded {
+            return Ok(());
+        }
+        self.activity.0.store(true, Ordering::Relaxed);
+        let written = self.shared.wait_for(submitted);
+        self.activity.0.store(false, Ordering::Relaxed);
+        written
     }
 
     /// Returns the number of writes in the active journal file, as a fraction of the maximum per
@@ -371,6 +430,7 @@ where
     fn tend(&mut self) -> Result<(), DiskError> {
         self.newest.sync_if_idle();
         self.file.check_not_moved()?;
+        self.upgrade_if_requested()?;
         self.shared.check_running()
     }
 }

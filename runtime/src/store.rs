@@ -154,7 +154,7 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::iter;
 use std::marker::PhantomData;
-use std::ops::Bound::{self, Excluded, Included, Unbounded};
+use std::ops::Bound::{self, Excluded, Unbounded};
 use std::panic;
 use std::sync::Arc;
 
@@ -174,10 +174,13 @@ pub(crate) use integrity::{JournalPosition, NewestFile};
 use keys::KeyBytes;
 use layers::{Layers, Origin};
 use memtable::{Span, Writer};
-use rows::{Direction, ScanMode, after};
+use rows::{Direction, EachRow, Row, ScanMode, half_open};
 
 /// Maximum length of an encoded key. LMDB accepts keys of 1 to 511 bytes.
 const MAX_KEY_LEN: usize = 511;
+
+/// Length above which a row ends a page of a scan.
+const LARGE_ROW: usize = 2 << 20;
 
 /// A writable snapshot of a store: one LMDB commit, plus later writes in memory.
 ///
@@ -265,16 +268,16 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
     /// If the disk fails, like any read.
     pub fn dump(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
         const PART: usize = 512;
+        const PART_BYTES: usize = 1 << 20;
         let mut last: Option<Vec<u8>> = None;
         let parts = iter::from_fn(move || {
-            let from = last.clone().map_or(Unbounded, Excluded);
-            let part = self.rows(
-                (from, Unbounded),
-                Direction::Ascending,
-                PART,
-                ScanMode::Rows,
-                |key, row| Ok((key.to_vec(), row.to_vec())),
-            );
+            let bounds = (last.clone().map_or(Unbounded, Excluded), Unbounded);
+            let (mut part, mut bytes) = (Vec::new(), 0);
+            self.each_row(bounds, Direction::Ascending, ScanMode::Rows, &mut |(key, row)| {
+                part.push((key.to_vec(), row.to_vec()));
+                bytes += row.len();
+                Ok(part.len() < PART && bytes < PART_BYTES)
+            });
             last = Some(part.last()?.0.clone());
             Some(part)
         });
@@ -358,32 +361,32 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
     /// Scans and decodes up to `limit` rows between the bounds.
     fn rows<T>(
         &self,
-        (from, to): (Bound<Vec<u8>>, Bound<Vec<u8>>),
+        bounds: (Bound<Vec<u8>>, Bound<Vec<u8>>),
         direction: Direction,
         limit: usize,
         open: ScanMode,
         decode: impl Fn(&[u8], &[u8]) -> Result<T, String>,
     ) -> Vec<T> {
-        let start = match from {
-            Included(key) => key,
-            Excluded(key) => after(&key),
-            Unbounded => Vec::new(),
-        };
-        let end = match to {
-            Included(key) => after(&key),
-            Excluded(key) => key,
-            Unbounded => vec![u8::MAX; MAX_KEY_LEN + 1],
-        };
         let mut rows = Vec::new();
-        if limit > 0 && start < end {
-            let scanned =
-                self.layers.scan((start..end, direction), self.stamp(), open, |(key, row)| {
-                    rows.push(decode(key, row)?);
-                    Ok(rows.len() < limit)
-                });
-            scanned.unwrap_or_else(|why| self.fail("scan its rows".to_string(), why));
+        if limit > 0 {
+            self.each_row(bounds, direction, open, &mut |(key, row)| {
+                rows.push(decode(key, row)?);
+                Ok(rows.len() < limit)
+            });
         }
         rows
+    }
+
+    /// Passes the encoded rows between the bounds to `each`, until it returns `false`.
+    fn each_row(
+        &self,
+        bounds: (Bound<Vec<u8>>, Bound<Vec<u8>>),
+        direction: Direction,
+        open: ScanMode,
+        each: EachRow<'_>,
+    ) {
+        let scanned = self.layers.scan((half_open(bounds), direction), self.stamp(), open, each);
+        scanned.unwrap_or_else(|why| self.fail("scan its rows".to_string(), why));
     }
 
     fn bounds(&self, from: Bound<&K>, to: Bound<&K>) -> (Bound<Vec<u8>>, Bound<Vec<u8>>) {
@@ -426,7 +429,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> Store<K, V> for LmdbStore<K
 
     fn put(&mut self, key: K, row: V) {
         let bytes = self.key_bytes(&key);
-        let written = self.write(|writer| writer.put(&bytes, |to| codec::encode_into(&row, to)));
+        let written =
+            self.write(|writer| writer.put(&bytes, |to| codec::encode_large_into(&row, to)));
         if let Err(why) = written {
             self.fail(format!("encode the row at {key:?}"), why.to_string());
         }
@@ -439,6 +443,19 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> Store<K, V> for LmdbStore<K
 
     fn scan(&self, from: Bound<&K>, to: Bound<&K>, limit: usize) -> Vec<(K, V)> {
         self.rows(self.bounds(from, to), Direction::Ascending, limit, ScanMode::Rows, decode_both)
+    }
+
+    fn scan_page(&self, from: Bound<&K>, to: Bound<&K>, limit: usize) -> (Vec<(K, V)>, bool) {
+        let (mut rows, mut has_space) = (Vec::new(), limit > 0);
+        if has_space {
+            let mut each = |(key, row): Row<'_>| {
+                rows.push(decode_both(key, row)?);
+                has_space = rows.len() < limit && row.len() <= LARGE_ROW;
+                Ok(has_space)
+            };
+            self.each_row(self.bounds(from, to), Direction::Ascending, ScanMode::Rows, &mut each);
+        }
+        (rows, has_space)
     }
 
     fn keys(&self, from: Bound<&K>, to: Bound<&K>, limit: usize) -> Vec<K> {
@@ -497,7 +514,7 @@ fn decode_key<K: OrderedKey>(key: &[u8]) -> Result<K, String> {
 }
 
 fn decode_row<V: DeserializeOwned>(row: &[u8]) -> Result<V, String> {
-    codec::decode(row).map_err(|why| format!("its {} bytes are not a row: {why}", row.len()))
+    codec::decode_large(row).map_err(|why| format!("its {} bytes are not a row: {why}", row.len()))
 }
 
 fn decode_both<K: OrderedKey, V: DeserializeOwned>(

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::ops::Bound::Unbounded;
+use std::ops::Bound::{Included, Unbounded};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -479,16 +479,56 @@ fn stores_of_an_older_format_are_marked_before_their_journal_takes_a_write() {
     let (old, now) = (copy(dir.path()), node.rows());
     NAMES.iter().for_each(|name| drop(set_format(old.path(), name, 3)));
     assert_eq!(look(old.path(), NAMES[0]).unwrap(), now[0]);
-    assert!(!set_format(old.path(), NAMES[0], 3).contains(&FORMAT), "looking changed it");
+    assert!(!set_format(old.path(), NAMES[0], 3).contains(&5), "looking changed it");
 
     let _journal = open(old.path()).unwrap();
     let killed = copy(old.path());
     assert_eq!(all_rows(copy(killed.path()).path()), now);
     for name in NAMES {
-        assert!(set_format(killed.path(), name, FORMAT + 1).contains(&FORMAT), "{name}");
+        assert!(set_format(killed.path(), name, FORMAT + 1).contains(&5), "{name}");
     }
     let refused = refusal(killed.path());
     assert!(refused.contains("Use the program that made it"), "{refused}");
+}
+
+#[test]
+fn stores_keep_the_previous_format_until_an_upgrade_is_requested() {
+    let dir = quick_dir();
+    init(dir.path());
+    let newest = |name| set_format(copy(dir.path()).path(), name, 0).into_iter().max().unwrap();
+    let mut node = Node::start(dir.path(), 1);
+    node.run(50);
+    assert_eq!(NAMES.map(newest), [5; 3]);
+    node.journal.upgrade().request();
+    node.run(1);
+    assert_eq!(NAMES.map(newest), [FORMAT; 3]);
+    assert_eq!(all_rows(copy(dir.path()).path()), node.rows());
+    node.run(50);
+    let now = node.rows();
+    drop(node);
+    let tiny = LmdbOptions { map_size: 0, ..STORES };
+    TheDisk::compact(&dir.path().join(NAMES[0]), tiny).unwrap();
+    assert_eq!((all_rows(dir.path()), NAMES.map(newest)), (now, [FORMAT; 3]));
+}
+
+#[test]
+fn a_row_above_the_limit_of_the_codec_is_stored_and_ends_a_page() {
+    let dir = tempfile::tempdir().unwrap();
+    init(dir.path());
+    let mut node = Node::start(dir.path(), 1);
+    for (key, length) in [(1, 1), (2, 65 << 20), (3, 1)] {
+        node.stores[0].put(Key(key), "x".repeat(length));
+    }
+    node.journal.commit(&mut vec![(0, node.stores[0].clone())]).unwrap();
+    assert!(!node.journal.activity().is_writing_large());
+    drop(node);
+    let store = &load(&mut open(dir.path()).unwrap())[0];
+    let page = |from, limit| {
+        let (rows, is_end) = store.scan_page(Included(&Key(from)), Unbounded, limit);
+        (rows.iter().map(|(_, row)| row.len()).collect::<Vec<_>>(), is_end)
+    };
+    assert_eq!(page(1, 9), (vec![1, 65 << 20], false));
+    assert_eq!([page(1, 1), page(3, 9)], [(vec![1], false), (vec![1], true)]);
 }
 
 /// Copies the named files from one directory to another.

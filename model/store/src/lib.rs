@@ -101,6 +101,15 @@ pub trait Store<K, V>: Clone + Debug + PartialEq + Hash {
     fn scan_back(&self, from: Bound<&K>, to: Bound<&K>, limit: usize) -> Vec<(K, V)> {
         self.scan(from, to, usize::MAX).into_iter().rev().take(limit).collect()
     }
+
+    /// Works like [`scan`](Self::scan), but may stop after a very large row. Also returns whether
+    /// the range is known to have no more rows.
+    #[doc(hidden)]
+    fn scan_page(&self, from: Bound<&K>, to: Bound<&K>, limit: usize) -> (Vec<(K, V)>, bool) {
+        let rows = self.scan(from, to, limit);
+        let is_end = rows.len() < limit;
+        (rows, is_end)
+    }
 }
 
 /// A key with an order-preserving byte encoding, so that a byte-oriented store can scan in key

@@ -88,6 +88,8 @@ struct State<K, V> {
     /// Number of LMDB transactions committed so far.
     slices: u64,
     is_awaited: bool,
+    /// Whether the disk thread waits for the stores to take the newest format.
+    upgrades: bool,
     ends: bool,
     has_failed: bool,
     /// The checkpoint thread's error, until it is reported.
@@ -117,6 +119,7 @@ impl<K, V> Shared<K, V> {
             progress: 0.0,
             slices: 0,
             is_awaited: false,
+            upgrades: false,
             ends: false,
             has_failed: false,
             error: None,
@@ -165,6 +168,13 @@ impl<K, V> Shared<K, V> {
         self.lock().is_awaited = true;
         self.work_ready.notify_one();
         self.wait(|state| (state.applied >= submitted).then_some(()))
+    }
+
+    /// Raises all stores to the newest format, and waits until that is durable.
+    pub fn upgrade(&self) -> Result<(), DiskError> {
+        self.lock().upgrades = true;
+        self.work_ready.notify_one();
+        self.wait(|state| (!state.upgrades).then_some(()))
     }
 
     pub fn max_writes(&self) -> u64 {
@@ -294,7 +304,7 @@ where
             let is_late = state.since.is_some_and(|since| since.elapsed() >= self.options.lag);
             let is_asked = state.ends || state.is_awaited || state.left.is_some() || is_late;
             let timeout = MAINTENANCE_INTERVAL.saturating_sub(start.elapsed());
-            if is_asked || timeout.is_zero() {
+            if is_asked || state.upgrades || timeout.is_zero() {
                 let none = state.saves.iter().map(|_| None).collect();
                 let saves = if is_asked { mem::replace(&mut state.saves, none) } else { none };
                 if is_asked {
@@ -309,6 +319,11 @@ where
     }
 
     fn checkpoint(&mut self, work: Work<K, V>) -> Result<(), DiskError> {
+        if self.shared.lock().upgrades {
+            self.stores.iter_mut().try_for_each(|store| store.upgrade(self.journal))?;
+            self.shared.lock().upgrades = false;
+            self.shared.work_done.notify_all();
+        }
         let is_all = work.saves.iter().any(Option::is_some) || work.left.is_some();
         let lacked = |(store, save): (&LmdbDisk<K, V>, &Option<Save<K, V>>)| {
             save.as_ref().map_or(0, |save| save.store.stamp() - store.published().stamp()) as f64

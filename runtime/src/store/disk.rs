@@ -39,9 +39,12 @@ pub const DATA: &str = "data.mdb";
 /// Temporary directory in which a new store is built.
 const TEMP_NAME: &str = "init.tmp";
 
-/// The store format that this release writes. A store in an older format is upgraded by its first
-/// commit, or when its journal is opened. A store in a newer format is rejected.
-pub const FORMAT: u32 = 5;
+/// The newest store format. A store in a newer format is rejected. A node's stores take this format
+/// only when no node of its cluster may go back to an older release.
+pub const FORMAT: u32 = 6;
+/// The format of a new store, which the previous release can open. A store in an older format is
+/// upgraded to it by its first commit, or when its journal is opened.
+const COMPATIBLE_FORMAT: u32 = 5;
 /// The oldest store format, in which commits store no integrity [`Record`]. (Format 2 stores the
 /// record, but without the journal position.)
 const FIRST_FORMAT: u32 = 1;
@@ -75,9 +78,12 @@ pub struct LmdbDisk<K, V> {
     engine: Arc<Engine>,
     published: Arc<Published>,
     identity: Identity,
-    /// The cluster id and actor role with which to rewrite the store's identity record; `None` if
-    /// the record already has the current format.
-    outdated: Option<(u64, String)>,
+    /// The cluster id and actor role in the store's identity record.
+    owner: (u64, String),
+    /// The store's format after its next commit.
+    format: u32,
+    /// Whether the identity record has an older format than `format`.
+    is_outdated: bool,
     /// The journal position that the store has reached, if it has a journal.
     recorded: Option<JournalPosition>,
     /// Count and digest of the rows in the newest commit.
@@ -213,7 +219,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             .map_err(|why| DiskError::io("generate an identity for", dir, why))?;
         {
             let env = environment(&unfinished, Some(size))?;
-            make(&env, &first, IdentityRecord { id, cluster, kind })
+            make(&env, &first, IdentityRecord { format: COMPATIBLE_FORMAT, id, cluster, kind })
                 .map_err(|why| engine_error("write", &made, why))?;
         }
         reserve(&made, size, size)?;
@@ -282,7 +288,9 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             engine,
             published: Arc::new(Published::new(base)),
             identity: seen.identity,
-            outdated: (seen.format < FORMAT).then(|| (cluster, kind.to_string())),
+            owner: (cluster, kind.to_string()),
+            format: seen.format.max(COMPATIBLE_FORMAT),
+            is_outdated: seen.format < COMPATIBLE_FORMAT,
             recorded: seen.recorded,
             sum: seen.sum,
             newest,
@@ -331,11 +339,17 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     /// Records the journal's id and the current format in the store, if either is missing. This
     /// must happen before the journal accepts rows that an older release cannot read.
     pub(crate) fn mark(&mut self, journal: u128) -> Result<(), DiskError> {
-        if self.recorded.is_some() && self.outdated.is_none() {
+        if self.recorded.is_some() && !self.is_outdated {
             return Ok(());
         }
         let recorded = self.recorded.unwrap_or(JournalPosition { journal, record: 0 });
         self.advance(self.store(), Some(recorded), |_| UNSLICED, drop)
+    }
+
+    /// Raises the store's format to [`FORMAT`], after which older releases refuse the store.
+    pub(crate) fn upgrade(&mut self, journal: u128) -> Result<(), DiskError> {
+        self.is_outdated |= std::mem::replace(&mut self.format, FORMAT) < FORMAT;
+        self.mark(journal)
     }
 
     /// Returns whether the store has so many pages that most writes touch different pages.
@@ -444,6 +458,7 @@ impl Default for LmdbOptions {
 
 /// A store's identity record: format (4 bytes), id (16), cluster (8), kind (UTF-8) and checksum.
 struct IdentityRecord<'a> {
+    format: u32,
     id: Identity,
     cluster: u64,
     kind: &'a str,
@@ -451,7 +466,7 @@ struct IdentityRecord<'a> {
 
 impl<'a> IdentityRecord<'a> {
     fn to_bytes(&self) -> Vec<u8> {
-        let mut bytes = FORMAT.to_le_bytes().to_vec();
+        let mut bytes = self.format.to_le_bytes().to_vec();
         bytes.extend(self.id.0.to_le_bytes());
         bytes.extend(self.cluster.to_le_bytes());
         bytes.extend(self.kind.as_bytes());
@@ -470,9 +485,11 @@ impl<'a> IdentityRecord<'a> {
         if crc32fast::hash(bytes) != u32::from_le_bytes(*crc) {
             return None;
         }
-        let (id, bytes) = bytes.get(4..)?.split_first_chunk()?;
+        let (format, bytes) = bytes.split_first_chunk()?;
+        let (id, bytes) = bytes.split_first_chunk()?;
         let (cluster, kind) = bytes.split_first_chunk()?;
         Some(IdentityRecord {
+            format: u32::from_le_bytes(*format),
             id: Identity(u128::from_le_bytes(*id)),
             cluster: u64::from_le_bytes(*cluster),
             kind: str::from_utf8(kind).ok()?,

@@ -11,7 +11,7 @@ use super::Position;
 use super::engine::{Base, Published};
 use super::gaps::{Gaps, Reader};
 use super::memtable::{FULL, FirstBytes, Frame, Memtable, Span, overlay};
-use super::rows::{Direction, Row, ScanMode};
+use super::rows::{Direction, EachRow, Row, ScanMode};
 
 /// Threshold for merging: when a handle has more older memtables than this, the small memtables are
 /// merged.
@@ -211,9 +211,9 @@ impl Layers {
         (range, direction): (Range<Vec<u8>>, Direction),
         tip: u64,
         open: ScanMode,
-        mut each: impl FnMut(Row<'_>) -> Result<bool, String>,
+        mut each: EachRow<'_>,
     ) -> Result<(), String> {
-        let mut rest = Some(range);
+        let mut rest = Some(range).filter(|range| !range.is_empty());
         while let Some(range) = rest {
             self.top.yield_to_writer();
             rest = self.scan_part((range, direction), tip, open, &mut each)?;

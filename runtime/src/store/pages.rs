@@ -90,7 +90,7 @@ const NO_PAGE: u64 = u64::MAX;
 /// Maximum tree depth that LMDB's cursors support.
 const MAX_DEPTH: u16 = 32;
 /// Maximum length of a stored row: the codec's limit, plus space for the checksum.
-const MAX_ROW_LEN: usize = crate::codec::MAX_BYTES + 64;
+const MAX_ROW_LEN: usize = crate::codec::MAX_LARGE_BYTES + 64;
 
 /// Names of the store's two LMDB databases.
 pub(super) const ROWS: &str = "rows";

@@ -2,13 +2,17 @@
 
 use std::cmp::Ordering;
 use std::iter;
+use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use super::hex;
+use super::{MAX_KEY_LEN, hex};
 
 /// An encoded key and its encoded row.
 pub(super) type Row<'a> = (&'a [u8], &'a [u8]);
+
+/// A callback for the rows of a scan, which returns whether to go on.
+pub(super) type EachRow<'e> = &'e mut dyn FnMut(Row<'_>) -> Result<bool, String>;
 
 /// What a scan reads.
 #[derive(Clone, Copy, Eq, PartialEq)]
@@ -54,6 +58,21 @@ impl Direction {
 /// Returns the smallest key that is greater than `key`.
 pub(super) fn after(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
+}
+
+/// Converts bounds to a range that includes its start and excludes its end.
+pub(super) fn half_open((from, to): (Bound<Vec<u8>>, Bound<Vec<u8>>)) -> Range<Vec<u8>> {
+    let start = match from {
+        Included(key) => key,
+        Excluded(key) => after(&key),
+        Unbounded => Vec::new(),
+    };
+    let end = match to {
+        Included(key) => after(&key),
+        Excluded(key) => key,
+        Unbounded => vec![u8::MAX; MAX_KEY_LEN + 1],
+    };
+    start..end
 }
 
 /// A key with its new row, or with `None` for a delete.

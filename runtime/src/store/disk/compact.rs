@@ -40,7 +40,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     pub fn compact(dir: &Path, options: LmdbOptions) -> Result<(u64, u64), DiskError> {
         let (cluster, kind) = whose(dir)?;
         let disk = Self::open(dir, cluster, &kind, options)?;
-        if disk.outdated.is_some() {
+        if disk.is_outdated {
             let what = "it has an older format. Start its node once with this program".to_string();
             return Err(DiskError::Foreign { path: disk.path().into(), what });
         }
@@ -52,7 +52,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             disk.release_free_pages(options.map_size as u64)?;
         }
         fs::create_dir(&aside).map_err(|why| DiskError::io("create", &aside, why))?;
-        let about = IdentityRecord { id: disk.identity, cluster, kind: &kind };
+        let about = IdentityRecord { format: disk.format, id: disk.identity, cluster, kind: &kind };
         let after = disk.copy(&aside, &about, align_map_size(options.map_size)).and_then(|size| {
             if size as u64 >= before {
                 return Ok(before);
@@ -116,7 +116,9 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                     },
                 );
                 match written {
-                    Err(heed::Error::Mdb(MdbError::MapFull)) => size = align_map_size(size + PART),
+                    Err(heed::Error::Mdb(MdbError::MapFull)) => {
+                        size = align_map_size(size + bytes.max(PART))
+                    }
                     Err(why) => return Err(engine_error("write", &path, why)),
                     Ok(_) => break,
                 }

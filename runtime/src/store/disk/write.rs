@@ -28,6 +28,9 @@ pub(crate) const UNSLICED: usize = usize::MAX;
 /// Number of writes above which LMDB's memory map is grown before the commit starts. Remapping in
 /// the middle of the commit would have to copy the old row of every written key into memory.
 const GROW_AHEAD_WRITES: u64 = 16 << 10;
+/// Bytes of writes above which the map is grown first too. A transaction that finds the map full
+/// starts again.
+const GROW_AHEAD_BYTES: usize = 64 << 20;
 /// Maximum bytes of a commit's newest writes that stay cached in memory for reads.
 const CACHED_BYTES: usize = FULL + FULL / 2;
 
@@ -70,7 +73,9 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         let rebased = self.engine.rebase(&self.recent, MAX_UNDO_BYTES);
         rebased.map_err(|why| disk_error("read", self.path(), why))?;
         self.prune_recent();
-        if slice(false) != UNSLICED && at.stamp - from.stamp > GROW_AHEAD_WRITES {
+        if slice(false) != UNSLICED && at.stamp - from.stamp > GROW_AHEAD_WRITES
+            || writes.iter().map(Span::bytes).sum::<usize>() > GROW_AHEAD_BYTES
+        {
             self.reserve_space(&writes)?;
         }
         let (mut done, mut unpinned_at) = (0, None);
@@ -151,7 +156,15 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         }
         let newest = self.engine.newest();
         let copied = newest.leaves().min(rows) * newest.page_size() as u64;
-        self.keep_free(copied + copied / 2 + 2 * bytes as u64).map(drop)
+        let needed = copied + copied / 2 + 2 * bytes as u64;
+        // Each call at most doubles the map.
+        loop {
+            let (before, _) = self.keep_free(needed)?;
+            let after = self.stats()?;
+            if after.map_bytes == before || after.free_bytes >= needed {
+                return Ok(());
+            }
+        }
     }
 
     /// Commits a prefix of `changes` that touches about `slice` bytes, in one synced transaction.
@@ -184,8 +197,10 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         let recorded = if taken == changes.len() { recorded } else { self.recorded };
         let mut txn = env.write_txn()?;
         apply(&mut txn, *rows, &writes)?;
-        if let Some((cluster, kind)) = &self.outdated {
-            let identity_record = IdentityRecord { id: self.identity, cluster: *cluster, kind };
+        if self.is_outdated {
+            let (cluster, kind) = &self.owner;
+            let identity_record =
+                IdentityRecord { format: self.format, id: self.identity, cluster: *cluster, kind };
             about.put(&mut txn, IDENTITY, &identity_record.to_bytes())?;
         }
         let (commit, map_size) = (txn.id() as u64, env.info().map_size as u64);
@@ -196,7 +211,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     }
 
     fn note(&mut self, slice: Slice) -> Result<(), DiskError> {
-        (self.sum, self.recorded, self.outdated) = (slice.sum, slice.recorded, None);
+        (self.sum, self.recorded, self.is_outdated) = (slice.sum, slice.recorded, false);
         // A write to a file that has been removed is not durable.
         self.engine.check_not_moved()?;
         self.newest.note(slice.commit);
