@@ -18,7 +18,11 @@ mod annotated;
 mod batch;
 mod wire;
 
+#[cfg(test)]
+pub(crate) use batch::tests::values_of;
 pub use batch::{Batch, Effects, MAX_BATCH_BYTES, MAX_ROW_BYTES, MAX_WRITES};
+#[doc(hidden)]
+pub use batch::{LARGE_BATCH_BYTES, LARGE_WRITES};
 pub(crate) use {annotated::held, batch::is_storable, wire::RowKey};
 
 use batch::Payload;

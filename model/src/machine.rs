@@ -24,6 +24,13 @@ pub trait Machine: Debug + Send + Sync + RefUnwindSafe {
     /// Executes the commands encoded in `run`, stopping before the first that needs to write, or
     /// once the reply has reached `room` bytes.
     fn read(&self, run: &Value, room: usize, rows: &dyn Rows) -> Value;
+
+    /// Returns whether the head may log effects above `MAX_BATCH_BYTES` or `MAX_WRITES`. The machine
+    /// must then produce such effects only while all replicas and their transport take them.
+    #[doc(hidden)]
+    fn allows_large_effects(&self) -> bool {
+        false
+    }
 }
 
 /// The rows that a state machine reads. Each row has the index of the log entry that wrote it.

@@ -101,7 +101,7 @@ fn is_change((key, row): &(Key, Row)) -> bool {
 mod tests {
     use super::*;
     use crate::chain::{Entry, Reads, Term, View};
-    use crate::kv::{Batch, Effects, MAX_BATCH_BYTES, MAX_KEY_BYTES, OpId, Outcome};
+    use crate::kv::{Batch, Effects, LARGE_BATCH_BYTES, MAX_KEY_BYTES, OpId, Outcome};
     use stateright::actor::Id;
 
     fn key(length: usize) -> kv::Key {
@@ -171,7 +171,7 @@ mod tests {
             ]
             .map(|msg| is_believable(&msg))
         };
-        let batch = |bytes| Op::of_batch(Batch::reading(vec![vec![0; bytes].into()]));
+        let batch = |bytes| Op::of_batch(Batch::reading(kv::values_of(bytes)));
         let effects = |length| Op::of_effects(Effects::new(vec![(key(length), None)], 0, vec![]));
         assert_eq!(believed(0, batch(1)), [true, false, false]);
         assert_eq!(believed(0, effects(1)), [false, true, false]);
@@ -179,7 +179,7 @@ mod tests {
         for (length, op) in [
             (1, batch(1)),
             (1, effects(1)),
-            (0, batch(MAX_BATCH_BYTES + 1)),
+            (0, batch(LARGE_BATCH_BYTES + 1)),
             (0, effects(MAX_KEY_BYTES + 1)),
             (0, Op::of_written(vec![key(MAX_KEY_BYTES + 1)])),
         ] {

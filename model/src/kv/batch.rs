@@ -13,11 +13,19 @@ use std::ops::Bound::{self, Unbounded};
 use std::ops::RangeBounds;
 use std::sync::Arc;
 
-/// Maximum size of a batch in bytes. The same limit applies to its effects.
+/// Maximum size in bytes of a batch that every release accepts. The same limit applies to its
+/// effects.
 pub const MAX_BATCH_BYTES: usize = 8 << 20;
 
-/// Maximum number of rows that one batch may write.
+/// Maximum number of writes in a batch's effects that every release accepts.
 pub const MAX_WRITES: usize = 100_000;
+
+/// Maximum size in bytes of a batch, or of its effects, from feature level 2 on. It is no setting,
+/// so that every replica takes what any head has logged.
+pub const LARGE_BATCH_BYTES: usize = 768 << 20;
+
+/// Maximum number of rows that one batch may write from feature level 2 on.
+pub const LARGE_WRITES: usize = 16_000_000;
 
 /// Maximum size in bytes of a row that the state machine writes.
 pub const MAX_ROW_BYTES: usize = 2 << 20;
@@ -98,9 +106,9 @@ impl Batch {
         "".into()
     }
 
-    /// Returns whether the batch is within [`MAX_BATCH_BYTES`].
+    /// Returns whether the batch is within [`LARGE_BATCH_BYTES`].
     pub(crate) fn fits(&self) -> bool {
-        self.bytes() <= MAX_BATCH_BYTES
+        self.bytes() <= LARGE_BATCH_BYTES
     }
 
     fn bytes(&self) -> usize {
@@ -135,10 +143,18 @@ impl Effects {
     /// Returns whether the writes are sorted, and the effects are within the size limits of the log
     /// and the store.
     pub(crate) fn fits(&self) -> bool {
-        self.writes.len() <= MAX_WRITES
-            && self.bytes() <= MAX_BATCH_BYTES
+        self.is_within(LARGE_WRITES, LARGE_BATCH_BYTES)
             && self.writes.is_sorted_by(|(one, _), (next, _)| one < next)
             && self.writes.iter().all(|(key, value)| is_storable(key, value.as_ref()))
+    }
+
+    /// Returns whether the effects are more than older releases accept.
+    pub(crate) fn is_large(&self) -> bool {
+        !self.is_within(MAX_WRITES, MAX_BATCH_BYTES)
+    }
+
+    fn is_within(&self, writes: usize, bytes: usize) -> bool {
+        self.writes.len() <= writes && self.bytes() <= bytes
     }
 
     fn bytes(&self) -> usize {
@@ -288,4 +304,4 @@ impl Debug for Op {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -52,7 +52,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         }
         let rows = Overlaid { state, window };
         let effects = self.machine?.execute(batch, state.last() + 1, &rows);
-        if effects.fits() {
+        if effects.fits() && (self.machine?.allows_large_effects() || !effects.is_large()) {
             return Some(Op::of_effects(effects));
         }
         // No successor would accept effects this large. Log an entry without replies instead, which

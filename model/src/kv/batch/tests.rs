@@ -5,6 +5,12 @@ fn long(bytes: usize) -> Value {
     vec![b'v'; bytes].into()
 }
 
+/// Returns values of this total length, which share their memory.
+pub fn values_of(bytes: usize) -> Vec<Value> {
+    const EACH: usize = 1 << 20;
+    [vec![long(bytes % EACH)], vec![long(EACH); bytes / EACH]].concat()
+}
+
 fn key(table: Table, bytes: usize) -> Key {
     Key::of(table, vec![b'k'; bytes].into())
 }
@@ -54,7 +60,7 @@ fn the_outcome_of_a_batch_has_its_replies_and_is_no_value_of_a_key() {
 #[test]
 fn a_batch_and_its_effects_fit_up_to_their_bounds_exactly() {
     for (more, fits) in [(0, true), (1, false)] {
-        let half = |more| vec![long(MAX_BATCH_BYTES / 2 + more)];
+        let half = |more| values_of(LARGE_BATCH_BYTES / 2 + more);
         assert_eq!(Batch::writing(half(0), half(more)).fits(), fits);
         let effects = Effects { messages: half(more), ..Effects::new(Vec::new(), 0, half(0)) };
         assert_eq!(effects.fits(), fits);
@@ -63,7 +69,10 @@ fn a_batch_and_its_effects_fit_up_to_their_bounds_exactly() {
             assert_eq!(writing(vec![(key(table, longest + more), None)]).fits(), fits);
         }
         let rows = (0..MAX_WRITES + more).map(|it| (it.to_be_bytes()[..].into(), None));
-        assert_eq!(writing(rows.collect()).fits(), fits);
+        let replying = Effects::new(Vec::new(), 0, values_of(MAX_BATCH_BYTES + more));
+        for effects in [writing(rows.collect()), replying] {
+            assert_eq!((effects.fits(), effects.is_large()), (true, !fits));
+        }
     }
 }
 

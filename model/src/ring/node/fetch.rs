@@ -249,8 +249,7 @@ impl<S: Store<Key, Row>> NodeState<S> {
         let (mut rows, mut bytes) = (Vec::new(), 0);
         loop {
             let from = cursor.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
-            let found = self.store.scan(from, Bound::Included(&last), READ);
-            let is_end = found.len() < READ;
+            let (found, is_end) = self.store.scan_page(from, Bound::Included(&last), READ);
             for (at, row) in found {
                 if rows.len() == max || bytes > PART_BYTES {
                     return (rows, true);
@@ -276,8 +275,7 @@ impl<S: Store<Key, Row>> NodeState<S> {
         let mut cursor = None;
         loop {
             let from = cursor.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
-            let rows = self.store.scan(from, Bound::Included(&last), READ);
-            let is_end = rows.len() < READ;
+            let (rows, is_end) = self.store.scan_page(from, Bound::Included(&last), READ);
             for (row, _) in rows {
                 self.store.delete(&row);
                 if let Key::Register(at, key) = &row {

@@ -73,8 +73,7 @@ impl<S: Store<Key, Row>> NodeState<S> {
         let (mut rows, mut scanned, mut bytes) = (Vec::new(), 0, 0);
         loop {
             let from = cursor.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
-            let found = self.store.scan(from, Bound::Unbounded, READ);
-            let is_end = found.len() < READ;
+            let (found, is_end) = self.store.scan_page(from, Bound::Unbounded, READ);
             for (at, row) in found {
                 let (Key::Register(at, key), Row::Register(register)) = (at, row) else { continue };
                 scanned += 1;

@@ -362,8 +362,7 @@ impl<S: Store<Key, Row>> NodeState<S> {
             {
                 return None;
             }
-            let found = self.store.scan(from, to, READ);
-            let is_end = found.len() < READ;
+            let (found, is_end) = self.store.scan_page(from, to, READ);
             for (at, row) in found {
                 let (Key::Register(at, key), Row::Register(register)) = (at, row) else { continue };
                 rows += 1;

@@ -124,6 +124,38 @@ fn effects_that_no_store_takes_are_logged_as_nothing() {
     assert_eq!(logged(&head, 2), Effects::new(Vec::new(), 3, Vec::new()));
 }
 
+/// A test state machine that replies with this many bytes, and may allow large effects.
+#[derive(Debug)]
+struct Replies(usize);
+
+impl Machine for Replies {
+    fn execute(&self, _: &Batch, _: u64, _: &dyn Rows) -> Effects {
+        Effects::new(Vec::new(), 0, kv::values_of(self.0))
+    }
+
+    fn read(&self, run: &Value, _: usize, _: &dyn Rows) -> Value {
+        run.clone()
+    }
+
+    fn allows_large_effects(&self) -> bool {
+        self.0 > kv::MAX_BATCH_BYTES + 1
+    }
+}
+
+#[test]
+fn large_effects_are_logged_only_if_the_machine_allows_them() {
+    assert!(!Appends.allows_large_effects());
+    for (machine, is_logged) in [
+        (&Replies(kv::MAX_BATCH_BYTES), true),
+        (&Replies(kv::MAX_BATCH_BYTES + 1), false),
+        (&Replies(kv::MAX_BATCH_BYTES + 2), true),
+        (&Replies(kv::LARGE_BATCH_BYTES + 1), false),
+    ] {
+        let op = replica().executing(machine).execute(member(0, []).knows(), write(1, "x").op);
+        assert_eq!(op.unwrap().bytes(), if is_logged { machine.0 } else { 0 });
+    }
+}
+
 #[test]
 fn effects_apply_when_they_commit_and_the_listener_is_told_then() {
     let mut tail = member(1, []);

@@ -1,6 +1,6 @@
 use super::super::tests::*;
 use super::*;
-use crate::kv::{Batch, MAX_BATCH_BYTES, Table};
+use crate::kv::{Batch, LARGE_BATCH_BYTES, Table};
 use crate::mechanism::Intact;
 use crate::ring::msg::{Accepted, Invoke, Promise, Refuse, Return};
 use crate::ring::{Ballot, Msg, RingActor, Timeouts, Timer};
@@ -138,12 +138,13 @@ fn a_batch_is_refused_without_a_machine_or_beyond_the_limits() {
     let key = |bytes| kv::Key::from(vec![b'k'; bytes]);
     assert_eq!(started().hears(CLIENT, invoke(key(1), batch("write"))), refusal);
     for (key, bytes, is_refused) in [
-        (key(MAX_KEY_BYTES), MAX_BATCH_BYTES, false),
+        (key(MAX_KEY_BYTES), LARGE_BATCH_BYTES, false),
         (key(MAX_KEY_BYTES + 1), 1, true),
-        (key(1), MAX_BATCH_BYTES + 1, true),
+        (key(1), LARGE_BATCH_BYTES + 1, true),
         (kv::Key::of(Table::Keys, b"k"[..].into()), 1, true),
     ] {
-        let sent = executing().hears(CLIENT, invoke(key, batch(vec![0; bytes])));
+        let batch = Op::of_batch(Batch::writing(kv::values_of(bytes), Vec::new()));
+        let sent = executing().hears(CLIENT, invoke(key, batch));
         assert_eq!(sent == refusal, is_refused);
     }
 }
