@@ -69,6 +69,7 @@ use chainring_runtime::driver::Lead;
 use chainring_runtime::driver::{
     Driver, DriverConfig, DriverError, Inbox, Observer, Outbox, Releases, Router, Routes,
 };
+use chainring_runtime::journal::Upgrade;
 use chainring_runtime::trace::TraceFile;
 use chainring_runtime::transport::{
     Endpoint, Key, Post, Transport, TransportConfig, TransportCounters, TransportError,
@@ -369,7 +370,7 @@ impl<P: Operate> Running<P> {
         let hash_tags = placement::hash_tags(cluster, tuning, node, base)?;
         let http = http::Port::open(tuning.http.unwrap_or_default(), node.id).await?;
         let (configs, disks) = open_stores::<P>(cluster, hash_tags, node, configs, base).await?;
-        let (length, room) = (disks.length(), disks.room());
+        let (length, room, upgrade) = (disks.length(), disks.room(), disks.upgrade());
         let witness = witness::Prepared::new(cluster, node, base, length)?;
         let trace = options.trace.map(|path| open_trace(path, &members, deadline)).transpose()?;
         let keys = cluster.keys(base)?;
@@ -411,12 +412,13 @@ impl<P: Operate> Running<P> {
         let transport: Arc<OnceLock<Transport>> = Arc::default();
         let transport_ref = transport.get_or_init(|| attached);
         post.get_or_init(|| Mutex::new(Router::new(Arc::clone(&routes), transport_ref.post())));
+        let large = receiver.carry_large(transport_ref, P::purpose)?;
         let mut beside = members.run(&transport);
         admit(&members, || _ = receiver.turn()).await?;
         let witness = witness.start(transport_ref.post())?;
         witness.await_verdict(&mut receiver).await?;
         admit(&members, || ()).await?; // a late reply may report that this node was removed
-        let turns = driver.start(Router::new(routes, transport_ref.post()))?;
+        let turns = driver.start(Router::new(routes, large.post()))?;
         let (mut actors, notifier) = (JoinSet::new(), witness.notifier());
         actors.spawn(time.scope(is_traced, async { Ok(turns::turn(turns, receiver).await?) }));
         actors.spawn(async { Err(witness.run_background().await) });
@@ -441,6 +443,7 @@ impl<P: Operate> Running<P> {
             http: http.address(),
         });
         beside.spawn(watch_clocks(Arc::clone(&context), clocks));
+        beside.spawn(upgrade_stores(Arc::clone(&context), upgrade));
         let chains = start_tasks(&context, &mut beside, is_led);
         actors.spawn(audit(Arc::clone(&context), &inboxes, heard));
         let (server, resp) = (None, node.resp);
@@ -594,6 +597,12 @@ fn start_tasks<P: Operate>(
     }
     beside.spawn(P::run_background(Arc::clone(context)));
     chains
+}
+
+/// Raises the stores' format once no node may go back to a release that lacks it.
+async fn upgrade_stores<P: Operate>(context: Arc<Context<P>>, upgrade: Upgrade) {
+    context.level.reached(level::STORE_FORMAT).await;
+    upgrade.request();
 }
 
 /// Creates a listener that queues incoming audit messages, and the queue's receiver.

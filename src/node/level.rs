@@ -20,6 +20,9 @@ use tokio::task::spawn_blocking;
 /// The feature level that introduces the audit messages with which chain replicas compare data.
 pub(crate) const AUDIT: u32 = 1;
 
+/// The feature level from which stores have format 6.
+pub(crate) const STORE_FORMAT: u32 = 2;
+
 /// The feature level from which a batch of commands stores its timestamp, in a row (chain) or a
 /// register (ring).
 pub(crate) const STORED_TIME: u32 = 2;

@@ -12,6 +12,11 @@ use std::ops::Bound;
 pub(crate) struct Redis;
 
 impl Machine for Redis {
+    /// Returns `true`: below feature level 2, the limits of commands keep an entry small.
+    fn allows_large_effects(&self) -> bool {
+        true
+    }
+
     fn execute(&self, batch: &Batch, index: u64, rows: &dyn Rows) -> Effects {
         let [runs, scripts] = [&batch.runs, &batch.shared]
             .map(|parts| parts.iter().map(|part| &part[..]).collect::<Vec<_>>());

@@ -7,6 +7,7 @@ use crate::node::protocol::{StoreOf, Traffic};
 use chainring_model::chain::{self, ChainState, Reads, ReplicaState, Report};
 use chainring_model::coordinator::{self, msg::Ask};
 use chainring_model::kv::{Key, Table};
+use chainring_runtime::transport::Purpose;
 use stateright::actor::Id;
 
 /// Number of bytes in flight at which the head stops delaying writes to group them. At this size,
@@ -28,6 +29,15 @@ impl Traffic for ChainProtocol {
             chain::Msg::Changes(missed) => missed.changes.iter().for_each(|change| rows(change)),
             // The sizes of a batch's values are recorded later, when the batch commits.
             _ => {}
+        }
+    }
+
+    fn purpose(msg: &chain::Msg) -> Purpose {
+        match msg {
+            chain::Msg::Request(_) => Purpose::Request,
+            chain::Msg::Fetch(_) | chain::Msg::Caught(_) => Purpose::PageRequest,
+            chain::Msg::Rows(_) | chain::Msg::Changes(_) => Purpose::Page,
+            _ => Purpose::Other,
         }
     }
 

@@ -4,6 +4,7 @@
 use super::{Protocol, StoreOf};
 use crate::config::NodeConfig;
 use chainring_model::kv::Key;
+use chainring_runtime::transport::Purpose;
 use stateright::actor::Id;
 
 /// Pure functions that classify a protocol's messages and rows, for size hints, liveness probes and
@@ -17,6 +18,9 @@ pub(crate) trait Traffic: Protocol {
 
     /// Calls `each` with the key and length of every value that a message carries to a replica.
     fn values(msg: &Self::Msg, each: impl FnMut(&Key, usize));
+
+    /// Tells the transport how a message is retried, in case that it or its answer is large.
+    fn purpose(msg: &Self::Msg) -> Purpose;
 
     /// Returns the store, if `state` is a replica's.
     fn replica_store(state: &Self::State) -> Option<&StoreOf<Self>>;

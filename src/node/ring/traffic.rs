@@ -7,6 +7,7 @@ use crate::node::protocol::{StoreOf, Traffic};
 use chainring_model::kv::Key;
 use chainring_model::ring::encoding::Message;
 use chainring_model::ring::{self, RingState};
+use chainring_runtime::transport::Purpose;
 use stateright::actor::Id;
 
 impl Traffic for RingProtocol {
@@ -22,6 +23,15 @@ impl Traffic for RingProtocol {
         };
         for copy in copies {
             each(&copy.key, length(&copy.content));
+        }
+    }
+
+    fn purpose(msg: &ring::Msg) -> Purpose {
+        match msg {
+            ring::Msg::Read(_) | ring::Msg::Prepare(_) => Purpose::Request,
+            ring::Msg::Fetch(_) | ring::Msg::Want(_) => Purpose::PageRequest,
+            ring::Msg::Rows(_) | ring::Msg::Copies(_) => Purpose::Page,
+            _ => Purpose::Other,
         }
     }
 
