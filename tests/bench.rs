@@ -157,17 +157,18 @@ fn named_loads_are_shown_beside_the_faster_peer() {
 }
 
 #[test]
-fn each_write_of_redis_benchmark_is_shown_beside_the_peer() {
+fn each_command_is_shown_beside_the_peer() {
     if !has_tool("redis-server", &["--version"]) {
         return;
     }
-    let names = "set,incr,lpush,rpush,lpop,rpop,sadd,hset,spop,zadd,zpopmin,mset,lock";
+    let names = "set,incr,lpush,rpush,lpop,rpop,sadd,hset,spop,zadd,zpopmin,mset,lock,\
+                 setex,publish,job,get,hgetall,lrange,zrange,zrank,eval";
     let mut command = chainring();
     command.args(["bench", "--keys", "100", "--seconds", "0.3", "--rounds", "1", "--clients", "3"]);
     let out = output(command.args(["--against", "redis", "--commands", names]));
     assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
     let rows = rows(&String::from_utf8_lossy(&out.stdout));
-    let beside = &rows[rows.len() - 13..];
+    let beside = &rows[rows.len() - names.split(',').count()..];
     for (row, name) in beside.iter().zip(names.split(',')) {
         assert_eq!(cell(row, "load"), format!("{name}, 3"));
         assert!(numbers(cell(row, "times peer"))[0] > 0.0, "{row:?}");

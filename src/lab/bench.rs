@@ -56,10 +56,14 @@ pub struct BenchArgs {
     #[arg(long, value_delimiter = ',', conflicts_with_all = ["clients", "reads", "pipeline"])]
     #[arg(conflicts_with = "preset")]
     load: Vec<Named>,
-    /// Measure these writes, as redis-benchmark sends them, in place of --reads. A round of pops
-    /// first adds as many elements as --keys says, and lasts until they are gone.
+    /// Measure these commands, in place of --reads. A round of pops first adds as many elements as
+    /// --keys says, and lasts until they are gone.
     #[arg(long, value_delimiter = ',', conflicts_with_all = ["load", "reads", "preset"])]
     commands: Vec<Command>,
+    /// Send Redis and Valkey no WAIT, as most applications do. They then answer when one disk has a
+    /// write, and a chain when all have it.
+    #[arg(long, conflicts_with = "preset")]
+    no_wait: bool,
     /// Before measuring, write to each chain until its retained log is full, as it is in a cluster
     /// that has run for a while.
     #[arg(long, conflicts_with = "preset")]
@@ -194,7 +198,9 @@ impl BenchArgs {
         }
         let kinds: Vec<_> = match &self.commands[..] {
             [] => self.reads.iter().map(|reads| (*reads, None)).collect(),
-            commands => commands.iter().map(|command| (0, Some(*command))).collect(),
+            commands => {
+                commands.iter().map(|it| (100 * u8::from(it.is_read()), Some(*it))).collect()
+            }
         };
         let mut loads = Vec::new();
         for (reads, command) in kinds {
@@ -301,6 +307,9 @@ fn start(args: &BenchArgs, dir: &Path) -> Result<Vec<System>, String> {
     for system in &mut systems {
         progress(format_args!("{}: writing {} keys", system.name, args.keys));
         system.fill(args.keys, args.value as usize)?;
+        if args.no_wait {
+            system.stop_waiting();
+        }
         if args.fill_log {
             progress(format_args!("{}: filling the retained log", system.name));
             system.fill_log(&args.load())?;

@@ -264,7 +264,7 @@ impl System {
 
     /// Puts a load on the store, and says what it has shown.
     pub fn measure(&self, load: &Load) -> Result<Round, String> {
-        let load = &self.prepare_pops(load).map_err(|why| format!("{}: {why}", self.name))?;
+        let load = &self.prepare(load).map_err(|why| format!("{}: {why}", self.name))?;
         let pids = self.pids();
         let (mut before, mut after) = (Usage::default(), Usage::default());
         let taken = self.carry(load, |moment| match moment {
@@ -275,8 +275,23 @@ impl System {
         round.map_err(|why| format!("{}: {why}", self.name))
     }
 
-    /// For a load of pops: adds an element for each key, and returns the load that takes them.
-    fn prepare_pops(&self, load: &Load) -> Result<Load, String> {
+    /// Sends no more `WAIT` after writes.
+    pub fn stop_waiting(&mut self) {
+        if let Speech::Resp { wait: Some(replicas) } = self.speech {
+            self.speech = Speech::Resp { wait: None };
+
+            self.what = self.what.replace(&format!("WAIT {replicas}"), "no WAIT");
+        }
+    }
+
+    /// Writes the collection that a load reads or pops, and returns the load to measure.
+    fn prepare(&self, load: &Load) -> Result<Load, String> {
+        if let Some(read) = load.command.filter(|it| it.is_read()) {
+            let (warm_up, end) = (Duration::ZERO, End::Each(1));
+            let once = Load { clients: 1, rate: None, warm_up, end, ..*load };
+            let wire = Commands::new(read, load.keys, load.value, None).filling();
+            load::run(&once, &self.doors, &|| Box::new(wire.clone()), &mut |_| ())?;
+        }
         let command = load.command.and_then(super::wire::Command::filled_by);
         if command.is_none() {
             return Ok(*load);

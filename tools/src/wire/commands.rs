@@ -1,4 +1,4 @@
-//! The writes of `redis-benchmark`, and a lock script.
+//! The writes of `redis-benchmark`, and commands that applications often send.
 
 use super::{Answer, Wire, value};
 use clap::ValueEnum;
@@ -11,10 +11,31 @@ use std::rc::Rc;
 const LOCK: &str = "if redis.call('set', KEYS[1], ARGV[1], 'nx', 'px', 30000) then return 1 end \
                     return redis.call('del', KEYS[1])";
 
+/// Reads one key.
+const READ: &str = "return redis.call('get', KEYS[1])";
+
+/// Takes one job through a queue: stores it as a hash, moves it between lists, logs two events, and
+/// keeps the last 1,000 finished jobs.
+const JOB: &str = "local id = redis.call('incr', 'jobs:id') local job = 'job:' .. id \
+    redis.call('hset', job, 'name', 'mail', 'data', ARGV[1], 'options', '{}', 'added', id, \
+      'delay', 0, 'priority', 0) \
+    redis.call('lpush', 'jobs:waiting', job) \
+    redis.call('xadd', 'jobs:events', 'maxlen', '~', 10000, '*', 'added', id) \
+    redis.call('rpoplpush', 'jobs:waiting', 'jobs:active') \
+    redis.call('hgetall', job) \
+    redis.call('hset', job, 'started', id, 'attempts', 1, 'finished', id, 'result', 'null') \
+    redis.call('lrem', 'jobs:active', -1, job) \
+    redis.call('zadd', 'jobs:done', id, job) \
+    redis.call('xadd', 'jobs:events', 'maxlen', '~', 10000, '*', 'finished', id) \
+    for _, old in ipairs(redis.call('zrevrange', 'jobs:done', 1000, -1)) do \
+      redis.call('del', old) \
+    end \
+    return redis.call('zremrangebyrank', 'jobs:done', 0, -1001)";
+
 /// How many keys an `MSET` writes.
 const MSET_KEYS: u64 = 10;
 
-/// A write. Those on a collection all use one key, and draw its elements.
+/// A command. Those on a collection all use one key, and writes draw its elements.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, Serialize, ValueEnum)]
 #[serde(rename_all = "lowercase")]
 #[allow(missing_docs, reason = "each is the command of that name")]
@@ -34,6 +55,21 @@ pub enum Command {
     Mset,
     /// A script that takes a lock or releases it.
     Lock,
+    Setex,
+    Publish,
+    /// A script that takes a job through a queue: a hash, two lists, a sorted set and a stream.
+    Job,
+    Get,
+    /// Of 20 fields.
+    Hgetall,
+    /// Of 100 elements.
+    Lrange,
+    /// Of 100 members among 1,000.
+    Zrange,
+    /// Of the 700th member among 1,000.
+    Zrank,
+    /// A script that reads one key.
+    Eval,
 }
 
 impl Command {
@@ -43,6 +79,21 @@ impl Command {
             Command::Lpop | Command::Rpop => Some(Command::Rpush),
             Command::Spop => Some(Command::Sadd),
             Command::Zpopmin => Some(Command::Zadd),
+            _ => None,
+        }
+    }
+
+    /// Returns whether it only reads.
+    pub fn is_read(self) -> bool {
+        use Command::{Eval, Get, Hgetall, Lrange, Zrange, Zrank};
+        matches!(self, Get | Hgetall | Lrange | Zrange | Zrank | Eval)
+    }
+
+    fn script(self) -> Option<&'static str> {
+        match self {
+            Command::Lock => Some(LOCK),
+            Command::Job => Some(JOB),
+            Command::Eval => Some(READ),
             _ => None,
         }
     }
@@ -59,8 +110,10 @@ pub struct Commands {
     command: Command,
     keys: u64,
     value: Vec<u8>,
-    /// The SHA-1 of [`LOCK`], in hex digits.
-    lock: Rc<str>,
+    /// The SHA-1 of the command's script, in hex digits.
+    sha: Rc<str>,
+    /// Whether the connection first writes the collection that its command reads.
+    fills: bool,
     /// After a batch, so many replicas are waited for.
     wait: Option<u32>,
     /// How many answers are to come to what was said before the first batch.
@@ -73,19 +126,49 @@ pub struct Commands {
 impl Commands {
     /// A connection for so many keys or elements, with values of this size.
     pub fn new(command: Command, keys: u64, size: usize, wait: Option<u32>) -> Self {
-        let sha = digest(&SHA1_FOR_LEGACY_USE_ONLY, LOCK.as_bytes());
-        let lock = sha.as_ref().iter().map(|byte| format!("{byte:02x}")).collect::<String>().into();
+        let sha =
+            digest(&SHA1_FOR_LEGACY_USE_ONLY, command.script().unwrap_or_default().as_bytes());
+        let sha = sha.as_ref().iter().map(|byte| format!("{byte:02x}")).collect::<String>().into();
         Commands {
             command,
             keys,
             value: value(size),
-            lock,
-            wait,
+            sha,
+            fills: false,
+            wait: wait.filter(|_| !command.is_read()),
             unheard: 0,
             asked: 0,
             answered: 0,
         }
     }
+
+    /// Makes the connection first write the collection that its command reads.
+    pub fn filling(self) -> Self {
+        Commands { fills: true, ..self }
+    }
+
+    fn fill(&mut self, out: &mut Vec<u8>) {
+        let (key, elements): (&[u8], _) = match self.command {
+            Command::Hgetall => (b"readhash", 20),
+            Command::Lrange => (b"readlist", 100),
+            Command::Zrange | Command::Zrank => (b"readzset", 1000),
+            _ => return,
+        };
+        put(out, &[b"DEL", key]);
+        for number in 1..=elements {
+            let element = &name("element", number);
+            match self.command {
+                Command::Hgetall => put(out, &[b"HSET", key, element, &self.value]),
+                Command::Lrange => put(out, &[b"RPUSH", key, &self.value]),
+                _ => put(out, &[b"ZADD", key, number.to_string().as_bytes(), element]),
+            }
+        }
+        self.unheard += 1 + elements as usize;
+    }
+}
+
+fn name(kind: &str, number: u64) -> Vec<u8> {
+    format!("{kind}:{number:012}").into_bytes()
 }
 
 fn put(out: &mut Vec<u8>, words: &[&[u8]]) {
@@ -100,8 +183,11 @@ fn put(out: &mut Vec<u8>, words: &[&[u8]]) {
 
 impl Wire for Commands {
     fn greet(&mut self, out: &mut Vec<u8>) {
-        if self.command == Command::Lock {
-            put(out, &[b"SCRIPT", b"LOAD", LOCK.as_bytes()]);
+        if self.fills {
+            self.fill(out);
+        }
+        if let Some(script) = self.command.script() {
+            put(out, &[b"SCRIPT", b"LOAD", script.as_bytes()]);
             self.unheard += 1;
         }
     }
@@ -113,7 +199,6 @@ impl Wire for Commands {
     fn ask(&mut self, out: &mut Vec<u8>, key: u64, _is_write: bool) {
         self.asked += 1;
         self.value.iter_mut().take(8).for_each(|letter| *letter = fastrand::lowercase() as u8);
-        let name = |kind: &str, number: u64| format!("{kind}:{number:012}").into_bytes();
         let (element, value) = (|| name("element", key), &self.value[..]);
         match self.command {
             Command::Set => put(out, &[b"SET", &name("key", key), value]),
@@ -137,8 +222,17 @@ impl Wire for Commands {
                 put(out, &[&b"MSET"[..]].into_iter().chain(pairs).collect::<Vec<_>>());
             }
             Command::Lock => {
-                put(out, &[b"EVALSHA", self.lock.as_bytes(), b"1", &name("lock", key), value]);
+                put(out, &[b"EVALSHA", self.sha.as_bytes(), b"1", &name("lock", key), value]);
             }
+            Command::Setex => put(out, &[b"SETEX", &name("session", key), b"3600", value]),
+            Command::Publish => put(out, &[b"PUBLISH", b"mychannel", value]),
+            Command::Job => put(out, &[b"EVALSHA", self.sha.as_bytes(), b"0", value]),
+            Command::Get => put(out, &[b"GET", &name("key", key)]),
+            Command::Hgetall => put(out, &[b"HGETALL", b"readhash"]),
+            Command::Lrange => put(out, &[b"LRANGE", b"readlist", b"0", b"99"]),
+            Command::Zrange => put(out, &[b"ZRANGE", b"readzset", b"0", b"99"]),
+            Command::Zrank => put(out, &[b"ZRANK", b"readzset", &name("element", 700)]),
+            Command::Eval => put(out, &[b"EVALSHA", self.sha.as_bytes(), b"1", &name("key", key)]),
         }
     }
 
