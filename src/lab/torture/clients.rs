@@ -2,7 +2,7 @@
 
 use super::asks::{Ask, Habits, Key};
 use super::workloads::session::{Session, Shared};
-use super::workloads::{Histories, Workload, locks, queue, transactions};
+use super::workloads::{Histories, Workload, large, locks, queue, transactions};
 use chainring_client::Connection;
 use chainring_proofs::history::search::{Call, Told};
 use redis::ConnectionLike;
@@ -40,7 +40,8 @@ impl Clients {
     pub fn start(workloads: &[Workload], each: u64, shared: Shared) -> Result<Self, String> {
         let has_queue = workloads.contains(&Workload::Queue);
         let mut clients = Clients { shared: Arc::new(shared), threads: Vec::new(), has_queue };
-        let all = workloads.iter().flat_map(|workload| (0..each).map(|_| *workload));
+        let count = |it| if it == Workload::Large { each.min(large::CLIENTS) } else { each };
+        let all = workloads.iter().flat_map(|workload| (0..count(*workload)).map(|_| *workload));
         for (number, workload) in (0..).zip(all) {
             let shared = Arc::clone(&clients.shared);
             let thread = thread::Builder::new().name(format!("client-{number}"));
@@ -89,6 +90,7 @@ fn run(workload: Workload, number: u64, shared: &Shared) -> (Vec<Seen>, Historie
         Workload::Transactions => histories.transactions = transactions::run(session()),
         Workload::Queue => histories.queue = queue::run(session(), number.is_multiple_of(2)),
         Workload::Locks => histories.locks = locks::run(session()),
+        Workload::Large => histories.large = large::run(session()),
     }
     (seen, histories)
 }

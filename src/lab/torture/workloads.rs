@@ -1,5 +1,6 @@
 //! The workloads that only chains can run. Each has its clients, its history and its judge.
 
+pub mod large;
 pub mod locks;
 pub mod queue;
 pub mod session;
@@ -19,6 +20,8 @@ pub enum Workload {
     Queue,
     /// Locks with expiry and fencing tokens, while one node's clock at a time jumps.
     Locks,
+    /// Writes and reads of up to 72 MiB by at most three clients, checked for half-applied writes.
+    Large,
 }
 
 impl Display for Workload {
@@ -62,6 +65,7 @@ pub struct Histories {
     pub transactions: Vec<(Sent, transactions::Transaction)>,
     pub queue: Vec<(Sent, queue::Op)>,
     pub locks: Vec<(Sent, locks::Op)>,
+    pub large: Vec<(Sent, large::Op)>,
 }
 
 /// What a judge says of one workload.
@@ -81,6 +85,7 @@ impl Histories {
         self.transactions.append(&mut other.transactions);
         self.queue.append(&mut other.queue);
         self.locks.append(&mut other.locks);
+        self.large.append(&mut other.large);
     }
 
     /// The operations of all workloads.
@@ -88,7 +93,10 @@ impl Histories {
         fn each<T: Edn>(ops: &[(Sent, T)]) -> impl Iterator<Item = (&Sent, &dyn Edn)> {
             ops.iter().map(|(sent, op)| (sent, op as &dyn Edn))
         }
-        each(&self.transactions).chain(each(&self.queue)).chain(each(&self.locks))
+        each(&self.transactions)
+            .chain(each(&self.queue))
+            .chain(each(&self.locks))
+            .chain(each(&self.large))
     }
 
     /// Judges a workload, unless it is the registers.
@@ -98,6 +106,7 @@ impl Histories {
             Workload::Transactions => Some(transactions::judge(&self.transactions)),
             Workload::Queue => Some(queue::judge(&self.queue)),
             Workload::Locks => Some(locks::judge(&self.locks)),
+            Workload::Large => Some(large::judge(&self.large)),
         }
     }
 }

@@ -27,9 +27,10 @@ pub struct Shared {
     /// How many commands were answered, and how many clients there have been.
     pub answered: AtomicU64,
     processes: AtomicU64,
-    /// How many values were made for appends and jobs.
+    /// How many values were made for appends, jobs and large writes.
     pub appends: AtomicU64,
     pub jobs: AtomicU64,
+    pub fills: AtomicU64,
     /// Answers that no node may give: each is an error of its own.
     strange: Mutex<Vec<String>>,
 }
@@ -37,7 +38,7 @@ pub struct Shared {
 impl Shared {
     /// That of a run that began at `start`.
     pub fn new(seed: u64, start: Instant, doors: Doors, read_policy: Option<String>) -> Self {
-        let (stop, answered, processes, appends, jobs, strange) = Default::default();
+        let (stop, answered, processes, appends, jobs, fills, strange) = Default::default();
         Shared {
             start,
             seed,
@@ -48,6 +49,7 @@ impl Shared {
             processes,
             appends,
             jobs,
+            fills,
             strange,
         }
     }
@@ -91,7 +93,7 @@ impl Shared {
         let words = String::from_utf8_lossy(&packed).replace("\r\n", " ");
         let mut strange = self.strange.lock().unwrap_or_else(PoisonError::into_inner);
         if strange.len() < STRANGE {
-            strange.push(format!("node {node} answered {words}with {answer}"));
+            strange.push(format!("node {node} answered {words:.2000}with {answer:.2000}"));
         }
     }
 
@@ -166,7 +168,8 @@ impl<'a> Session<'a> {
             self.pause(20);
             return None;
         };
-        let packed: Vec<u8> = commands.iter().flat_map(Cmd::get_packed_command).collect();
+        let packed: Vec<u8> =
+            commands.iter().map(Cmd::get_packed_command).collect::<Vec<_>>().concat();
         let began = self.shared.now();
         let replies = connection.req_packed_commands(&packed, 0, commands.len());
         let (ended, replies) = (self.shared.now(), replies.unwrap_or_default());
@@ -208,6 +211,25 @@ impl<'a> Session<'a> {
             Outcome::Refused => {}
         }
         (sent, said)
+    }
+
+    /// Sends commands as a transaction and [settles](Self::settle) it; `None` if it was not sent.
+    pub fn transact<T>(
+        &mut self,
+        mut commands: Vec<Cmd>,
+        read: impl FnOnce(&Value) -> Option<T>,
+    ) -> Option<(Sent, Option<T>)> {
+        commands.insert(0, redis::cmd("MULTI"));
+        commands.push(redis::cmd("EXEC"));
+        let exchange = self.send(&commands)?;
+        let reply = match exchange.replies.last() {
+            // A command was refused when it was queued.
+            Some(last @ Value::ServerError(error)) if error.code() == "EXECABORT" => {
+                exchange.replies.iter().find(|reply| is_refusal(reply)).or(Some(last))
+            }
+            last => last,
+        };
+        Some(self.settle(&exchange, (&commands[commands.len() - 1], reply), read))
     }
 
     /// Sends one command and [settles](Self::settle) it; `None` if it was not sent.

@@ -7,7 +7,7 @@ mod judge;
 
 pub use judge::judge;
 
-use super::session::{Session, is_refusal, number};
+use super::session::{Session, number};
 use super::{Edn, Sent};
 use redis::{Cmd, Value};
 use std::sync::atomic::Ordering::Relaxed;
@@ -131,19 +131,8 @@ fn answered(steps: &[Step], reply: &Value) -> Option<Vec<Step>> {
 }
 
 fn multi(session: &mut Session<'_>, steps: Vec<Step>) -> Option<(Sent, Transaction)> {
-    let mut commands = vec![redis::cmd("MULTI")];
-    commands.extend(steps.iter().map(Step::command));
-    commands.push(redis::cmd("EXEC"));
-    let exchange = session.send(&commands)?;
-    let reply = match exchange.replies.last() {
-        // A command was refused when it was queued.
-        Some(last @ Value::ServerError(error)) if error.code() == "EXECABORT" => {
-            exchange.replies.iter().find(|reply| is_refusal(reply)).or(Some(last))
-        }
-        last => last,
-    };
-    let exec = (&commands[commands.len() - 1], reply);
-    let (sent, said) = session.settle(&exchange, exec, |reply| answered(&steps, reply));
+    let commands = steps.iter().map(Step::command).collect();
+    let (sent, said) = session.transact(commands, |reply| answered(&steps, reply))?;
     Some((sent, Transaction { steps: said.unwrap_or(steps), is_pipelined: false }))
 }
 
