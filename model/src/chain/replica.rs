@@ -116,7 +116,7 @@ const PART_BYTES: usize = 256 << 10;
 /// Default limit on the number of uncommitted entries in a log.
 const WINDOW_ENTRIES: usize = 4096;
 
-/// Limit on the bytes of keys and values in uncommitted entries.
+/// Bytes of keys and values at which a window is full. Until then it takes an entry of any size.
 const WINDOW_BYTES: usize = 64 << 20;
 
 /// The configuration of a chain's replica actor. Its state is a [`ReplicaState`].
@@ -124,6 +124,7 @@ const WINDOW_BYTES: usize = 64 << 20;
 pub struct Replica<S, M = Intact> {
     pub(super) timeouts: Timeouts,
     window_entries: usize,
+    window_bytes: usize,
     part_rows: usize,
     retain_bytes: usize,
     copies: usize,
@@ -255,6 +256,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         Replica {
             timeouts,
             window_entries: WINDOW_ENTRIES,
+            window_bytes: WINDOW_BYTES,
             part_rows: PART_ROWS,
             retain_bytes: 0,
             copies: 1,
@@ -273,6 +275,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     pub fn window(mut self, entries: usize) -> Self {
         self.window_entries = entries;
         self
+    }
+
+    /// Sets the bytes at which the window is full, so that a model can have a larger entry.
+    #[doc(hidden)]
+    pub fn window_bytes(self, window_bytes: usize) -> Self {
+        Replica { window_bytes, ..self }
     }
 
     /// Sets the maximum number of rows that a state transfer sends or deletes in one step.
@@ -569,7 +577,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     }
 
     fn is_full(&self, window: &Window) -> bool {
-        (window.len() >= self.window_entries || window.bytes() >= WINDOW_BYTES)
+        (window.len() >= self.window_entries || window.bytes() >= self.window_bytes)
             && self.keeps(Mechanism::WindowBound)
     }
 

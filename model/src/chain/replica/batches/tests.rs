@@ -157,6 +157,15 @@ fn large_effects_are_logged_only_if_the_machine_allows_them() {
 }
 
 #[test]
+fn a_window_takes_one_entry_that_is_larger_than_itself() {
+    let replica = replica().executing(&Appends).window_bytes(2);
+    let mut head = started(replica, 0, view(5, &[0, 1], None), []);
+    head.writes(write(1, "x"));
+    assert_eq!(head.knows().window.bytes(), 3);
+    assert!(head.ignores(GATEWAY, request(write(2, "x"))));
+}
+
+#[test]
 fn effects_apply_when_they_commit_and_the_listener_is_told_then() {
     let mut tail = member(1, []);
     let part = row(Table::Parts, "w");
