@@ -6,6 +6,7 @@
 //! run Redis's commands in this way, while models use a small state machine with two keys.
 
 use crate::kv::{Batch, Effects, Key, Table, Value};
+use crate::store::Visitor;
 use std::fmt::Debug;
 use std::ops::Bound;
 use std::panic::RefUnwindSafe;
@@ -43,6 +44,23 @@ pub trait Rows {
 
     /// Returns the number of keys that are visible to clients.
     fn keys(&self) -> u64;
+
+    /// Lends the index and the value of a row to `each`, which must not use these rows.
+    #[doc(hidden)]
+    fn get_with(&self, table: Table, key: &[u8], each: &mut dyn FnMut(u64, &[u8])) {
+        if let Some((index, value)) = self.get(&Key::of(table, key.into())) {
+            each(index, &value);
+        }
+    }
+
+    /// Lends the key, the index and the value of each row of a range to `each`, until it returns
+    /// `false`. It must not use these rows. The default reads the whole range first.
+    #[doc(hidden)]
+    fn scan_with(&self, range: Range<'_>, order: Order, each: Visitor<'_>) {
+        self.scan(range, order, usize::MAX)
+            .iter()
+            .all(|(key, index, value)| each(key, *index, value));
+    }
 }
 
 /// The keys of a table between a lower and an upper bound.

@@ -183,6 +183,28 @@ pub(crate) fn decode_large_message<T: DeserializeOwned>(
     decode_any(bytes, large_weight(bytes, MAX_MESSAGE_WEIGHT))
 }
 
+/// Reads an enum's variant that holds a `u64` and a byte string, without copying. Returns `None` if
+/// `bytes` are anything else.
+#[inline]
+pub(crate) fn borrow_variant(bytes: &[u8], variant: u32) -> Option<(u64, &[u8])> {
+    let (_, bytes) = split_number(bytes).filter(|(found, _)| *found == u64::from(variant))?;
+    let (number, bytes) = split_number(bytes)?;
+    let (length, bytes) = split_number(bytes)?;
+    (length == bytes.len() as u64).then_some((number, bytes))
+}
+
+#[inline]
+fn split_number(bytes: &[u8]) -> Option<(u64, &[u8])> {
+    let (first, rest) = bytes.split_first()?;
+    match first {
+        0..=250 => Some(((*first).into(), rest)),
+        251 => rest.split_first_chunk().map(|(it, rest)| (u16::from_le_bytes(*it).into(), rest)),
+        252 => rest.split_first_chunk().map(|(it, rest)| (u32::from_le_bytes(*it).into(), rest)),
+        253 => rest.split_first_chunk().map(|(it, rest)| (u64::from_le_bytes(*it), rest)),
+        _ => None,
+    }
+}
+
 fn large_weight(bytes: &[u8], usual: usize) -> usize {
     bytes.len().saturating_mul(WEIGHT_PER_BYTE).clamp(usual, MAX_LARGE_WEIGHT)
 }
@@ -860,5 +882,18 @@ mod tests {
         let too_long = vec![&value[0][..]; MAX_LARGE_BYTES / value[0].len()];
         let (before, refused) = (bytes.len(), encode_large_into(&too_long, &mut bytes));
         assert!(matches!(refused, Err(CodecError::TooLong { .. })) && bytes.len() == before);
+    }
+
+    #[test]
+    fn a_borrowed_variant_is_the_encoded_one() {
+        for (number, length) in [(0, 0), (250, 250), (251, 251), (1 << 16, 1 << 16), (u64::MAX, 1)]
+        {
+            let text = "x".repeat(length);
+            let bytes = encode(&Err::<(), _>((number, &text))).unwrap();
+            assert_eq!(borrow_variant(&bytes, 1), Some((number, text.as_bytes())));
+            assert_eq!(borrow_variant(&bytes, 0), None);
+            assert_eq!(borrow_variant(&bytes[..bytes.len() - 1], 1), None);
+            assert_eq!(borrow_variant(&[&bytes[..], b"x"].concat(), 1), None);
+        }
     }
 }

@@ -158,7 +158,7 @@ use std::ops::Bound::{self, Excluded, Unbounded};
 use std::panic;
 use std::sync::Arc;
 
-use chainring_store::{OrderedKey, Store};
+use chainring_store::{OrderedKey, Store, Versioned, Visitor};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -358,6 +358,16 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         self.layers.position_at(stamp, self.position)
     }
 
+    /// Finds and decodes the row at `key`.
+    fn row<T>(&self, key: &K, mut decode: impl FnMut(&[u8]) -> Result<T, String>) -> Option<T> {
+        let bytes = self.key_bytes(key);
+        let read = |row: Option<&[u8]>| row.map(&mut decode).transpose();
+        let found = self.layers.row(&bytes, self.position.stamp, read);
+        found
+            .and_then(|row| row)
+            .unwrap_or_else(|why| self.fail(format!("read the row at {key:?}"), why))
+    }
+
     /// Scans and decodes up to `limit` rows between the bounds.
     fn rows<T>(
         &self,
@@ -419,12 +429,24 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
 
 impl<K: OrderedKey, V: Serialize + DeserializeOwned> Store<K, V> for LmdbStore<K, V> {
     fn get(&self, key: &K) -> Option<V> {
-        let bytes = self.key_bytes(key);
-        let read = |row: Option<&[u8]>| row.map(decode_row).transpose();
-        let found = self.layers.row(&bytes, self.position.stamp, read);
-        found
-            .and_then(|row| row)
-            .unwrap_or_else(|why| self.fail(format!("read the row at {key:?}"), why))
+        self.row(key, decode_row)
+    }
+
+    fn get_with(&self, key: &K, each: &mut dyn FnMut(u64, &[u8]))
+    where
+        V: Versioned,
+    {
+        self.row(key, |row| Ok(borrow_row::<V>(row)?.map(|(version, bytes)| each(version, bytes))));
+    }
+
+    fn scan_with(&self, from: Bound<&K>, to: Bound<&K>, is_descending: bool, each: Visitor<'_>)
+    where
+        V: Versioned,
+    {
+        let direction = if is_descending { Direction::Descending } else { Direction::Ascending };
+        self.each_row(self.bounds(from, to), direction, ScanMode::Rows, &mut |(key, row)| {
+            Ok(borrow_row::<V>(row)?.is_none_or(|(version, bytes)| each(key, version, bytes)))
+        });
     }
 
     fn put(&mut self, key: K, row: V) {
@@ -515,6 +537,14 @@ fn decode_key<K: OrderedKey>(key: &[u8]) -> Result<K, String> {
 
 fn decode_row<V: DeserializeOwned>(row: &[u8]) -> Result<V, String> {
     codec::decode_large(row).map_err(|why| format!("its {} bytes are not a row: {why}", row.len()))
+}
+
+/// Returns a row's version and bytes, or `None` for a valid row of another variant.
+fn borrow_row<V: DeserializeOwned + Versioned>(row: &[u8]) -> Result<Option<(u64, &[u8])>, String> {
+    match codec::borrow_variant(row, V::VARIANT) {
+        None => decode_row::<V>(row).map(|_| None),
+        borrowed => Ok(borrowed),
+    }
 }
 
 fn decode_both<K: OrderedKey, V: DeserializeOwned>(

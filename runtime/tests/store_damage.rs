@@ -325,6 +325,8 @@ fn try_open(dir: &Path, fixture: &Fixture, damage: Damage) -> Result<bool, Strin
     fs::write(dir.join("data.mdb"), &fixture.image).unwrap();
     let _ = fs::remove_file(dir.join("newest"));
     let (mut disk, mut expected) = (open(dir).unwrap(), fixture.rows.clone());
+    // Damage must also be found in pages whose rows a scan has verified before.
+    disk.store().scan(Unbounded, Excluded(&Key(MAX_KEYS / 2)), usize::MAX);
     damage.apply(fixture, &File::options().write(true).open(dir.join("data.mdb")).unwrap());
     let is_noticed = disk.scrub().is_err();
     if reads_fail(&disk, &expected)? && !is_noticed {

@@ -3,7 +3,7 @@
 use super::{Entry, Term, Transfer, View};
 use crate::coordinator;
 use crate::kv::{self, OpId, Outcome, Table, Value};
-use crate::store::OrderedKey;
+use crate::store::{OrderedKey, Versioned};
 use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
 use std::cmp::Ordering;
@@ -140,6 +140,15 @@ impl Row {
             Row::Touched { id, key } => Some((*id, key)),
             _ => None,
         }
+    }
+}
+
+impl Versioned for Row {
+    const VARIANT: u32 = 5;
+
+    fn versioned(&self) -> Option<(u64, &[u8])> {
+        let Row::Data { index, value } = self else { return None };
+        Some((*index, value))
     }
 }
 

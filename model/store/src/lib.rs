@@ -110,6 +110,57 @@ pub trait Store<K, V>: Clone + Debug + PartialEq + Hash {
         let is_end = rows.len() < limit;
         (rows, is_end)
     }
+
+    /// Passes the version and the bytes of the row at `key` to `each`, which must not use the store.
+    #[doc(hidden)]
+    fn get_with(&self, key: &K, each: &mut dyn FnMut(u64, &[u8]))
+    where
+        V: Versioned,
+    {
+        if let Some((version, bytes)) = self.get(key).as_ref().and_then(V::versioned) {
+            each(version, bytes);
+        }
+    }
+
+    /// Passes the encoded key, the version and the bytes of each row between the bounds to `each`,
+    /// which must not use the store. The bounds are those of [`scan`](Self::scan).
+    #[doc(hidden)]
+    fn scan_with(&self, from: Bound<&K>, to: Bound<&K>, is_descending: bool, each: Visitor<'_>)
+    where
+        K: OrderedKey,
+        V: Versioned,
+    {
+        const PAGE: usize = 16;
+        let mut last = None;
+        loop {
+            let rest = last.as_ref().map(Bound::Excluded);
+            let page = match is_descending {
+                false => self.scan(rest.unwrap_or(from), to, PAGE),
+                true => self.scan_back(from, rest.unwrap_or(to), PAGE),
+            };
+            let mut rows = page.iter().filter_map(|(key, row)| Some((key, row.versioned()?)));
+            let goes_on = rows.all(|(key, (version, bytes))| each(&key.to_bytes(), version, bytes));
+            last = page.into_iter().nth(PAGE - 1).map(|(key, _)| key);
+            if !goes_on || last.is_none() {
+                return;
+            }
+        }
+    }
+}
+
+/// A callback that borrows a row's key, version and bytes, and returns whether the scan goes on.
+#[doc(hidden)]
+pub type Visitor<'a> = &'a mut dyn FnMut(&[u8], u64, &[u8]) -> bool;
+
+/// An enum of rows with a variant that holds a version and a byte string, in this order. A store
+/// can lend such rows without decoding or copying them.
+#[doc(hidden)]
+pub trait Versioned {
+    /// The variant's index in the enum.
+    const VARIANT: u32;
+
+    /// Returns the version and the bytes, if the row is of that variant.
+    fn versioned(&self) -> Option<(u64, &[u8])>;
 }
 
 /// A key with an order-preserving byte encoding, so that a byte-oriented store can scan in key

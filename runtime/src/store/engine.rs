@@ -368,9 +368,10 @@ impl Base {
     pub(super) fn row<T>(
         &self,
         hashed: (&[u8], u64),
-        read: impl Fn(Option<&[u8]>) -> T,
+        mut read: impl FnMut(Option<&[u8]>) -> T,
     ) -> Result<T, String> {
-        if let Some(found) = self.written.iter().rev().find_map(|span| span.find(hashed, &read)) {
+        if let Some(found) = self.written.iter().rev().find_map(|span| span.find(hashed, &mut read))
+        {
             return Ok(found);
         }
         let (key, _) = hashed;
@@ -398,13 +399,16 @@ impl Base {
     ) -> Result<(), String> {
         let view = self.slot.read();
         let View { undo, commit, .. } = view.as_ref().ok_or_else(closed)?;
-        let undo =
-            direction.of(undo.range::<[u8], _>((Included(range.start), Excluded(range.end))));
-        let undo = undo.map(|(key, row)| (&**key, row.as_deref()));
         let rows = commit.range(range.clone(), direction, open).map(|row| match row {
             Ok((key, row)) => Ok((key, Some(row))),
             Err(fault) => Err(fault.to_string()),
         });
+        if undo.is_empty() {
+            return read(&mut overlay(tables, (range, direction), rows));
+        }
+        let undo =
+            direction.of(undo.range::<[u8], _>((Included(range.start), Excluded(range.end))));
+        let undo = undo.map(|(key, row)| (&**key, row.as_deref()));
         read(&mut overlay(tables, (range, direction), layered(direction, undo, rows)))
     }
 }

@@ -191,11 +191,11 @@ impl Layers {
         &self,
         key: &[u8],
         tip: u64,
-        read: impl Fn(Option<&[u8]>) -> T,
+        mut read: impl FnMut(Option<&[u8]>) -> T,
     ) -> Result<T, String> {
         let hashed = (key, super::memtable::hash(key));
         for (table, upto) in self.tables(tip).rev() {
-            if let Some(found) = table.find(hashed, upto, &read) {
+            if let Some(found) = table.find(hashed, upto, &mut read) {
                 return Ok(found);
             }
         }

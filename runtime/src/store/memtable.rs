@@ -74,6 +74,9 @@ struct Writes {
     marks: Vec<WriteInfo>,
     /// The newest write of each key.
     newest: HashTable<Newest>,
+    /// A bit for each write whose key was written again, by [`bit_of`] its offset. A scan looks up
+    /// only those keys.
+    replaced: Vec<u64>,
     first_bytes: FirstBytes,
 }
 
@@ -336,7 +339,7 @@ impl Writes {
 
     /// Returns the newest write of a key among the first `count` writes.
     fn newest(&self, key: &[u8], hash: u64, count: usize) -> Option<Frame<'_>> {
-        let is_it = |newest: &Newest| key_at(&self.bytes, newest.at) == key;
+        let is_it = |it: &Newest| it.hash == hash as u32 && key_at(&self.bytes, it.at) == key;
         let &Newest { mut write, mut at, .. } = self.newest.find(hash, is_it)?;
         while write as usize >= count {
             write = self.marks[write as usize].before;
@@ -347,13 +350,19 @@ impl Writes {
 
     /// Indexes the write that was just appended after `tip`. `key` is the key's length.
     fn mark(&mut self, tip: Position, key: usize, row_crc: u32) -> Position {
-        let Writes { bytes, end, marks, newest, first_bytes } = self;
+        let Writes { bytes, end, marks, newest, replaced, first_bytes } = self;
         let key = &bytes[*end + HEAD + 2..][..key];
         let this = Newest { write: marks.len() as u32, at: *end as u32, hash: hash(key) as u32 };
         first_bytes.add(key);
-        let is_it = |newest: &Newest| key_at(bytes, newest.at) == key;
+        let is_it = |it: &Newest| it.hash == this.hash && key_at(bytes, it.at) == key;
         let before = match newest.entry(widened(this.hash), is_it, |newest| widened(newest.hash)) {
-            Entry::Occupied(mut entry) => std::mem::replace(entry.get_mut(), this).write,
+            Entry::Occupied(mut entry) => {
+                let before = std::mem::replace(entry.get_mut(), this);
+                let (word, bit) = bit_of(before.at);
+                replaced.resize(replaced.len().max(word + 1), 0);
+                replaced[word] |= bit;
+                before.write
+            }
             Entry::Vacant(entry) => {
                 entry.insert(this);
                 NONE
@@ -394,6 +403,13 @@ impl FirstBytes {
     fn intersects(self, other: FirstBytes) -> bool {
         self.0[0] & other.0[0] != 0 || self.0[1] & other.0[1] != 0
     }
+}
+
+/// Returns the word and the bit that stand for the write at byte offset `at`. Each write is longer
+/// than [`HEAD`], so no two share a bit.
+fn bit_of(at: u32) -> (usize, u64) {
+    let bit = at as usize / HEAD;
+    (bit / 64, 1 << (bit % 64))
 }
 
 /// Returns the key of the write at byte offset `at`.
@@ -505,7 +521,15 @@ impl SortedView<'_> {
     ) -> impl Iterator<Item = Written<'a>> {
         let writes = &*self.writes;
         let keys = self.order.range(range, direction, |at| key_at(&writes.bytes, at));
-        keys.filter_map(|key| Some((key, writes.newest(key, hash(key), self.count)?.row)))
+        let end = writes.offset(self.count);
+        keys.filter(move |(first, _)| (*first as usize) < end).filter_map(|(first, key)| {
+            let (word, bit) = bit_of(first);
+            let write = match writes.replaced.get(word) {
+                Some(word) if word & bit != 0 => writes.newest(key, hash(key), self.count)?,
+                _ => writes.frame(first),
+            };
+            Some((key, write.row))
+        })
     }
 }
 

@@ -40,13 +40,13 @@ impl Order {
         }
     }
 
-    /// Returns the keys in a range.
+    /// Returns the keys in a range, each with its offset.
     pub fn range<'a>(
         &self,
         range: Range<&'a [u8]>,
         direction: Direction,
         key: impl Fn(u32) -> &'a [u8],
-    ) -> impl Iterator<Item = &'a [u8]> {
+    ) -> impl Iterator<Item = (u32, &'a [u8])> {
         let (mut chunk, mut index) = self.find(direction.near(&range), &key);
         let offsets = std::iter::from_fn(move || match direction {
             Direction::Ascending => {
@@ -65,7 +65,8 @@ impl Order {
                 Some(self.chunks[chunk][index])
             }
         });
-        offsets.map(key).take_while(move |key| !direction.is_beyond(&range, key))
+        let keys = offsets.map(move |at| (at, key(at)));
+        keys.take_while(move |(_, key)| !direction.is_beyond(&range, key))
     }
 
     /// Returns the chunk in which a key belongs, and how many keys of that chunk are below it.
@@ -111,8 +112,10 @@ mod tests {
             assert!(count > 1 || all.len() < 16 || looks.get() < 30, "{} looks", looks.get());
             let [one, other] = [(); 2].map(|()| key(rng.u32(..20_000)));
             let range = one.min(other)..one.max(other);
-            let (found, right) =
-                (|direction| order.range(range.clone(), direction, key), all.range(range.clone()));
+            let (found, right) = (
+                |direction| order.range(range.clone(), direction, key).map(|it| it.1),
+                all.range(range.clone()),
+            );
             assert!(found(Direction::Ascending).take(300).eq(right.clone().copied().take(300)));
             assert!(found(Direction::Descending).take(300).eq(right.rev().copied().take(300)));
         }

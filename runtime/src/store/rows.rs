@@ -37,6 +37,7 @@ impl Direction {
     }
 
     /// Returns whether `key` is past the range in this direction.
+    #[inline]
     pub fn is_beyond(self, range: &Range<&[u8]>, key: &[u8]) -> bool {
         if self == Direction::Ascending { key >= range.end } else { key < range.start }
     }

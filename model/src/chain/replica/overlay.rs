@@ -4,18 +4,19 @@
 //! uncommitted log entries. The overlay is the window itself, searched from the newest entry to the
 //! oldest. So nothing has to be rebuilt after a start, a truncation or a change of head. A read
 //! sees the committed rows alone, and notes whether the window writes anything that it has read.
+//!
+//! Scans lend their rows from the store. A scan that returns rows is such a scan with a copy.
 
 use super::ReplicaState;
 use crate::chain::{Key, Row, Window};
-use crate::kv::{self, MAX_KEY_BYTES, Value};
+use crate::kv::{self, MAX_KEY_BYTES, Table, Value};
 use crate::machine::{Order, Range, Rows};
-use crate::store::Store;
+use crate::store::{Store, Visitor};
 use std::cell::Cell;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
-/// Minimum page size when a scan has to read more committed rows, because uncommitted entries have
-/// deleted rows of its first page.
-const PAGE_ROWS: usize = 32;
+/// The index of an uncommitted entry, and those of its writes that a scan has yet to pass.
+type Layer<'a> = (u64, &'a [(kv::Key, Option<Value>)]);
 
 /// A row with its key, and the index of the entry that wrote it.
 type Found = (kv::Key, u64, Value);
@@ -46,8 +47,16 @@ impl<S: Store<Key, Row>> Rows for ReplicaState<S> {
         Some((index, value))
     }
 
+    fn get_with(&self, table: Table, key: &[u8], each: &mut dyn FnMut(u64, &[u8])) {
+        self.store.get_with(&Key::Data(kv::Key::of(table, key.into())), each);
+    }
+
     fn scan(&self, range: Range<'_>, order: Order, limit: usize) -> Vec<Found> {
-        self.between(&ends(range), order, limit)
+        copy(self, range, order, limit)
+    }
+
+    fn scan_with(&self, range: Range<'_>, order: Order, each: Visitor<'_>) {
+        self.between(range.0, ends(range), order, each);
     }
 
     fn keys(&self) -> u64 {
@@ -56,25 +65,20 @@ impl<S: Store<Key, Row>> Rows for ReplicaState<S> {
 }
 
 impl<S: Store<Key, Row>> ReplicaState<S> {
-    fn between(&self, (from, to): &Ends, order: Order, limit: usize) -> Vec<Found> {
-        let is_empty = match (from, to) {
+    fn between(&self, table: Table, (from, to): Ends, order: Order, each: Visitor<'_>) {
+        let is_empty = match (&from, &to) {
             (Included(from), Included(to)) => from > to,
             (Included(from) | Excluded(from), Included(to) | Excluded(to)) => from >= to,
             (Unbounded, _) | (_, Unbounded) => false,
         };
         if is_empty {
-            return Vec::new();
+            return;
         }
-        let (from, to) = (from.clone().map(Key::Data), to.clone().map(Key::Data));
-        let rows = match order {
-            Order::Ascending => self.store.scan(from.as_ref(), to.as_ref(), limit),
-            Order::Descending => self.store.scan_back(from.as_ref(), to.as_ref(), limit),
-        };
-        let found = rows.into_iter().filter_map(|row| {
-            let (Key::Data(key), Row::Data { index, value }) = row else { return None };
-            Some((key, index, value))
-        });
-        found.collect()
+        // An encoded key begins with one or two bytes that name its table.
+        let prefix = if table == Table::Plain { 1 } else { 2 };
+        let each: Visitor<'_> = &mut |key, index, value| each(&key[prefix..], index, value);
+        let (from, to) = (from.map(Key::Data), to.map(Key::Data));
+        self.store.scan_with(from.as_ref(), to.as_ref(), order == Order::Descending, each);
     }
 }
 
@@ -96,14 +100,28 @@ impl<S: Store<Key, Row>> Rows for Committed<'_, S> {
     }
 
     fn scan(&self, range: Range<'_>, order: Order, limit: usize) -> Vec<Found> {
-        let (mut from, mut to) = ends(range);
-        let found = self.state.between(&(from.clone(), to.clone()), order, limit);
-        // A full page does not depend on the keys after its last one.
-        if let Some((last, ..)) = found.last().filter(|_| found.len() == limit) {
-            *(if order == Order::Ascending { &mut to } else { &mut from }) = Included(last.clone());
-        }
-        self.note(found.len(), |window| window.is_dirty_between(from.as_ref(), to.as_ref()));
-        found
+        copy(self, range, order, limit)
+    }
+
+    fn get_with(&self, table: Table, key: &[u8], each: &mut dyn FnMut(u64, &[u8])) {
+        let key = kv::Key::of(table, key.into());
+        self.note(1, |window| window.is_dirty(&key));
+        self.state.store.get_with(&Key::Data(key), each);
+    }
+
+    fn scan_with(&self, range: Range<'_>, order: Order, each: Visitor<'_>) {
+        let ((mut from, mut to), mut rows) = (ends(range), 0);
+        self.state.between(range.0, (from.clone(), to.clone()), order, &mut |key, index, value| {
+            rows += 1;
+            let goes_on = each(key, index, value);
+            // A scan that stops does not depend on the keys after its last one.
+            if !goes_on {
+                let far = if order == Order::Ascending { &mut to } else { &mut from };
+                *far = Included(kv::Key::of(range.0, key.into()));
+            }
+            goes_on
+        });
+        self.note(rows, |window| window.is_dirty_between(from.as_ref(), to.as_ref()));
     }
 
     fn keys(&self) -> u64 {
@@ -114,51 +132,88 @@ impl<S: Store<Key, Row>> Rows for Committed<'_, S> {
 
 impl<S: Store<Key, Row>> Rows for Overlaid<'_, S> {
     fn get(&self, key: &kv::Key) -> Option<(u64, Value)> {
-        let mut entries = self.window.effects().rev();
-        match entries.find_map(|(index, effects)| Some((index, effects.write(key)?))) {
+        match newest_write(self.window, key) {
             Some((index, value)) => Some((index, value?.clone())),
             None => self.state.get(key),
         }
     }
 
-    /// Scans a range by merging the writes of the uncommitted entries with pages of committed rows.
-    fn scan(&self, range: Range<'_>, order: Order, limit: usize) -> Vec<Found> {
-        let mut rest = ends(range);
-        let (from, to) = (rest.0.as_ref(), rest.1.as_ref());
-        let entries = self.window.effects().rev();
-        let mut layers: Vec<_> = entries.map(|(at, it)| (at, it.within(from, to))).collect();
-        let (mut found, mut page, mut rows) = (Vec::new(), Vec::new(), Some(limit));
-        while found.len() < limit {
-            if let Some(asked) = rows.filter(|_| page.is_empty()) {
-                page = self.state.between(&rest, order, asked);
-                rows = (page.len() == asked).then_some(asked.max(PAGE_ROWS));
-                page.reverse();
-                if let Some((last, ..)) = page.first() {
-                    let end = if order == Order::Ascending { &mut rest.0 } else { &mut rest.1 };
-                    *end = Excluded(last.clone());
-                }
-            }
-            let written = layers.iter().filter_map(|(_, writes)| split(writes, order));
-            let keys = written.map(|((key, _), _)| key).chain(page.last().map(|(key, ..)| key));
-            let next = if order == Order::Ascending { keys.min() } else { keys.max() };
-            let Some(next) = next.cloned() else { break };
-            let mut row = page.pop_if(|(key, ..)| *key == next);
-            for (index, writes) in layers.iter_mut().rev() {
-                if let Some(((key, value), others)) = split(writes, order)
-                    && *key == next
-                {
-                    row = value.clone().map(|value| (next.clone(), *index, value));
-                    *writes = others;
-                }
-            }
-            found.extend(row);
+    fn get_with(&self, table: Table, key: &[u8], each: &mut dyn FnMut(u64, &[u8])) {
+        let key = kv::Key::of(table, key.into());
+        match newest_write(self.window, &key) {
+            Some((index, Some(value))) => each(index, value),
+            Some((_, None)) => {}
+            None => self.state.store.get_with(&Key::Data(key), each),
         }
-        found
+    }
+
+    fn scan(&self, range: Range<'_>, order: Order, limit: usize) -> Vec<Found> {
+        copy(self, range, order, limit)
+    }
+
+    /// Scans a range by merging the writes of the uncommitted entries with the committed rows.
+    fn scan_with(&self, range: Range<'_>, order: Order, each: Visitor<'_>) {
+        let (from, to) = ends(range);
+        let layers =
+            self.window.effects().map(|(at, it)| (at, it.within(from.as_ref(), to.as_ref())));
+        let mut layers: Vec<_> = layers.filter(|(_, writes)| !writes.is_empty()).collect();
+        let mut goes_on = true;
+        self.state.between(range.0, (from, to), order, &mut |key, index, value| {
+            while let Some((written, index, value)) = next_write(&mut layers, order, Some(key)) {
+                goes_on = value.is_none_or(|value| each(written, index, value));
+                if !goes_on || written == key {
+                    return goes_on;
+                }
+            }
+            goes_on = each(key, index, value);
+            goes_on
+        });
+        while goes_on && let Some((key, index, value)) = next_write(&mut layers, order, None) {
+            goes_on = value.is_none_or(|value| each(key, index, value));
+        }
     }
 
     fn keys(&self) -> u64 {
         self.window.effects().next_back().map_or(self.state.keys, |(_, effects)| effects.keys)
     }
+}
+
+/// Copies the first `limit` rows of a range.
+fn copy(rows: &dyn Rows, range: Range<'_>, order: Order, limit: usize) -> Vec<Found> {
+    let mut found = Vec::new();
+    if limit > 0 {
+        rows.scan_with(range, order, &mut |key, index, value| {
+            found.push((kv::Key::of(range.0, key.into()), index, value.into()));
+            found.len() < limit
+        });
+    }
+    found
+}
+
+/// Returns the newest uncommitted write of a key, with the index of its entry.
+fn newest_write<'a>(window: &'a Window, key: &kv::Key) -> Option<(u64, Option<&'a Value>)> {
+    window.effects().rev().find_map(|(index, effects)| Some((index, effects.write(key)?)))
+}
+
+/// Takes the first key in `order` out of all layers, unless it comes after `upto`. Returns its
+/// newest write. The layers must be oldest first.
+fn next_write<'a>(
+    layers: &mut [Layer<'a>],
+    order: Order,
+    upto: Option<&[u8]>,
+) -> Option<(&'a [u8], u64, Option<&'a Value>)> {
+    let firsts = layers.iter().filter_map(|&(_, writes)| split(writes, order));
+    let keys = firsts.map(|((key, _), _)| &key[..]).chain(upto);
+    let next = if order == Order::Ascending { keys.min() } else { keys.max() }?;
+    let mut newest = None;
+    for (index, writes) in layers {
+        if let Some(((key, value), others)) = split(writes, order)
+            && key[..] == *next
+        {
+            (newest, *writes) = (Some((&key[..], *index, value.as_ref())), others);
+        }
+    }
+    newest
 }
 
 /// Splits off the item that comes first in `order`.
@@ -169,7 +224,7 @@ fn split<T>(items: &[T], order: Order) -> Option<(&T, &[T])> {
 /// Converts a range to bounds whose keys are within the store's length limit.
 fn ends((table, from, to): Range<'_>) -> Ends {
     let key = |bytes: &[u8]| kv::Key::of(table, bytes.into());
-    let longest = MAX_KEY_BYTES - usize::from(table != kv::Table::Plain);
+    let longest = MAX_KEY_BYTES - usize::from(table != Table::Plain);
     let from = match from {
         Included(bytes) | Excluded(bytes) if bytes.len() > longest => {
             Excluded(key(&bytes[..longest]))

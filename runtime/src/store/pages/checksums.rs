@@ -1,13 +1,14 @@
 //! Page checksums, which LMDB's file format lacks.
 //!
 //! The checksums are kept in an in-memory tree that mirrors LMDB's B-tree: each branch has its
-//! children's page numbers and checksums, 12 bytes per page. The numbers are needed because a
+//! children's page numbers and checksums, 13 bytes per page. The numbers are needed because a
 //! flipped bit in a branch may point to an older, intact copy of a leaf.
 //!
 //! Checksums are computed at startup, and for new pages right after their commit. Commits share
 //! unchanged subtrees, as in LMDB.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -23,6 +24,8 @@ pub(in crate::store) type Verified = hashbrown::HashSet<u64>;
 pub(super) struct Branch {
     pages: Vec<u64>,
     checksums: Vec<u32>,
+    /// For each leaf, whether the rows inside it were found to match their own checksums.
+    has_valid_rows: Vec<AtomicBool>,
     /// The children's own subtrees; empty if the children are leaves.
     below: Vec<Arc<Branch>>,
 }
@@ -33,6 +36,8 @@ pub(super) struct Branch {
 pub(super) struct PageRef<'a> {
     pub page: u64,
     checksum: Option<u32>,
+    /// Whether the rows inside this leaf were verified. The page's checksum then stands for theirs.
+    pub has_valid_rows: Option<&'a AtomicBool>,
     branch: Option<&'a Arc<Branch>>,
 }
 
@@ -53,7 +58,7 @@ impl<'a> PageRef<'a> {
     }
 
     fn unchecked(page: u64) -> Self {
-        PageRef { page, checksum: None, branch: None }
+        PageRef { page, checksum: None, has_valid_rows: None, branch: None }
     }
 
     /// Returns child `at` of this branch page, whose contents are `nodes`.
@@ -62,6 +67,11 @@ impl<'a> PageRef<'a> {
             Some(branch) => branch.child(at).map_or_else(|| self.has_changed(), Ok),
             None => Ok(PageRef::unchecked(nodes.node(at)?.child())),
         }
+    }
+
+    /// Returns the number of children of this branch page, whose contents are `nodes`.
+    pub fn children(&self, nodes: &Nodes<'_>) -> usize {
+        self.branch.map_or(nodes.count, |branch| branch.pages.len())
     }
 
     /// Fails if `bytes` do not match the page's checksum.
@@ -148,7 +158,7 @@ impl Branch {
                         kept.map_or_else(|| bad_page(page, "is out of its place"), Ok)?
                     } else {
                         let checksum = Some(checksum_of(page, kind)?);
-                        let new = PageRef { page, checksum, branch: None };
+                        let new = PageRef { page, checksum, has_valid_rows: None, branch: None };
                         if kind == BRANCH {
                             fresh.push(children(&new.read(map, kind)?)?);
                         }
@@ -174,7 +184,8 @@ impl Branch {
             let mut new = made.into_iter().map(Arc::new);
             let branches = level.into_iter().map(|(pages, checksums, below)| {
                 let below = below.into_iter().filter_map(|kept| kept.or_else(|| new.next()));
-                Branch { pages, checksums, below: below.collect() }
+                let has_valid_rows = pages.iter().map(|_| AtomicBool::new(false)).collect();
+                Branch { pages, checksums, has_valid_rows, below: below.collect() }
             });
             made = branches.collect();
         }
@@ -183,7 +194,12 @@ impl Branch {
 
     fn child(&self, at: usize) -> Option<PageRef<'_>> {
         let (page, checksum) = (*self.pages.get(at)?, self.checksums.get(at).copied());
-        Some(PageRef { page, checksum, branch: self.below.get(at) })
+        Some(PageRef {
+            page,
+            checksum,
+            has_valid_rows: self.has_valid_rows.get(at),
+            branch: self.below.get(at),
+        })
     }
 
     fn children(&self) -> impl Iterator<Item = PageRef<'_>> + Clone {

@@ -111,6 +111,7 @@ impl<'a> Nodes<'a> {
     }
 
     /// Returns the node at an index below `count`.
+    #[inline]
     pub fn node(&self, at: usize) -> Result<Node<'a>, Fault> {
         let offset = self.offset(at);
         let node = Node::read(self.bytes, offset, self.kind).filter(|_| offset >= self.upper);
@@ -141,10 +142,12 @@ impl<'a> Nodes<'a> {
         self.search(key).map(|(at, is_equal)| at - usize::from(!is_equal))
     }
 
+    #[inline]
     fn offset(&self, at: usize) -> usize {
         usize::from(u16_at(self.bytes, PAGE_HEADER + 2 * at))
     }
 
+    #[cold]
     fn out_of_bounds<T>(&self, offset: usize) -> Result<T, Fault> {
         bad_page(self.number, format_args!("has an entry that leaves it, at {offset}"))
     }

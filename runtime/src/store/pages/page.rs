@@ -71,6 +71,7 @@ pub(super) fn bounds(number: u64, bytes: &[u8], kind: u16) -> Result<(usize, usi
 
 impl<'a> Node<'a> {
     /// Parses the node at `offset`. Returns `None` if it extends beyond the page.
+    #[inline]
     pub fn read(bytes: &'a [u8], offset: usize, kind: u16) -> Option<Self> {
         let (head, rest) = bytes.get(offset..)?.split_at_checked(NODE_HEADER)?;
         let (low, high, flags) = (u16_at(head, 0), u16_at(head, 2), u16_at(head, 4));

@@ -7,12 +7,16 @@
 //! - A point read verifies its leaf. Page numbers come from the in-memory checksum tree, so a
 //!   damaged branch can only lead to another leaf of this commit, where the key is out of range.
 //!   Only in that case are the branches verified.
-//! - A scan verifies every page that it passes.
+//! - A scan finds its first leaf in the same way, and verifies every leaf that it passes.
+//! - A row has its own checksum, which was computed before the row reached a page. When a scan
+//!   reads several rows of a leaf, all rows inside that leaf are verified once. From then on the
+//!   leaf's checksum is enough.
 //! - Before a commit, the pages that LMDB will read are verified (`verify`).
 
 use std::fs::File;
 use std::iter;
 use std::ops::Range;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 
 use xxhash_rust::xxh3::Xxh3Default;
@@ -33,6 +37,9 @@ const FREE_LIST: usize = 1 << 20;
 
 /// Minimum bytes of adjacent free pages that count as space for a large row.
 const LONG_RUN: usize = 8 << 20;
+
+/// Number of rows after which a scan verifies whole leaves instead of single rows.
+const FEW_ROWS: usize = 4;
 
 /// One commit of a store.
 #[derive(Clone)]
@@ -188,22 +195,28 @@ impl Commit {
     }
 
     pub fn row(&self, key: &[u8]) -> Result<Option<&[u8]>, Fault> {
-        let Some(leaf) = self.descend(key, |_, _, _| Ok(()))? else { return Ok(None) };
-        let leaf = leaf.read(&self.map, LEAF)?;
+        let Some(known) = self.descend(key, |_, _, _| Ok(()))? else { return Ok(None) };
+        let leaf = known.read(&self.map, LEAF)?;
         let (at, is_there) = leaf.search(key)?;
         if is_there {
-            return self.open_row(&leaf.node(at)?).map(Some);
+            return self.open_row(&known, &leaf.node(at)?).map(Some);
         }
         if self.checksums.is_none() {
             // Without page checksums, verify the neighbouring rows: if a flipped bit has hidden the
             // key, the damaged row is next to where the search ended.
             for beside in at.saturating_sub(1)..leaf.count.min(at + 1) {
-                self.open_row(&leaf.node(beside)?)?;
+                self.open_row(&known, &leaf.node(beside)?)?;
             }
-        } else if at == 0 || at == leaf.count {
+        }
+        self.verify_seek(key, &leaf, at).map(|()| None)
+    }
+
+    /// Verifies the branches above a leaf if the search for `key` has ended at the leaf's edge.
+    fn verify_seek(&self, key: &[u8], leaf: &Nodes<'_>, at: usize) -> Result<(), Fault> {
+        if at == 0 || at == leaf.count {
             self.descend(key, |known, branch, _| known.verify(branch.bytes))?;
         }
-        Ok(None)
+        Ok(())
     }
 
     /// Returns the rows of a range, up to the first error.
@@ -216,28 +229,38 @@ impl Commit {
         let near = direction.near(&range);
         let mut leaves =
             Leaves::of(&self.map, &self.rows, self.checksums.as_deref(), near, direction);
+        leaves.verifies_branches = false;
         // The current leaf, and the indexes of its remaining nodes.
-        let mut leaf: Option<(Nodes<'_>, Range<usize>)> = None;
+        let mut leaf: Option<(PageRef<'_>, Nodes<'_>, Range<usize>)> = None;
+        let mut rows = 0;
         let mut next = move || loop {
-            let found =
-                leaf.as_mut().and_then(|(nodes, left)| Some((*nodes, direction.of(left).next()?)));
-            let Some((nodes, at)) = found else {
+            let found = leaf.as_mut().and_then(|(known, nodes, left)| {
+                Some((&*known, &*nodes, direction.of(left).next()?))
+            });
+            let Some((known, nodes, at)) = found else {
                 let Some(next) = leaves.next()? else { return Ok(None) };
                 let nodes = next.read(&self.map, LEAF)?;
-                let left = match (&leaf, direction) {
-                    (Some(_), _) => 0..nodes.count,
-                    (None, Direction::Ascending) => nodes.search(near)?.0..nodes.count,
-                    (None, Direction::Descending) => 0..nodes.search(near)?.0,
-                };
-                leaf = Some((nodes, left));
+                let mut left = 0..nodes.count;
+                if leaf.is_none() {
+                    let (at, _) = nodes.search(near)?;
+                    self.verify_seek(near, &nodes, at)?;
+                    left = if direction == Direction::Ascending { at..nodes.count } else { 0..at };
+                }
+                leaf = Some((next, nodes, left));
                 continue;
             };
             let node = nodes.node(at)?;
             if direction.is_beyond(&range, node.key) {
                 return Ok(None);
             }
-            let row = if open == ScanMode::Rows { self.open_row(&node)? } else { &[] };
-            return Ok(Some((node.key, row)));
+            if open == ScanMode::Keys {
+                return Ok(Some((node.key, &[][..])));
+            }
+            rows += 1;
+            if rows > FEW_ROWS {
+                verify_rows(known, nodes)?;
+            }
+            return Ok(Some((node.key, self.open_row(known, &node)?)));
         };
         let mut is_over = false;
         iter::from_fn(move || {
@@ -290,7 +313,15 @@ impl Commit {
         Ok(Some(known))
     }
 
-    fn open_row<'a>(&'a self, node: &Node<'a>) -> Result<&'a [u8], Fault> {
+    /// Returns a row without its checksum. `leaf` must have been verified for this read.
+    #[inline]
+    fn open_row<'a>(&'a self, leaf: &PageRef<'_>, node: &Node<'a>) -> Result<&'a [u8], Fault> {
+        if node.flags & OVERFLOW_VALUE == 0
+            && leaf.has_valid_rows.is_some_and(|is_valid| is_valid.load(Relaxed))
+            && let Some((row, _)) = node.data.split_last_chunk::<4>()
+        {
+            return Ok(row);
+        }
         open(node.key, self.map.value(node)?).map_err(Fault::Damaged)
     }
 
@@ -329,10 +360,25 @@ impl Commit {
     }
 }
 
-/// The leaves of a tree, in order. The branches that lead to them are verified.
+/// Verifies the rows inside a verified leaf, unless that was done before.
+#[inline]
+fn verify_rows(leaf: &PageRef<'_>, nodes: &Nodes<'_>) -> Result<(), Fault> {
+    let Some(is_valid) = leaf.has_valid_rows.filter(|it| !it.load(Relaxed)) else { return Ok(()) };
+    for at in 0..nodes.count {
+        let node = nodes.node(at)?;
+        if node.flags & OVERFLOW_VALUE == 0 {
+            open(node.key, node.data).map_err(Fault::Damaged)?;
+        }
+    }
+    is_valid.store(true, Relaxed);
+    Ok(())
+}
+
+/// The leaves of a tree, in order.
 pub(super) struct Leaves<'a> {
     map: &'a Map,
     depth: usize,
+    verifies_branches: bool,
     direction: Direction,
     /// The root and the key to seek, until the first leaf is found.
     start: Option<(PageRef<'a>, &'a [u8])>,
@@ -354,6 +400,7 @@ impl<'a> Leaves<'a> {
             map,
             depth: usize::from(tree.depth.min(MAX_DEPTH)),
             direction,
+            verifies_branches: true,
             start,
             path: Vec::new(),
         }
@@ -370,18 +417,21 @@ impl<'a> Leaves<'a> {
                 } else {
                     at.wrapping_sub(1)
                 };
-                if *at < branch.count {
+                if *at < known.children(branch) {
                     break (known.child(branch, *at)?, None);
                 }
                 self.path.pop();
             },
         };
         while self.path.len() + 1 < self.depth {
-            let branch = known.read(self.map, BRANCH)?;
+            let branch = match self.verifies_branches {
+                true => known.read(self.map, BRANCH)?,
+                false => self.map.page(known.page, BRANCH)?,
+            };
             let at = match (key, self.direction) {
                 (Some(key), _) => branch.child_for(key)?,
                 (None, Direction::Ascending) => 0,
-                (None, Direction::Descending) => branch.count - 1,
+                (None, Direction::Descending) => known.children(&branch) - 1,
             };
             self.path.push((known, branch, at));
             known = known.child(&branch, at)?;

@@ -3,7 +3,7 @@
 use super::*;
 use crate::chain::Entry;
 use crate::chain::replica::tests::*;
-use crate::kv::{Effects, Op, Table};
+use crate::kv::{Effects, Op};
 use std::collections::BTreeMap;
 use std::ops::RangeBounds;
 
@@ -94,6 +94,44 @@ fn scanned(map: &Map, range: Range<'_>, order: Order, limit: usize) -> Vec<Found
     rows
 }
 
+/// Rows that have only the required methods.
+struct Owning<'a>(&'a dyn Rows);
+
+impl Rows for Owning<'_> {
+    fn get(&self, key: &kv::Key) -> Option<(u64, Value)> {
+        self.0.get(key)
+    }
+
+    fn scan(&self, range: Range<'_>, order: Order, limit: usize) -> Vec<Found> {
+        self.0.scan(range, order, limit)
+    }
+
+    fn keys(&self) -> u64 {
+        self.0.keys()
+    }
+}
+
+#[test]
+fn a_lent_row_is_the_returned_one_and_as_dirty() {
+    for seed in 0..60 {
+        let dice = &mut Dice(seed);
+        let case = Case::draw(dice);
+        for key in (0..20).map(|_| dice.key()) {
+            let lent = |rows: &dyn Rows| {
+                let mut row = None;
+                rows.get_with(key.table(), &key, &mut |index, it| row = Some((index, it.into())));
+                row
+            };
+            assert_eq!(lent(&case.rows()).as_ref(), case.overlaid.get(&key));
+            let read = Committed::of(&case.state);
+            for rows in [&read as &dyn Rows, &case.state, &Owning(&case.state)] {
+                assert_eq!(lent(rows).as_ref(), case.committed.get(&key));
+            }
+            assert_eq!((read.is_dirty.get(), read.read.get()), (case.written.contains(&key), 1));
+        }
+    }
+}
+
 #[test]
 fn a_row_is_the_newest_one_and_a_read_of_it_is_dirty_exactly_if_the_window_writes_it() {
     for seed in 0..60 {
@@ -130,6 +168,7 @@ fn a_range_is_that_of_a_map_and_is_dirty_exactly_if_the_window_writes_where_it_h
             assert_eq!(case.rows().scan(range, order, limit), of(&case.overlaid), "{seed}");
             let (read, found) = (Committed::of(&case.state), of(&case.committed));
             assert_eq!(case.state.scan(range, order, limit), found, "{seed}");
+            assert_eq!(copy(&Owning(&case.state), range, order, limit), found, "{seed}");
             assert_eq!(read.scan(range, order, limit), found, "{seed}");
             let last = found.last().filter(|_| found.len() == limit).map(|(key, ..)| key);
             let is_behind = |key: &kv::Key| {
@@ -137,7 +176,8 @@ fn a_range_is_that_of_a_map_and_is_dirty_exactly_if_the_window_writes_where_it_h
                     |last| if order == Order::Ascending { key > last } else { key < last },
                 )
             };
-            let is_dirty = case.written.iter().any(|key| is_within(range, key) && !is_behind(key));
+            let is_dirty = limit > 0
+                && case.written.iter().any(|key| is_within(range, key) && !is_behind(key));
             assert_eq!((read.is_dirty.get(), read.read.get()), (is_dirty, found.len()), "{seed}");
             *(if is_dirty { &mut dirty } else { &mut clean }) += 1;
         }
@@ -148,7 +188,7 @@ fn a_range_is_that_of_a_map_and_is_dirty_exactly_if_the_window_writes_where_it_h
 #[test]
 fn a_scan_goes_on_behind_several_pages_of_deleted_rows() {
     let key = |number: usize| kv::Key::from(&format!("{number:03}")[..]);
-    let (kept, rows) = (3 * PAGE_ROWS, 6 * PAGE_ROWS);
+    let (kept, rows) = (96, 192);
     let deleted = (0..rows).filter(|number| *number != kept).map(|number| (key(number), None));
     let case = Case::of(
         (0..rows).map(|it| (key(it), (1, "old".into()))).collect(),
