@@ -82,6 +82,8 @@ pub mod checker {
 /// Models of chain replication.
 pub mod chain {
     pub mod invariants;
+    #[cfg(test)]
+    mod large_entries;
     pub mod liveness;
     mod model;
     pub mod models;
