@@ -85,7 +85,7 @@ pub use recovery::stores_of;
 /// stores.
 const MIN_FILE_SIZE: usize = 64 << 10;
 /// Capacity that the record buffer keeps between commits. Most records are shorter.
-const BUFFER_CAPACITY: usize = 1 << 20;
+const BUFFER_CAPACITY: usize = 4 << 20;
 /// Size of the header that precedes each store's writes in a record. It holds the store's index and
 /// the length of the writes in bytes.
 const PART_HEADER: usize = 8;
@@ -365,7 +365,10 @@ where
         let length = RECORD_HEADER + saves.iter().map(new).sum::<usize>();
         self.record.clear();
         self.record.shrink_to(BUFFER_CAPACITY);
-        self.record.resize(RECORD_HEADER, 0);
+        // Start at an aligned address, so that a direct write needs no copy.
+        self.record.reserve(length.min(self.most) + 3 * BLOCK);
+        let start = self.record.as_ptr().addr().wrapping_neg() % BLOCK;
+        self.record.resize(start + RECORD_HEADER, 0);
         let mut full = None;
         if !self.file.fits(length) || self.share_of_writes() >= 1.0 || self.has_unlisted_store {
             if length > self.most {
@@ -379,7 +382,7 @@ where
             recovery::name(states.map(|index| (index.identity, index.record)), &mut self.record);
         }
         // `length` and `self.record` both include the record header, so subtract it once.
-        let is_recorded = self.file.fits(length + self.record.len() - RECORD_HEADER);
+        let is_recorded = self.file.fits(length + self.record.len() - start - RECORD_HEADER);
         if is_recorded {
             for (index, save) in saves {
                 let since = self.stores[*index].at.stamp;
@@ -391,7 +394,7 @@ where
         // Write the record even if the saves do not fit: a new journal file must start with the
         // list of stores.
         self.number += 1;
-        self.file.append(self.number, &mut self.record)?;
+        self.file.append(self.number, &mut self.record, start)?;
         // Recycle the old journal file only after the new file's first record is durable, so that
         // recovery always finds a record that lists the stores.
         if let Some(full) = full {

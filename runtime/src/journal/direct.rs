@@ -45,10 +45,15 @@ impl Direct {
         None
     }
 
-    /// Writes `bytes` at a block-aligned offset, padded with zeros to whole blocks.
+    /// Writes `bytes` at a block-aligned offset, padded with zeros to whole blocks. Whole blocks in
+    /// aligned memory are not copied.
     pub fn write(&mut self, bytes: &[u8], at: u64) -> io::Result<()> {
         for (piece, at) in bytes.chunks(PIECE).zip((at..).step_by(PIECE)) {
             let length = piece.len().next_multiple_of(self.block);
+            if length == piece.len() && piece.as_ptr().addr().is_multiple_of(self.block) {
+                self.file.write_all_at(piece, at)?;
+                continue;
+            }
             self.buffer.resize(self.buffer.len().max(self.block + length), 0);
             let address = self.buffer.as_ptr().addr();
             let start = address.next_multiple_of(self.block) - address;

@@ -206,8 +206,15 @@ impl JournalFile {
         length <= self.header.size - self.end
     }
 
-    /// Fills in the header at the start of `record`, appends the record, and syncs.
-    pub fn append(&mut self, number: u64, record: &mut [u8]) -> Result<(), DiskError> {
+    /// Fills in the header of the record at `start` of `buffer`, appends the record, and syncs.
+    pub fn append(
+        &mut self,
+        number: u64,
+        buffer: &mut Vec<u8>,
+        start: usize,
+    ) -> Result<(), DiskError> {
+        let record = &mut buffer[start..];
+        let padded = record.len().next_multiple_of(BLOCK);
         let length = (record.len() - RECORD_HEADER) as u32;
         record[8..16].copy_from_slice(&number.to_le_bytes());
         record[16..RECORD_HEADER].copy_from_slice(&length.to_le_bytes());
@@ -215,12 +222,15 @@ impl JournalFile {
         record[..8].copy_from_slice(&sum.to_le_bytes());
         let refused = |why| DiskError::io("write to", &self.path, why);
         let written = match &mut self.direct {
-            Some(direct) => direct.write(record, self.end as u64),
+            Some(direct) => {
+                buffer.resize(start + padded, 0);
+                direct.write(&buffer[start..], self.end as u64)
+            }
             None => self.file.write_all_at(record, self.end as u64),
         };
         written.map_err(refused)?;
         self.sync()?;
-        self.end += record.len().next_multiple_of(BLOCK);
+        self.end += padded;
         Ok(())
     }
 

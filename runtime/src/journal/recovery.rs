@@ -142,7 +142,7 @@ fn make(dir: &Path, identities: &[Identity], options: JournalOptions) -> Result<
         if generation == 1 {
             let mut record = vec![0; RECORD_HEADER];
             name(identities.iter().map(|&identity| (identity, 0)), &mut record);
-            file.append(1, &mut record)?;
+            file.append(1, &mut record, 0)?;
         }
     }
     NewestFile::make(&unfinished, journal, 1)?;

@@ -41,13 +41,14 @@ pub(super) const FULL: usize = 8 << 20;
 /// A memtable that outgrows this size allocates its full capacity at once.
 const SMALL: usize = 256 << 10;
 /// Full capacity of a memtable's buffer. Its last write may extend beyond [`FULL`].
-const CAPACITY: usize = FULL + SMALL;
+const CAPACITY: usize = FULL + 2 * SMALL;
 
 /// Buffers of dropped memtables, kept for reuse. A commit drops several memtables at once. Without
 /// this pool the allocator would unmap their buffers, and the next memtable would fault in every
 /// page.
 static SPARE: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
-const MAX_SPARE: usize = 2;
+/// The number of memtables that one journal file fills.
+const MAX_SPARE: usize = 4;
 
 /// Size of the length and checksum fields at the start of an encoded write.
 const HEAD: usize = 8;

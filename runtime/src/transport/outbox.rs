@@ -26,6 +26,9 @@ use super::wire::{self, HEADER, Kind, Rejection};
 use crate::codec::{self, CodecError};
 use crate::driver::Outbox;
 
+/// Capacity that an outbox keeps for encoding long messages, for all peers together.
+const SPARE_BYTES: usize = 2 << 20;
+
 /// The socket and state that a node's outboxes and its receiver share.
 pub(super) struct SharedSocket {
     pub cluster: u64,
@@ -256,6 +259,7 @@ impl<Msg: Serialize> Outbox<Msg> for UdpOutbox<Msg> {
             return;
         };
         let shared = &*self.shared;
+        let spare = (SPARE_BYTES / self.peers.len()).max(wire::LARGEST_DATAGRAM);
         let Peer { path, datagram, ids } = &mut self.peers[index];
         let (ids, size) = (*ids.insert((src, dst)), path.size());
         if datagram.is_empty() {
@@ -271,7 +275,7 @@ impl<Msg: Serialize> Outbox<Msg> for UdpOutbox<Msg> {
         };
         if encoded.is_err() || self.large.as_ref().is_some_and(is_needless) {
             datagram.truncate(if record == HEADER { 0 } else { record });
-            datagram.shrink_to(shared.mtu.max(64 << 10));
+            datagram.shrink_to(spare);
             match (encoded, &self.large) {
                 (Ok(()), _) => {}
                 (Err(CodecError::TooLong { .. }), Some(large)) => {
@@ -292,7 +296,7 @@ impl<Msg: Serialize> Outbox<Msg> for UdpOutbox<Msg> {
             dispatch(shared, &mut self.bundle, path, datagram, ids, false);
             datagram.clear();
             shared.send_all(&mut self.bundle);
-            datagram.shrink_to(shared.mtu.max(64 << 10));
+            datagram.shrink_to(spare);
             add(&shared.counters.large_sent, 1);
             let mut send = |datagram: &mut [u8], to| shared.send(datagram, to);
             let now = Instant::now();

@@ -22,6 +22,8 @@ use super::wire::{BITMAP, Fragment};
 const OVERHEAD: usize = 512;
 /// Memory overhead of an out-of-order fragment.
 const AHEAD: usize = 64;
+/// Factor by which a message's buffer grows. Each growth copies it.
+const GROWTH: usize = 16;
 /// Maximum number of completed messages remembered per peer, so that late retransmissions can still
 /// be acknowledged.
 const REMEMBERED: usize = 4096;
@@ -224,6 +226,11 @@ impl Reassembly {
 
 impl Partial {
     fn append(&mut self, fragment: &[u8]) {
+        let length = self.head.len() + fragment.len();
+        if length > self.head.capacity() {
+            let capacity = (GROWTH * length).min(self.fragment.total as usize);
+            self.head.reserve_exact(capacity - self.head.len());
+        }
         self.head.extend_from_slice(fragment);
         self.checksum.update(fragment);
         self.next += 1;
