@@ -460,6 +460,9 @@ fn set_format(dir: &Path, name: &str, to: u32) -> Vec<u32> {
     let places = (0..bytes.len()).filter(|at| bytes[*at..].starts_with(key));
     for at in places.map(|at| at + key.len()).collect::<Vec<_>>() {
         let (record, crc) = bytes[at..at + length + 4].split_at_mut(length);
+        if *crc != crc32fast::hash(record).to_le_bytes() {
+            continue; // what is left of a record in the unused part of a page
+        }
         said.push(u32::from_le_bytes(*record.first_chunk().unwrap()));
         record[..4].copy_from_slice(&to.to_le_bytes());
         crc.copy_from_slice(&crc32fast::hash(record).to_le_bytes());
