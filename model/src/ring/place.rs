@@ -107,7 +107,9 @@ impl Ring {
     pub fn replicas(&self, position: u64) -> Vec<Id> {
         let wanted = usize::from(self.replicas);
         let mut replicas = Vec::with_capacity(wanted);
-        for id in self.tokens.range(position..).chain(self.tokens.range(..position)) {
+        // A second `range` would search the tree again, although few walks wrap around.
+        let around = self.tokens.range(position..).chain(self.tokens.iter());
+        for id in around.take(self.tokens.len()) {
             if replicas.len() == wanted {
                 break;
             }
