@@ -682,6 +682,7 @@ fn extensions(lines: &mut Lines) {
     variants! { lines.extension, Extension as "Extension",
         AuditQuestion: Of::AuditQuestion { epoch: 5, round, committed: 7, after, upto: None };
         AuditAnswer: Of::AuditAnswer { round, digests: vec![Some(9), None] };
+        Busy: Of::Busy;
     }
 }
 

@@ -38,6 +38,8 @@ pub enum Extension {
     /// The answer to an `AuditQuestion`: a digest for each bucket of rows, or `None` for a bucket
     /// that was written after the requested log index.
     AuditAnswer { round: u64, digests: Vec<Option<u64>> },
+    /// The sending replica is alive, but [busy](crate::busy) with long work. It asks for no lease.
+    Busy,
 }
 
 impl Extension {
@@ -45,6 +47,7 @@ impl Extension {
     fn level(&self) -> u32 {
         match self {
             Extension::AuditQuestion { .. } | Extension::AuditAnswer { .. } => 1,
+            Extension::Busy => 2,
         }
     }
 

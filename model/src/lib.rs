@@ -10,6 +10,8 @@
 //! Start with [`kv`], which has the requests that the protocols carry, then read
 //! [`chain::Replica`] from top to bottom: it is the protocol.
 
+#[doc(hidden)]
+pub mod busy;
 pub mod chain;
 #[doc(hidden)]
 pub mod clocks;

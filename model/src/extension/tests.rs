@@ -69,6 +69,7 @@ impl Actor for Member {
                 *replica = part.into_owned();
                 lift(nested, out, Packet::Released, identity, identity);
             }
+            Packet::Extension(Extension::Busy) => {}
             Packet::Extension(Extension::AuditQuestion { round, .. }) => {
                 let digests = vec![Some(self.digest)];
                 self.send(&[src], Extension::AuditAnswer { round, digests }, out);

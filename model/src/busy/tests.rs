@@ -1,0 +1,137 @@
+use super::*;
+use crate::chain::msg::Invoke;
+use crate::chain::{ChainActor, Entry, Gateway, Key, Msg, Nested, Reads, Replica, Row, Timeouts};
+use crate::coordinator::Coordinator;
+use crate::coordinator::Timer::{Drive, Expire, Suspect};
+use crate::kv::{Op, OpId};
+use crate::store::MapStore;
+use crate::tests::Solo;
+
+type Disk = MapStore<Key, Row>;
+
+fn ms(millis: u64) -> Duration {
+    Duration::from_millis(millis)
+}
+
+fn policy(own: usize) -> Policy {
+    Policy { own: own.into(), bound: ms(1000), without: None }
+}
+
+/// Returns the chain of replicas 0 and 1, with the learner 2.
+fn view() -> View {
+    let view = View::new(1, vec![0.into(), 1.into()]).decided_by(vec![8.into(), 9.into()]);
+    View { learner: Some((2.into(), 1)), ..view }
+}
+
+fn heard(replica: usize, millis: u64) -> Heard {
+    let mut heard = Heard::default();
+    heard.on_busy(replica.into(), ms(millis));
+    heard
+}
+
+/// Returns which of the replicas 0 to 4 postpone a timer on the node of replica `own`.
+fn postponed_by(own: usize, state: &ChainState<Disk>, timer: Timer) -> Vec<usize> {
+    let until = |busy| policy(own).postpone_in_chain(&heard(busy, 5), state, timer, ms(0)..ms(9));
+    let replicas: Vec<_> = (0..5).filter(|busy| until(*busy).is_some()).collect();
+    assert!(replicas.is_empty() || may_postpone_in_chain(timer));
+    replicas
+}
+
+fn write(bytes: usize) -> Entry {
+    let id = OpId { gateway: 5.into(), incarnation: 1, lane: 0, seq: 1 };
+    Entry { id, key: "".into(), op: Op::Put(vec![0; bytes].into()) }
+}
+
+fn coordinator() -> Solo<ChainActor<Disk>> {
+    let mut store = Nested(Disk::default());
+    Coordinator::init(&mut store, view());
+    Solo::start(ChainActor::Coordinator(Coordinator::new(vec![], Default::default())), 8, store.0)
+}
+
+#[test]
+fn a_node_is_busy_from_the_interval_up_to_the_bound_and_says_so_from_level_2() {
+    let is_busy = [49, 50, 1000, 1001].map(|elapsed| policy(0).message(ms(elapsed)).is_some());
+    assert_eq!(is_busy, [false, true, true, false]);
+    assert_eq!([1, 2].map(|level| Extension::Busy.at_level::<Msg>(level).is_some()), [false, true]);
+}
+
+#[test]
+fn a_timer_starts_again_up_to_the_bound() {
+    let (state, timer) = (coordinator().state, Timer::Views(Suspect(0.into())));
+    for (set, busy, until) in [(100, 350, 650), (390, 395, 595), (100, 1300, 1400)] {
+        let set = ms(set)..ms(400);
+        let postponed = policy(0).postpone_in_chain(&heard(0, busy), &state, timer, set);
+        assert_eq!(postponed, Some(ms(until)));
+    }
+}
+
+#[test]
+fn a_coordinator_waits_for_busy_members_only_and_finishes_its_ballot() {
+    let (mut this, drive) = (coordinator(), Timer::Views(Drive));
+    let suspect = |member: usize| Timer::Views(Suspect(member.into()));
+    assert_eq!(postponed_by(0, &this.state, suspect(1)), [1]);
+    for timer in [suspect(3), drive, Timer::Views(Expire(1.into()))] {
+        assert!(postponed_by(0, &this.state, timer).is_empty());
+    }
+    this.fires(suspect(1));
+    assert_eq!(postponed_by(0, &this.state, drive), [1]);
+    this.fires(drive);
+    assert!(postponed_by(0, &this.state, drive).is_empty());
+    let mut this = coordinator();
+    [1, 2].into_iter().for_each(|member| _ = this.fires(suspect(member)));
+    assert!(postponed_by(0, &this.state, drive).is_empty(), "the other suspect may be dead");
+}
+
+#[test]
+fn a_replica_waits_for_a_silent_neighbour_and_before_it_resends_much() {
+    for (own, unheard, bytes, timer, expected) in [
+        (0, 1, CHEAP_BYTES, Timer::Resend, &[][..]),
+        (0, 0, CHEAP_BYTES + 1, Timer::Resend, &[0, 1, 2]),
+        (0, 2, 1, Timer::Resend, &[1]),
+        (1, 2, 1, Timer::Resend, &[2]),
+        (1, 0, 1, Timer::Silence, &[1, 2]),
+        (2, 2, 1, Timer::Learn, &[1]),
+        (0, 2, 1, Timer::Lapse(0), &[]),
+        (0, 2, 1, Timer::Heartbeat, &[]),
+    ] {
+        let mut store = Disk::default();
+        Replica::init(&mut store, view());
+        let replica = ChainActor::Replica(Replica::new(Timeouts::default()));
+        let mut state = Solo::start(replica, own, store).state;
+        let ChainState::Replica(replica) = &mut state else { panic!("it has a store") };
+        replica.unheard = unheard;
+        replica.window.push(1, write(bytes));
+        assert_eq!(postponed_by(own, &state, timer), expected, "{timer:?} of {own}");
+    }
+    assert!(!may_postpone_in_chain(Timer::Lapse(0)));
+    assert!(!may_postpone_in_chain(Timer::Views(Expire(0.into()))));
+}
+
+#[test]
+fn a_gateway_waits_for_its_chain_and_its_own_node() {
+    for (copies, bytes, timer, expected) in [
+        (2, CHEAP_BYTES, Timer::Retry(0), &[][..]),
+        (2, CHEAP_BYTES + 1, Timer::Retry(0), &[0, 1, 2, 4]),
+        (2, 1, Timer::Deadline(0), &[0, 1, 2, 4]),
+        (3, 1, Timer::Deadline(0), &[]),
+    ] {
+        let mut store = Disk::default();
+        Gateway::init(&mut store);
+        let gateway = Gateway::new(6.into(), None, view(), Timeouts::default()).copies(copies);
+        let mut gateway = Solo::start(ChainActor::Gateway(gateway), 5, store);
+        let Entry { id, key, op } = write(bytes);
+        gateway.hears(6, Msg::Invoke(Invoke { id, key, op, reads: Reads::Any }));
+        assert_eq!(postponed_by(4, &gateway.state, timer), expected, "{timer:?}");
+    }
+}
+
+#[test]
+fn deadlines_wait_as_long_again_as_a_node_was_busy_within_limits() {
+    for (busy, until) in [(0, 200), (1000, 2200), (10_000, 15_000), (19_000, 20_100)] {
+        let mut heard = Heard::default();
+        (0..=busy).step_by(50).for_each(|now| heard.on_busy(1.into(), ms(now)));
+        let postponed = |timer| policy(0).postpone_in_ring(&heard, timer, ms(0)..ms(100));
+        assert_eq!(postponed(ring::Timer::Deadline(0)), Some(ms(until)));
+        assert_eq!(postponed(ring::Timer::Resend(0)), None);
+    }
+}

@@ -1,0 +1,296 @@
+//! A model of the busy message, with a mutant for each of its rules.
+//!
+//! It runs a node's actors: two replicas, a coordinator and a gateway with one write. Time passes
+//! in ticks of 50 ms, and a message arrives within its tick. Either replica begins a long step just
+//! before the write. At any tick the step may end, or the node may be killed. The step may also
+//! never end. In addition, a run may have one of the [`Fault`]s.
+
+use chainring_model::busy::{Heard, INTERVAL, Policy, Rule};
+use chainring_model::chain::msg::Invoke;
+use chainring_model::chain::{ChainActor, ChainState, Gateway, Key, Msg, Nested, Reads};
+use chainring_model::chain::{Replica, Row, Timeouts, Timer, View};
+use chainring_model::coordinator::Coordinator;
+use chainring_model::kv::{Op, OpId, Outcome};
+use chainring_model::{Intact, shipped::ChainActors, store::MapStore};
+use stateright::actor::{Actor, Command, Id, Out};
+use stateright::{Checker, Model, Property};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+type Disk = MapStore<Key, Row>;
+
+const COORDINATOR: usize = 2;
+const GATEWAY: usize = 3;
+const CLIENT: usize = 4;
+
+const BOUND: Duration = Duration::from_millis(1000);
+const FAILOVER: Duration = Duration::from_millis(500);
+const END: Duration = Duration::from_millis(2600);
+
+#[derive(Clone, Copy, Debug, Hash, PartialEq)]
+enum Fault {
+    /// Two busy messages in a row are lost.
+    Loss,
+    /// The coordinator is paused for 400 ms, and then fires its timers before it reads a message.
+    Pause,
+    /// The network repeats an old busy message for ever.
+    Echo,
+    /// The feature level is too low for the message.
+    OldLevel,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Action {
+    Wait,
+    Finish,
+    Kill,
+    Begin(Fault),
+}
+
+#[derive(Clone, Debug, Default, Hash, PartialEq)]
+struct World {
+    now: Duration,
+    states: Vec<ChainState<Disk>>,
+    /// Each actor's timers, with when they were set and first due.
+    timers: BTreeMap<(usize, Timer), Range<Duration>>,
+    /// The busy messages that each actor's node has received.
+    heard: [Heard; 4],
+    network: Vec<(usize, usize, Msg)>,
+    /// The replica that takes the long step.
+    slow: usize,
+    finished: Option<Duration>,
+    killed: Option<Duration>,
+    fault: Option<(Fault, Duration)>,
+    outcome: Option<Outcome>,
+    /// Whether the slow replica has ever been suspected, and removed.
+    was_suspected: bool,
+    was_removed: bool,
+    /// Whether it has handled a message with a lease while it was not a member.
+    was_stale: bool,
+}
+
+impl World {
+    /// Returns whether a fault began less than `ticks` ago.
+    fn suffers(&self, fault: Fault, ticks: u32) -> bool {
+        self.fault.is_some_and(|(it, since)| it == fault && self.now < since + INTERVAL * ticks)
+    }
+
+    fn had(&self, fault: Fault) -> bool {
+        self.suffers(fault, u32::MAX)
+    }
+
+    fn runs(&self, actor: usize) -> bool {
+        (actor != self.slow || self.finished.is_some())
+            && (actor != COORDINATOR || !self.suffers(Fault::Pause, 8))
+    }
+
+    fn is_member(&self) -> bool {
+        self.states[COORDINATOR].view().unwrap().chain.contains(&self.slow.into())
+    }
+
+    /// Returns whether the slow replica is alive, within the bound, and able to say so.
+    fn is_only_busy(&self) -> bool {
+        let is_in_time = self.finished.unwrap_or(self.now) <= BOUND;
+        self.killed.is_none() && is_in_time && !self.had(Fault::OldLevel)
+    }
+
+    /// Returns whether the slow replica is overdue for removal, although nothing hinders that.
+    fn outstays(&self, failed: Duration) -> bool {
+        let is_hindered = self.had(Fault::Echo) || self.had(Fault::Pause);
+        self.now >= failed + FAILOVER && !self.was_removed && !is_hindered
+    }
+
+    fn perform(&mut self, actor: usize, out: Out<ChainActor<Disk>>) {
+        for command in out {
+            match command {
+                Command::Send(_, Msg::Return(it)) => self.outcome = Some(it.outcome),
+                Command::Send(_, Msg::Opened(_)) => {}
+                Command::Send(dst, msg) => self.network.push((actor, dst.into(), msg)),
+                Command::SetTimer(timer, delay) => {
+                    self.timers.insert((actor, timer), self.now..self.now + delay.start);
+                }
+                Command::CancelTimer(timer) => _ = self.timers.remove(&(actor, timer)),
+                Command::Save(_) | Command::ChooseRandom(..) => {}
+            }
+        }
+    }
+}
+
+struct System {
+    actors: Vec<(ChainActor<Disk>, Disk)>,
+    without: Option<Rule>,
+}
+
+impl System {
+    fn new(without: Option<Rule>) -> Self {
+        let view = View::new(1, vec![0.into(), 1.into()]).decided_by(vec![COORDINATOR.into()]);
+        // The deadline and the report of silence are shortened to come before the bound.
+        let (deadline, unheard) = (Some(Duration::from_millis(600)), Some(2));
+        let timeouts = Timeouts { deadline, unheard, ..Timeouts::default() };
+        let build = ChainActors::new(timeouts, 1, 0, Intact);
+        let [mut of_replica, mut of_gateway, disk] = [(); 3].map(|()| Disk::default());
+        let mut of_coordinator = Nested(disk);
+        Replica::init(&mut of_replica, view.clone());
+        Coordinator::init(&mut of_coordinator, view.clone());
+        Gateway::init(&mut of_gateway);
+        let mut actors = vec![(ChainActor::Replica(build.replica()), of_replica); 2];
+        let coordinator = build.coordinator(vec![GATEWAY.into()], None, 1);
+        actors.push((ChainActor::Coordinator(coordinator), of_coordinator.0));
+        actors.push((ChainActor::Gateway(build.gateway(CLIENT.into(), None, view)), of_gateway));
+        System { actors, without }
+    }
+
+    fn policy(&self, actor: usize) -> Policy {
+        Policy { own: actor.into(), bound: BOUND, without: self.without }
+    }
+
+    /// Lets an actor handle a message, or else a timer.
+    fn step(&self, world: &mut World, index: usize, event: Result<(usize, Msg), Timer>) {
+        let state = std::mem::replace(&mut world.states[index], ChainState::Stopped);
+        let (actor, mut state, mut out) = (&self.actors[index].0, Cow::Owned(state), Out::new());
+        match event {
+            Ok((src, msg)) => actor.on_msg(index.into(), &mut state, src.into(), msg, &mut out),
+            Err(timer) => actor.on_timeout(index.into(), &mut state, &timer, &mut out),
+        }
+        if let ChainState::Coordinator(state) = &*state {
+            world.was_suspected |= state.suspects.contains(&world.slow.into());
+        }
+        world.states[index] = state.into_owned();
+        world.was_removed |= !world.is_member();
+        world.perform(index, out);
+    }
+
+    fn fire(&self, world: &mut World) {
+        for key @ (actor, timer) in Vec::from_iter(world.timers.keys().copied()) {
+            let Some(set) = world.timers.get(&key).filter(|set| set.end <= world.now) else {
+                continue;
+            };
+            let (heard, state) = (&world.heard[actor], &world.states[actor]);
+            let until = self.policy(actor).postpone_in_chain(heard, state, timer, set.clone());
+            if world.runs(actor) && until <= Some(world.now) {
+                world.timers.remove(&key);
+                self.step(world, actor, Err(timer));
+            }
+        }
+    }
+
+    fn announce(&self, world: &mut World) {
+        let is_working = world.finished.or(world.killed).is_none();
+        let msg = self.policy(world.slow).message(world.now).filter(|_| is_working);
+        let level = if world.had(Fault::OldLevel) { 1 } else { 2 };
+        let is_sent = msg.clone().and_then(|msg| msg.at_level::<Msg>(level)).is_some();
+        let arrives = is_sent && !world.suffers(Fault::Loss, 2) || world.had(Fault::Echo);
+        for actor in 0..world.heard.len() {
+            if arrives && world.runs(actor) || actor == world.slow && msg.is_some() {
+                world.heard[actor].on_busy(world.slow.into(), world.now);
+            }
+        }
+    }
+
+    fn deliver(&self, world: &mut World) {
+        while let Some(next) = world.network.iter().position(|(_, dst, _)| world.runs(*dst)) {
+            let (src, dst, msg) = world.network.remove(next);
+            if let ChainState::Replica(replica) = &world.states[dst] {
+                let is_leased = dst == world.slow && replica.lease.is_live();
+                world.was_stale |= is_leased && !world.is_member();
+            }
+            self.step(world, dst, Ok((src, msg)));
+        }
+    }
+}
+
+impl Model for System {
+    type State = World;
+    type Action = Action;
+
+    fn init_states(&self) -> Vec<World> {
+        let mut world = World { finished: Some(Duration::ZERO), ..World::default() };
+        for (index, (actor, disk)) in self.actors.iter().enumerate() {
+            let mut out = Out::new();
+            world.states.push(actor.on_start(Id::from(index), &Some(disk.clone()), &mut out));
+            world.perform(index, out);
+        }
+        self.deliver(&mut world);
+        let id = OpId { gateway: GATEWAY.into(), incarnation: 1, lane: 0, seq: 1 };
+        let write = Invoke { id, key: "x".into(), op: Op::Put("a".into()), reads: Reads::Any };
+        world.network.push((CLIENT, GATEWAY, Msg::Invoke(write)));
+        let start = |slow, fault| World { slow, fault, finished: None, ..world.clone() };
+        let faults = [None, Some((Fault::OldLevel, Duration::ZERO))];
+        faults.into_iter().flat_map(|fault| [start(0, fault), start(1, fault)]).collect()
+    }
+
+    fn actions(&self, world: &World, actions: &mut Vec<Action>) {
+        let ended = world.finished.or(world.killed);
+        if world.now >= ended.map_or(END, |ended| ended + FAILOVER) {
+            return;
+        }
+        actions.push(Action::Wait);
+        if ended.is_none() {
+            actions.push(Action::Finish);
+            actions.extend((!world.was_removed).then_some(Action::Kill));
+            if world.fault.is_none() && world.now < BOUND {
+                actions.extend([Fault::Loss, Fault::Pause, Fault::Echo].map(Action::Begin));
+            }
+        }
+    }
+
+    fn next_state(&self, world: &World, action: Action) -> Option<World> {
+        let mut world = World { now: world.now + INTERVAL, ..world.clone() };
+        match action {
+            Action::Wait => {}
+            Action::Finish => world.finished = Some(world.now),
+            Action::Kill => world.killed = Some(world.now),
+            Action::Begin(fault) => world.fault = Some((fault, world.now)),
+        }
+        self.fire(&mut world);
+        self.announce(&mut world);
+        self.deliver(&mut world);
+        Some(world)
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        let (always, sometimes) = (Property::<Self>::always, Property::<Self>::sometimes);
+        vec![
+            always("busy is not suspected", |_, it| {
+                !(it.is_only_busy() && it.was_suspected) || it.had(Fault::Pause)
+            }),
+            always("busy stays", |_, it| !(it.is_only_busy() && it.was_removed)),
+            always("the write waits", |_, it| {
+                !it.is_only_busy() || it.outcome == it.finished.map(|_| Outcome::Done)
+            }),
+            always("killed is removed", |_, it| !it.killed.is_some_and(|at| it.outstays(at))),
+            always("hung is removed", |_, it| it.finished.is_some() || !it.outstays(BOUND)),
+            always("echoes end", |_, it| it.finished.is_some() || it.now < END || it.was_removed),
+            always("no lease outside the view", |_, it| !it.was_stale),
+            sometimes("the longest step", |_, it| it.finished == Some(BOUND) && it.is_only_busy()),
+            sometimes("a late message", |_, it| it.is_only_busy() && it.was_suspected),
+            sometimes("a removed replica goes on", |_, it| it.was_removed && it.finished.is_some()),
+        ]
+    }
+}
+
+#[test]
+fn a_busy_replica_stays_and_a_dead_or_hung_one_is_removed() {
+    let checker = System::new(None).checker().spawn_dfs().join();
+    checker.assert_properties();
+    assert_eq!(checker.unique_state_count(), 0);
+}
+
+#[test]
+fn each_rule_is_needed() {
+    for (rule, property) in [
+        (Rule::Suspicion, "busy is not suspected"),
+        (Rule::Proposal, "busy stays"),
+        (Rule::Silence, "busy stays"),
+        (Rule::Deadline, "the write waits"),
+        (Rule::SenderBound, "hung is removed"),
+        (Rule::ReceiverBound, "echoes end"),
+        (Rule::LeaseEnds, "no lease outside the view"),
+    ] {
+        let found = stateright::HasDiscoveries::AnyOf([property].into());
+        let checker = System::new(Some(rule)).checker().finish_when(found).spawn_dfs().join();
+        assert!(checker.discovery(property).is_some(), "{property:?} holds without {rule:?}");
+    }
+}
