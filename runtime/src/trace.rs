@@ -118,6 +118,12 @@ pub trait Traced: Sized {
         false
     }
 
+    /// Returns whether the driver's shaper may postpone this timer, so that it is never overdue.
+    #[doc(hidden)]
+    fn may_be_postponed(_timer: Self::Timer) -> bool {
+        false
+    }
+
     /// Formats a message for a replay's error, or returns `None` to use its `Debug` output. The
     /// state is that of the replayed actor, which is the sender or the receiver.
     #[doc(hidden)]

@@ -494,6 +494,9 @@ impl<P: Traced> FileReplay<'_, P> {
         })?;
         for output in out {
             match output {
+                Output::Set { timer, from, .. } if P::may_be_postponed(*timer) => {
+                    timers.set(*timer, *from, Duration::MAX);
+                }
                 Output::Set { timer, from, to } => timers.set(*timer, *from, *to),
                 Output::Cancel { timer } => timers.cancel(timer),
                 Output::Send { .. } | Output::Save { .. } => {}
