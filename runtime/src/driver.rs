@@ -54,8 +54,10 @@
 //!
 //! To their peers, each case looks like a crash, which the models cover.
 
+mod backlog;
 mod commits;
 mod deadlines;
+mod detached;
 mod event_loop;
 mod inbox;
 mod iteration;
@@ -78,18 +80,24 @@ use std::time::Duration;
 use stateright::actor::{Actor, Id};
 use thiserror::Error;
 
+#[doc(hidden)]
+pub use self::detached::{Detached, Turn};
 pub use self::event_loop::{Loop, Next};
 pub use self::inbox::Inbox;
 pub use self::observe::{CommandOf, Event, Observer, Step};
 pub use self::route::{Outbox, Router, Routes};
 pub use self::scheduler::{Choice, Offer, Scheduler};
+#[doc(hidden)]
+pub use self::shaper::RequestId;
 pub use self::shaper::Shaper;
 pub use crate::compat::{Lead, Releases};
 
+use self::backlog::Backlog;
 use self::commits::{Commits, Committer};
+use self::event_loop::Current;
 use self::inbox::Shared;
 use self::iteration::{Held, Iteration};
-use self::slot::ActorSlot;
+use self::slot::Slots;
 use crate::clock::{BootClock, Clock};
 use crate::disk::{Disk, DiskError, Disks, Failed};
 
@@ -378,7 +386,7 @@ where
             .name("disk".to_string())
             .spawn(move || committer.run())
             .map_err(DriverError::Thread)?;
-        let seed = self.config.seed;
+        let (seed, backlog) = (self.config.seed, Backlog::new(&self.config));
         let iteration = Iteration {
             ids: self.actors.iter().map(|(id, _)| *id).collect(),
             queue: VecDeque::new(),
@@ -391,12 +399,14 @@ where
             durable: 0,
             releases: self.releases,
             shaper: self.shaper,
+            running: None,
             rng: seed.map_or_else(fastrand::Rng::new, fastrand::Rng::with_seed),
             random_delay: self.config.random_delay,
         };
-        let slots = self.actors.into_iter().enumerate();
         Ok(Loop {
-            slots: slots.map(|(index, (id, actor))| ActorSlot::new(index, id, actor)).collect(),
+            slots: Slots::new(self.actors),
+            backlog,
+            current: Current::default(),
             iteration,
             held: Held::new(),
             inbox: self.inbox,

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use chainring_runtime::clock::ManualClock;
 use chainring_runtime::disk::{Disk, DiskError, MemoryDisk};
 use chainring_runtime::driver::{
-    Choice, Driver, DriverConfig, DriverError, Event, Next, Observer, Offer, Outbox, Router,
-    Routes, Scheduler, SendRules, Shaper, Step,
+    Choice, Driver, DriverConfig, DriverError, Event, Loop, Next, Observer, Offer, Outbox,
+    RequestId, Router, Routes, Scheduler, SendRules, Shaper, Step, Turn,
 };
 use stateright::actor::{Actor, Id, Out};
 
@@ -758,4 +758,113 @@ fn paced_messages_wait_for_as_much_work_as_is_under_way_but_not_for_long() {
         answers.extend(turn(&[]).1);
         answers == [2, 3].map(Msg::Said)
     });
+}
+
+/// A shaper that detaches every step, and takes `Say(n)` for a request if `n` is below 10. Its actor
+/// is ready after a write. It postpones timer 1 by a second.
+struct Detacher;
+
+impl Shaper<Probe> for Detacher {
+    fn may_take_long(&self, _: &Vec<u32>, _: &Msg) -> bool {
+        true
+    }
+
+    fn request(&self, msg: &Msg) -> Option<RequestId> {
+        let Msg::Say(n @ ..10) = msg else { return None };
+        Some((Id::from(PEER), 0, u64::from(*n)))
+    }
+
+    fn is_ready(&self, _: Id, state: &Vec<u32>) -> bool {
+        !state.is_empty()
+    }
+
+    fn postpone(
+        &self,
+        _: &Vec<u32>,
+        timer: &u8,
+        set: std::ops::Range<Duration>,
+    ) -> Option<Duration> {
+        (*timer == 1).then(|| set.end + Duration::from_secs(1))
+    }
+}
+
+/// Runs a turn with its detached steps, and calls `meanwhile` during each of them.
+fn detaching_turn<O: Outbox<Msg>>(
+    turns: &mut Loop<Probe, O>,
+    mut meanwhile: impl FnMut(&mut Loop<Probe, O>),
+) -> Result<Next, DriverError> {
+    let mut next = match turns.begin_turn()? {
+        Turn::Paused(step) => Some(step),
+        Turn::Done(next) => return Ok(next),
+    };
+    while let Some(mut step) = next {
+        meanwhile(turns);
+        step.run();
+        next = turns.resume(step)?;
+    }
+    turns.end_turn()
+}
+
+fn until_idle<O: Outbox<Msg>>(turns: &mut Loop<Probe, O>) {
+    until("the loop sleeps", || {
+        let next = detaching_turn(turns, |_| ()).unwrap();
+        ![Next::Now, Next::Wait(Some(Duration::ZERO))].contains(&next)
+    });
+}
+
+#[test]
+fn other_actors_go_on_during_a_long_step_and_requests_then_come_last_and_once() {
+    let (clock, (sender, said), peer) = (ManualClock::new(), channel(), Id::from(PEER));
+    let actors = vec![(Id::from(ME), Probe), (Id::from(7), Probe)];
+    let config = DriverConfig { inbox_bytes: 100, ..DriverConfig::default() };
+    let driver = Driver::of(actors, vec![MemoryDisk::new(), MemoryDisk::new()], config);
+    let driver = driver.clock(clock.clone()).shaped(Detacher);
+    let (slow, other) = (driver.inbox(), driver.inboxes().last().unwrap().1);
+    let routes = Routes::new().listener(peer, move |_, _, msg| sender.send(msg).unwrap());
+    let mut turns = driver.start(Router::new(Arc::new(routes), ())).unwrap();
+    let said = || said.try_iter().collect::<Vec<_>>();
+    [0, 1].into_iter().for_each(|timer| _ = slow.try_deliver(peer, Msg::Set(timer, 100)));
+    until_idle(&mut turns);
+    clock.advance(Duration::from_millis(99));
+
+    slow.try_deliver(peer, Msg::Say(1));
+    let long_step = |turns: &mut Loop<_, _>| {
+        std::thread::sleep(Duration::from_millis(50));
+        clock.advance(Duration::from_millis(1));
+        other.try_deliver(peer, Msg::Say(70));
+        for (n, bytes) in [(1, 1), (2, 1), (3, 60), (2, 1), (4, 60), (20, 1)] {
+            assert!(slow.try_deliver_sized(peer, Msg::Say(n), bytes));
+            until_idle(turns);
+        }
+        assert_eq!((said(), slow.lost()), (vec![Msg::Said(70)], 1));
+    };
+    detaching_turn(&mut turns, long_step).unwrap();
+    assert_eq!(said(), [Msg::Said(1)]);
+    until_idle(&mut turns);
+    assert_eq!(said(), [Msg::Fired(0), Msg::Said(20)], "requests wait until the actor is ready");
+    slow.try_deliver(peer, Msg::Write(30));
+    let mut answers = Vec::new();
+    until("all are answered", || {
+        until_idle(&mut turns);
+        answers.extend(said());
+        answers.len() >= 3
+    });
+    assert_eq!((answers, turns.is_behind()), ([30, 2, 3].map(Msg::Said).to_vec(), false));
+    clock.advance(Duration::from_secs(1));
+    until_idle(&mut turns);
+    assert_eq!(said(), [Msg::Fired(1)]);
+}
+
+#[test]
+fn a_slow_turn_ends_early_and_a_detached_panic_stops_the_actors() {
+    let (out, said) = wire();
+    let driver = me(MemoryDisk::new()).shaped(Detacher);
+    for msg in [Msg::Say(10), Msg::Panic] {
+        driver.inbox().try_deliver(Id::from(PEER), msg);
+    }
+    let mut turns = driver.start(out).unwrap();
+    let slow = detaching_turn(&mut turns, |_| std::thread::sleep(Duration::from_millis(5)));
+    assert_eq!((slow.unwrap(), next(&said)), (Next::Now, Msg::Said(10)));
+    let error = detaching_turn(&mut turns, |_| ()).unwrap_err();
+    assert!(error.to_string().ends_with("a handler panicked: as I was told"), "{error}");
 }

@@ -7,6 +7,7 @@ use hashbrown::HashMap;
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 use std::hash::Hash;
+use std::ops::Range;
 use std::time::Duration;
 
 /// A timer's deadline, and a sequence number that breaks ties.
@@ -32,6 +33,8 @@ pub(super) struct Deadlines<K> {
 struct Queued<K> {
     index: Deadline,
     key: K,
+    /// When the timer was set, and when it was first due.
+    set: Range<Duration>,
 }
 
 impl<K: Clone + Eq + Hash> Deadlines<K> {
@@ -40,13 +43,30 @@ impl<K: Clone + Eq + Hash> Deadlines<K> {
         Self { indexed, heap, early: Vec::new(), set_so_far: 0 }
     }
 
-    /// Sets a timer, replacing any with the same key.
-    pub fn set(&mut self, key: K, due: Duration) {
+    /// Sets a timer at the start of `set` for its end, replacing any with the same key.
+    pub fn set(&mut self, key: K, set: Range<Duration>) {
+        self.insert(key, set.end, set);
+    }
+
+    /// Postpones due timers to the times that `until` returns, up to the first that has to fire.
+    pub fn postpone(
+        &mut self,
+        now: Duration,
+        until: impl Fn(&K, Range<Duration>) -> Option<Duration>,
+    ) {
+        while let Some(Queued { key, set, .. }) = self.heap.peek().filter(|it| it.index.0 <= now)
+            && let Some(due) = until(key, set.clone()).filter(|due| *due > now)
+        {
+            self.insert(key.clone(), due, set.clone());
+        }
+    }
+
+    fn insert(&mut self, key: K, due: Duration, set: Range<Duration>) {
         self.early.retain(|(_, early)| *early != key);
         let index = (due, self.set_so_far);
         self.set_so_far += 1;
         let before = self.indexed.insert(key.clone(), index);
-        self.heap.push(Queued { index, key });
+        self.heap.push(Queued { index, key, set });
         if let Some(before) = before {
             self.clean_up(before);
         }
@@ -55,7 +75,7 @@ impl<K: Clone + Eq + Hash> Deadlines<K> {
     /// Sets a timer that is due at `due`, but may fire as early as `from`.
     pub fn set_early(&mut self, key: K, from: Duration, due: Duration) {
         let index = (from, self.set_so_far);
-        self.set(key.clone(), due);
+        self.set(key.clone(), from..due);
         self.early.push((index, key));
     }
 
@@ -157,11 +177,11 @@ mod tests {
     #[test]
     fn the_earliest_comes_first_and_only_once() {
         let mut table = Deadlines::new();
-        table.set("b", at(20));
-        table.set("a", at(30));
-        table.set("c", at(20));
-        table.set("a", at(10));
-        table.set("d", at(40));
+        table.set("b", at(0)..at(20));
+        table.set("a", at(0)..at(30));
+        table.set("c", at(0)..at(20));
+        table.set("a", at(0)..at(10));
+        table.set("d", at(0)..at(40));
         table.cancel(&"c");
         table.cancel(&"never set");
         assert_eq!(table.next(), Some(at(10)));
@@ -177,11 +197,11 @@ mod tests {
     #[test]
     fn what_is_set_during_a_turn_waits_for_the_next() {
         let mut table = Deadlines::new();
-        table.set("a", at(10));
-        table.set("b", at(10));
+        table.set("a", at(0)..at(10));
+        table.set("b", at(0)..at(10));
         let mark = table.mark();
         assert_eq!(table.take_due(at(10), mark), Some("a"));
-        table.set("a", at(10));
+        table.set("a", at(0)..at(10));
         assert_eq!(table.take_due(at(10), mark), Some("b"));
         assert_eq!(table.take_due(at(10), mark), None);
         assert_eq!(table.take_due(at(10), table.mark()), Some("a"));
@@ -193,8 +213,8 @@ mod tests {
         table.set_early("a", at(10), at(30));
         table.set_early("b", at(10), at(30));
         table.set_early("c", at(10), at(30));
-        table.set("d", at(20));
-        table.set("b", at(40));
+        table.set("d", at(0)..at(20));
+        table.set("b", at(0)..at(40));
         table.cancel(&"c");
         let mark = table.mark();
         assert_eq!((table.next(), table.take_due(at(9), mark)), (Some(at(20)), None));
@@ -208,13 +228,25 @@ mod tests {
     }
 
     #[test]
+    fn a_postponed_timer_lets_others_pass_and_remembers_its_first_deadline() {
+        let mut table = Deadlines::new();
+        table.set("a", at(5)..at(10));
+        table.set("b", at(5)..at(20));
+        let until = |key: &&str, set: Range<Duration>| (*key == "a").then(|| set.end + at(20));
+        for (now, fired) in [(20, Some("b")), (29, None), (30, Some("a"))] {
+            table.postpone(at(now), until);
+            assert_eq!(table.take_due(at(now), table.mark()), fired);
+        }
+    }
+
+    #[test]
     fn cancelled_alarms_do_not_pile_up() {
         let mut table = Deadlines::new();
-        table.set(0, at(5));
+        table.set(0, at(0)..at(5));
         for key in 1..10_000 {
-            table.set(key, at(10 + key % 7));
+            table.set(key, at(0)..at(10 + key % 7));
             table.cancel(&key);
-            table.set(0, at(5));
+            table.set(0, at(0)..at(5));
         }
         assert!(table.heap.len() <= CANCELLED + 3);
         assert_eq!(table.iter().collect::<Vec<_>>(), [(at(5), &0)]);

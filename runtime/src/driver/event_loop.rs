@@ -8,17 +8,19 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Poll, Waker};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use stateright::actor::{Actor, Out};
 
+use super::backlog::Backlog;
 use super::commits::Commits;
+use super::detached::{Detached, Turn};
 use super::inbox::{Shared, Waiting};
 use super::iteration::{Held, Iteration, Outgoing};
 use super::observe::{Event, Observer, Step};
 use super::scheduler::{POLL_INTERVAL, Scheduler};
-use super::shaper::is_repeated;
-use super::slot::{ActorSlot, Alarm};
+use super::shaper::{is_ready, is_repeated};
+use super::slot::{ActorSlot, Alarm, Slots};
 use super::{AtomicCounters, Counters, DriverError, Outbox, message_of};
 use crate::clock::Clock;
 
@@ -34,6 +36,27 @@ const SAVE_DELAY: Duration = Duration::from_millis(5);
 /// blocks until the commits are durable.
 const MAX_HELD: usize = 1 << 16;
 
+/// The time after which a turn that may detach steps handles no further message.
+const MAX_TURN: Duration = Duration::from_millis(5);
+
+/// A turn checks its time after each detached step, after a message of `LARGE_MESSAGE` bytes, and
+/// once in `SHORT_STEPS` other steps.
+const LARGE_MESSAGE: usize = 64 << 10;
+const SHORT_STEPS: u64 = 16;
+
+/// The turn in progress.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Current {
+    /// The turn's reading of the actors' clock.
+    pub now: Duration,
+    /// When the turn began, if it may detach steps.
+    pub began: Option<Instant>,
+    /// Whether a detached step of an earlier turn is still running.
+    pub is_beside_step: bool,
+    pub fired: u64,
+    pub delivered: u64,
+}
+
 /// When to call [`Loop::turn`] again.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Next {
@@ -48,7 +71,9 @@ pub enum Next {
 /// A driver's event loop, created by [`Driver::start`](super::Driver::start). Its owner calls
 /// [`turn`](Self::turn) repeatedly, on any thread.
 pub struct Loop<A: Actor + 'static, O> {
-    pub(super) slots: Vec<ActorSlot<A>>,
+    pub(super) slots: Slots<A>,
+    pub(super) backlog: Backlog<A::Msg>,
+    pub(super) current: Current,
     pub(super) iteration: Iteration<A>,
     pub(super) held: Held<A::Msg>,
     pub(super) inbox: Arc<Shared<A::Msg>>,
@@ -77,11 +102,10 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
     /// # Errors
     /// If a failure has stopped the actors. This iteration's messages are not sent.
     pub fn turn(&mut self) -> Result<Next, DriverError> {
-        let ended = self.try_turn();
-        if !matches!(ended, Ok(Next::Now | Next::Wait(_))) {
-            self.end();
+        match self.begin(false)? {
+            Turn::Done(next) => Ok(next),
+            Turn::Paused(_) => unreachable!("this turn detaches no step"),
         }
-        ended
     }
 
     /// Checks whether the event loop has work. If not, registers `waker` to be woken when work
@@ -95,10 +119,19 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         self.counters.read(self.inbox.lost())
     }
 
-    fn try_turn(&mut self) -> Result<Next, DriverError> {
+    /// Runs a turn to its end, or up to its first detached step.
+    pub(super) fn begin(&mut self, may_detach: bool) -> Result<Turn<A>, DriverError> {
+        let turn = self.try_begin(may_detach);
+        if matches!(turn, Ok(Turn::Done(Next::Ended)) | Err(_)) {
+            self.end();
+        }
+        turn
+    }
+
+    fn try_begin(&mut self, may_detach: bool) -> Result<Turn<A>, DriverError> {
         if !self.storages.is_empty() {
             if self.scheduler.as_mut().is_some_and(|scheduler| !scheduler.may_start()) {
-                return Ok(Next::Wait(Some(POLL_INTERVAL)));
+                return Ok(Turn::Done(Next::Wait(Some(POLL_INTERVAL))));
             }
             self.start()?;
         }
@@ -107,11 +140,13 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         self.release();
         self.inbox.take(&mut self.iteration.queue, self.batch, &mut self.stopped);
         self.end_stopped();
-        if self.slots.iter().all(|slot| slot.state.is_none()) {
+        let is_beside_step = self.backlog.actor.is_some_and(|index| !self.slots.has(index));
+        self.backlog.is_open |= is_beside_step;
+        if !is_beside_step && self.slots.iter().all(|slot| slot.state.is_none()) {
             self.submit_and_send(true)?;
             self.wait_durable()?;
             self.outbox.flush();
-            return Ok(Next::Ended);
+            return Ok(Turn::Done(Next::Ended));
         }
         // Read the clock only after taking the messages from the inbox. A lease that is valid at
         // `now` was then also valid when each message was sent.
@@ -119,14 +154,25 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         if let Some(mut scheduler) = self.scheduler.take() {
             self.guarded(|this| this.run_scheduled(&mut *scheduler, now))?;
             self.scheduler = Some(scheduler);
-            return Ok(Next::Wait(Some(POLL_INTERVAL)));
+            return Ok(Turn::Done(Next::Wait(Some(POLL_INTERVAL))));
         }
-        self.guarded(|this| {
-            let fired = this.fire(now);
-            let steps = fired + this.deliver(now)?;
-            this.count_turn(steps);
-            Ok(())
+        let began = may_detach.then(Instant::now);
+        self.current = Current { now, began, is_beside_step, fired: 0, delivered: 0 };
+        let step = self.guarded(|this| {
+            this.current.fired = this.fire(now);
+            this.slots.iter_mut().for_each(|slot| slot.deferred.close());
+            this.deliver()
         })?;
+        match step {
+            Some(step) => Ok(Turn::Paused(step)),
+            None => self.finish().map(Turn::Done),
+        }
+    }
+
+    /// Submits the turn's saves, and sends its messages.
+    pub(super) fn finish(&mut self) -> Result<Next, DriverError> {
+        let Current { now, fired, delivered, .. } = self.current;
+        self.count_turn(fired + delivered);
         let is_lazy = now.saturating_sub(self.iteration.since) < SAVE_DELAY;
         self.submit_and_send(!is_lazy)?;
         self.outbox.flush();
@@ -165,10 +211,10 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
 
     /// Runs `handlers`, converting a panic into an error. After a panic the iteration's saves and
     /// messages are discarded, but its trace is still written.
-    fn guarded(
+    pub(super) fn guarded<T>(
         &mut self,
-        handlers: impl FnOnce(&mut Self) -> Result<(), DriverError>,
-    ) -> Result<(), DriverError> {
+        handlers: impl FnOnce(&mut Self) -> Result<T, DriverError>,
+    ) -> Result<T, DriverError> {
         // This is unwind safe, because the actors' state is never used after a panic.
         catch_unwind(AssertUnwindSafe(|| handlers(self))).unwrap_or_else(|panic| {
             self.iteration.saves.clear();
@@ -181,8 +227,8 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
 
     /// Drops the state and timers of actors that were asked to stop.
     fn end_stopped(&mut self) {
-        for (slot, stopped) in self.slots.iter_mut().zip(&self.stopped) {
-            if *stopped && slot.state.is_some() {
+        for slot in self.slots.iter_mut() {
+            if self.stopped[slot.index] && slot.state.is_some() {
                 slot.state = None;
                 slot.deadlines.clear();
             }
@@ -192,9 +238,14 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
     /// Fires all due timers, and returns how many fired.
     fn fire(&mut self, now: Duration) -> u64 {
         let mut fired = 0;
-        for index in 0..self.slots.len() {
+        for index in 0..self.iteration.ids.len() {
+            if !self.slots.has(index) {
+                continue;
+            }
             let mark = self.slots[index].deadlines.mark();
-            while let Some(alarm) = self.slots[index].deadlines.take_due(now, mark) {
+            while let Some(alarm) =
+                self.slots[index].take_due(self.iteration.shaper.as_deref(), now, mark)
+            {
                 fired += u64::from(self.run_alarm(index, alarm, now));
             }
         }
@@ -227,44 +278,69 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         true
     }
 
-    /// Handles queued messages until the batch limit is reached, or a barrier message has forced a
-    /// disk sync. Returns the number of messages handled.
-    fn deliver(&mut self, now: Duration) -> Result<u64, DriverError> {
-        let mut steps = 0;
-        self.slots.iter_mut().for_each(|slot| slot.deferred.close());
-        while steps < self.batch as u64
+    /// Handles queued messages until the batch limit or the time limit is reached, or a barrier
+    /// message has forced a disk sync. Returns early with a step that may take long.
+    pub(super) fn deliver(&mut self) -> Result<Option<Detached<A>>, DriverError> {
+        let now = self.current.now;
+        while self.current.delivered < self.batch as u64
             && let Some(waiting) = self.next_message(now)
         {
-            let actor = &self.slots[waiting.index].actor;
-            if !(self.iteration.releases.barrier)(actor, &waiting.msg) {
-                steps += u64::from(self.handle(waiting, now));
-                continue;
+            if (self.iteration.releases.barrier)(&self.slots[waiting.index].actor, &waiting.msg) {
+                self.submit_and_sync()?;
+                self.iteration.at_barrier = true;
+                self.current.delivered += u64::from(self.handle(waiting, now));
+                self.iteration.at_barrier = false;
+                self.submit_and_sync()?;
+                break; // the syncs took time, so the clock must be read again
             }
-            self.submit_and_sync()?;
-            self.iteration.at_barrier = true;
-            steps += u64::from(self.handle(waiting, now));
-            self.iteration.at_barrier = false;
-            self.submit_and_sync()?;
-            break; // the syncs took time, so the clock must be read again
+            if self.detaches(&waiting) {
+                return Ok(Some(self.detach(waiting)));
+            }
+            let is_large = waiting.bytes >= LARGE_MESSAGE;
+            self.current.delivered += u64::from(self.handle(waiting, now));
+            let looks = is_large || self.current.delivered.is_multiple_of(SHORT_STEPS);
+            if looks && self.is_out_of_time() {
+                break;
+            }
         }
-        Ok(steps)
+        Ok(None)
+    }
+
+    /// Returns whether the turn has used up its time, and if so opens the backlog.
+    pub(super) fn is_out_of_time(&mut self) -> bool {
+        let took = self.current.began.map_or(Duration::ZERO, |began| began.elapsed());
+        if took >= MAX_TURN && self.backlog.actor.is_some() {
+            self.backlog.fall_behind(took, self.clock.now());
+        }
+        took >= MAX_TURN
     }
 
     /// Returns the next message that the [shaper](super::Shaper) neither delays nor drops.
     fn next_message(&mut self, now: Duration) -> Option<Waiting<A::Msg>> {
-        let Iteration { shaper, queue, .. } = &mut self.iteration;
+        let Iteration { shaper, queue, running, .. } = &mut self.iteration;
         let Some(shaper) = shaper.as_deref() else { return queue.pop_front() };
+        let behind = self.backlog.actor.filter(|_| self.backlog.is_open);
         loop {
-            for ActorSlot { id, state, deferred, .. } in &mut self.slots {
-                deferred.release(shaper, (*id, state.as_deref()), queue, now);
+            for slot in self.slots.iter_mut().filter(|slot| !slot.deferred.is_empty()) {
+                slot.deferred.release(shaper, (slot.id, slot.state.as_deref()), queue, now);
             }
-            let waiting = queue.pop_front()?;
+            let Some(waiting) = queue.pop_front() else { break };
+            if behind == Some(waiting.index) {
+                let request = shaper.request(&waiting.msg);
+                let is_running = request.is_some() && request == *running;
+                if !is_running && !self.backlog.push(waiting, request) {
+                    self.inbox.count_loss();
+                }
+                continue;
+            }
             let ActorSlot { id, state, deferred, .. } = &mut self.slots[waiting.index];
             let admitted = deferred.admit(shaper, (*id, state.as_deref()), waiting, now);
             if let Some(waiting) = admitted.filter(|it| !is_repeated(shaper, it, queue)) {
                 return Some(waiting);
             }
         }
+        let slot = &self.slots[behind.filter(|_| !self.current.is_beside_step)?];
+        self.backlog.pop(shaper, is_ready(shaper, (slot.id, slot.state.as_deref())), now)
     }
 
     /// Handles a message. Returns `false` if its actor has stopped.
@@ -286,7 +362,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         true
     }
 
-    fn observe(&mut self, index: usize, event: &Event<A>, out: &Out<A>, now: Duration) {
+    pub(super) fn observe(&mut self, index: usize, event: &Event<A>, out: &Out<A>, now: Duration) {
         let ActorSlot { id, state, .. } = &self.slots[index];
         if let (Some(observer), Some(state)) = (&mut self.observer, state) {
             let step = Step { id: *id, now, event, state, out };
@@ -371,13 +447,14 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
     fn sleep_time(&self) -> Option<Duration> {
         let saves = (!self.iteration.saves.is_empty()).then(|| self.iteration.since + SAVE_DELAY);
         let due = self.slots.iter().flat_map(|slot| [slot.deadlines.next(), slot.deferred.due()]);
-        let next = due.flatten().chain(saves).min()?;
+        let backlog = self.backlog.due().filter(|_| !self.current.is_beside_step);
+        let next = due.flatten().chain(saves).chain(backlog).min()?;
         Some(next.saturating_sub(self.clock.now()).min(MAX_SLEEP))
     }
 
     /// Shuts down: closes the inbox, finishes the submitted commits, and sends the messages that
     /// were waiting for those commits.
-    fn end(&mut self) {
+    pub(super) fn end(&mut self) {
         self.inbox.close();
         if self.commits.wait(self.iteration.commit - 1) {
             self.release();

@@ -86,6 +86,11 @@ impl<Msg> Shared<Msg> {
         self.lost.load(Ordering::Relaxed)
     }
 
+    /// Counts a message that was dropped after it had left the queue.
+    pub fn count_loss(&self) {
+        self.lost.fetch_add(1, Ordering::Relaxed);
+    }
+
     /// Asks all actors to stop, without handling the queued messages.
     pub fn stop(&self) {
         let mut queue = self.lock();

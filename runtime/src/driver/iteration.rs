@@ -7,7 +7,7 @@ use std::time::Duration;
 use stateright::actor::{Actor, Id};
 
 use super::inbox::Waiting;
-use super::{SendRules, Shaper};
+use super::{RequestId, SendRules, Shaper};
 
 /// How many of the latest outgoing messages are checked to see whether a new message supersedes
 /// them.
@@ -45,6 +45,8 @@ pub(super) struct Iteration<A: Actor> {
     pub durable: u64,
     pub releases: SendRules<A>,
     pub shaper: Option<Box<dyn Shaper<A>>>,
+    /// The request that a detached step is executing.
+    pub running: Option<RequestId>,
     pub rng: fastrand::Rng,
     pub random_delay: Range<Duration>,
 }
@@ -63,7 +65,9 @@ impl<A: Actor> Iteration<A> {
 
     /// Queues a message from an actor whose newest save is in commit `saved`.
     pub fn send(&mut self, actor: &A, saved: u64, (src, dst): (Id, Id), msg: A::Msg) {
-        if self.shaper.as_ref().is_some_and(|shaper| shaper.drops(src, &msg)) {
+        if self.shaper.as_ref().is_some_and(|shaper| shaper.drops(src, &msg))
+            || self.is_running(&msg)
+        {
             return;
         }
         let waits = saved > self.durable
@@ -86,6 +90,12 @@ impl<A: Actor> Iteration<A> {
                 }
             }
         }
+    }
+
+    /// Returns whether a message repeats the request that is being executed.
+    fn is_running(&self, msg: &A::Msg) -> bool {
+        self.running.is_some()
+            && self.running == self.shaper.as_ref().and_then(|it| it.request(msg))
     }
 
     /// Returns the index of an actor, if this driver runs it.

@@ -1,6 +1,7 @@
 //! Traffic shaping: which messages a driver drops or delays on purpose.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::time::Duration;
 
 use stateright::actor::{Actor, Id};
@@ -11,6 +12,9 @@ use super::inbox::Waiting;
 /// batch it with other messages (`MAX_PACING`).
 const MAX_DEFERRAL: Duration = Duration::from_millis(50);
 const MAX_PACING: Duration = Duration::from_millis(2);
+
+/// A value that all copies of a client's request share, and no other request has.
+pub type RequestId = (Id, u64, u64);
 
 /// Drops or delays messages. A network may do the same, so no shaper can break a protocol that was
 /// checked on a lossy, unordered network. If the model delivers an actor's messages to itself
@@ -51,6 +55,27 @@ pub trait Shaper<A: Actor>: Send {
     /// Returns how much [work](Self::work) an actor in this state has begun and not finished.
     fn under_way(&self, _id: Id, _state: &A::State) -> usize {
         0
+    }
+
+    /// Returns whether to handle a message in a detached step. Only one actor of a driver gets
+    /// such steps.
+    #[doc(hidden)]
+    fn may_take_long(&self, _state: &A::State, _msg: &A::Msg) -> bool {
+        false
+    }
+
+    /// Identifies a client's request. An actor that has fallen behind handles other messages
+    /// first, and gets one copy of each request.
+    #[doc(hidden)]
+    fn request(&self, _msg: &A::Msg) -> Option<RequestId> {
+        None
+    }
+
+    /// Returns the time before which a due timer must not fire. `set` runs from when the actor set
+    /// it to when it was first due. The protocol must be safe however late that timer fires.
+    #[doc(hidden)]
+    fn postpone(&self, _: &A::State, _: &A::Timer, _set: Range<Duration>) -> Option<Duration> {
+        None
     }
 }
 
@@ -108,6 +133,10 @@ impl<Msg> Deferred<Msg> {
         None
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.early.waiting.is_empty() && self.paced.waiting.is_empty()
+    }
+
     /// Returns the earliest time at which a held message must be released.
     pub fn due(&self) -> Option<Duration> {
         self.early.due.into_iter().chain(self.paced.due).min()
@@ -144,7 +173,7 @@ impl<Msg> DelayQueue<Msg> {
     }
 }
 
-fn is_ready<A: Actor>(shaper: &dyn Shaper<A>, (id, state): Subject<'_, A>) -> bool {
+pub(super) fn is_ready<A: Actor>(shaper: &dyn Shaper<A>, (id, state): Subject<'_, A>) -> bool {
     state.is_none_or(|state| shaper.is_ready(id, state))
 }
 

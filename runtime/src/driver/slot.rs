@@ -3,11 +3,12 @@
 
 use std::borrow::Cow;
 use std::collections::HashMap;
-use std::ops::Range;
+use std::ops::{Index, IndexMut, Range};
 use std::time::Duration;
 
 use stateright::actor::{Actor, Command, Id, Out};
 
+use super::Shaper;
 use super::deadlines::Deadlines;
 use super::iteration::Iteration;
 use super::shaper::Deferred;
@@ -51,6 +52,20 @@ impl<A: Actor + 'static> ActorSlot<A> {
         }
     }
 
+    /// Takes the next due timer that was set before `mark`, and that the shaper does not postpone.
+    pub fn take_due(
+        &mut self,
+        shaper: Option<&dyn Shaper<A>>,
+        now: Duration,
+        mark: u64,
+    ) -> Option<Alarm<A::Timer>> {
+        self.deadlines.postpone(now, |alarm, set| match alarm {
+            Alarm::Timer(timer) => shaper?.postpone(self.state.as_deref()?, timer, set),
+            Alarm::Random(_) => None,
+        });
+        self.deadlines.take_due(now, mark)
+    }
+
     /// Executes a handler's commands, as `ActorModel::process_commands` does in a model.
     pub fn interpret(&mut self, out: Out<A>, now: Duration, iteration: &mut Iteration<A>) {
         // A step is atomic, so even messages that the handler emitted before its `Save` command
@@ -71,7 +86,7 @@ impl<A: Actor + 'static> ActorSlot<A> {
                         self.deadlines.set_early(Alarm::Timer(timer), from, due);
                     } else {
                         let due = now.saturating_add(pick(&mut iteration.rng, range));
-                        self.deadlines.set(Alarm::Timer(timer), due);
+                        self.deadlines.set(Alarm::Timer(timer), now..due);
                     }
                 }
                 Command::CancelTimer(timer) => self.deadlines.cancel(&Alarm::Timer(timer)),
@@ -83,11 +98,59 @@ impl<A: Actor + 'static> ActorSlot<A> {
                         let chosen = choices.swap_remove(iteration.rng.usize(..choices.len()));
                         let delay = pick(&mut iteration.rng, iteration.random_delay.clone());
                         self.choices.insert(key.clone(), chosen);
-                        self.deadlines.set(Alarm::Random(key), now.saturating_add(delay));
+                        self.deadlines.set(Alarm::Random(key), now..now.saturating_add(delay));
                     }
                 }
             }
         }
+    }
+}
+
+/// A driver's actors, by index. An actor is absent during a detached step, and indexing it then
+/// panics.
+pub(super) struct Slots<A: Actor + 'static>(Vec<Option<Box<ActorSlot<A>>>>);
+
+const PRESENT: &str = "a detached actor's messages go to the backlog, and its timers wait";
+
+impl<A: Actor + 'static> Slots<A> {
+    pub fn new(actors: Vec<(Id, A)>) -> Self {
+        let slot = |(index, (id, actor))| Some(Box::new(ActorSlot::new(index, id, actor)));
+        Slots(actors.into_iter().enumerate().map(slot).collect())
+    }
+
+    pub fn has(&self, index: usize) -> bool {
+        self.0[index].is_some()
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &ActorSlot<A>> {
+        self.0.iter().filter_map(Option::as_deref)
+    }
+
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut ActorSlot<A>> {
+        self.0.iter_mut().filter_map(Option::as_deref_mut)
+    }
+
+    pub fn take(&mut self, index: usize) -> Box<ActorSlot<A>> {
+        self.0[index].take().expect(PRESENT)
+    }
+
+    pub fn put_back(&mut self, slot: Box<ActorSlot<A>>) {
+        let index = slot.index;
+        self.0[index] = Some(slot);
+    }
+}
+
+impl<A: Actor + 'static> Index<usize> for Slots<A> {
+    type Output = ActorSlot<A>;
+
+    fn index(&self, index: usize) -> &ActorSlot<A> {
+        self.0[index].as_deref().expect(PRESENT)
+    }
+}
+
+impl<A: Actor + 'static> IndexMut<usize> for Slots<A> {
+    fn index_mut(&mut self, index: usize) -> &mut ActorSlot<A> {
+        self.0[index].as_deref_mut().expect(PRESENT)
     }
 }
 

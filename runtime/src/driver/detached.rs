@@ -1,0 +1,115 @@
+//! Steps that run apart from the event loop, so that the loop can go on if they take long.
+//!
+//! The owner of a loop calls [`Loop::begin_turn`]. If that returns a step, it runs the step and
+//! passes it to [`Loop::resume`] until no step is left, and then calls [`Loop::end_turn`]. While a
+//! step runs, another thread may call `begin_turn`, which then runs whole turns of the other actors.
+
+use std::any::Any;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+
+use stateright::actor::{Actor, Id, Out};
+
+use super::event_loop::Current;
+use super::inbox::Waiting;
+use super::slot::ActorSlot;
+use super::{DriverError, Event, Loop, Next, Outbox};
+
+/// The result of [`Loop::begin_turn`].
+pub enum Turn<A: Actor + 'static> {
+    /// The turn waits for this step.
+    Paused(Detached<A>),
+    /// The turn is complete.
+    Done(Next),
+}
+
+/// An actor that was taken out of its loop to handle one message.
+#[must_use = "the actor is lost unless it is given back to its loop"]
+pub struct Detached<A: Actor + 'static> {
+    slot: Box<ActorSlot<A>>,
+    src: Id,
+    msg: Option<A::Msg>,
+    /// A copy of the message, if the observer wants it.
+    observed: Option<A::Msg>,
+    out: Out<A>,
+    panic: Option<Box<dyn Any + Send>>,
+    turn: Current,
+}
+
+impl<A: Actor + 'static> Detached<A> {
+    /// Runs the handler.
+    pub fn run(&mut self) {
+        let ActorSlot { id, actor, state, .. } = &mut *self.slot;
+        if let (Some(state), Some(msg)) = (state, self.msg.take()) {
+            let handler = || actor.on_msg(*id, state, self.src, msg, &mut self.out);
+            // This is unwind safe, because `resume` then stops the actors.
+            self.panic = catch_unwind(AssertUnwindSafe(handler)).err();
+        }
+    }
+}
+
+#[doc(hidden)]
+impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
+    /// Works like [`turn`](Self::turn), but pauses at a step that may take long, and ends the turn
+    /// after a few milliseconds.
+    ///
+    /// # Errors
+    /// As for `turn`.
+    pub fn begin_turn(&mut self) -> Result<Turn<A>, DriverError> {
+        self.begin(true)
+    }
+
+    /// Takes back a step that has run on this thread, and continues its turn up to the next one.
+    ///
+    /// # Errors
+    /// As for [`turn`](Self::turn).
+    pub fn resume(&mut self, step: Detached<A>) -> Result<Option<Detached<A>>, DriverError> {
+        let Detached { slot, src, observed, out, panic, turn, .. } = step;
+        let index = slot.index;
+        self.slots.put_back(slot);
+        self.iteration.running = None;
+        let was_overtaken = std::mem::replace(&mut self.current, turn).is_beside_step;
+        self.guarded(|this| {
+            if let Some(panic) = panic {
+                resume_unwind(panic);
+            }
+            if let Some(msg) = observed {
+                this.observe(index, &Event::Deliver { src, msg }, &out, turn.now);
+            }
+            this.slots[index].interpret(out, turn.now, &mut this.iteration);
+            this.current.delivered += 1;
+            // Messages that arrived during the step need a new reading of the clock.
+            if this.is_out_of_time() || was_overtaken { Ok(None) } else { this.deliver() }
+        })
+        .inspect_err(|_| self.end())
+    }
+
+    /// Completes a turn after its last step: submits its saves, and sends its messages.
+    ///
+    /// # Errors
+    /// As for [`turn`](Self::turn).
+    pub fn end_turn(&mut self) -> Result<Next, DriverError> {
+        self.finish().inspect_err(|_| self.end())
+    }
+
+    /// Returns whether an actor has yet to catch up after a turn that ran out of time.
+    pub fn is_behind(&self) -> bool {
+        self.backlog.is_open
+    }
+
+    /// Returns whether to handle a message in a detached step.
+    pub(super) fn detaches(&self, Waiting { index, msg, .. }: &Waiting<A::Msg>) -> bool {
+        let subject = self.iteration.shaper.as_ref().zip(self.slots[*index].state.as_deref());
+        self.current.began.is_some()
+            && self.backlog.actor.is_none_or(|actor| actor == *index)
+            && subject.is_some_and(|(shaper, state)| shaper.may_take_long(state, msg))
+    }
+
+    pub(super) fn detach(&mut self, waiting: Waiting<A::Msg>) -> Detached<A> {
+        let Waiting { index, src, msg, .. } = waiting;
+        self.backlog.actor = Some(index);
+        self.iteration.running = self.iteration.shaper.as_ref().and_then(|it| it.request(&msg));
+        let observed = self.observer.as_ref().filter(|it| it.wants(&msg)).map(|_| msg.clone());
+        let (slot, turn) = (self.slots.take(index), self.current);
+        Detached { slot, src, msg: Some(msg), observed, out: Out::new(), panic: None, turn }
+    }
+}
