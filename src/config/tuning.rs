@@ -12,7 +12,7 @@ use std::time::Duration;
 /// What `socket-buffer` may be, in bytes.
 pub(super) const SOCKET_BUFFERS: RangeInclusive<u32> = 128 << 10..=1 << 30;
 
-/// What `deadline` may be, in milliseconds.
+/// What `deadline` and `busy` may be, in milliseconds.
 const DEADLINES: RangeInclusive<u32> = 100..=600_000;
 
 /// The settings of a cluster file beside those of its [`Cluster`]. Each node's file may have
@@ -42,6 +42,8 @@ const DEADLINES: RangeInclusive<u32> = 100..=600_000;
 pub struct Tuning {
     /// In milliseconds.
     deadline: Option<u32>,
+    /// In milliseconds.
+    busy: Option<u32>,
     hash_tags: Option<bool>,
     /// In bytes.
     socket_buffer: Option<u32>,
@@ -62,7 +64,8 @@ impl Tuning {
     /// As of [`Cluster::parse`].
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
         let File { timeouts, hash_tags, socket_buffer, http, node, user, .. } = File::parse(text)?;
-        let deadline = timeouts.and_then(|table| table.into_inner().deadline);
+        let TimeoutsTable { deadline, busy, .. } =
+            timeouts.map(toml::Spanned::into_inner).unwrap_or_default();
         let tables = node.into_iter().map(toml::Spanned::into_inner);
         let tables = tables.filter(|table| table.addresses != Addresses::of(table));
         let addresses = tables.map(|table| (table.id, table.addresses)).collect();
@@ -70,6 +73,7 @@ impl Tuning {
         Ok(Tuning {
             channels: users.filter_map(|user| Some((user.name, user.channels?))).collect(),
             deadline,
+            busy,
             hash_tags: hash_tags.map(toml::Spanned::into_inner),
             socket_buffer: socket_buffer.map(toml::Spanned::into_inner),
             addresses,
@@ -161,13 +165,18 @@ impl Tuning {
         }
     }
 
+    /// Returns how long a node may work on one step before it counts as hung.
+    pub(crate) fn busy(&self) -> Duration {
+        Duration::from_millis(self.busy.unwrap_or(30_000).into())
+    }
+
     /// The deadline, if it is set.
     pub(crate) fn explicit_deadline(&self) -> Option<Duration> {
         self.deadline.map(|millis| Duration::from_millis(millis.into()))
     }
 }
 
-/// The table `[timeouts]`: the keys of [`TimeoutsConfig`], and `deadline`.
+/// The table `[timeouts]`: the keys of [`TimeoutsConfig`], `deadline` and `busy`.
 #[derive(Clone, Copy, Default, Deserialize, PartialEq, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct TimeoutsTable {
@@ -181,13 +190,16 @@ pub(super) struct TimeoutsTable {
     suspect: Option<u32>,
     #[serde(deserialize_with = "units::millis", skip_serializing_if = "Option::is_none")]
     deadline: Option<u32>,
+    #[serde(deserialize_with = "units::millis", skip_serializing_if = "Option::is_none")]
+    busy: Option<u32>,
 }
 
 impl TimeoutsTable {
     /// The table that says these, unless it would be empty.
     pub(super) fn of(timeouts: TimeoutsConfig, tuning: &Tuning) -> Option<Self> {
         let TimeoutsConfig { heartbeat, lease, grant, suspect } = timeouts;
-        let table = TimeoutsTable { heartbeat, lease, grant, suspect, deadline: tuning.deadline };
+        let Tuning { deadline, busy, .. } = *tuning;
+        let table = TimeoutsTable { heartbeat, lease, grant, suspect, deadline, busy };
         (table != TimeoutsTable::default()).then_some(table)
     }
 
@@ -199,9 +211,11 @@ impl TimeoutsTable {
 
     /// What is wrong with it, in a sentence.
     pub(super) fn mistake(&self) -> Option<String> {
-        match self.deadline.filter(|deadline| !DEADLINES.contains(deadline)) {
-            Some(deadline) => Some(format!(
-                "deadline = {deadline} is not between {} and {} milliseconds; for seconds write \
+        let wrong =
+            |key, millis: Option<u32>| Some(key).zip(millis.filter(|it| !DEADLINES.contains(it)));
+        match wrong("deadline", self.deadline).or(wrong("busy", self.busy)) {
+            Some((key, millis)) => Some(format!(
+                "{key} = {millis} is not between {} and {} milliseconds; for seconds write \
                  the unit, as in \"2s\"",
                 DEADLINES.start(),
                 DEADLINES.end()

@@ -93,8 +93,8 @@ fn top(cluster: &Cluster) -> Table {
 
 fn timeouts(cluster: &Cluster) -> Table {
     let views = cluster.timeouts.views();
-    let about = "All but `deadline` apply to chains; a ring detects failures by gossip, within a few seconds. Unsafe\n\
-        combinations are refused.";
+    let about = "All but `deadline` and `busy` apply to chains; a ring detects failures by gossip, within a few\n\
+        seconds. Unsafe combinations are refused.";
     let keys = vec![
         key(
             "heartbeat",
@@ -127,7 +127,13 @@ fn timeouts(cluster: &Cluster) -> Table {
             .means(
                 "How long an operation may take before it returns `TRYAGAIN` or `UNKNOWN`, from \
                  100 to 600000. On a chain the default is at least twice `suspect` and twice \
-                 `grant`.",
+                 `grant`. It is extended while a node is busy.",
+            ),
+        key("busy", "duration in ms", Tuning::default().busy().as_millis())
+            .tried_with("60000")
+            .means(
+                "How long a node may work on one command before it counts as failed, from 100 to \
+                 600000. Keep it well above the time that a script may take.",
             ),
     ];
     Table { header: "[timeouts]", about, keys }
