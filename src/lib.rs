@@ -35,9 +35,8 @@
 //! # }
 //! ```
 //!
-//! The program speaks to its node as to any other, by a Redis client. Its actors compute on one
-//! thread. So give it a tokio runtime of that kind (`Builder::new_current_thread`), on a thread
-//! where nothing else blocks: without a turn for a while, it loses its lease and its place. A node
+//! The program speaks to its node as to any other, by a Redis client. The node runs on threads of
+//! its own, so any tokio runtime may start it. Dropping it waits briefly for those threads. A node
 //! on another machine gets its stores by [`node::stores::init`], once in its life, and never
 //! because they are missing.
 

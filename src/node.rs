@@ -3,8 +3,8 @@
 //!
 //! The actors, the UDP socket and client connections share one event-loop thread (`turns`), so a
 //! request passes from its connection to the gateway, the replica and back without waking another
-//! thread. A second thread syncs the stores. The cluster file can give connections their own
-//! threads (`loops`).
+//! thread. During a long step a spare thread does the rest of that work (`takeover`). Another thread
+//! syncs the stores. The cluster file can give connections their own threads (`loops`).
 //!
 //! The actors are the values that the proofs check, over a [`Store`]; here the store is LMDB, the
 //! interpreter is the [driver](chainring_runtime::driver), and a gateway's client is a
@@ -31,10 +31,12 @@
 //!
 //! [`Store`]: chainring_model::store::Store
 
+mod activity;
 mod alarm;
 mod chain;
 mod descriptors;
 mod follow;
+mod host;
 mod http;
 mod keys;
 mod level;
@@ -53,17 +55,22 @@ mod shaper;
 pub mod shard;
 pub mod stores;
 mod syncs;
+mod takeover;
 mod time;
 mod topics;
 pub mod trace;
 mod turns;
+mod watchdog;
 mod witness;
 
 use crate::config::{self, Cluster, KeysError, NodeConfig, Tuning};
 use crate::resp::{Chains, Server, ServerOptions};
 use crate::status::me;
+use activity::Activity;
 use chain::ChainProtocol;
+use chainring_model::extension::{Extension, Packet};
 use chainring_model::release::Release;
+use chainring_runtime::codec;
 #[cfg(feature = "mutants")]
 use chainring_runtime::driver::Lead;
 use chainring_runtime::driver::{
@@ -74,6 +81,7 @@ use chainring_runtime::transport::{
     Endpoint, Key, Post, Transport, TransportConfig, TransportCounters, TransportError,
 };
 use futures_util::future::{BoxFuture, join};
+use host::{Host, Jobs};
 use http::peer_listener;
 use level::Level;
 use loops::Loops;
@@ -101,7 +109,9 @@ use syncs::Timed;
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
-use topics::{AUDIT, CLOCKS, FIGURES, STOPPING, dispatch};
+use topics::{CLOCKS, EXTENSIONS, FIGURES, STOPPING, dispatch};
+use turns::Turns;
+use watchdog::Watchdog;
 
 /// Capacity of the message queue of the auditor, the task that compares replicas' data. Each other
 /// chain member sends two messages per second.
@@ -109,6 +119,9 @@ const AUDIT_QUEUE: usize = 32;
 
 /// Maximum size of an audit message, which holds two keys or one digest per hash bucket.
 const AUDIT_BYTES: usize = 4096;
+
+/// Maximum size in memory of the messages that wait for the actors. The largest entry has to fit.
+const INBOX_BYTES: usize = 2 << 30;
 
 /// The reason why a node failed to start or stopped running.
 #[derive(Debug, Error)]
@@ -210,7 +223,7 @@ impl std::fmt::Debug for Leader {
 }
 
 /// A running node.
-pub struct Node(Kind);
+pub struct Node(Kind, Host);
 
 /// A running node of either protocol.
 enum Kind {
@@ -282,14 +295,23 @@ impl Node {
         options: NodeOptions,
     ) -> BoxFuture<'a, Result<Self, NodeError>> {
         Box::pin(async move {
-            let members = Membership::open(cluster, tuning, node, base).await;
-            let members = members.map_err(NodeError::Door)?;
-            Ok(Node(match cluster.protocol {
-                config::Protocol::Chain => {
-                    Kind::Chain(Running::start(members, base, options).await?)
-                }
-                config::Protocol::Ring => Kind::Ring(Running::start(members, base, options).await?),
-            }))
+            let host = Host::start().map_err(DriverError::Thread)?;
+            let (cluster, tuning, node) = (cluster.clone(), tuning.clone(), node.clone());
+            let (base, jobs) = (base.to_path_buf(), host.jobs.clone());
+            let start = async move {
+                let members = Membership::open(&cluster, &tuning, &node, &base).await;
+                let members = members.map_err(NodeError::Door)?;
+                Ok(match cluster.protocol {
+                    config::Protocol::Chain => {
+                        Kind::Chain(Running::start(members, &base, options, jobs).await?)
+                    }
+                    config::Protocol::Ring => {
+                        Kind::Ring(Running::start(members, &base, options, jobs).await?)
+                    }
+                })
+            };
+            let kind = host.run(Box::pin(start)).await?;
+            Ok(Node(kind, host))
         })
     }
 
@@ -347,10 +369,13 @@ impl Node {
         stopped: oneshot::Receiver<()>,
     ) -> BoxFuture<'static, Result<(), NodeError>> {
         let shutdown = async { stopped.await.unwrap_or_default() };
-        match self.0 {
-            Kind::Chain(running) => Box::pin(running.serve(shutdown)),
-            Kind::Ring(running) => Box::pin(running.serve(shutdown)),
-        }
+        Box::pin(async move {
+            let Node(kind, host) = self;
+            match kind {
+                Kind::Chain(running) => host.run(Box::pin(running.serve(shutdown))).await,
+                Kind::Ring(running) => host.run(Box::pin(running.serve(shutdown))).await,
+            }
+        })
     }
 }
 
@@ -359,6 +384,7 @@ impl<P: Operate> Running<P> {
         members: Arc<Membership>,
         base: &Path,
         options: NodeOptions,
+        jobs: Jobs,
     ) -> Result<Self, NodeError> {
         let (cluster, tuning, node) = (&members.cluster(), &members.tuning, &members.own);
         let level = Level::open(&node.directory(base)).map_err(StoresError::Disk)?;
@@ -379,12 +405,14 @@ impl<P: Operate> Running<P> {
         let roster = Arc::clone(&members.roster);
         let registry = StatusRegistry::of(&configs, &roster);
         let (time, is_traced) = (time::Time::new(), trace.is_some());
+        time.enter(is_traced);
         let watches = ActorObservers::of(&registry, is_traced);
         #[cfg(feature = "otlp")]
         let watches = observe::spans::WithSpans::new(watches, tuning, cluster.cluster, node.id);
         let driver = driver::<P>(configs, Timed(disks, http.syncs()), watches, trace);
-        let heartbeats = Heartbeats::new();
-        let driver = driver.shaped(NodeShaper::<P>::new(heartbeats.clone()));
+        let (heartbeats, activity) =
+            (Heartbeats::new(), Activity::new(node.replica(), tuning.busy()));
+        let driver = driver.shaped(NodeShaper::<P>::new(heartbeats.clone(), activity.clone()));
         #[cfg(feature = "mutants")]
         let (is_led, driver) = match options.lead {
             Some(Leader(make)) => (true, driver.led(make())),
@@ -397,11 +425,16 @@ impl<P: Operate> Running<P> {
         let clients =
             gateway_clients(node, &registry, &inboxes, &courier(Arc::clone(&post)), deadline);
         let routes = routes(node, &inboxes, &clients);
-        let ((of_audit, heard), (of_clocks, clocks)) = (audit_listener(), clock_listener());
+        let ((of_audit, heard), (of_clocks, clocks)) =
+            (extension_listener(Arc::clone(&activity)), clock_listener());
         let ((of_peers, peers), (of_stops, stopping)) =
-            (peer_listener(), Stopping::listener(heartbeats));
-        let topics =
-            [(AUDIT, of_audit), (CLOCKS, of_clocks), (FIGURES, of_peers), (STOPPING, of_stops)];
+            (peer_listener(), Stopping::listener(heartbeats.clone()));
+        let topics = [
+            (EXTENSIONS, of_audit),
+            (CLOCKS, of_clocks),
+            (FIGURES, of_peers),
+            (STOPPING, of_stops),
+        ];
         let routes = routes.beside(node.witness(), dispatch(topics, witness.listener()));
         // Skip the rollback detector's message filter when a test scheduler drives the actors,
         // because the schedule relies on every message being delivered.
@@ -418,7 +451,7 @@ impl<P: Operate> Running<P> {
         admit(&members, || ()).await?; // a late reply may report that this node was removed
         let turns = driver.start(Router::new(routes, transport_ref.post()))?;
         let (mut actors, notifier) = (JoinSet::new(), witness.notifier());
-        actors.spawn(time.scope(is_traced, async { Ok(turns::turn(turns, receiver).await?) }));
+        let turns = Turns::new(turns, receiver, Arc::clone(&activity))?;
         actors.spawn(async { Err(witness.run_background().await) });
         actors.spawn(until_removed(Arc::clone(&members)));
         let access =
@@ -431,6 +464,7 @@ impl<P: Operate> Running<P> {
             roster,
             members: Arc::clone(&members),
             level,
+            activity,
             registry,
             transport: Arc::clone(&transport),
             access,
@@ -440,6 +474,7 @@ impl<P: Operate> Running<P> {
             clocks: Clocks::new(time),
             http: http.address(),
         });
+        actors.spawn(takeover::run(jobs, turns, Watchdog::new(Arc::clone(&context), heartbeats)));
         beside.spawn(watch_clocks(Arc::clone(&context), clocks));
         let chains = start_tasks(&context, &mut beside, is_led);
         actors.spawn(audit(Arc::clone(&context), &inboxes, heard));
@@ -596,12 +631,19 @@ fn start_tasks<P: Operate>(
     chains
 }
 
-/// Creates a listener that queues incoming audit messages, and the queue's receiver.
-fn audit_listener() -> (topics::Listener, mpsc::Receiver<(Id, Vec<u8>)>) {
+/// Creates a listener that records busy messages and queues the audit's, and the queue's receiver.
+fn extension_listener(
+    activity: Arc<Activity>,
+) -> (topics::Listener, mpsc::Receiver<(Id, Extension)>) {
     let (auditor, heard) = mpsc::channel(AUDIT_QUEUE);
     let listener = move |src, bytes: &[u8]| {
-        if bytes.len() <= AUDIT_BYTES {
-            _ = auditor.try_send((src, bytes.to_vec()));
+        if bytes.len() > AUDIT_BYTES {
+            return;
+        }
+        match codec::decode_message::<Packet<chainring_model::witness::Msg>>(bytes) {
+            Ok((Packet::Extension(Extension::Busy), _)) => activity.on_busy(src),
+            Ok((Packet::Extension(msg), _)) => _ = auditor.try_send((src, msg)),
+            Ok((Packet::Released(_), _)) | Err(_) => {}
         }
     };
     (Box::new(listener), heard)
@@ -613,7 +655,7 @@ fn audit_listener() -> (topics::Listener, mpsc::Receiver<(Id, Vec<u8>)>) {
 fn audit<P: Operate>(
     context: Arc<Context<P>>,
     inboxes: &[(Id, Inbox<P::Msg>)],
-    heard: mpsc::Receiver<(Id, Vec<u8>)>,
+    heard: mpsc::Receiver<(Id, Extension)>,
 ) -> impl Future<Output = Result<(), NodeError>> + use<P> {
     let replica = inboxes.iter().find(|(id, _)| *id == context.node.replica());
     let link = replica.map(|(_, replica)| AuditLink { replica: replica.clone(), heard });
@@ -680,7 +722,8 @@ fn driver<P: Operate>(
         covers: |actor, earlier, later| actor.is_covered(earlier, later),
         waits_for_company: |actor, timer| actor.waits_for_company(timer),
     };
-    let driver = Driver::of(actors, disks, DriverConfig::default()).releases(releases);
+    let config = DriverConfig { inbox_bytes: INBOX_BYTES, ..DriverConfig::default() };
+    let driver = Driver::of(actors, disks, config).releases(releases);
     match trace {
         Some(file) => driver.observed(watches, file),
         None => driver.observed(watches, io::sink()),

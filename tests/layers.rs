@@ -295,7 +295,7 @@ fn the_parts_of_a_node_import_downward_only() {
     assert_layered(
         &["node"],
         &[
-            &["protocol", "shard", "time", "topics"],
+            &["activity", "protocol", "shard", "time", "topics"],
             &["session", "shaper"],
             &["observe"],
             &["level", "members"],

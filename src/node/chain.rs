@@ -10,6 +10,7 @@ use crate::node::protocol::followers;
 use crate::node::protocol::{ActorConfig, ClientEvent, Protocol, Role, StoreOf};
 use crate::node::protocol::{Has, has};
 use crate::node::session::client::LANES;
+use chainring_model::busy;
 use chainring_model::chain::encoding::{Message, route};
 use chainring_model::chain::msg::{Invoke, Opened, Return};
 use chainring_model::chain::{
@@ -189,6 +190,10 @@ impl Protocol for ChainProtocol {
 
     fn asks_for_view(msg: &Msg) -> bool {
         matches!(msg, Msg::Views(coordinator::Msg::Ask(_)))
+    }
+
+    fn may_be_postponed(timer: Timer) -> bool {
+        busy::may_postpone_in_chain(timer)
     }
 
     fn client_event(msg: Msg) -> Option<ClientEvent<Self::Page>> {

@@ -30,6 +30,7 @@ use crate::node::observe::Observe;
 use crate::node::shaper::Heartbeats;
 use crate::resp::{Chains, Lines, MembershipRequest};
 use crate::status::NodeHealth;
+use chainring_model::extension::Extension;
 use chainring_model::roster::Replicated;
 use chainring_runtime::driver::Inbox;
 use stateright::actor::Id;
@@ -43,7 +44,7 @@ use tokio::task::JoinSet;
 pub(crate) struct AuditLink<Msg> {
     pub replica: Inbox<Msg>,
     /// Encoded audit messages from other nodes, each with its sender.
-    pub heard: mpsc::Receiver<(Id, Vec<u8>)>,
+    pub heard: mpsc::Receiver<(Id, Extension)>,
 }
 
 /// The protocol-specific part of a node's status, operator commands and background tasks.

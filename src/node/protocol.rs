@@ -115,6 +115,9 @@ pub(crate) trait Protocol: Sized + Send + Sync + 'static {
     /// Returns whether a message asks for a newer view.
     fn asks_for_view(msg: &Self::Msg) -> bool;
 
+    /// Returns whether busy messages may postpone a timer.
+    fn may_be_postponed(timer: Self::Timer) -> bool;
+
     /// Decodes a message addressed to a gateway's client.
     fn client_event(msg: Self::Msg) -> Option<ClientEvent<Self::Page>>;
 }

@@ -11,6 +11,7 @@ use crate::config::{Cluster, NodeConfig};
 use crate::node::protocol::followers;
 use crate::node::protocol::{ActorConfig, ClientEvent, Protocol, Role, StoreOf};
 use crate::node::protocol::{Has, has};
+use chainring_model::busy;
 use chainring_model::chain::Reads;
 use chainring_model::coordinator::{self, Coordinator};
 use chainring_model::encoding::{Route, print_decoded};
@@ -174,6 +175,10 @@ impl Protocol for RingProtocol {
 
     fn asks_for_view(msg: &Msg) -> bool {
         matches!(msg, Msg::Views(coordinator::Msg::Ask(_)))
+    }
+
+    fn may_be_postponed(timer: Timer) -> bool {
+        busy::may_postpone_in_ring(timer)
     }
 
     fn client_event(msg: Msg) -> Option<ClientEvent<Page>> {

@@ -1,10 +1,13 @@
 //! Traffic shaping: deliberately drops or delays some messages of a node's actors.
 
+use super::activity::Activity;
 use super::protocol::Traffic;
-use chainring_runtime::driver::Shaper;
+use chainring_runtime::driver::{RequestId, Shaper};
 use stateright::actor::Id;
 use std::marker::PhantomData;
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// A switch that suppresses a replica's heartbeats and join requests once its node starts to leave
@@ -29,6 +32,10 @@ impl Heartbeats {
         sent.last
     }
 
+    pub fn is_muted(&self) -> bool {
+        self.sent().is_muted
+    }
+
     fn passes(&self) -> bool {
         let mut sent = self.sent();
         if !sent.is_muted {
@@ -44,17 +51,34 @@ impl Heartbeats {
 }
 
 /// Drops and delays messages according to the protocol's [`Traffic`] rules.
-pub(crate) struct NodeShaper<P>(Heartbeats, PhantomData<P>);
+pub(crate) struct NodeShaper<P>(Heartbeats, Arc<Activity>, PhantomData<P>);
 
 impl<P> NodeShaper<P> {
-    pub fn new(heartbeats: Heartbeats) -> Self {
-        NodeShaper(heartbeats, PhantomData)
+    pub fn new(heartbeats: Heartbeats, activity: Arc<Activity>) -> Self {
+        NodeShaper(heartbeats, activity, PhantomData)
     }
 }
 
 impl<P: Traffic> Shaper<P::Actor> for NodeShaper<P> {
     fn drops(&self, _: Id, msg: &P::Msg) -> bool {
         P::is_heartbeat(msg) && !self.0.passes()
+    }
+
+    fn may_take_long(&self, state: &P::State, msg: &P::Msg) -> bool {
+        P::may_take_long(state, msg)
+    }
+
+    fn request(&self, msg: &P::Msg) -> Option<RequestId> {
+        P::request(msg)
+    }
+
+    fn postpone(
+        &self,
+        state: &P::State,
+        timer: &P::Timer,
+        set: Range<Duration>,
+    ) -> Option<Duration> {
+        P::postpone(&self.1.policy, &self.1.heard(), state, *timer, set)
     }
 
     fn repeats(&self, earlier: &P::Msg, later: &P::Msg) -> bool {

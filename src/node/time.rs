@@ -1,22 +1,23 @@
 //! Provides the time that the nodes have agreed on to the commands being executed.
 //!
 //! The state machine that executes commands is a `'static` value, and a process may run several
-//! nodes, so each node passes its clock in a task-local variable. A trace records every clock
+//! nodes, so each node passes its clock in a thread-local variable. A trace records every clock
 //! reading for replay.
 
 use chainring_commands::Clock;
 use chainring_model::clocks::Micros;
 use chainring_runtime::clock::{BootClock, Clock as _};
 use chainring_runtime::trace::{record_input, replayed_input};
+use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
 
 /// The sentinel value of the clock offset while the nodes have not agreed on a time.
 const UNKNOWN: Micros = Micros::MIN;
 
-tokio::task_local! {
-    /// The clock of the node that owns this task, and whether the task's steps are traced.
-    static TIME: (Arc<Time>, bool);
+thread_local! {
+    /// The clock of the node that owns this thread, and whether its steps are traced.
+    static TIME: RefCell<Option<(Arc<Time>, bool)>> = const { RefCell::new(None) };
 }
 
 /// A node's clock, which follows the time that the cluster has agreed on.
@@ -56,34 +57,40 @@ impl Time {
         if self.is_stored.load(Relaxed) { None } else { self.micros() }
     }
 
-    /// Wraps `task` so that the commands it executes read this clock.
-    pub fn scope<F: Future>(
-        self: &Arc<Self>,
-        is_traced: bool,
-        task: F,
-    ) -> impl Future<Output = F::Output> + use<F> {
-        TIME.scope((Arc::clone(self), is_traced), task)
+    /// Calls `execute` with the clock for commands that start now, on any thread. `is_traced` says
+    /// whether they are part of a traced step.
+    pub fn with_clock<T>(&self, is_traced: bool, execute: impl FnOnce(Option<&Clock>) -> T) -> T {
+        let before = self.used.load(Relaxed);
+        let micros = self.micros().map(|now| Clock::after(before, now));
+        let is_stored = self.is_stored.load(Relaxed);
+        if is_traced {
+            record_input(&(micros, is_stored));
+        }
+        let clock = Clock::new(micros, is_stored);
+        let result = execute(Some(&clock));
+        if let Some(used) = clock.used()
+            && self.used.compare_exchange(before, used, Relaxed, Relaxed).is_err()
+        {
+            self.used.fetch_max(used, Relaxed); // another thread has executed commands meanwhile
+        }
+        result
+    }
+
+    /// Makes the steps that this thread runs read this clock.
+    pub fn enter(self: &Arc<Self>, is_traced: bool) {
+        TIME.set(Some((Arc::clone(self), is_traced)));
     }
 }
 
-/// Calls `execute` with the clock for a batch of commands that starts now. Passes `None` when
+/// Calls `execute` with the clock for a batch that an actor executes. Passes `None` when
 /// replaying a trace from an older release, whose commands carry their own timestamps.
 pub(super) fn with_clock<T>(execute: impl FnOnce(Option<&Clock>) -> T) -> T {
-    let reading = TIME.try_with(|(time, is_traced)| {
-        let micros = time.micros().map(|now| Clock::after(time.used.load(Relaxed), now));
-        let reading = (micros, time.is_stored.load(Relaxed));
-        if *is_traced {
-            record_input(&reading);
+    TIME.with_borrow(|own| match own {
+        Some((time, is_traced)) => time.with_clock(*is_traced, execute),
+        None => {
+            execute(replayed_input().map(|(micros, stored)| Clock::new(micros, stored)).as_ref())
         }
-        reading
-    });
-    let reading = reading.ok().or_else(replayed_input);
-    let clock = reading.map(|(micros, is_stored)| Clock::new(micros, is_stored));
-    let result = execute(clock.as_ref());
-    if let Some(used) = clock.and_then(|clock| clock.used()) {
-        _ = TIME.try_with(|(time, _)| time.used.store(used, Relaxed));
-    }
-    result
+    })
 }
 
 /// Returns the microseconds since the host booted.

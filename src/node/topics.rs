@@ -6,9 +6,8 @@
 
 use stateright::actor::Id;
 
-/// The topic of protocol extension messages, all of which belong to the audit that compares chain
-/// replicas' data.
-pub(super) const AUDIT: u8 = chainring_model::extension::FIRST_BYTE;
+/// The topic of protocol extension messages: the audit's, and the busy message.
+pub(super) const EXTENSIONS: u8 = chainring_model::extension::FIRST_BYTE;
 /// The topic of the messages with which nodes compare their clocks.
 pub(super) const CLOCKS: u8 = 201;
 /// The topic of node statistics for the live status page.
@@ -22,8 +21,8 @@ pub(super) type Listener = Box<dyn Fn(Id, &[u8]) + Send + Sync>;
 
 /// Returns a function that passes each message to its topic's listener, or to the rollback detector
 /// (`witness`) if no topic matches.
-pub(super) fn dispatch(
-    listeners: [(u8, Listener); 4],
+pub(super) fn dispatch<const N: usize>(
+    listeners: [(u8, Listener); N],
     witness: impl Fn(Id, &[u8]) + Send + Sync,
 ) -> impl Fn(Id, &[u8]) + Send + Sync {
     move |src, bytes| match listeners.iter().find(|(topic, _)| bytes.first() == Some(topic)) {

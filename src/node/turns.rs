@@ -1,76 +1,113 @@
 //! A node's event loop, which shares its thread with client connections.
 
+use super::activity::Activity;
 use super::alarm::Alarm;
-use chainring_runtime::driver::{DriverError, Loop, Next, Outbox};
+use chainring_runtime::clock::{BootClock, Clock};
+use chainring_runtime::driver::{Detached, DriverError, Loop, Next, Outbox, Turn};
 use chainring_runtime::transport::Receiver;
 use serde::de::DeserializeOwned;
 use stateright::actor::Actor;
 use std::future::poll_fn;
 use std::io;
 use std::net::UdpSocket;
+use std::sync::Arc;
 use std::task::{Poll, Waker};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-/// Receives datagrams and runs the actors until they stop. It blocks the thread only when an
-/// iteration waits for the disk, or briefly for the inbox's lock.
-///
-/// # Errors
-/// When an actor, the socket or the timer fails.
-pub(super) async fn turn<A, O>(
-    mut actors: Loop<A, O>,
-    mut receiver: Receiver<A::Msg>,
-) -> Result<(), DriverError>
-where
-    A: Actor + 'static,
-    A::Msg: DeserializeOwned,
-    O: Outbox<A::Msg>,
-{
-    let socket = socket(&receiver).map_err(DriverError::Socket)?;
-    let mut alarm = Alarm::new().map_err(DriverError::Socket)?;
-    let (mut arrived, mut waits) = (true, ShortWaits::default());
-    loop {
-        let more = arrived && receiver.turn();
-        let next = actors.turn()?;
-        let pause = match next {
-            Next::Ended => return Ok(()),
-            Next::Now => None,
-            Next::Wait(pause) if !more => {
-                let timeout = receiver.patience();
-                Some(pause.map_or(timeout, |pause| pause.min(timeout)))
-            }
-            Next::Wait(_) => None,
-        };
-        let Some(pause) = pause.filter(|pause| !pause.is_zero()) else {
-            // Let connections run before the next iteration.
-            tokio::task::yield_now().await;
-            arrived = true;
-            continue;
-        };
-        alarm.set(pause).map_err(DriverError::Socket)?;
-        let began = Instant::now();
-        let mut woken = poll_fn(|cx| {
-            // Clearing readiness loses nothing: the receiver drains the socket, and later datagrams
-            // wake the next wait.
-            let readable = socket.poll_read_ready(cx);
-            let arrived = readable.is_ready();
-            if let Poll::Ready(Ok(mut readable)) = readable {
-                readable.clear_ready();
-            }
-            let due = alarm.poll(cx).is_ready();
-            // If an iteration starts now, messages delivered during it need not wake the task
-            // again.
-            let waker = if arrived || due { Waker::noop() } else { cx.waker() };
-            let called = actors.poll_ready(waker).is_ready();
-            if arrived || due || called { Poll::Ready(arrived || due) } else { Poll::Pending }
-        });
-        arrived = tokio::select! {
-            biased;
-            arrived = &mut woken => arrived,
-            () = spin(began), if waits.should_spin() => woken.await,
-        };
-        waits.note(began.elapsed(), arrived);
+/// A node's actors, with the socket and the timer that wake them.
+pub(super) struct Turns<A: Actor + 'static, O> {
+    pub actors: Loop<A, O>,
+    receiver: Receiver<A::Msg>,
+    socket: AsyncFd<UdpSocket>,
+    alarm: Alarm,
+    activity: Arc<Activity>,
+    /// Whether the socket may still hold datagrams.
+    more: bool,
+    waits: ShortWaits,
+}
+
+impl<A: Actor<Msg: DeserializeOwned> + 'static, O: Outbox<A::Msg>> Turns<A, O> {
+    /// Registers the socket and a timer with the current runtime.
+    ///
+    /// # Errors
+    /// When there are too many open files.
+    pub fn new(
+        actors: Loop<A, O>,
+        receiver: Receiver<A::Msg>,
+        activity: Arc<Activity>,
+    ) -> Result<Self, DriverError> {
+        let socket = socket(&receiver).map_err(DriverError::Socket)?;
+        let (alarm, waits) = (Alarm::new().map_err(DriverError::Socket)?, ShortWaits::default());
+        Ok(Turns { actors, receiver, socket, alarm, activity, more: false, waits })
+    }
+
+    /// Receives datagrams and runs the actors, up to a step that may take long. Returns `None` once
+    /// they have stopped. With `is_resumed`, first completes the turn of the last such step.
+    ///
+    /// The future may be dropped at any time. It blocks the thread only when a turn waits for the
+    /// disk, or briefly for the inbox's lock.
+    ///
+    /// # Errors
+    /// When an actor, the socket or the timer fails.
+    pub async fn run(&mut self, mut is_resumed: bool) -> Result<Option<Detached<A>>, DriverError> {
+        let Turns { actors, receiver, socket, alarm, activity, more, waits } = self;
+        let mut arrived = true;
+        loop {
+            let next = if std::mem::take(&mut is_resumed) {
+                actors.end_turn()?
+            } else {
+                let now = BootClock.now();
+                activity.turn.set(Some(now));
+                activity.backlog.track(actors.is_behind(), now);
+                *more = arrived && receiver.turn();
+                match actors.begin_turn()? {
+                    Turn::Paused(step) => return Ok(Some(step)),
+                    Turn::Done(next) => next,
+                }
+            };
+            let pause = match next {
+                Next::Ended => return Ok(None),
+                Next::Now => None,
+                Next::Wait(pause) if !*more => {
+                    let timeout = receiver.patience();
+                    Some(pause.map_or(timeout, |pause| pause.min(timeout)))
+                }
+                Next::Wait(_) => None,
+            };
+            let Some(pause) = pause.filter(|pause| !pause.is_zero()) else {
+                // Let connections run before the next iteration.
+                tokio::task::yield_now().await;
+                arrived = true;
+                continue;
+            };
+            alarm.set(pause).map_err(DriverError::Socket)?;
+            let began = BootClock.now();
+            activity.turn.set(Some(began + pause));
+            activity.backlog.track(actors.is_behind(), began);
+            let mut woken = poll_fn(|cx| {
+                // Clearing readiness loses nothing: the receiver drains the socket, and later datagrams
+                // wake the next wait.
+                let readable = socket.poll_read_ready(cx);
+                let arrived = readable.is_ready();
+                if let Poll::Ready(Ok(mut readable)) = readable {
+                    readable.clear_ready();
+                }
+                let due = alarm.poll(cx).is_ready();
+                // If an iteration starts now, messages delivered during it need not wake the task
+                // again.
+                let waker = if arrived || due { Waker::noop() } else { cx.waker() };
+                let called = actors.poll_ready(waker).is_ready();
+                if arrived || due || called { Poll::Ready(arrived || due) } else { Poll::Pending }
+            });
+            arrived = tokio::select! {
+                biased;
+                arrived = &mut woken => arrived,
+                () = spin(began), if waits.should_spin() => woken.await,
+            };
+            waits.note(BootClock.now().saturating_sub(began), arrived);
+        }
     }
 }
 
@@ -103,8 +140,8 @@ impl ShortWaits {
 }
 
 /// Busy-waits until `SPIN_TIME` after `since`, yielding the CPU to any other runnable thread.
-async fn spin(since: Instant) {
-    while since.elapsed() < SPIN_TIME {
+async fn spin(since: Duration) {
+    while BootClock.now() < since + SPIN_TIME {
         tokio::task::yield_now().await; // lets tokio poll all sockets
         std::thread::yield_now();
     }

@@ -4,10 +4,14 @@
 use super::ChainProtocol;
 use crate::config::NodeConfig;
 use crate::node::protocol::{StoreOf, Traffic};
+use chainring_model::busy::{Heard, Policy};
 use chainring_model::chain::{self, ChainState, Reads, ReplicaState, Report};
 use chainring_model::coordinator::{self, msg::Ask};
-use chainring_model::kv::{Key, Table};
+use chainring_model::kv::{Key, OpId, Table};
+use chainring_runtime::driver::RequestId;
 use stateright::actor::Id;
+use std::ops::Range;
+use std::time::Duration;
 
 /// Number of bytes in flight at which the head stops delaying writes to group them. At this size,
 /// disk syncs and datagrams are already used efficiently.
@@ -52,6 +56,26 @@ impl Traffic for ChainProtocol {
     fn probe(node: &NodeConfig, _: u64) -> Option<(Id, chain::Msg)> {
         let ask = coordinator::Msg::Ask(Ask { epoch: 0 });
         Some((node.coordinator_actor(), chain::Msg::Views(ask)))
+    }
+
+    fn may_take_long(state: &Self::State, msg: &chain::Msg) -> bool {
+        matches!(state, ChainState::Replica(_)) && !matches!(msg, chain::Msg::Views(_))
+    }
+
+    fn postpone(
+        policy: &Policy,
+        heard: &Heard,
+        state: &Self::State,
+        timer: Self::Timer,
+        set: Range<Duration>,
+    ) -> Option<Duration> {
+        policy.postpone_in_chain(heard, state, timer, set)
+    }
+
+    fn request(msg: &chain::Msg) -> Option<RequestId> {
+        let chain::Msg::Request(request) = msg else { return None };
+        let OpId { gateway, incarnation, lane, seq } = request.id;
+        Some((gateway, u64::from(incarnation) << 32 | u64::from(lane), seq))
     }
 
     fn is_heartbeat(msg: &chain::Msg) -> bool {

@@ -8,6 +8,7 @@ use super::source::{Fields, Source};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
+use tokio::time::timeout;
 
 /// Timeout of a readiness check. HTTP health probes commonly time out after one second.
 const TIMEOUT: Duration = Duration::from_millis(800);
@@ -36,7 +37,10 @@ impl Readiness {
         let config = source.node.config();
         let checked = match source.server.chains() {
             Some(chains) => {
-                check_chain(&fields, chains.commit_nothing(config.chain as usize - 1)).await
+                let commit = timeout(TIMEOUT, chains.commit_nothing(config.chain as usize - 1));
+                // A long command delays all nodes alike, so clients gain nothing by leaving.
+                let is_busy = || field(&fields, "ready") == "yes" && source.node.is_busy();
+                check_chain(&fields, async { commit.await.unwrap_or_else(|_| is_busy()) }).await
             }
             None => check_ring(&fields, config.id, peers).await,
         };
@@ -49,7 +53,7 @@ async fn check_chain(fields: &Fields, commit: impl Future<Output = bool>) -> Che
     match field(fields, "chain_role") {
         "learner" => Err("the node is still copying the data of its chain"),
         "not a member" => Err("the node is not a member of its chain"),
-        _ if tokio::time::timeout(TIMEOUT, commit).await == Ok(true) => Ok(()),
+        _ if commit.await => Ok(()),
         _ => Err("its chain did not commit an entry in time"),
     }
 }

@@ -27,6 +27,8 @@ pub(super) trait NodeInfo: Send + Sync {
     fn nodes(&self) -> Vec<(u32, u32)>;
     /// Returns the latest views, newest first.
     fn views(&self) -> Vec<SeenView>;
+    /// Returns whether a replica of this node's chain is busy with long work.
+    fn is_busy(&self) -> bool;
     /// See [`Operate::owners`].
     fn owners(&self, positions: u64) -> Vec<u32>;
     /// Sends `bytes` with the topic `tag` to each node in `others`. Delivery is not guaranteed.
@@ -61,6 +63,12 @@ impl<P: Operate> NodeInfo for Context<P> {
 
     fn views(&self) -> Vec<SeenView> {
         self.registry.views().all()
+    }
+
+    fn is_busy(&self) -> bool {
+        let replicas: Vec<_> =
+            self.with_roster(|it| it.nodes_of(self.node.chain).map(NodeConfig::replica).collect());
+        self.activity.grace(&|id| replicas.contains(&id)).is_some()
     }
 
     fn owners(&self, positions: u64) -> Vec<u32> {

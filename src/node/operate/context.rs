@@ -2,6 +2,7 @@
 
 use super::{Access, Clocks, Operate};
 use crate::config::{Cluster, NodeConfig};
+use crate::node::activity::Activity;
 use crate::node::level::Level;
 use crate::node::members::Membership;
 use crate::node::observe::{ActorStatus, Roster, StatusRegistry};
@@ -31,6 +32,7 @@ pub(crate) struct Context<P: Operate> {
     pub roster: Roster,
     pub members: Arc<Membership>,
     pub level: Level,
+    pub activity: Arc<Activity>,
     pub registry: StatusRegistry<P>,
     pub transport: Arc<OnceLock<Transport>>,
     /// The node's users and TLS certificate.

@@ -34,6 +34,10 @@ impl<P: Protocol> Traced for Trace<P> {
         P::asks_for_view(msg)
     }
 
+    fn may_be_postponed(timer: P::Timer) -> bool {
+        P::may_be_postponed(timer)
+    }
+
     fn print(sent: Envelope<&P::Msg>, is_to_client: bool, state: &P::State) -> Option<String> {
         P::print(sent, is_to_client, state)
     }

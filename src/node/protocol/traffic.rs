@@ -3,8 +3,12 @@
 
 use super::{Protocol, StoreOf};
 use crate::config::NodeConfig;
+use chainring_model::busy::{Heard, Policy};
 use chainring_model::kv::Key;
+use chainring_runtime::driver::RequestId;
 use stateright::actor::Id;
+use std::ops::Range;
+use std::time::Duration;
 
 /// Pure functions that classify a protocol's messages and rows, for size hints, liveness probes and
 /// traffic shaping.
@@ -27,6 +31,24 @@ pub(crate) trait Traffic: Protocol {
     /// Returns an actor of `node` and a liveness probe to send to it. The probe has no side effects
     /// and a small reply. `epoch` is the epoch of the sender's view.
     fn probe(node: &NodeConfig, epoch: u64) -> Option<(Id, Self::Msg)>;
+
+    /// Returns whether handling a message may take long. That holds only for the actor that executes
+    /// commands.
+    fn may_take_long(state: &Self::State, msg: &Self::Msg) -> bool;
+
+    /// Returns the time until which busy messages postpone a timer.
+    fn postpone(
+        policy: &Policy,
+        heard: &Heard,
+        state: &Self::State,
+        timer: Self::Timer,
+        set: Range<Duration>,
+    ) -> Option<Duration>;
+
+    /// Identifies a client's request, if the message is one and its sender repeats it.
+    fn request(_msg: &Self::Msg) -> Option<RequestId> {
+        None
+    }
 
     /// Returns whether a message is a replica's heartbeat or request to join.
     fn is_heartbeat(_msg: &Self::Msg) -> bool {

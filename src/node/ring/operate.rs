@@ -1,6 +1,7 @@
 //! The ring's implementation of [`Operate`].
 
 mod batches;
+mod keyless;
 mod lists;
 mod pace;
 mod registers;

@@ -4,10 +4,13 @@
 use super::RingProtocol;
 use crate::config::NodeConfig;
 use crate::node::protocol::{StoreOf, Traffic};
+use chainring_model::busy::{Heard, Policy};
 use chainring_model::kv::Key;
 use chainring_model::ring::encoding::Message;
 use chainring_model::ring::{self, RingState};
 use stateright::actor::Id;
+use std::ops::Range;
+use std::time::Duration;
 
 impl Traffic for RingProtocol {
     const MOVES_OLD_VALUE: bool = true;
@@ -37,6 +40,25 @@ impl Traffic for RingProtocol {
             }
             _ => None,
         }
+    }
+
+    /// Returns whether a message may give the gateway the value on which it executes commands.
+    fn may_take_long(state: &Self::State, msg: &ring::Msg) -> bool {
+        let RingState::Gateway(_) = state else { return false };
+        match msg {
+            ring::Msg::Invoke(invoke) => !invoke.op.is_read(),
+            msg => matches!(msg, ring::Msg::Vote(_) | ring::Msg::Promise(_)),
+        }
+    }
+
+    fn postpone(
+        policy: &Policy,
+        heard: &Heard,
+        _: &Self::State,
+        timer: Self::Timer,
+        set: Range<Duration>,
+    ) -> Option<Duration> {
+        policy.postpone_in_ring(heard, timer, set)
     }
 
     /// Pings the replica instead of asking for its view, which may be large in a ring.

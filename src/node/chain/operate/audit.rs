@@ -13,7 +13,6 @@ use chainring_model::chain::audit::{self, Auditor, AuditorState, Finding};
 use chainring_model::chain::{Key, Msg, View};
 use chainring_model::extension::{Extension, Packet};
 use chainring_model::witness;
-use chainring_runtime::codec;
 use chainring_runtime::driver::Outbox;
 use rustix::time::{ClockId, clock_gettime};
 use stateright::actor::{Actor, Id, Out};
@@ -76,11 +75,7 @@ pub(super) async fn run(
                     next = Instant::now() + length.saturating_sub(ROUND);
                 }
             }
-            Some((src, bytes)) = audit.link.heard.recv() => {
-                if let Ok((NodePacket::Extension(msg), _)) = codec::decode_message(&bytes) {
-                    audit.receive(src, msg).await;
-                }
-            }
+            Some((src, msg)) = audit.link.heard.recv() => audit.receive(src, msg).await,
         }
     }
 }
@@ -151,7 +146,7 @@ impl Audit<'_> {
                     self.link.replica.try_deliver(own, audit::resync(view.epoch));
                 }
             }
-            Extension::AuditAnswer { .. } => {}
+            Extension::AuditAnswer { .. } | Extension::Busy => {}
         }
     }
 

@@ -7,8 +7,10 @@ use crate::node::session::batches::gather;
 use crate::resp::{Backend, BackupSnapshot, Chains, Events};
 use crate::status::nearly_full;
 use chainring_commands::Placement;
+use chainring_model::busy::INTERVAL;
 use chainring_model::front::delivery::Member;
 use chainring_model::kv::Table;
+use chainring_runtime::clock::{BootClock, Clock};
 use futures_util::future::BoxFuture;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, PoisonError};
@@ -38,7 +40,7 @@ struct Node {
 pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<()>) -> Chains {
     let runs = context.clients.iter().map(|client| {
         let (runs, gathered) = mpsc::unbounded_channel();
-        tasks.spawn(gather(client.clone(), gathered));
+        tasks.spawn(gather(client.clone(), gathered, Arc::clone(&context.activity)));
         runs
     });
     let (node, queues) = (Node { context: Arc::clone(context) }, runs.collect());
@@ -91,6 +93,15 @@ async fn sweep(node: Node, chains: Chains, was_large: Arc<AtomicBool>) {
 }
 
 impl Node {
+    /// Returns the state of the replica after its last step, if it is a member of `chain`.
+    fn published(&self, chain: usize) -> Option<Member> {
+        let replica = self.context.registry.with_role(Role::Replica).next()?;
+        let (view, status) = (replica.view().filter(|_| chain == self.own())?, replica.status());
+        let has_lease = status.lease || view.coordinators.is_empty();
+        let member = Member { committed: status.committed, received: status.received, has_lease };
+        view.chain.contains(&replica.config.id).then_some(member)
+    }
+
     /// Returns the zero-based index of this node's chain.
     fn own(&self) -> usize {
         self.context.node.chain as usize - 1
@@ -126,15 +137,17 @@ impl Backend for Node {
     }
 
     fn follows(&self, chain: usize) -> Option<u64> {
-        self.member(chain).filter(|member| member.has_lease).map(|member| member.committed)
+        self.published(chain).filter(|member| member.has_lease).map(|member| member.committed)
     }
 
     fn member(&self, chain: usize) -> Option<Member> {
-        let replica = self.context.registry.with_role(Role::Replica).next()?;
-        let (view, status) = (replica.view().filter(|_| chain == self.own())?, replica.status());
-        let has_lease = status.lease || view.coordinators.is_empty();
-        let member = Member { committed: status.committed, received: status.received, has_lease };
-        view.chain.contains(&replica.config.id).then_some(member)
+        // During a long step the lease ends, but the replica cannot publish that.
+        let is_fresh = self.context.activity.step.age(BootClock.now()) < INTERVAL;
+        self.published(chain).map(|it| Member { has_lease: it.has_lease && is_fresh, ..it })
+    }
+
+    fn grace(&self) -> Option<Duration> {
+        self.context.activity.grace(&|_| true)
     }
 
     fn expired(&self) -> u64 {

@@ -11,9 +11,7 @@ use crate::node::ring::RingProtocol;
 use crate::node::session::batches::{Runs, settle, take_batch};
 use crate::node::session::client::GatewayClient;
 use crate::node::session::sizes::Sizes;
-use crate::node::time::with_clock;
 use crate::resp::{LARGE, Run};
-use chainring_commands::register::Register;
 use chainring_commands::{Answer, Answers};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Outcome};
@@ -56,11 +54,12 @@ struct Ended {
 }
 
 /// Combines the client commands from `runs` into per-key batches and sends them to the gateway,
-/// until the channel closes.
+/// until the channel closes. Passes commands without a key on to `keyless`.
 pub(super) async fn gather(
     client: GatewayClient<RingProtocol>,
     sizes: Arc<Sizes>,
     mut runs: mpsc::UnboundedReceiver<Run>,
+    keyless: mpsc::UnboundedSender<Run>,
 ) {
     let (client, sizes) = (&client, &*sizes);
     let (waiting, paces) = Default::default();
@@ -92,7 +91,7 @@ pub(super) async fn gather(
         for mut run in arrived.drain(..).chain(std::iter::from_fn(|| runs.try_recv().ok())) {
             match run.key.take() {
                 Some(key) => queues.add(key, (run, now)),
-                None => execute_here(run),
+                None => _ = keyless.send(run),
             }
         }
         for pace in 0..queues.paces.len() {
@@ -108,14 +107,6 @@ pub(super) async fn gather(
             }
         }
     }
-}
-
-/// Executes commands without a key, which need no other node.
-fn execute_here(run: Run) {
-    let scripts: Vec<_> = run.scripts.iter().map(|script| &script[..]).collect();
-    let (_, replies) =
-        with_clock(|clock| Register::default().execute_at(clock, &[&run.bytes], &scripts));
-    drop(run.reply_to.send(Ok(replies.concat().into())));
 }
 
 impl Queues<'_> {

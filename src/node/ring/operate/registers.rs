@@ -30,11 +30,10 @@ struct Node {
 /// Starts the tasks that batch client commands and delete expired keys.
 pub(super) fn start(context: &Arc<Context<RingProtocol>>, tasks: &mut JoinSet<()>) -> Chains {
     let (runs, gathered) = mpsc::unbounded_channel();
-    let batches =
-        gather(context.clients[0].clone(), Arc::clone(context.registry.sizes()), gathered);
-    // The batching task needs the cluster's clock, because it executes keyless commands such as
-    // `TIME` itself.
-    tasks.spawn(context.clocks.time.scope(false, batches));
+    let (keyless, of_keyless) = mpsc::unbounded_channel();
+    tasks.spawn(super::keyless::execute_all(Arc::clone(&context.clocks.time), of_keyless));
+    let sizes = Arc::clone(context.registry.sizes());
+    tasks.spawn(gather(context.clients[0].clone(), sizes, gathered, keyless));
     let ring = Chains::new(Node { context: Arc::clone(context) }, vec![runs], Arc::default());
     tasks.spawn(delete_due_keys(Arc::clone(context), ring.clone()));
     ring

@@ -1,0 +1,26 @@
+//! Executes commands without a key, which need no other node.
+
+use crate::node::time::Time;
+use crate::resp::Run;
+use chainring_commands::register::Register;
+use std::sync::Arc;
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::task::spawn_blocking;
+
+/// Executes the commands from `runs` in order, until the channel closes. They run on another
+/// thread, since a script may take long.
+pub(super) async fn execute_all(time: Arc<Time>, mut runs: UnboundedReceiver<Run>) {
+    let mut arrived = Vec::new();
+    while runs.recv_many(&mut arrived, usize::MAX).await > 0 {
+        let (time, runs) = (Arc::clone(&time), std::mem::take(&mut arrived));
+        // After a panic, the clients notice that their replies were dropped.
+        _ = spawn_blocking(move || runs.into_iter().for_each(|run| execute(&time, run))).await;
+    }
+}
+
+fn execute(time: &Time, run: Run) {
+    let scripts: Vec<_> = run.scripts.iter().map(|script| &script[..]).collect();
+    let (_, replies) = time
+        .with_clock(false, |clock| Register::default().execute_at(clock, &[&run.bytes], &scripts));
+    drop(run.reply_to.send(Ok(replies.concat().into())));
+}
