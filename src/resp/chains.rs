@@ -89,6 +89,11 @@ pub(crate) trait Backend: Send + Sync {
         self.follows(chain).map(|it| Member { committed: it, received: it, has_lease: true })
     }
 
+    /// Returns for how much longer busy nodes postpone deadlines, if they do.
+    fn grace(&self) -> Option<std::time::Duration> {
+        None
+    }
+
     /// Takes a snapshot of the local replica that includes every write acknowledged so far. Returns
     /// `None` unless the replica is a chain member with a lease. Waits without a timeout for
     /// pending log entries to commit.

@@ -9,6 +9,7 @@
 //! are batched separately so that all other runs keep their deadline.
 
 use super::client::GatewayClient;
+use crate::node::activity::Activity;
 use crate::node::protocol::Traffic;
 use crate::resp::{Failure, Run};
 use chainring_model::chain::Reads;
@@ -18,6 +19,7 @@ use chainring_model::kv::{Batch, Op, Outcome, Value};
 use futures_util::future::OptionFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
@@ -62,9 +64,11 @@ struct Queue {
 pub(crate) async fn gather<P: Traffic>(
     client: GatewayClient<P>,
     mut runs: mpsc::UnboundedReceiver<Run>,
+    activity: Arc<Activity>,
 ) {
     let mut queues: [Queue; QUEUES.len()] = Default::default();
     let (mut in_flight, mut arrived) = (FuturesUnordered::new(), Vec::new());
+    let mut busy_until = Instant::now();
     loop {
         // Persistent batches have no deadline and may never finish, so the commands queued after
         // them need their own timeout.
@@ -78,8 +82,11 @@ pub(crate) async fn gather<P: Traffic>(
                     queues[queue_of(&run.0)].runs.push_front(run);
                 }
             }
-            Some(()) = OptionFuture::from(due.map(sleep_until)) => {
-                refuse_older(&mut queues[PERSISTENT].runs, client.deadline());
+            Some(()) = OptionFuture::from(due.map(|due| sleep_until(due.max(busy_until)))) => {
+                match activity.grace(&|_| true) {
+                    Some(grace) => busy_until = Instant::now() + grace,
+                    None => refuse_older(&mut queues[PERSISTENT].runs, client.deadline()),
+                }
             }
             count = runs.recv_many(&mut arrived, usize::MAX) => if count == 0 { return },
         }
@@ -152,7 +159,9 @@ pub(crate) fn settle(
 ) -> Runs {
     let mut again = Runs::new();
     for (index, (run, arrived)) in batch.into_iter().enumerate() {
-        let is_overdue = || arrived.elapsed() > deadline * 4;
+        // Commands that wait behind others that were executed are making progress.
+        let is_stuck = || outcome.replies().into_iter().flatten().flatten().all(|it| it.is_empty());
+        let is_overdue = || arrived.elapsed() > deadline * 4 && is_stuck();
         match resend::settle(outcome, index, is_overdue, Rules::default()) {
             Step::Return(result) => drop(run.reply_to.send(result)), // receiver may be closed
             Step::Resend => again.push_back((run, arrived)),

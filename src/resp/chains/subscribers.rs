@@ -80,7 +80,22 @@ impl Chains {
             self.ask(0, Some(Reads::Any), &encoded(|run| run.literal(b"+OK\r\n"))).await.ok()?;
             self.pass(&Mutex::default()).await
         };
-        timeout(deadline, wait).await == Ok(Some(()))
+        self.within(deadline, wait).await == Some(Some(()))
+    }
+
+    /// Waits for `work` until the deadline, and beyond it while a node is busy.
+    pub(in crate::resp) async fn within<T>(
+        &self,
+        mut left: Duration,
+        work: impl Future<Output = T>,
+    ) -> Option<T> {
+        let mut work = std::pin::pin!(work);
+        loop {
+            match timeout(left, &mut work).await {
+                Ok(done) => return Some(done),
+                Err(_) => left = self.node().grace()?,
+            }
+        }
     }
 
     /// Returns the log position at which a new subscription starts, or `None` if the subscription

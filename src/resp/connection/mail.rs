@@ -7,7 +7,6 @@ use crate::resp::command::{Call, Change, Command};
 use crate::resp::item::UNAVAILABLE;
 use crate::resp::wire::{Protocol, Words};
 use chainring_commands::Reply;
-use tokio::time::timeout;
 
 /// A change of subscriptions that waits until earlier messages are delivered.
 pub(super) struct Deferred {
@@ -52,12 +51,12 @@ impl Connection {
         let Some(chains) = self.shared.chains.clone() else { return };
         let (client, deadline) = (self.client(), self.service.deadline());
         self.running.push(Box::pin(async move {
-            let passed = timeout(deadline, chains.pass(&start)).await;
-            if passed == Ok(None) {
+            let passed = chains.within(deadline, chains.pass(&start)).await;
+            if passed == Some(None) {
                 client.kill();
                 return std::future::pending().await;
             }
-            Finished::Barrier(passed.is_ok())
+            Finished::Barrier(passed.is_some())
         }));
     }
 
