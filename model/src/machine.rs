@@ -6,6 +6,7 @@
 //! run Redis's commands in this way, while models use a small state machine with two keys.
 
 use crate::kv::{Batch, Effects, Key, Table, Value};
+use crate::store::Visitor;
 use std::fmt::Debug;
 use std::ops::Bound;
 use std::panic::RefUnwindSafe;
@@ -24,6 +25,13 @@ pub trait Machine: Debug + Send + Sync + RefUnwindSafe {
     /// Executes the commands encoded in `run`, stopping before the first that needs to write, or
     /// once the reply has reached `room` bytes.
     fn read(&self, run: &Value, room: usize, rows: &dyn Rows) -> Value;
+
+    /// Returns whether the head may log effects above `MAX_BATCH_BYTES` or `MAX_WRITES`. The machine
+    /// must then produce such effects only while all replicas and their transport take them.
+    #[doc(hidden)]
+    fn allows_large_effects(&self) -> bool {
+        false
+    }
 }
 
 /// The rows that a state machine reads. Each row has the index of the log entry that wrote it.
@@ -36,6 +44,23 @@ pub trait Rows {
 
     /// Returns the number of keys that are visible to clients.
     fn keys(&self) -> u64;
+
+    /// Lends the index and the value of a row to `each`, which must not use these rows.
+    #[doc(hidden)]
+    fn get_with(&self, table: Table, key: &[u8], each: &mut dyn FnMut(u64, &[u8])) {
+        if let Some((index, value)) = self.get(&Key::of(table, key.into())) {
+            each(index, &value);
+        }
+    }
+
+    /// Lends the key, the index and the value of each row of a range to `each`, until it returns
+    /// `false`. It must not use these rows. The default reads the whole range first.
+    #[doc(hidden)]
+    fn scan_with(&self, range: Range<'_>, order: Order, each: Visitor<'_>) {
+        self.scan(range, order, usize::MAX)
+            .iter()
+            .all(|(key, index, value)| each(key, *index, value));
+    }
 }
 
 /// The keys of a table between a lower and an upper bound.

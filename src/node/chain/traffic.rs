@@ -9,6 +9,7 @@ use chainring_model::chain::{self, ChainState, Reads, ReplicaState, Report};
 use chainring_model::coordinator::{self, msg::Ask};
 use chainring_model::kv::{Key, OpId, Table};
 use chainring_runtime::driver::RequestId;
+use chainring_runtime::transport::Purpose;
 use stateright::actor::Id;
 use std::ops::Range;
 use std::time::Duration;
@@ -32,6 +33,15 @@ impl Traffic for ChainProtocol {
             chain::Msg::Changes(missed) => missed.changes.iter().for_each(|change| rows(change)),
             // The sizes of a batch's values are recorded later, when the batch commits.
             _ => {}
+        }
+    }
+
+    fn purpose(msg: &chain::Msg) -> Purpose {
+        match msg {
+            chain::Msg::Request(_) => Purpose::Request,
+            chain::Msg::Fetch(_) | chain::Msg::Caught(_) => Purpose::PageRequest,
+            chain::Msg::Rows(_) | chain::Msg::Changes(_) => Purpose::Page,
+            _ => Purpose::Other,
         }
     }
 

@@ -8,6 +8,7 @@ use chainring_model::busy::{Heard, Policy};
 use chainring_model::kv::Key;
 use chainring_model::ring::encoding::Message;
 use chainring_model::ring::{self, RingState};
+use chainring_runtime::transport::Purpose;
 use stateright::actor::Id;
 use std::ops::Range;
 use std::time::Duration;
@@ -25,6 +26,15 @@ impl Traffic for RingProtocol {
         };
         for copy in copies {
             each(&copy.key, length(&copy.content));
+        }
+    }
+
+    fn purpose(msg: &ring::Msg) -> Purpose {
+        match msg {
+            ring::Msg::Read(_) | ring::Msg::Prepare(_) => Purpose::Request,
+            ring::Msg::Fetch(_) | ring::Msg::Want(_) => Purpose::PageRequest,
+            ring::Msg::Rows(_) | ring::Msg::Copies(_) => Purpose::Page,
+            _ => Purpose::Other,
         }
     }
 
