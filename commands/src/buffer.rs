@@ -7,7 +7,7 @@ pub(crate) use cursor::{Cursor, prefix_end};
 
 use crate::error::{Error, Result};
 use crate::layout::ROW_KEY_BYTES;
-use crate::limits::{ENTRY_BYTES, ITEM_WORK, ROW_BYTES};
+use crate::limits::{Limits, ROW_BYTES};
 use crate::rows::{Bytes, Order, Row, Rows, Table};
 use pages::{Page, Pages, Scan};
 use std::collections::BTreeMap;
@@ -50,6 +50,8 @@ pub(crate) struct Buffer<'a> {
     /// The size of the writes and messages.
     pub bytes: usize,
     pub work: usize,
+    /// The limits that the run carries.
+    pub limits: Option<Limits>,
     byte_limit: usize,
     work_limit: usize,
     /// How many random members this item has drawn uniformly.
@@ -77,6 +79,7 @@ impl<'a> Buffer<'a> {
             announced: 0,
             bytes: 0,
             work: 0,
+            limits: None,
             byte_limit: 0,
             work_limit: 0,
             draws: 0,
@@ -92,8 +95,9 @@ impl<'a> Buffer<'a> {
     pub fn start_item(&mut self) {
         self.undo.clear();
         self.passed_deleted = false;
-        self.byte_limit = self.bytes + ENTRY_BYTES;
-        self.work_limit = self.work + ITEM_WORK;
+        let limits = self.limits.unwrap_or(Limits::FIXED);
+        self.byte_limit = self.bytes + limits.command_bytes;
+        self.work_limit = self.work + limits.work;
         self.draws = 0;
     }
 
@@ -110,6 +114,10 @@ impl<'a> Buffer<'a> {
         self.work = self.work.saturating_add(work);
         let is_spent = self.work > self.work_limit || self.bytes > self.byte_limit;
         if is_spent { Err(Error::TooLarge) } else { Ok(()) }
+    }
+
+    pub fn hold(&mut self, bytes: usize) -> Result<()> {
+        self.spend(bytes / BYTES_PER_WORK)
     }
 
     fn ask<T>(&mut self, call: impl FnOnce(&dyn Rows) -> T) -> T {
@@ -176,7 +184,7 @@ impl<'a> Buffer<'a> {
         self.index.ok_or(Error::NeedsWrite)?;
         assert!(table == Table::Strings || key.len() <= ROW_KEY_BYTES, "a row key is too long");
         let length = |value: &Option<Bytes>| value.as_ref().map_or(0, |value| value.len());
-        if length(&value) > ROW_BYTES {
+        if length(&value) > ROW_BYTES && self.limits.is_none() {
             return Err(Error::TooLarge);
         }
         let (key, exists) = (Bytes::from(key), value.is_some());

@@ -42,6 +42,10 @@ impl Clock {
         self.micros.set(self.micros.get().map(|now| Self::after(stored.unwrap_or(now), now)));
     }
 
+    pub(crate) fn is_stored(&self) -> bool {
+        self.is_stored
+    }
+
     pub(crate) fn to_store(&self) -> Option<i64> {
         self.used().filter(|_| self.is_stored)
     }

@@ -4,6 +4,7 @@ use crate::buffer::Buffer;
 use crate::clock::Clock;
 use crate::error::{Error, Result, Wait};
 use crate::glob::Pattern;
+use crate::limits::Limits;
 use crate::message::{Message, MessageKind};
 use crate::reply::Reply;
 use crate::run::Header;
@@ -70,7 +71,31 @@ impl<'a> Context<'a> {
     pub fn start_run(&mut self, header: &'a Header<'a>) {
         (self.header, self.resp3, self.patterns) = (header, header.resp3, None);
         (self.answered, self.scanned) = (0, None);
+        self.buffer.limits = header.limits;
         self.random = self.random.wrapping_add(header.seed.wrapping_mul(0xda94_2042_e4dd_58b5));
+    }
+
+    /// The limits of the running item.
+    pub fn limits(&self) -> Limits {
+        self.header.limits.unwrap_or(Limits::FIXED)
+    }
+
+    /// Whether feature level 2 is in use, so that rows may be written in its layout. Nodes learn of
+    /// it at different times, so such rows may exist even if this is false.
+    pub fn has_new_layout(&self) -> bool {
+        self.header.limits.is_some() || self.node_clock.is_some_and(Clock::is_stored)
+    }
+
+    /// Refuses a string, element, field or member of this many bytes if it is too long.
+    pub fn check_value(&self, bytes: usize) -> Result<()> {
+        let limit = self.limits().value_bytes;
+        if bytes > limit { Err(Error::too_long("value", bytes, limit)) } else { Ok(()) }
+    }
+
+    /// Pays for memory that a command is about to fill with something other than rows that it has
+    /// read, such as the repeated members of `SRANDMEMBER`.
+    pub fn hold(&mut self, bytes: usize) -> Result<()> {
+        self.buffer.hold(bytes)
     }
 
     /// The time in ms since 1970, if the clocks can be trusted.

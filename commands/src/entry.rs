@@ -10,7 +10,7 @@ use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::invoke::undoing;
 use crate::layout::TIME_ROW;
-use crate::limits::{ENTRY_BYTES, ENTRY_TARGET_BYTES, ENTRY_TARGET_WORK, READ_REPLY_BYTES};
+use crate::limits::{ENTRY_TARGET_BYTES, ENTRY_TARGET_WORK, READ_REPLY_BYTES};
 use crate::message::encode_signal;
 use crate::reply::Reply;
 use crate::rows::{Bytes, Rows, Table};
@@ -87,9 +87,10 @@ pub(crate) fn execute_in(
             }
             context.buffer.start_item();
             let mark = context.buffer.mark();
-            let outcome = answer(&mut context, run, item, out, start + ENTRY_BYTES);
+            let most = context.limits().command_bytes;
+            let outcome = answer(&mut context, run, item, out, start + most);
             let after = replied + out.len() + context.buffer.bytes;
-            if let (Ok(goes_on), true) = (&outcome, after <= ENTRY_BYTES) {
+            if let (Ok(goes_on), true) = (&outcome, after <= most) {
                 // A later write of this entry would not change the version of a watched key.
                 if matches!(item, Item::Watch { .. }) {
                     break 'entry;
@@ -103,7 +104,7 @@ pub(crate) fn execute_in(
             context.notifications = None;
             out.truncate(start);
             let may_fit_alone = match outcome {
-                Ok(_) => after.saturating_sub(before) <= ENTRY_BYTES,
+                Ok(_) => after.saturating_sub(before) <= most,
                 Err(_) => context.buffer.passed_deleted,
             };
             if before > 0 && may_fit_alone {
@@ -152,7 +153,8 @@ pub(crate) fn read_in(
             break;
         }
         context.buffer.start_item();
-        let outcome = answer(&mut context, &run, item, &mut out, start + READ_REPLY_BYTES);
+        let most = run.header.limits.map_or(READ_REPLY_BYTES, |limits| limits.command_bytes);
+        let outcome = answer(&mut context, &run, item, &mut out, start + most);
         if let Err(error) = &outcome {
             out.truncate(start);
             match error {

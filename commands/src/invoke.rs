@@ -2,7 +2,6 @@
 
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::limits::VALUE_BYTES;
 use crate::reply::Reply;
 use crate::spec::Spec;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -23,11 +22,10 @@ pub(crate) fn invoke(
     {
         return Ok(Reply::Error(text.into()));
     }
-    let result =
-        undoing(context, |context| match words.iter().find(|word| word.len() > VALUE_BYTES) {
-            Some(word) => Err(Error::too_long("value", word.len(), VALUE_BYTES)),
-            None => (spec.handler)(context, words),
-        });
+    let result = undoing(context, |context| {
+        words.iter().try_for_each(|word| context.check_value(word.len()))?;
+        (spec.handler)(context, words)
+    });
     match result {
         Err(Error::Reply(text)) => Ok(Reply::Error(text)),
         other => other,

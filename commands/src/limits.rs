@@ -1,4 +1,9 @@
 //! The bounds on keys, values, replies and work.
+//!
+//! A run may carry its own [`Limits`]. The constants for values, rows, entries, replies and an
+//! item's work hold for a run that has none, and are what release 0.1.8 can store and send.
+
+use std::time::Duration;
 
 /// The number of databases.
 pub const DATABASES: u8 = 16;
@@ -27,3 +32,42 @@ pub const ITEM_WORK: usize = 140_000;
 
 /// An entry, or a run that is read, takes no further item after this much work.
 pub const ENTRY_TARGET_WORK: usize = 50_000;
+
+/// The limits of one command, transaction or script. Beyond any of them it changes nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Limits {
+    /// The longest string, element, field or member, in bytes.
+    pub value_bytes: usize,
+    /// The most bytes of its arguments, of its writes and messages, and of its reply.
+    pub command_bytes: usize,
+    /// The most work, in the units of [`ITEM_WORK`].
+    pub work: usize,
+    /// The most CPU time of its scripts, in whole milliseconds.
+    pub script_time: Duration,
+    /// The most memory of a script, in bytes.
+    pub script_bytes: usize,
+}
+
+impl Limits {
+    /// The limits of a run that carries none.
+    pub const FIXED: Limits = Limits {
+        value_bytes: VALUE_BYTES,
+        command_bytes: ENTRY_BYTES,
+        work: ITEM_WORK,
+        script_time: Duration::from_millis(150),
+        script_bytes: 32 << 20,
+    };
+
+    /// A chain's default limits.
+    pub const CHAIN: Limits = Limits {
+        value_bytes: 64 << 20,
+        command_bytes: 256 << 20,
+        work: 50_000_000,
+        script_time: Duration::from_secs(10),
+        script_bytes: 512 << 20,
+    };
+
+    /// A ring's default limits.
+    pub const RING: Limits = Limits { value_bytes: 16 << 20, ..Limits::CHAIN };
+}

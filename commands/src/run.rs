@@ -3,9 +3,10 @@
 use crate::channel;
 use crate::codec::{Reader, put_bytes, put_counted, put_list, put_optional};
 use crate::glob::Pattern;
-use crate::limits::DATABASES;
+use crate::limits::{DATABASES, Limits};
 use crate::placement::Placement;
 use std::ops::Range;
+use std::time::Duration;
 
 const COMMAND: u8 = 0;
 const WATCH: u8 = 1;
@@ -43,6 +44,9 @@ pub struct Header<'a> {
     pub seed: u64,
     /// In a cluster of several chains: how keys are placed, and which chain this is.
     pub home: Option<(Placement, u32)>,
+    /// The limits of each item. One that exceeds them gets an error reply that names the limit.
+    /// Release 0.1.8 can decode neither such a run nor the rows that it writes.
+    pub limits: Option<Limits>,
 }
 
 impl Header<'_> {
@@ -109,10 +113,19 @@ impl RunWriter {
     /// Starts a run without items.
     pub fn new(header: &Header) -> Self {
         let mut out = Vec::with_capacity(256);
-        let Header { now, resp3, hides_due, full, over_memory, rights, seed, home } = header;
+        let Header { now, resp3, hides_due, full, over_memory, rights, seed, home, limits } =
+            header;
         let Rights { may_read, may_write, is_admin, .. } = *rights;
-        let flags =
-            [now.is_some(), *resp3, *hides_due, may_read, may_write, is_admin, *over_memory];
+        let flags = [
+            now.is_some(),
+            *resp3,
+            *hides_due,
+            may_read,
+            may_write,
+            is_admin,
+            *over_memory,
+            limits.is_some(),
+        ];
         out.push(flags.iter().rev().fold(0, |bits, flag| bits << 1 | u8::from(*flag)));
         out.extend_from_slice(&now.unwrap_or(0).to_be_bytes());
         out.extend_from_slice(&seed.to_be_bytes());
@@ -126,6 +139,14 @@ impl RunWriter {
         if let Some((placement, chain)) = home {
             out.extend([placement.chains, *chain].iter().flat_map(|number| number.to_be_bytes()));
             out.push(placement.hash_tags.into());
+        }
+        if let Some(Limits { value_bytes, command_bytes, work, script_time, script_bytes }) =
+            *limits
+        {
+            let millis = script_time.as_millis().try_into().unwrap_or(usize::MAX);
+            for figure in [value_bytes, command_bytes, work, millis, script_bytes] {
+                out.extend_from_slice(&u32::try_from(figure).unwrap_or(u32::MAX).to_be_bytes());
+            }
         }
         RunWriter(out)
     }
@@ -344,7 +365,7 @@ impl<'a> Run<'a> {
 }
 
 fn header<'a>(reader: &mut Reader<'a>) -> Option<Header<'a>> {
-    let flags = reader.u8().filter(|flags| *flags < 128)?;
+    let flags = reader.u8()?;
     let flag = |bit: u8| flags >> bit & 1 == 1;
     let (now, seed) = (reader.i64()?, reader.u64()?);
     let full = reader.optional()?.map(str::from_utf8).transpose().ok()?;
@@ -375,5 +396,16 @@ fn header<'a>(reader: &mut Reader<'a>) -> Option<Header<'a>> {
         rights,
         seed,
         home,
+        limits: if flag(7) { Some(limits(reader)?) } else { None },
+    })
+}
+
+fn limits(reader: &mut Reader) -> Option<Limits> {
+    Some(Limits {
+        value_bytes: reader.u32()? as usize,
+        command_bytes: reader.u32()? as usize,
+        work: reader.u32()? as usize,
+        script_time: Duration::from_millis(reader.u32()?.into()),
+        script_bytes: reader.u32()? as usize,
     })
 }
