@@ -10,6 +10,9 @@ const NEEDS_WRITE: u8 = 3;
 const BLOCKED: u8 = 4;
 const TOO_LARGE: u8 = 5;
 
+/// The bytes of an [`Answer::Reply`] besides the reply.
+pub(crate) const FRAME_BYTES: usize = 5;
+
 /// The answer to one item. `NeedsWrite`, `Blocked` and `TooLarge` are the last of their run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -21,7 +24,7 @@ pub enum Answer<'a> {
     /// A slice of a listing or of a flush.
     Page(Page<'a>),
     /// The item was given to [`read`](crate::read), but it writes, publishes, finds a due key or is
-    /// a script.
+    /// a script in a run without [limits](crate::Header::limits).
     NeedsWrite,
     /// A blocking command found nothing. It changed nothing but due keys.
     Blocked(Blocked<'a>),

@@ -7,7 +7,7 @@ pub(crate) use cursor::{Cursor, prefix_end};
 
 use crate::error::{Error, Result};
 use crate::layout::ROW_KEY_BYTES;
-use crate::limits::{Limits, ROW_BYTES};
+use crate::limits::{Limits, ROW_BYTES, exceeded};
 use crate::rows::{Bytes, Order, Row, Rows, Table};
 use pages::{Page, Pages, Scan};
 use std::collections::BTreeMap;
@@ -22,25 +22,46 @@ pub(crate) const BYTES_PER_WORK: usize = 512;
 /// [`Buffer::read_ahead`] is for ranges of fewer rows than this.
 pub(crate) const AHEAD_ROWS: usize = 64;
 
+/// A row of this size that is read by its key counts as [held](Buffer::held). Smaller rows are
+/// often read many times, and dropped at once.
+const LARGE_ROW: usize = 32 << 10;
+
 /// A state to which [`Buffer::undo`] can return.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Mark {
     undo: usize,
+    /// The number of the mark within which this one was set.
+    outer: u64,
     messages: usize,
     bytes: usize,
     added_keys: i64,
 }
 
-/// Writes by row key. `None` deletes the row.
-type Writes = BTreeMap<Bytes, Option<Bytes>>;
+/// The last write of a row.
+struct Write {
+    /// `None` deletes the row.
+    value: Option<Bytes>,
+    /// The number of marks that were set before it.
+    marks: u64,
+}
+
+/// Writes by row key.
+type Writes = BTreeMap<Bytes, Write>;
+
+/// Takes a row's key and value, and says whether to go on.
+type Visitor<'a> = dyn FnMut(&[u8], &[u8]) -> Result<bool> + 'a;
 
 pub(crate) struct Buffer<'a> {
     rows: &'a dyn Rows,
     /// The entry's index, or `None` in a read.
     pub index: Option<u64>,
     writes: [Writes; 3],
-    /// What `writes` held before each write of the item.
-    undo: Vec<(Table, Bytes, Option<Option<Bytes>>)>,
+    /// What `writes` held before the first write of each row after each mark that is in use.
+    undo: Vec<(Table, Bytes, Option<Write>)>,
+    /// The number of marks so far.
+    marks: u64,
+    /// The number of the innermost mark that is in use.
+    innermost: u64,
     pub messages: Vec<Vec<u8>>,
     /// The last row that was read from `Strings` and from `Keys`, since a write asks for it again.
     recent: [Option<(Vec<u8>, Option<Row>)>; 2],
@@ -50,7 +71,12 @@ pub(crate) struct Buffer<'a> {
     /// The size of the writes and messages.
     pub bytes: usize,
     pub work: usize,
-    /// The limits that the run carries.
+    /// An estimate of the memory that the running command has filled with what it has read.
+    pub held: usize,
+    held_limit: usize,
+    /// The text of the error reply for the limit that the item has exceeded.
+    pub exceeded: Option<String>,
+    /// The limits of the item, if its run carries any.
     pub limits: Option<Limits>,
     byte_limit: usize,
     work_limit: usize,
@@ -79,6 +105,11 @@ impl<'a> Buffer<'a> {
             announced: 0,
             bytes: 0,
             work: 0,
+            marks: 0,
+            innermost: 0,
+            held: 0,
+            held_limit: usize::MAX,
+            exceeded: None,
             limits: None,
             byte_limit: 0,
             work_limit: 0,
@@ -98,7 +129,10 @@ impl<'a> Buffer<'a> {
         let limits = self.limits.unwrap_or(Limits::FIXED);
         self.byte_limit = self.bytes + limits.command_bytes;
         self.work_limit = self.work + limits.work;
-        self.draws = 0;
+        // A byte may count once in a row, and once in the reply.
+        self.held_limit =
+            self.limits.map_or(usize::MAX, |it| (it.command_bytes / 2).saturating_mul(5));
+        (self.draws, self.held, self.exceeded) = (0, 0, None);
     }
 
     pub fn raise_work_limit(&mut self, work: usize) {
@@ -107,16 +141,31 @@ impl<'a> Buffer<'a> {
 
     /// Lifts the bound on work, for an item that ends its slice by itself.
     pub fn lift_work_limit(&mut self) {
-        self.work_limit = usize::MAX;
+        (self.work_limit, self.held_limit) = (usize::MAX, usize::MAX);
     }
 
     pub fn spend(&mut self, work: usize) -> Result<()> {
         self.work = self.work.saturating_add(work);
         let is_spent = self.work > self.work_limit || self.bytes > self.byte_limit;
-        if is_spent { Err(Error::TooLarge) } else { Ok(()) }
+        if is_spent || self.held > self.held_limit { Err(self.refuse()) } else { Ok(()) }
+    }
+
+    /// Notes which limit is exceeded.
+    #[cold]
+    fn refuse(&mut self) -> Error {
+        let limits = self.limits.unwrap_or(Limits::FIXED);
+        self.exceeded = Some(if self.bytes > self.byte_limit {
+            limits.size_error("writes")
+        } else if self.held > self.held_limit {
+            limits.size_error("data read")
+        } else {
+            exceeded(&format!("{} units of work", limits.work), "command-work")
+        });
+        Error::TooLarge
     }
 
     pub fn hold(&mut self, bytes: usize) -> Result<()> {
+        self.held = self.held.saturating_add(bytes).min(usize::MAX / 2);
         self.spend(bytes / BYTES_PER_WORK)
     }
 
@@ -130,11 +179,71 @@ impl<'a> Buffer<'a> {
 
     pub fn get(&mut self, table: Table, key: &[u8]) -> Result<Option<Row>> {
         let row = match self.writes[table as usize].get(key) {
-            Some(value) => value.clone().map(|value| Row { index: self.index.unwrap_or(0), value }),
+            Some(write) => {
+                write.value.clone().map(|value| Row { index: self.index.unwrap_or(0), value })
+            }
             None => self.stored(table, key),
         };
-        self.spend(2 + row.as_ref().map_or(0, |row| row.value.len() / BYTES_PER_WORK))?;
+        self.pay_for_row(row.as_ref().map_or(0, |row| row.value.len()))?;
         Ok(row)
+    }
+
+    /// Lends a row's value to `look`, and returns its result if there is such a row.
+    pub fn view<T>(
+        &mut self,
+        table: Table,
+        key: &[u8],
+        look: impl FnOnce(&[u8]) -> T,
+    ) -> Result<Option<T>> {
+        let (mut look, mut seen) = (Some(look), None);
+        self.lend(table, key, &mut |value| seen = look.take().map(|look| look(value)))?;
+        Ok(seen)
+    }
+
+    fn lend(&mut self, table: Table, key: &[u8], look: &mut dyn FnMut(&[u8])) -> Result<()> {
+        assert!(!self.in_store, "the store has failed");
+        let mut bytes = 0;
+        self.in_store = true;
+        let mut look = |value: &[u8]| {
+            // A panic of `look` is the command's, and not the store's.
+            (self.in_store, bytes) = (false, value.len());
+            look(value);
+            self.in_store = true;
+        };
+        match self.writes[table as usize].get(key) {
+            Some(write) => write.value.as_deref().into_iter().for_each(look),
+            None => self.rows.view(table, key, &mut look),
+        }
+        self.in_store = false;
+        self.pay_for_row(bytes)
+    }
+
+    fn pay_for_row(&mut self, bytes: usize) -> Result<()> {
+        self.held += if bytes < LARGE_ROW { 0 } else { bytes };
+        self.spend(2 + bytes / BYTES_PER_WORK)
+    }
+
+    /// Lends the stored rows of a range to `each`, without the entry's writes.
+    fn visit_stored(
+        &mut self,
+        table: Table,
+        (from, to): (Bound<&[u8]>, Bound<&[u8]>),
+        order: Order,
+        each: &mut Visitor,
+    ) -> Result<()> {
+        assert!(!self.in_store, "the store has failed");
+        self.spend(2)?;
+        let (rows, mut result) = (self.rows, Ok(true));
+        self.in_store = true;
+        rows.visit(table, from, to, order, &mut |key, value| {
+            let bytes = key.len() + value.len();
+            (self.in_store, self.held) = (false, self.held + bytes);
+            result = self.spend(1 + bytes / BYTES_PER_WORK).and_then(|()| each(key, value));
+            self.in_store = true;
+            matches!(result, Ok(true))
+        });
+        self.in_store = false;
+        result.map(drop)
     }
 
     fn stored(&mut self, table: Table, key: &[u8]) -> Option<Row> {
@@ -189,19 +298,22 @@ impl<'a> Buffer<'a> {
         }
         let (key, exists) = (Bytes::from(key), value.is_some());
         self.bytes += length(&value);
-        let before = self.writes[table as usize].insert(key.clone(), value);
+        let before =
+            self.writes[table as usize].insert(key.clone(), Write { value, marks: self.marks });
         match &before {
-            Some(before) => self.bytes -= length(before),
+            Some(before) => self.bytes -= length(&before.value),
             None => self.bytes += key.len() + OVERHEAD,
         }
         if table != Table::Parts {
             let existed = match &before {
-                Some(before) => before.is_some(),
+                Some(before) => before.value.is_some(),
                 None => self.stored(table, &key).is_some(),
             };
             self.added_keys += i64::from(exists) - i64::from(existed);
         }
-        self.undo.push((table, key, before));
+        if before.as_ref().is_none_or(|before| before.marks < self.innermost) {
+            self.undo.push((table, key, before));
+        }
         self.spend(2)
     }
 
@@ -219,9 +331,21 @@ impl<'a> Buffer<'a> {
         stored.saturating_add_signed(self.added_keys)
     }
 
-    pub fn mark(&self) -> Mark {
+    pub fn mark(&mut self) -> Mark {
+        self.marks += 1;
+        let outer = std::mem::replace(&mut self.innermost, self.marks);
         let Buffer { bytes, added_keys, .. } = *self;
-        Mark { undo: self.undo.len(), messages: self.messages.len(), bytes, added_keys }
+        Mark { undo: self.undo.len(), outer, messages: self.messages.len(), bytes, added_keys }
+    }
+
+    /// Gives up the return to `mark`, and frees the values that only that needed. So a script that
+    /// rewrites one row many times keeps one old value.
+    pub fn release(&mut self, mark: Mark) {
+        self.innermost = mark.outer;
+        let is_needless = |(.., before): &mut (Table, Bytes, Option<Write>)| {
+            before.as_ref().is_some_and(|before| before.marks >= mark.outer)
+        };
+        self.undo.extract_if(mark.undo.., is_needless).for_each(drop);
     }
 
     /// Drops the writes and messages since `mark`. The work stays spent.
@@ -242,7 +366,7 @@ impl<'a> Buffer<'a> {
         for (table, writes) in
             [Table::Strings, Table::Keys, Table::Parts].into_iter().zip(self.writes)
         {
-            all.extend(writes.into_iter().map(|(key, value)| (table, key, value)));
+            all.extend(writes.into_iter().map(|(key, write)| (table, key, write.value)));
         }
         all
     }

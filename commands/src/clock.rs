@@ -3,6 +3,7 @@
 //! Nodes' times differ a little. So a chain stores the last time that an entry has used, and a ring
 //! stores it with the key's value. The next batch begins no earlier.
 
+use crate::interrupts::Interrupts;
 use std::cell::Cell;
 
 /// The longest step back, in microseconds, that is waited out. A longer one is a correction of most
@@ -19,12 +20,15 @@ pub struct Clock {
     is_used: Cell<bool>,
     /// Whether the running item has called `TIME`.
     is_shown: Cell<bool>,
+    /// When the batch's scripts are ended from outside.
+    pub interrupts: Interrupts,
 }
 
 impl Clock {
     /// Creates the clock of a batch. `is_stored` says whether the batch may store its time.
     pub fn new(micros: Option<i64>, is_stored: bool) -> Self {
-        Clock { micros: micros.into(), is_stored, is_used: false.into(), is_shown: false.into() }
+        let (is_used, is_shown, interrupts) = Default::default();
+        Clock { micros: micros.into(), is_stored, is_used, is_shown, interrupts }
     }
 
     /// Returns the time that follows `last`, if the node's time is `now`.

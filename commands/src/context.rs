@@ -4,6 +4,7 @@ use crate::buffer::Buffer;
 use crate::clock::Clock;
 use crate::error::{Error, Result, Wait};
 use crate::glob::Pattern;
+use crate::interrupts::Watched;
 use crate::limits::Limits;
 use crate::message::{Message, MessageKind};
 use crate::reply::Reply;
@@ -25,6 +26,8 @@ pub(crate) struct Context<'a> {
     pub may_block: bool,
     /// Whether a script has called the running command.
     pub in_script: bool,
+    /// Whether the item has the lower limits of a [brief](Header::is_brief) read.
+    pub is_brief: bool,
     /// The reply to `PUBLISH`.
     pub receivers: u32,
     random: u64,
@@ -38,6 +41,8 @@ pub(crate) struct Context<'a> {
     pub notifications: Option<u16>,
     /// Runs from the entry's first script on.
     pub stopwatch: Option<Stopwatch>,
+    /// Lets `SCRIPT KILL` reach a slow transaction between its scripts.
+    pub watched: Option<Watched>,
     /// The error of the last command or script that was refused for lack of space.
     pub lacked_space: Option<String>,
     /// The user's key patterns, once they have been compiled.
@@ -57,12 +62,14 @@ impl<'a> Context<'a> {
             resp3: false,
             may_block: false,
             in_script: false,
+            is_brief: false,
             receivers: 0,
             answered: 0,
             scanned: None,
             expired: Vec::new(),
             notifications: None,
             stopwatch: None,
+            watched: None,
             lacked_space: None,
             patterns: None,
         }
@@ -75,9 +82,17 @@ impl<'a> Context<'a> {
         self.random = self.random.wrapping_add(header.seed.wrapping_mul(0xda94_2042_e4dd_58b5));
     }
 
+    /// Gives the next item its budgets. `is_read` says whether its sender can run it elsewhere.
+    pub fn start_item(&mut self, is_read: bool) {
+        self.is_brief = is_read && self.header.is_brief;
+        self.buffer.limits =
+            self.header.limits.map(|it| if self.is_brief { it.brief() } else { it });
+        self.buffer.start_item();
+    }
+
     /// The limits of the running item.
     pub fn limits(&self) -> Limits {
-        self.header.limits.unwrap_or(Limits::FIXED)
+        self.buffer.limits.or(self.header.limits).unwrap_or(Limits::FIXED)
     }
 
     /// Whether feature level 2 is in use, so that rows may be written in its layout. Nodes learn of
@@ -89,7 +104,11 @@ impl<'a> Context<'a> {
     /// Refuses a string, element, field or member of this many bytes if it is too long.
     pub fn check_value(&self, bytes: usize) -> Result<()> {
         let limit = self.limits().value_bytes;
-        if bytes > limit { Err(Error::too_long("value", bytes, limit)) } else { Ok(()) }
+        match self.header.limits {
+            _ if bytes <= limit => Ok(()),
+            Some(limits) => Err(Error::new(limits.value_error(bytes))),
+            None => Err(Error::too_long("value", bytes, limit)),
+        }
     }
 
     /// Pays for memory that a command is about to fill with something other than rows that it has

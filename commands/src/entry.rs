@@ -1,7 +1,7 @@
 //! Executes runs item by item, within the bounds of an entry or of a read.
 
 use crate::answer::{
-    put_blocked, put_needs_write, put_page, put_reply, put_too_large, put_watched,
+    FRAME_BYTES, put_blocked, put_needs_write, put_page, put_reply, put_too_large, put_watched,
 };
 use crate::buffer::Buffer;
 use crate::clock::Clock;
@@ -10,12 +10,12 @@ use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::invoke::undoing;
 use crate::layout::TIME_ROW;
-use crate::limits::{ENTRY_TARGET_BYTES, ENTRY_TARGET_WORK, READ_REPLY_BYTES};
+use crate::limits::{ENTRY_BYTES, ENTRY_TARGET_BYTES, ENTRY_TARGET_WORK, READ_REPLY_BYTES};
 use crate::message::encode_signal;
 use crate::reply::Reply;
 use crate::rows::{Bytes, Rows, Table};
 use crate::run::{Header, Item, Run};
-use crate::table::dispatch;
+use crate::table::{dispatch, lookup};
 use crate::{notify, slices, transaction};
 
 /// How many bytes are reserved for each answer to a read.
@@ -85,12 +85,14 @@ pub(crate) fn execute_in(
             if before >= ENTRY_TARGET_BYTES || context.buffer.work >= ENTRY_TARGET_WORK {
                 break 'entry;
             }
-            context.buffer.start_item();
+            // A read that begins its run is here because it has to delete a due key.
+            context.start_item(start > 0 && run.header.is_brief && only_reads(run, item));
             let mark = context.buffer.mark();
-            let most = context.limits().command_bytes;
+            let most = answer_bytes(&context, ENTRY_BYTES);
             let outcome = answer(&mut context, run, item, out, start + most);
             let after = replied + out.len() + context.buffer.bytes;
-            if let (Ok(goes_on), true) = (&outcome, after <= most) {
+            let fits = run.header.limits.is_some() || after <= most;
+            if let (Ok(goes_on), true) = (&outcome, fits) {
                 // A later write of this entry would not change the version of a watched key.
                 if matches!(item, Item::Watch { .. }) {
                     break 'entry;
@@ -105,12 +107,12 @@ pub(crate) fn execute_in(
             out.truncate(start);
             let may_fit_alone = match outcome {
                 Ok(_) => after.saturating_sub(before) <= most,
-                Err(_) => context.buffer.passed_deleted,
+                Err(_) => context.buffer.passed_deleted && run.header.limits.is_none(),
             };
             if before > 0 && may_fit_alone {
                 break 'entry;
             }
-            put_too_large(out);
+            refuse(&mut context, out);
             break;
         }
         replied += out.len();
@@ -123,7 +125,7 @@ pub(crate) fn execute_in(
 /// Executes a run that is expected only to read, and returns the answers to a prefix of its items.
 ///
 /// No further item is answered once the answers have `room` bytes. One answer has at most
-/// [`READ_REPLY_BYTES`].
+/// [`READ_REPLY_BYTES`], unless the run has [limits](Header::limits).
 pub fn read(run: &[u8], rows: &dyn Rows, room: usize) -> Vec<u8> {
     read_at(None, run, rows, room)
 }
@@ -144,7 +146,7 @@ pub(crate) fn read_in(
 ) -> Vec<u8> {
     let Some(run) = Run::decode(run) else { return Vec::new() };
     let mut out = Vec::with_capacity(room.min(run.items.len() * USUAL_ANSWER));
-    let mut context = Context::new(Buffer::new(rows, None), &run.header, &[]);
+    let mut context = Context::new(Buffer::new(rows, None), &run.header, &run.scripts);
     (context.register, context.node_clock) = (register, clock);
     context.start_run(&run.header);
     for item in &run.items {
@@ -152,14 +154,14 @@ pub(crate) fn read_in(
         if start >= room || context.buffer.work >= ENTRY_TARGET_WORK {
             break;
         }
-        context.buffer.start_item();
-        let most = run.header.limits.map_or(READ_REPLY_BYTES, |limits| limits.command_bytes);
+        context.start_item(true);
+        let most = answer_bytes(&context, READ_REPLY_BYTES);
         let outcome = answer(&mut context, &run, item, &mut out, start + most);
         if let Err(error) = &outcome {
             out.truncate(start);
             match error {
                 Error::NeedsWrite => put_needs_write(&mut out),
-                _ => put_too_large(&mut out),
+                _ => refuse(&mut context, &mut out),
             }
         }
         if outcome != Ok(true) {
@@ -167,6 +169,26 @@ pub(crate) fn read_in(
         }
     }
     out
+}
+
+fn only_reads(run: &Run, item: &Item) -> bool {
+    let Item::Command { words, .. } = item else { return false };
+    let words = &run.words[words.clone()];
+    lookup(words[0]).is_some_and(|spec| spec.resolve(words).is_ok_and(|spec| spec.is_read_only()))
+}
+
+/// Returns the most bytes of the item's answer, which are `fixed` in a run without limits.
+fn answer_bytes(context: &Context, fixed: usize) -> usize {
+    context.buffer.limits.map_or(fixed, |limits| limits.command_bytes + FRAME_BYTES)
+}
+
+/// Appends the answer to an item that has exceeded a limit.
+fn refuse(context: &mut Context, out: &mut Vec<u8>) {
+    let Some(limits) = context.header.limits.filter(|_| !context.is_brief) else {
+        return put_too_large(out);
+    };
+    let text = context.buffer.exceeded.take().unwrap_or_else(|| limits.size_error("reply"));
+    put_reply(out, |out| Reply::Error(text.into()).encode(false, out, usize::MAX));
 }
 
 /// Appends the answer to an item, and says whether the run goes on. `out` may grow to `limit`
@@ -247,6 +269,7 @@ fn perform(
         Item::Sweep => slices::sweep(context)?,
         Item::Notifications(None) => notify::get(context)?,
         Item::Notifications(Some(letters)) => notify::set(context, letters)?,
+        Item::Index => Reply::count(context.buffer.index.ok_or(Error::NeedsWrite)?),
         Item::Keyspace => slices::keyspace(context)?,
         Item::Signal(content) => {
             context.buffer.publish(encode_signal(content))?;

@@ -22,6 +22,7 @@ pub(crate) fn invoke(
     {
         return Ok(Reply::Error(text.into()));
     }
+    context.buffer.held = 0;
     let result = undoing(context, |context| {
         words.iter().try_for_each(|word| context.check_value(word.len()))?;
         (spec.handler)(context, words)
@@ -54,6 +55,7 @@ pub(crate) fn undoing<T>(
         }
         (context.db, context.resp3) = (db, resp3);
     }
+    context.buffer.release(mark);
     result
 }
 

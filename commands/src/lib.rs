@@ -35,6 +35,7 @@ mod entry;
 mod error;
 mod families;
 pub mod glob;
+mod interrupts;
 mod invoke;
 mod keyspace;
 mod layout;
@@ -90,4 +91,5 @@ pub use {
     clock::Clock,
     entry::{execute_at, read_at},
     error::NO_TIME,
+    interrupts::{Interrupts, KillSwitch},
 };

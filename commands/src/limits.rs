@@ -70,4 +70,40 @@ impl Limits {
 
     /// A ring's default limits.
     pub const RING: Limits = Limits { value_bytes: 16 << 20, ..Limits::CHAIN };
+
+    /// Returns the lower limits of a [brief](crate::Header::is_brief) read.
+    pub(crate) fn brief(self) -> Limits {
+        Limits {
+            command_bytes: self.command_bytes.min(4 << 20),
+            work: self.work.min(ENTRY_TARGET_WORK),
+            ..self
+        }
+    }
+
+    /// Returns the text of the error reply to a value of this many bytes, which is too long.
+    #[doc(hidden)]
+    pub fn value_error(&self, bytes: usize) -> String {
+        format!(
+            "ERR value of {bytes} bytes is longer than the limit of {} bytes (`value-size` in \
+             [limits]); nothing was stored",
+            self.value_bytes
+        )
+    }
+
+    /// Returns the text of the error reply to a command with too many bytes of `what`.
+    #[doc(hidden)]
+    pub fn size_error(&self, what: &str) -> String {
+        exceeded(&format!("{} bytes of {what}", self.command_bytes), "command-size")
+    }
 }
+
+/// Returns the text of the error reply to a command that exceeds the limit of a setting.
+pub(crate) fn exceeded(limit: &str, setting: &str) -> String {
+    format!(
+        "ERR the command exceeds the limit of {limit} (`{setting}` in [limits]); nothing was \
+         changed"
+    )
+}
+
+#[cfg(test)]
+mod tests;

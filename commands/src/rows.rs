@@ -57,6 +57,44 @@ pub trait Rows {
 
     /// The number of rows in [`Table::Strings`] and [`Table::Keys`] together.
     fn keys(&self) -> u64;
+
+    /// Lends the value of the row with this key to `look`, if there is such a row.
+    fn view(&self, table: Table, key: &[u8], look: &mut dyn FnMut(&[u8])) {
+        self.get(table, key).inspect(|row| look(&row.value));
+    }
+
+    /// Lends the key and the value of each row of a range to `each`, until that returns `false`.
+    /// The bounds are as for [`scan`](Self::scan).
+    fn visit(
+        &self,
+        table: Table,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        order: Order,
+        each: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) {
+        let mut limit = 4;
+        let mut page = self.scan(table, from, to, order, limit);
+        while page.iter().all(|(key, row)| each(key, &row.value)) && page.len() == limit {
+            let last = Bound::Excluded(&*page[limit - 1].0);
+            let (from, to) = if order == Order::Ascending { (last, to) } else { (from, last) };
+            if is_empty(from, to) {
+                return;
+            }
+            limit = 64.min(limit * 2);
+            page = self.scan(table, from, to, order, limit);
+        }
+    }
+}
+
+/// Returns whether no key lies between the bounds.
+pub(crate) fn is_empty(from: Bound<&[u8]>, to: Bound<&[u8]>) -> bool {
+    use Bound::{Excluded, Included, Unbounded};
+    match (from, to) {
+        (Unbounded, _) | (_, Unbounded) => false,
+        (Included(from), Included(to)) => from > to,
+        (Included(from) | Excluded(from), Included(to) | Excluded(to)) => from >= to,
+    }
 }
 
 /// Rows in memory, for tests and examples.

@@ -18,6 +18,8 @@ const LIST: u8 = 6;
 const NOTIFICATIONS: u8 = 7;
 const KEYSPACE: u8 = 8;
 const SIGNAL: u8 = 9;
+const SCRIPT: u8 = 10;
+const INDEX: u8 = 11;
 
 /// Stands for the database in a flush of all of them.
 const ALL_DATABASES: u8 = 255;
@@ -47,6 +49,9 @@ pub struct Header<'a> {
     /// The limits of each item. One that exceeds them gets an error reply that names the limit.
     /// Release 0.1.8 can decode neither such a run nor the rows that it writes.
     pub limits: Option<Limits>,
+    /// With `limits`: whether a read that is long or large gets `TooLarge` well below them, so that
+    /// its sender can run it where it delays nobody.
+    pub is_brief: bool,
 }
 
 impl Header<'_> {
@@ -113,8 +118,18 @@ impl RunWriter {
     /// Starts a run without items.
     pub fn new(header: &Header) -> Self {
         let mut out = Vec::with_capacity(256);
-        let Header { now, resp3, hides_due, full, over_memory, rights, seed, home, limits } =
-            header;
+        let Header {
+            now,
+            resp3,
+            hides_due,
+            full,
+            over_memory,
+            rights,
+            seed,
+            home,
+            limits,
+            is_brief,
+        } = header;
         let Rights { may_read, may_write, is_admin, .. } = *rights;
         let flags = [
             now.is_some(),
@@ -147,6 +162,7 @@ impl RunWriter {
             for figure in [value_bytes, command_bytes, work, millis, script_bytes] {
                 out.extend_from_slice(&u32::try_from(figure).unwrap_or(u32::MAX).to_be_bytes());
             }
+            out.push((*is_brief).into());
         }
         RunWriter(out)
     }
@@ -251,6 +267,19 @@ impl RunWriter {
         put_bytes(&mut self.0, content);
     }
 
+    /// Adds a script that the items of a [`read`](crate::read) with [limits](Header::limits) may
+    /// call: 40 hex digits of its SHA-1, and its body. It is no item, and gets no answer.
+    pub fn script(&mut self, script: &[u8]) {
+        self.0.push(SCRIPT);
+        put_bytes(&mut self.0, script);
+    }
+
+    /// Asks for the index of the run's log entry, as an integer. Release 0.1.8 cannot decode this.
+    #[doc(hidden)]
+    pub fn index(&mut self) {
+        self.0.push(INDEX);
+    }
+
     /// The run so far.
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
@@ -281,6 +310,7 @@ pub(crate) enum Item<'a> {
     Notifications(Option<&'a [u8]>),
     Keyspace,
     Signal(&'a [u8]),
+    Index,
 }
 
 /// A decoded run.
@@ -290,13 +320,19 @@ pub(crate) struct Run<'a> {
     pub items: Vec<Item<'a>>,
     /// The words of all commands.
     pub words: Vec<&'a [u8]>,
+    pub scripts: Vec<&'a [u8]>,
 }
 
 impl<'a> Run<'a> {
     pub fn decode(bytes: &'a [u8]) -> Option<Self> {
         let reader = &mut Reader(bytes);
-        let mut run = Run { header: header(reader)?, items: Vec::new(), words: Vec::new() };
+        let (items, words, scripts) = Default::default();
+        let mut run = Run { header: header(reader)?, items, words, scripts };
         while let Some(tag) = reader.u8() {
+            if tag == SCRIPT {
+                run.scripts.push(reader.bytes()?);
+                continue;
+            }
             let item = run.item(tag, reader)?;
             run.items.push(item);
         }
@@ -316,6 +352,7 @@ impl<'a> Run<'a> {
             Item::List { .. } => b"SCAN".to_vec(),
             Item::Notifications(_) => b"CONFIG notify-keyspace-events".to_vec(),
             Item::Keyspace => b"INFO keyspace".to_vec(),
+            Item::Index => b"(before a large read)".to_vec(),
             Item::Signal(_) => b"(signal to the nodes)".to_vec(),
         };
         items.iter().map(one).collect::<Vec<_>>().join(&b"; "[..])
@@ -358,6 +395,7 @@ impl<'a> Run<'a> {
             },
             NOTIFICATIONS => Item::Notifications(reader.optional()?),
             KEYSPACE => Item::Keyspace,
+            INDEX => Item::Index,
             SIGNAL => Item::Signal(reader.bytes()?),
             _ => return None,
         })
@@ -397,6 +435,7 @@ fn header<'a>(reader: &mut Reader<'a>) -> Option<Header<'a>> {
         seed,
         home,
         limits: if flag(7) { Some(limits(reader)?) } else { None },
+        is_brief: flag(7) && reader.bool()?,
     })
 }
 

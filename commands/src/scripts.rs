@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `source` | checks a script's text and reads its flags |
 //! | `engine` | keeps Lua states and compiled scripts, and runs a script |
-//! | `meter` | the budgets |
+//! | `budget`, `meter` | the budgets |
 //! | `sandbox`, `library` | what scripts can call |
 //! | `api`, `convert` | the table `redis`, and replies as Lua values and back |
 //! | `caller` | runs the commands that a script calls |
@@ -12,6 +12,7 @@
 //! | `native` | the frame for functions that are written in Rust |
 
 mod api;
+mod budget;
 mod caller;
 mod convert;
 mod engine;
@@ -31,14 +32,16 @@ use crate::args::{integer, is};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::families;
+use crate::interrupts::{Interrupt, Interrupts};
 use crate::limits::ENTRY_TARGET_WORK;
 use crate::reply::Reply;
 use crate::spec::{Handler, Spec, counted_keys};
 use crate::stopwatch::Stopwatch;
-use caller::Caller;
+use budget::{Budget, FIXED_STEPS, SLOW, STEPS_PER_ELEMENT, earned_by_reply, earned_by_words};
+use caller::{CALL_WORK, Caller};
 use engine::Job;
-use meter::{CPU_TIME, FULL, Stop};
-use session::{Action, Request};
+use meter::{Stop, Timer};
+use session::{Action, Request, Served};
 use source::Flags;
 
 /// How many steps of a script cost one unit of an entry's work.
@@ -108,19 +111,24 @@ pub fn check_script(body: &[u8]) -> std::result::Result<(), Vec<u8>> {
 const NO_SCRIPT: Error = Error::fixed("NOSCRIPT No matching script. Please use EVAL.");
 
 fn by_body(context: &mut Context, words: &[&[u8]], read_only: bool) -> Result {
-    context.require_head()?;
+    check_may_run(context)?;
     let inputs = keys_and_arguments(words)?;
     context.spend(words[1].len() / 128)?;
     evaluate(context, script_sha(words[1]), words[1], inputs, read_only)
 }
 
 fn by_sha(context: &mut Context, words: &[&[u8]], read_only: bool) -> Result {
-    context.require_head()?;
+    check_may_run(context)?;
     let mut sha: [u8; 40] = words[1].try_into().map_err(|_| NO_SCRIPT)?;
     sha.make_ascii_lowercase();
     let inputs = keys_and_arguments(words)?;
     let body = context.script(&sha).ok_or(NO_SCRIPT)?;
     evaluate(context, sha, body, inputs, read_only)
+}
+
+/// Sends a script to the log if it is being read in a run without limits, as release 0.1.8 does.
+fn check_may_run(context: &Context) -> Result<()> {
+    if context.header.limits.is_some() { Ok(()) } else { context.require_head() }
 }
 
 /// `KEYS` and `ARGV`.
@@ -143,17 +151,12 @@ fn evaluate(
     context.spend(START_WORK)?;
     let (flags, _) = source::shebang(body).map_err(Error::new)?;
     let mut caller = caller(context, flags, read_only)?;
-    let job = Job { sha, body, inputs, seed: context.random() };
-    let mut stopwatch = context.stopwatch.unwrap_or_else(Stopwatch::start);
-    let result =
-        engine::run(&job, &mut stopwatch, &mut |request| serve(context, &mut caller, request));
-    if stopwatch.used() > CPU_TIME / 4 {
-        // End the entry, so that later scripts have their share of the time.
-        context.buffer.work = context.buffer.work.max(ENTRY_TARGET_WORK);
-    }
-    context.stopwatch = Some(stopwatch);
-    match result {
+    let budget = Budget::of(context.buffer.limits);
+    let job = Job { sha, body, inputs, seed: context.random(), budget, is_brief: false };
+    match run(context, &mut caller, job) {
         Ok((reply, steps)) => {
+            // With limits, the work only fills the entry: the script has its own budget.
+            context.buffer.raise_work_limit(if budget.grows { steps / STEPS_PER_WORK } else { 0 });
             context.spend(steps / STEPS_PER_WORK)?;
             match reply {
                 // Clients resend after this code, so a script that chooses it is undone too.
@@ -164,12 +167,50 @@ fn evaluate(
             }
         }
         Err(Stop::Entry(Error::NoTime)) => Err(Error::NoTime),
+        Err(Stop::Entry(error)) if budget.grows => Err(error),
         Err(stop) => {
             // The script's own error says more than that of the entry would.
-            let _ = context.spend(FULL.steps / STEPS_PER_WORK);
-            Err(error(stop))
+            let _ = context.spend(FIXED_STEPS / STEPS_PER_WORK);
+            Err(error(context, budget, stop))
         }
     }
+}
+
+/// Runs a script, and records or replays its interrupts.
+fn run(context: &mut Context, caller: &mut Caller, mut job: Job) -> engine::Verdict {
+    let unrecorded = Interrupts::default();
+    let interrupts = context.node_clock.map_or(&unrecorded, |clock| &clock.interrupts);
+    let mut timer = None;
+    if !interrupts.is_replay {
+        let stopwatch = context.stopwatch.unwrap_or_else(Stopwatch::start);
+        timer.insert(Timer::new(stopwatch, interrupts.switch.clone())).watched =
+            context.watched.take();
+        if context.is_brief {
+            (job.is_brief, job.budget.time) = (true, SLOW);
+        }
+    }
+    let verdict = interrupts.count_call().map_err(Stop::Interrupt).and_then(|()| {
+        engine::run(&job, &mut timer, &mut |request| {
+            let served = serve(context, caller, request);
+            interrupts.count_call().map_err(Stop::Interrupt)?;
+            served.map_err(Stop::Entry)
+        })
+    });
+    if let Err(Stop::Interrupt(kind)) = verdict {
+        interrupts.record(kind);
+    }
+    if let Some(mut timer) = timer {
+        if context.buffer.work < ENTRY_TARGET_WORK && timer.stopwatch.used() > SLOW {
+            interrupts.record(Interrupt::EntryFull);
+        }
+        (context.stopwatch, context.watched) = (Some(timer.stopwatch), timer.watched);
+    }
+    if interrupts.has(Interrupt::EntryFull) {
+        // End the entry, so that later scripts have their share of the time.
+        context.buffer.raise_work_limit(ENTRY_TARGET_WORK);
+        context.buffer.work += ENTRY_TARGET_WORK;
+    }
+    verdict
 }
 
 /// What a script with these flags may do. One that has flags and may write is refused as a whole.
@@ -187,32 +228,65 @@ fn caller(context: &mut Context, flags: Option<Flags>, read_only: bool) -> Resul
     Ok(Caller { db: context.db, resp3: false, read_only: read_only || no_writes, allow_oom })
 }
 
-fn serve(context: &mut Context, caller: &mut Caller, request: &Request) -> Result {
-    let words: Vec<&[u8]> = request.words.iter().map(Vec::as_slice).collect();
+fn serve(context: &mut Context, caller: &mut Caller, request: &Request) -> Result<Served> {
+    request.with_words(|words| {
+        let before = context.buffer.work + CALL_WORK;
+        let reply = answer(context, caller, request.action, words)?;
+        let earned = match context.buffer.work.saturating_sub(before) {
+            0 => 0,
+            work => work * STEPS_PER_ELEMENT + earned_by_words(words) + earned_by_reply(&reply),
+        };
+        Ok(Served { reply, earned })
+    })
+}
+
+fn answer(context: &mut Context, caller: &mut Caller, action: Action, words: &[&[u8]]) -> Result {
     let spec = families::lookup(words[0]).or_else(|| lookup(words[0]));
-    match request.action {
+    match action {
         Action::Call { resp3 } => {
             caller.resp3 = resp3;
-            caller::call(context, caller, spec, &words)
+            caller::call(context, caller, spec, words)
         }
         Action::CheckRights => Ok(spec.map_or(Reply::Nil, |spec| {
-            let spec = spec.resolve(&words).unwrap_or(spec);
-            Reply::Boolean(caller::permit(context, spec, &words).is_ok())
+            let spec = spec.resolve(words).unwrap_or(spec);
+            Reply::Boolean(caller::permit(context, spec, words).is_ok())
         })),
     }
 }
 
-fn error(stop: Stop) -> Error {
+/// Returns the error of a stopped script. In a run with limits, a limit ends the whole item.
+fn error(context: &mut Context, budget: Budget, stop: Stop) -> Error {
+    let text = |why: &str| format!("ERR the script {why}; it was stopped and changed nothing");
+    let over = |limit: String, setting: &str| match budget.grows {
+        true => format!("exceeded its limit of {limit} (`{setting}` in [limits])"),
+        false => format!("exceeded its limit of {limit}"),
+    };
+    let more = if budget.grows { " beyond what its data allows" } else { "" };
     let why = match stop {
         Stop::Panic(panic) => std::panic::resume_unwind(panic),
         Stop::Entry(error) => return error,
-        Stop::Steps => format!("exceeded its limit of {} steps", FULL.steps),
-        Stop::Memory => format!("exceeded its limit of {} MiB of memory", FULL.memory >> 20),
-        Stop::CpuTime => format!("exceeded its limit of {} ms of CPU time", CPU_TIME.as_millis()),
-        Stop::Values => "passed too many values to a function, or nested calls too deeply".into(),
+        Stop::Steps => over(format!("{} steps{more}", budget.steps), "script-time"),
+        Stop::Memory => over(format!("{} MiB of memory", budget.memory >> 20), "script-memory"),
+        Stop::Interrupt(Interrupt::Killed) => "was killed by SCRIPT KILL".into(),
+        Stop::Interrupt(Interrupt::Idle) => {
+            over(format!("{} ms of CPU time{more}", budget.idle_time.as_millis()), "script-time")
+        }
+        Stop::Interrupt(_) => {
+            over(format!("{} ms of CPU time", budget.time.as_millis()), "script-time")
+        }
+        Stop::Values => {
+            let why = "passed too many values to a function, or nested calls too deeply";
+            return Error::new(text(why));
+        }
         Stop::ObjectKey | Stop::Diverged => {
-            "depends on the order of a table whose keys are tables, functions or coroutines".into()
+            return Error::new(text(
+                "depends on the order of a table whose keys are tables, functions or coroutines",
+            ));
         }
     };
-    Error::new(format!("ERR the script {why}; it was stopped and changed nothing"))
+    if !budget.grows {
+        return Error::new(text(&why));
+    }
+    context.buffer.exceeded = Some(text(&why));
+    Error::TooLarge
 }

@@ -47,13 +47,25 @@ pub(crate) fn exec(
     }
     (context.db, context.may_block) = (first_db, false);
     context.lacked_space = None;
-    let mut replies = Vec::new();
-    put_number(&mut replies, b'*', steps.len() as i64);
+    let mut result = Ok(());
+    put_reply(out, |out| result = run_steps(context, (steps, all_words), out, limit));
+    result
+}
+
+/// Runs the steps, and appends the array of their replies.
+fn run_steps(
+    context: &mut Context,
+    (steps, all_words): (&[Item], &[&[u8]]),
+    replies: &mut Vec<u8>,
+    limit: usize,
+) -> Result<()> {
+    let resp3 = context.resp3;
+    put_number(replies, b'*', steps.len() as i64);
     for step in steps {
         context.spend(1)?;
         if let Item::Command { words, receivers, .. } = step {
             context.receivers = *receivers;
-            dispatch(context, &all_words[words.clone()])?.encode(resp3, &mut replies, limit);
+            dispatch(context, &all_words[words.clone()])?.encode(resp3, replies, limit);
         } else if let Item::Literal(reply) = step {
             replies.extend_from_slice(reply);
         }
@@ -65,6 +77,5 @@ pub(crate) fn exec(
             return Err(Error::TooLarge);
         }
     }
-    put_reply(out, |out| out.extend_from_slice(&replies));
     Ok(())
 }

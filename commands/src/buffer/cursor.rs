@@ -3,12 +3,15 @@
 use super::pages::Scan;
 use super::{BYTES_PER_WORK, Buffer};
 use crate::error::Result;
-use crate::rows::{Bytes, Order, Table};
+use crate::rows::{Bytes, Order, Table, is_empty};
 use std::collections::VecDeque;
 use std::ops::Bound;
 
 /// The most rows that one scan asks for. Each may be large, and is paid for only afterwards.
 const PAGE_ROWS: usize = 64;
+
+/// The memory that a row takes in a reply besides its bytes.
+const KEPT_ROW_BYTES: usize = 48;
 
 /// A walk over a range of rows, as the entry's writes leave them. It reads a page ahead, so it may
 /// miss a write to a row that it has not yet returned.
@@ -17,12 +20,14 @@ pub(crate) struct Cursor {
     rest: Scan,
     page: VecDeque<(Bytes, Bytes)>,
     is_done: bool,
+    /// Whether a page has been read.
+    has_begun: bool,
 }
 
 impl Cursor {
     pub fn new(table: Table, from: Bound<Bytes>, to: Bound<Bytes>, order: Order) -> Cursor {
         let rest = Scan { table, order, limit: 8, from, to };
-        Cursor { rest, page: VecDeque::new(), is_done: false }
+        Cursor { rest, page: VecDeque::new(), is_done: false, has_begun: false }
     }
 
     /// All rows whose key starts with `prefix`, in ascending order.
@@ -42,6 +47,26 @@ impl Cursor {
             self.read_page(buffer)?;
         }
         Ok(self.page.pop_front())
+    }
+
+    /// Lends the key and the value of each further row to `each`, until that returns `false`.
+    /// Nothing is copied unless the entry has written in the range.
+    pub fn visit(
+        mut self,
+        buffer: &mut Buffer,
+        mut each: impl FnMut(&[u8], &[u8]) -> Result<bool>,
+    ) -> Result<()> {
+        let (Scan { table, order, .. }, (from, to)) = (&self.rest, self.rest.bounds());
+        if !self.has_begun
+            && !is_empty(from, to)
+            && buffer.writes[*table as usize].range::<[u8], _>((from, to)).next().is_none()
+        {
+            return buffer.visit_stored(*table, (from, to), *order, &mut each);
+        }
+        while let Some((key, value)) = self.next(buffer)?
+            && each(&key, &value)?
+        {}
+        Ok(())
     }
 
     fn read_page(&mut self, buffer: &mut Buffer) -> Result<()> {
@@ -67,9 +92,9 @@ impl Cursor {
         loop {
             let write =
                 written.next_if(|(key, _)| stored.peek().is_none_or(|it| !precedes(&it.0, key)));
-            let (key, value) = if let Some((key, value)) = write {
+            let (key, value) = if let Some((key, write)) = write {
                 stored.next_if(|it| it.0 == **key);
-                (*key, value.as_ref())
+                (*key, write.value.as_ref())
             } else if let Some((key, row)) = stored.next() {
                 (key, Some(&row.value))
             } else {
@@ -92,6 +117,10 @@ impl Cursor {
         }
         self.rest.limit =
             if bytes > 1 << 20 { limit.div_ceil(2) } else { PAGE_ROWS.min(limit * 4) };
+        // Only a long walk is likely to keep its rows.
+        if std::mem::replace(&mut self.has_begun, true) {
+            buffer.held += bytes + self.page.len() * KEPT_ROW_BYTES;
+        }
         buffer.spend(work + bytes / BYTES_PER_WORK)
     }
 }
@@ -101,14 +130,5 @@ pub(crate) fn prefix_end(prefix: &[u8]) -> Bound<Bytes> {
     match prefix.iter().rposition(|byte| *byte != 255) {
         Some(last) => Bound::Excluded([&prefix[..last], &[prefix[last] + 1]].concat().into()),
         None => Bound::Unbounded,
-    }
-}
-
-fn is_empty(from: Bound<&[u8]>, to: Bound<&[u8]>) -> bool {
-    use Bound::{Excluded, Included, Unbounded};
-    match (from, to) {
-        (Unbounded, _) | (_, Unbounded) => false,
-        (Included(from), Included(to)) => from > to,
-        (Included(from) | Excluded(from), Included(to) | Excluded(to)) => from >= to,
     }
 }

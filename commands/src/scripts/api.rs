@@ -1,12 +1,12 @@
 //! The table `redis`.
 
 use super::convert::{self, error_table};
+use super::meter::Stop;
 use super::native::{Call, DECIMAL, Fail, Library, Outcome, before_nul, number, truncate};
-use super::session::{Action, Request};
+use super::session::{Action, Request, Served};
 use super::source::sha1_hex;
 use crate::reply::{Reply, format_double};
 use mlua::Value;
-use std::rc::Rc;
 
 /// Steps for a command, besides the work that the entry counts.
 const COMMAND: usize = 40;
@@ -30,9 +30,11 @@ pub(super) fn open(redis: &Library) -> mlua::Result<()> {
         Err(Fail::Value(error)) => Ok(error),
         other => other,
     })?;
-    redis.add("acl_check_cmd", |call| match *ask(call, Action::CheckRights)? {
-        Reply::Boolean(may) => Ok(may),
-        _ => Err(raise(call, "Invalid command passed to redis.acl_check_cmd()")),
+    redis.add("acl_check_cmd", |call| {
+        ask(call, Action::CheckRights, &|reply| match reply {
+            Reply::Boolean(may) => Ok(Value::Boolean(*may)),
+            _ => Err(raise(call, "Invalid command passed to redis.acl_check_cmd()")),
+        })
     })?;
     redis.add("error_reply", |call| {
         reply_of(call, |text| {
@@ -62,32 +64,59 @@ fn raise(call: &Call, text: &str) -> Fail {
 
 fn command(call: &Call) -> Outcome<Value> {
     let resp3 = call.state.session.borrow().resp3;
-    let reply = ask(call, Action::Call { resp3 })?;
-    let value = convert::to_value(call, &reply, resp3)?;
-    if matches!(*reply, Reply::Error(_)) { Err(Fail::Value(value)) } else { Ok(value) }
+    ask(call, Action::Call { resp3 }, &|reply| {
+        let value = convert::to_value(call, reply, resp3)?;
+        if matches!(reply, Reply::Error(_)) { Err(Fail::Value(value)) } else { Ok(value) }
+    })
 }
 
-/// Sends the arguments to the entry.
-fn ask(call: &Call, action: Action) -> Outcome<Rc<Reply>> {
+/// Sends the arguments to the entry, and converts its reply.
+fn ask(call: &Call, action: Action, convert: &dyn Fn(&Reply) -> Outcome<Value>) -> Outcome<Value> {
     if call.args.is_empty() {
         return Err(raise(call, "Please specify at least one argument for this redis lib call"));
     }
     call.spend(COMMAND)?;
-    let words = call.args.iter().map(|value| word(call, value)).collect::<Outcome<_>>()?;
-    let bridge = {
-        let mut session = call.state.session.borrow_mut();
-        session.request = Some(Request { action, words });
-        session.bridge.clone().ok_or(Fail::Stopped)?
-    };
-    bridge.call::<()>(())?;
-    call.state.session.borrow_mut().reply.take().ok_or(Fail::Stopped)
+    let (digest, served) = send(call, action)?;
+    call.state.meter.earn(served.earned);
+    let value = convert(&served.reply);
+    let journal = &mut call.state.session.borrow_mut().journal;
+    if !journal.is_closed {
+        journal.requests.push_back((digest, served));
+    }
+    value
 }
 
-/// A number keeps all its digits, where Lua's own conversion keeps 14.
-fn word(call: &Call, value: &Value) -> Outcome<Vec<u8>> {
+/// Returns the request's digest, and the answer of the journal or else of the entry.
+fn send(call: &Call, action: Action) -> Outcome<(u64, Served)> {
+    let mut session = call.state.session.borrow_mut();
+    session.request.begin(action);
+    call.args.iter().try_for_each(|value| push_word(call, value, &mut session.request))?;
+    let digest = session.request.digest();
+    if session.journal.is_closed
+        && let Some(recorded) = session.journal.requests.pop_front()
+    {
+        let is_same = recorded.0 == digest;
+        return if is_same {
+            Ok(recorded)
+        } else {
+            Err(call.state.meter.stop(Stop::Diverged).into())
+        };
+    }
+    let bridge = session.bridge.clone().ok_or(Fail::Stopped)?;
+    drop(session);
+    bridge.call::<()>(())?;
+    Ok((digest, call.state.session.borrow_mut().served.take().ok_or(Fail::Stopped)?))
+}
+
+/// Adds an argument. A number keeps all its digits, where Lua's own conversion keeps 14.
+fn push_word(call: &Call, value: &Value, request: &mut Request) -> Outcome<()> {
     if let Some(number) = number(value) {
         call.spend(if value.is_integer() { DECIMAL / 4 } else { DECIMAL })?;
-        return Ok(format_double(if number == 0.0 { 0.0 } else { number }).into_bytes());
+        match value.as_integer().filter(|integer| integer.unsigned_abs() < 1 << 53) {
+            Some(integer) => request.push(itoa::Buffer::new().format(integer).as_bytes()),
+            None => request.push(format_double(number + 0.0).as_bytes()), // -0 becomes 0
+        }
+        return Ok(());
     }
     let Value::String(text) = value else {
         return Err(raise(call, "Lua redis lib command arguments must be strings or integers"));
@@ -95,7 +124,11 @@ fn word(call: &Call, value: &Value) -> Outcome<Vec<u8>> {
     let text = text.as_bytes();
     // One copy for the request, and one that the command may store.
     call.spend_bytes(2 * text.len())?;
-    Ok(text.to_vec())
+    if request.size() + text.len() > call.state.meter.budget().memory {
+        return Err(call.state.meter.stop(Stop::Memory).into());
+    }
+    request.push(&text);
+    Ok(())
 }
 
 /// Wrong arguments give an error reply, which is returned and not raised.

@@ -7,6 +7,9 @@ use crate::left_out;
 use crate::reply::Reply;
 use crate::spec::Spec;
 
+/// The work of a call, besides that of its command.
+pub(super) const CALL_WORK: usize = 2;
+
 /// What a script keeps between the commands that it calls.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Caller {
@@ -27,7 +30,7 @@ pub(super) fn call(
     spec: Option<&'static Spec>,
     words: &[&[u8]],
 ) -> Result {
-    context.spend(2)?;
+    context.spend(CALL_WORK)?;
     let spec = match admit(context, caller, spec, words) {
         Ok(spec) => spec,
         Err(text) => return Ok(Reply::Error(text.into())),
@@ -67,7 +70,7 @@ fn admit(
             UNKNOWN
         }
     })?;
-    if spec.flags().any(|flag| flag == "noscript") {
+    if spec.key_range().0 == 0 && spec.flags().any(|flag| flag == "noscript") {
         return Err(NOT_ALLOWED.into());
     }
     permit(context, spec, words).map_err(|why| format!("ERR ACL failure in script: {why}"))?;

@@ -7,7 +7,6 @@ use super::native::{
 };
 use super::session::Failure;
 use crate::error::Error;
-use crate::limits::ENTRY_BYTES;
 use crate::reply::{Reply, format_double};
 use mlua::{Table, Value};
 
@@ -93,7 +92,7 @@ pub(super) fn to_value(call: &Call, reply: &Reply, resp3: bool) -> Outcome<Value
 /// The reply for the value that a script returned.
 pub(super) fn to_reply(call: &Call, value: &Value) -> Outcome<Reply> {
     let resp3 = call.state.session.borrow().resp3;
-    Replier { call, resp3, bytes: 0 }.value(value, 0)
+    Replier { call, resp3, bytes: 0, values: 0 }.value(value, 0)
 }
 
 struct Replier<'a> {
@@ -101,6 +100,7 @@ struct Replier<'a> {
     resp3: bool,
     /// The bytes of the strings so far. A table can hold one long string many times.
     bytes: usize,
+    values: usize,
 }
 
 impl Replier<'_> {
@@ -108,7 +108,7 @@ impl Replier<'_> {
         let Value::String(text) = value else { return Ok(None) };
         let text = text.as_bytes();
         self.bytes += text.len();
-        if self.bytes > ENTRY_BYTES {
+        if self.bytes > self.call.state.meter.budget().reply_bytes {
             return Err(self.call.state.meter.stop(Stop::Entry(Error::TooLarge)).into());
         }
         self.call.spend_bytes(text.len())?;
@@ -117,6 +117,11 @@ impl Replier<'_> {
 
     fn value(&mut self, value: &Value, depth: usize) -> Outcome<Reply> {
         self.call.spend(2 * VALUE)?;
+        self.values += 1;
+        let meter = &self.call.state.meter;
+        if self.values * size_of::<Reply>() > meter.budget().memory {
+            return Err(meter.stop(Stop::Memory).into());
+        }
         Ok(match value {
             Value::Table(_) if depth == MAX_NESTING => {
                 Reply::Error("ERR reached lua stack limit".into())
@@ -213,7 +218,7 @@ pub(super) fn failure(call: &Call, unhandled: &Value, sha: &[u8]) -> Outcome<Rep
     };
     let text = text.map(|text| text.as_bytes());
     let text = text.as_deref().map_or(&b"ERR unknown error"[..], before_nul);
-    if text.len() > ENTRY_BYTES {
+    if text.len() > call.state.meter.budget().reply_bytes {
         return Err(Fail::from(call.state.meter.stop(Stop::Entry(Error::TooLarge))));
     }
     let (text, sha) = (String::from_utf8_lossy(text), sha.escape_ascii());

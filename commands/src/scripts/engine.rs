@@ -9,17 +9,19 @@
 //! verdict depends on nothing else. The second attempt gets the recorded replies to the commands
 //! that the first one called, so that no command runs twice.
 //!
-//! The collector runs only between scripts. That also keeps it from freeing the name of a chunk
-//! that is being compiled (CVE-2025-49844).
+//! Lua's collector is always stopped, and garbage is collected only by explicit calls: between
+//! scripts, and by the meter. Neither happens while a chunk is compiled, when a collection could
+//! free the chunk's name (CVE-2025-49844).
 
-use super::meter::{Budget, FULL, HOOK_INTERVAL, SMALL, Stop};
+use super::budget::{Budget, SMALL_MEMORY, earned_by_words};
+use super::meter::{HOOK_INTERVAL, Stop, Timer};
 use super::native::{Call, Outcome, SCRIPT, State};
 use super::sandbox::Sandbox;
-use super::session::{Request, Session};
+use super::session::{Journal, Request, Served};
 use super::{Inputs, convert, source};
-use crate::error::Result;
+use crate::interrupts::Interrupt;
+use crate::limits::Limits;
 use crate::reply::Reply;
-use crate::stopwatch::Stopwatch;
 use mlua::chunk::ChunkMode;
 use mlua::{Function, Lua, LuaOptions, MultiValue, RegistryKey, StdLib, Value};
 use std::cell::Cell;
@@ -33,7 +35,7 @@ const GARBAGE_BYTES: usize = 1 << 20;
 const CACHE_BYTES: usize = 8 << 20;
 
 // All that a first attempt can take over from earlier scripts fits into the full budget.
-const _: () = assert!(CACHE_BYTES + GARBAGE_BYTES + SMALL.memory < FULL.memory / 2);
+const _: () = assert!(CACHE_BYTES + GARBAGE_BYTES + SMALL_MEMORY < Limits::FIXED.script_bytes / 2);
 
 thread_local! {
     static KEPT: Cell<Option<Box<Engine>>> = const { Cell::new(None) };
@@ -46,40 +48,37 @@ pub(super) struct Job<'a> {
     pub inputs: Inputs<'a>,
     /// For `math.random`.
     pub seed: u64,
+    pub budget: Budget,
+    /// Whether it gets no second attempt.
+    pub is_brief: bool,
 }
 
 /// Answers a script's requests. An error ends the script.
-pub(super) type Server<'a> = dyn FnMut(&Request) -> Result + 'a;
+pub(super) type Server<'a> = dyn FnMut(&Request) -> Result<Served, Stop> + 'a;
 
 /// The reply, which may be the script's own error, and the steps that it took.
-type Verdict = std::result::Result<(Reply, usize), Stop>;
+pub(super) type Verdict = Result<(Reply, usize), Stop>;
 
-pub(super) fn run(job: &Job, stopwatch: &mut Stopwatch, server: &mut Server) -> Verdict {
-    let mut journal = Vec::new();
+pub(super) fn run(job: &Job, timer: &mut Option<Timer>, server: &mut Server) -> Verdict {
+    let mut journal = Journal::default();
     let mut engine = KEPT.take().unwrap_or_else(Engine::new);
-    let verdict = engine.attempt(job, SMALL, stopwatch, &mut |request| {
-        let reply = Rc::new(server(&request).map_err(Stop::Entry)?);
-        journal.push((request, Rc::clone(&reply)));
-        Ok(reply)
-    });
+    let verdict = engine.attempt(job, job.budget.small(), (timer, &mut journal), server);
     if !matches!(verdict, Err(Stop::Panic(_))) {
         KEPT.set(engine.tidied());
     }
     if !matches!(verdict, Err(Stop::Steps | Stop::Memory | Stop::Values)) {
         return verdict;
     }
-    let mut journal = journal.into_iter();
-    let verdict =
-        Engine::new().attempt(job, FULL, stopwatch, &mut |request| match journal.next() {
-            Some((recorded, reply)) if recorded == request => Ok(reply),
-            Some(_) => Err(Stop::Diverged),
-            None => server(&request).map(Rc::new).map_err(Stop::Entry),
-        })?;
-    if journal.next().is_some() { Err(Stop::Diverged) } else { Ok(verdict) }
+    if job.is_brief {
+        return Err(Stop::Interrupt(Interrupt::NotBrief));
+    }
+    journal.is_closed = true;
+    let verdict = Engine::new().attempt(job, job.budget, (timer, &mut journal), server)?;
+    if journal.requests.is_empty() { Ok(verdict) } else { Err(Stop::Diverged) }
 }
 
 /// Compiles a script in a state of its own. The error is the text of a reply.
-pub(super) fn check(body: &[u8]) -> std::result::Result<(), String> {
+pub(super) fn check(body: &[u8]) -> Result<(), String> {
     compile(&new_state(StdLib::NONE), body).map(drop)
 }
 
@@ -89,7 +88,7 @@ fn new_state(libraries: StdLib) -> Lua {
     lua
 }
 
-fn compile(lua: &Lua, body: &[u8]) -> std::result::Result<Function, String> {
+fn compile(lua: &Lua, body: &[u8]) -> Result<Function, String> {
     let chunk = lua.load(source::code(body)?).set_name(SCRIPT).set_mode(ChunkMode::Text);
     chunk.into_function().map_err(|error| {
         let why = match error {
@@ -111,8 +110,6 @@ struct Engine {
     state: Rc<State>,
     lua: Lua,
 }
-
-type Bridge<'a> = dyn FnMut(Request) -> std::result::Result<Rc<Reply>, Stop> + 'a;
 
 impl Engine {
     fn new() -> Box<Engine> {
@@ -140,7 +137,7 @@ impl Engine {
         (self.live_bytes + self.body_bytes <= CACHE_BYTES).then_some(self)
     }
 
-    fn compiled(&mut self, job: &Job) -> mlua::Result<std::result::Result<Function, String>> {
+    fn compiled(&mut self, job: &Job) -> mlua::Result<Result<Function, String>> {
         if let Some((key, _)) = self.scripts.get(&job.sha).filter(|(_, body)| **body == *job.body) {
             return self.lua.registry_value(key).map(Ok);
         }
@@ -158,42 +155,43 @@ impl Engine {
         &mut self,
         job: &Job,
         budget: Budget,
-        stopwatch: &mut Stopwatch,
-        bridge: &mut Bridge,
+        (timer, journal): (&mut Option<Timer>, &mut Journal),
+        server: &mut Server,
     ) -> Verdict {
         let function = match self.compiled(job).map_err(|_| Stop::Values)? {
             Ok(function) => function,
             Err(text) => return Ok((Reply::Error(text.into()), job.body.len())),
         };
         let (lua, state) = (&self.lua, &self.state);
-        state.meter.start(lua, budget, *stopwatch);
+        state.meter.start(lua, budget, timer.take());
+        state.meter.earn(earned_by_words(job.inputs.0) + earned_by_words(job.inputs.1));
+        state.session.borrow_mut().journal = std::mem::take(journal);
         state.random.set(job.seed);
         let call = Call { lua, state, args: MultiValue::new() };
         // Only a scoped function can borrow the server. `redis.call` reaches it through Lua.
         let reply = lua.scope(|scope| {
             let bridge = scope.create_function_mut(|_, ()| {
                 let mut session = state.session.borrow_mut();
-                match session.request.take().map(&mut *bridge) {
-                    Some(Err(stop)) => drop(state.meter.stop(stop)),
-                    reply => session.reply = reply.and_then(|reply| reply.ok()),
-                }
+                session.served = server(&session.request).map_err(|why| state.meter.stop(why)).ok();
                 Ok(())
             })?;
-            state.session.replace(Session { bridge: Some(bridge), ..Session::default() });
+            state.session.borrow_mut().bridge = Some(bridge);
             Ok(self.execute(&call, job, function))
         });
         let reply = reply.unwrap_or_else(|error| Err(error.into()));
         let reply = reply.map_err(|fail| call.stop_for(fail));
         state.forget_script();
+        *journal = state.session.take().journal;
         let stop;
-        (stop, *stopwatch) = state.meter.finish();
+        (stop, *timer) = state.meter.finish();
         match (stop, reply) {
-            (None, Ok(reply)) => Ok((reply, budget.steps - state.meter.steps_left())),
+            (None, Ok(reply)) => Ok((reply, state.meter.steps_taken())),
             (stop, _) => Err(stop.unwrap_or(Stop::Values)),
         }
     }
 
     fn execute(&self, call: &Call, job: &Job, function: Function) -> Outcome<Reply> {
+        self.state.meter.check_time()?;
         self.state.count_instructions(&self.lua, HOOK_INTERVAL)?;
         for (name, words) in [("KEYS", job.inputs.0), ("ARGV", job.inputs.1)] {
             let list = call.new_table()?;

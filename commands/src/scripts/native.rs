@@ -40,9 +40,6 @@ pub(super) const BYTES_PER_STEP: usize = 16;
 /// [`Call::each`] visits counts toward Lua's limit of 200 nested C calls.
 pub(super) const MAX_NESTING: usize = 128;
 
-/// The longest string that a library function makes.
-const MAX_STRING: usize = 8 << 20;
-
 /// How deep Rust functions may call back into Lua, as `string.gsub` does. Lua's own limit would
 /// not fit into a thread's stack in a build that is not optimized.
 const MAX_CALLBACKS: usize = 24;
@@ -76,14 +73,15 @@ pub(super) struct State {
     pub session: RefCell<Session>,
     pub random: Cell<u64>,
     pub json: Cell<json_settings::Settings>,
-    /// The numbers that `tostring` has shown in place of addresses.
-    pub shown: RefCell<BTreeMap<*const c_void, usize>>,
+    /// The objects that `tostring` has shown, each with the number that stands for its address, and
+    /// their count.
+    pub shown: RefCell<Option<(Table, usize)>>,
 }
 
 impl State {
     pub fn new(lua: &Lua) -> mlua::Result<Self> {
         Ok(State {
-            meter: Meter::new(),
+            meter: Meter::default(),
             pcall: lua.globals().raw_get("pcall")?,
             callbacks: Cell::new(0),
             proxies: RefCell::default(),
@@ -98,15 +96,17 @@ impl State {
     /// Has the meter called after every `interval` instructions, counted from here.
     pub fn count_instructions(self: &Rc<Self>, lua: &Lua, interval: usize) -> mlua::Result<()> {
         let (state, triggers) = (Rc::clone(self), HookTriggers::new());
-        lua.set_global_hook(triggers.every_nth_instruction(interval as u32), move |_, _| {
-            state.meter.tick().map(|()| VmState::Continue).map_err(|_| unwind())
+        lua.set_global_hook(triggers.every_nth_instruction(interval as u32), move |lua, _| {
+            if state.meter.tick(lua, interval).map_err(|_| unwind())? && interval > 1 {
+                state.count_instructions(lua, 1)?;
+            }
+            Ok(VmState::Continue)
         })
     }
 
     /// Drops what a script has left here.
     pub fn forget_script(&self) {
         self.raised.take();
-        self.session.take();
         self.json.take();
         self.shown.take();
     }
@@ -374,7 +374,7 @@ impl Call<'_> {
     pub fn text(&self, bytes: impl AsRef<[u8]>) -> Outcome<Value> {
         let bytes = bytes.as_ref();
         self.spend_bytes(bytes.len())?;
-        if bytes.len() > MAX_STRING {
+        if bytes.len() > self.state.meter.budget().string_bytes {
             return Err(Fail::message("resulting string too large"));
         }
         self.state.meter.check_memory(self.lua, bytes.len())?;

@@ -1,33 +1,89 @@
 //! What passes between a running script and its entry.
 
+use crate::codec::{Reader, put_bytes};
 use crate::reply::Reply;
 use mlua::{Function, Value};
-use std::rc::Rc;
+use std::collections::VecDeque;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// What a script asks of the entry that runs it.
-#[derive(PartialEq)]
+/// The most words of a request that need no allocation.
+const FEW_WORDS: usize = 24;
+
+/// What a script asks of the entry that runs it. One value serves for all requests of a script.
+#[derive(Default)]
 pub(super) struct Request {
     pub action: Action,
-    /// There is at least one.
-    pub words: Vec<Vec<u8>>,
+    /// The words, of which there is at least one, each after its length.
+    bytes: Vec<u8>,
+    count: usize,
 }
 
-#[derive(Clone, Copy, PartialEq)]
+impl Request {
+    pub fn begin(&mut self, action: Action) {
+        (self.action, self.count) = (action, 0);
+        self.bytes.clear();
+        self.bytes.reserve(512);
+    }
+
+    pub fn push(&mut self, word: &[u8]) {
+        put_bytes(&mut self.bytes, word);
+        self.count += 1;
+    }
+
+    pub fn size(&self) -> usize {
+        self.bytes.len()
+    }
+
+    pub fn with_words<T>(&self, take: impl FnOnce(&[&[u8]]) -> T) -> T {
+        let mut reader = Reader(&self.bytes);
+        let words = (0..self.count).map(|_| reader.bytes().unwrap_or_default());
+        if self.count > FEW_WORDS {
+            return take(&words.collect::<Vec<_>>());
+        }
+        let mut few = [&[][..]; FEW_WORDS];
+        few.iter_mut().zip(words).for_each(|(place, word)| *place = word);
+        take(&few[..self.count])
+    }
+
+    pub fn digest(&self) -> u64 {
+        let seed = if let Action::Call { resp3 } = self.action { resp3.into() } else { 2 };
+        xxh3_64_with_seed(&self.bytes, seed)
+    }
+}
+
+/// The entry's answer to a request.
+pub(super) struct Served {
+    pub reply: Reply,
+    /// The steps that the script has earned.
+    pub earned: usize,
+}
+
+/// The requests of a script's first attempt by their digests, with the answers.
+#[derive(Default)]
+pub(super) struct Journal {
+    pub requests: VecDeque<(u64, Served)>,
+    /// Whether the second attempt runs, which takes the answers out.
+    pub is_closed: bool,
+}
+
+#[derive(Clone, Copy, Default)]
 pub(super) enum Action {
     Call {
         resp3: bool,
     },
     /// The reply is a boolean, or nil for an unknown command.
+    #[default]
     CheckRights,
 }
 
 /// The running script's connection to its entry.
 #[derive(Default)]
 pub(super) struct Session {
-    /// Takes `request` and leaves `reply`, unless it ends the script.
+    /// Answers `request` in `served`, unless it ends the script.
     pub bridge: Option<Function>,
-    pub request: Option<Request>,
-    pub reply: Option<Rc<Reply>>,
+    pub request: Request,
+    pub served: Option<Served>,
+    pub journal: Journal,
     /// Follows `redis.setresp`.
     pub resp3: bool,
     /// The error that the script did not catch.

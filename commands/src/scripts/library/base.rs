@@ -106,9 +106,12 @@ pub fn to_string(call: &Call, value: &Value) -> Outcome<Value> {
         }
         Value::LightUserData(_) => call.text("userdata: (nil)"),
         _ => {
-            let mut shown = call.state.shown.borrow_mut();
-            let next = shown.len() + 1;
-            let number = *shown.entry(value.to_pointer()).or_insert(next);
+            let shown = call.state.shown.take();
+            let (numbers, count) =
+                shown.map_or_else(|| call.lua.create_table().map(|it| (it, 0)), Ok)?;
+            let number = numbers.raw_get::<Option<usize>>(value)?.unwrap_or(count + 1);
+            numbers.raw_set(value, number)?;
+            call.state.shown.replace(Some((numbers, count.max(number))));
             call.spend(40)?;
             call.text(format!("{}: {number:#010x}", type_name(value)))
         }

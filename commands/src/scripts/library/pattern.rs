@@ -2,6 +2,8 @@
 //!
 //! As in Lua, a malformed part of a pattern is an error only when matching reaches it.
 
+use crate::scripts::meter::Meter;
+
 use std::ops::Range;
 
 const MAX_CAPTURES: usize = 32;
@@ -27,6 +29,8 @@ pub struct Matcher<'a> {
     pattern: &'a [u8],
     pub captures: Vec<Capture>,
     pub steps_left: usize,
+    /// Asked now and then whether a long search may go on.
+    pub meter: Option<&'a Meter>,
     depth: usize,
 }
 
@@ -35,7 +39,7 @@ type Matched = Result<Option<usize>, Error>;
 
 impl<'a> Matcher<'a> {
     pub fn new(subject: &'a [u8], pattern: &'a [u8]) -> Self {
-        Matcher { subject, pattern, captures: Vec::new(), steps_left: 0, depth: 0 }
+        Matcher { subject, pattern, captures: Vec::new(), steps_left: 0, meter: None, depth: 0 }
     }
 
     /// Matches the whole pattern at one place of the subject.
@@ -45,6 +49,11 @@ impl<'a> Matcher<'a> {
     }
 
     fn spend(&mut self, steps: usize) -> Result<(), Error> {
+        if steps > self.steps_left % (1 << 16)
+            && let Some(meter) = self.meter
+        {
+            meter.check_time().map_err(|_| Error::OutOfSteps)?;
+        }
         self.steps_left = self.steps_left.checked_sub(steps).ok_or(Error::OutOfSteps)?;
         Ok(())
     }

@@ -113,7 +113,7 @@ impl<'a> Search<'a> {
     /// The first match that starts at `from` or later.
     fn next(&mut self, from: usize) -> Outcome<Option<Range<usize>>> {
         let meter = &self.call.state.meter;
-        self.matcher.steps_left = meter.steps_left();
+        (self.matcher.steps_left, self.matcher.meter) = (meter.steps_left(), Some(meter));
         let last = if self.is_anchored { from } else { self.subject.len() };
         let found = (from..=last).find_map(|start| {
             self.matcher.match_at(start).map(|end| Some(start..end?)).transpose()

@@ -1,0 +1,109 @@
+//! The events that end a script and do not follow from its input: `SCRIPT KILL`, and CPU time.
+//!
+//! A script affects its entry only when it starts and when it calls a command. So an interrupt is
+//! recorded with the number of those calls in the batch, and a replay repeats it at that number.
+
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+
+/// Ends the slow scripts of a node, from any thread.
+#[derive(Debug, Default)]
+pub struct KillSwitch {
+    running: AtomicU64,
+    kills: AtomicU64,
+}
+
+impl KillSwitch {
+    /// Ends the slow scripts that are running, and returns whether there are any.
+    pub fn kill(&self) -> bool {
+        let is_busy = self.running.load(SeqCst) > 0;
+        self.kills.fetch_add(is_busy.into(), SeqCst);
+        is_busy
+    }
+
+    /// Counts a script as slow, until the result is dropped.
+    pub(crate) fn watch(self: &Arc<Self>) -> Watched {
+        let kills = self.kills.load(SeqCst);
+        self.running.fetch_add(1, SeqCst);
+        Watched { switch: Arc::clone(self), kills }
+    }
+}
+
+/// A slow script.
+pub(crate) struct Watched {
+    switch: Arc<KillSwitch>,
+    kills: u64,
+}
+
+impl Watched {
+    pub fn is_killed(&self) -> bool {
+        self.switch.kills.load(SeqCst) != self.kills
+    }
+}
+
+impl Drop for Watched {
+    fn drop(&mut self) {
+        self.switch.running.fetch_sub(1, SeqCst);
+    }
+}
+
+/// The kinds of interrupt. Traces hold their numbers.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Interrupt {
+    Killed = 0,
+    /// The script has reached the limit on CPU time.
+    OutOfTime = 1,
+    /// The script has taken too long for the data that it has touched.
+    Idle = 2,
+    /// The script has outgrown a brief read, which depends on the scripts before it.
+    NotBrief = 3,
+    /// The entry's scripts have taken so long that it takes no further item.
+    EntryFull = 4,
+}
+
+/// The interrupts of one batch.
+#[derive(Debug, Default)]
+pub struct Interrupts {
+    pub(crate) switch: Option<Arc<KillSwitch>>,
+    pub(crate) is_replay: bool,
+    calls: Cell<u64>,
+    /// The number of calls before each interrupt, and its kind.
+    recorded: RefCell<Vec<(u64, u8)>>,
+}
+
+impl Interrupts {
+    /// Lets `switch` end the batch's scripts.
+    pub fn by(switch: Arc<KillSwitch>) -> Self {
+        Interrupts { switch: Some(switch), ..Interrupts::default() }
+    }
+
+    /// Repeats the [recorded](Self::into_recorded) interrupts, and allows no others.
+    pub fn replaying(recorded: Vec<(u64, u8)>) -> Self {
+        Interrupts { is_replay: true, recorded: recorded.into(), ..Interrupts::default() }
+    }
+
+    /// Returns the interrupts that have happened.
+    pub fn into_recorded(self) -> Vec<(u64, u8)> {
+        self.recorded.into_inner()
+    }
+
+    /// Counts a call. Fails if a replayed script ends after it.
+    pub(crate) fn count_call(&self) -> Result<(), Interrupt> {
+        use Interrupt::{Idle, Killed, NotBrief, OutOfTime};
+        self.calls.set(self.calls.get() + 1);
+        let mut kinds = [Killed, OutOfTime, Idle, NotBrief].into_iter();
+        kinds.find(|kind| self.is_replay && self.has(*kind)).map_or(Ok(()), Err)
+    }
+
+    pub(crate) fn record(&self, kind: Interrupt) {
+        if !self.is_replay {
+            self.recorded.borrow_mut().push((self.calls.get(), kind as u8));
+        }
+    }
+
+    /// Returns whether this interrupt follows the last call.
+    pub(crate) fn has(&self, kind: Interrupt) -> bool {
+        self.recorded.borrow().contains(&(self.calls.get(), kind as u8))
+    }
+}

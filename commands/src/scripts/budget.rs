@@ -1,0 +1,89 @@
+//! What a script may use, and what it earns by touching data.
+
+use crate::limits::Limits;
+use crate::reply::Reply;
+use std::time::Duration;
+
+/// The steps that a script earns for an argument, an element of a reply, or a unit of work.
+pub(super) const STEPS_PER_ELEMENT: usize = 400;
+
+/// The steps that it earns for a byte of an argument or a reply: enough to decode and encode it.
+const STEPS_PER_BYTE: usize = 16;
+
+/// The CPU time that comes with each earned step, in nanoseconds.
+pub(super) const NANOS_PER_STEP: u64 = 100;
+
+/// The steps of a script in a run without limits.
+pub(super) const FIXED_STEPS: usize = 3_000_000;
+
+/// The memory of an attempt in the thread's long-lived state. It is less than Lua needs to grow its
+/// call stack to the limit, where the depth reached would depend on earlier scripts.
+pub(super) const SMALL_MEMORY: usize = 512 << 10;
+
+/// Stretches the times that no setting gives. Builds with debug assertions are often not optimized,
+/// and the tests of the other budgets must not depend on the speed of the machine.
+const SLOWNESS: u32 = if cfg!(any(debug_assertions, test)) { 20 } else { 1 };
+
+/// The CPU time after which scripts count as slow. They then end their entry or their brief read,
+/// and `SCRIPT KILL` applies to them.
+pub(super) const SLOW: Duration = Duration::from_millis(20).saturating_mul(SLOWNESS);
+
+/// What one attempt at a script may use.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Budget {
+    /// The steps before it has earned any.
+    pub steps: usize,
+    /// Its CPU time before it has earned any.
+    pub idle_time: Duration,
+    /// The CPU time of its entry, from the first script on.
+    pub time: Duration,
+    /// Bytes beyond those that the Lua state held at the start.
+    pub memory: usize,
+    /// The longest string that a library function makes.
+    pub string_bytes: usize,
+    pub reply_bytes: usize,
+    /// Whether it earns steps, and its garbage is collected.
+    pub grows: bool,
+}
+
+impl Budget {
+    /// Returns the budget of a script in a run with these limits.
+    pub fn of(limits: Option<Limits>) -> Budget {
+        let Limits { script_time, script_bytes, command_bytes, .. } =
+            limits.unwrap_or(Limits::FIXED);
+        let fixed = Budget {
+            steps: FIXED_STEPS,
+            idle_time: script_time * SLOWNESS,
+            time: script_time * SLOWNESS,
+            memory: script_bytes,
+            string_bytes: 8 << 20,
+            reply_bytes: command_bytes,
+            grows: false,
+        };
+        // By default a script that touches no data has 10 million steps and 250 ms.
+        let scale = script_time.max(Limits::CHAIN.script_time);
+        limits.map_or(fixed, |_| Budget {
+            steps: scale.as_micros().try_into().unwrap_or(usize::MAX),
+            idle_time: scale / 40 * SLOWNESS,
+            time: script_time,
+            string_bytes: usize::MAX,
+            grows: true,
+            ..fixed
+        })
+    }
+
+    /// Returns the budget of the first attempt, in the thread's long-lived state.
+    pub fn small(self) -> Budget {
+        Budget { steps: 250_000, memory: SMALL_MEMORY.min(self.memory), grows: false, ..self }
+    }
+}
+
+/// Returns the steps that a script earns for taking or storing these words.
+pub(super) fn earned_by_words(words: &[&[u8]]) -> usize {
+    words.iter().map(|word| STEPS_PER_ELEMENT + word.len() * STEPS_PER_BYTE).sum()
+}
+
+/// Returns the steps that a script earns for reading this reply.
+pub(super) fn earned_by_reply(reply: &Reply) -> usize {
+    reply.heap_bytes().saturating_mul(STEPS_PER_BYTE)
+}
