@@ -37,6 +37,7 @@ mod grow;
 mod hints;
 mod http;
 mod keys;
+mod limits;
 mod names;
 #[cfg(feature = "otlp")]
 mod otlp;
@@ -255,6 +256,8 @@ struct File {
     #[serde(default, alias = "clients", skip_serializing_if = "Option::is_none")]
     door: Option<Spanned<DoorConfig>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    limits: Option<Spanned<limits::LimitsTable>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     tls: Option<TlsConfig>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     user: Vec<Spanned<user::UserTable>>,
@@ -360,6 +363,7 @@ impl Cluster {
             ring: ring.map(|ring| Spanned::new(unspanned.clone(), ring)),
             given_out: (self.given_out != GivenOut::default()).then_some(self.given_out),
             door: door.map(|door| Spanned::new(unspanned.clone(), door)),
+            limits: tuning.limits.map(|limits| Spanned::new(unspanned.clone(), limits)),
             tls: self.tls.clone(),
             user: (self.users.iter())
                 .map(|user| Spanned::new(unspanned.clone(), user::UserTable::new(user, tuning)))

@@ -78,6 +78,7 @@ mod guard;
 mod info_cache;
 mod item;
 mod keyspace;
+mod large;
 mod left_out;
 mod manual;
 mod monitor;
@@ -98,7 +99,7 @@ mod wire;
 mod words;
 
 pub use chains::Chains;
-pub(crate) use chains::{Backend, BackupSnapshot, Events};
+pub(crate) use chains::{Backend, BackupSnapshot, Events, ReadSnapshot};
 #[doc(hidden)]
 pub use chains::{Failure, Run};
 pub use guard::Authenticator;

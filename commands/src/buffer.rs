@@ -78,6 +78,8 @@ pub(crate) struct Buffer<'a> {
     pub exceeded: Option<String>,
     /// The limits of the item, if its run carries any.
     pub limits: Option<Limits>,
+    /// The longest value of a row.
+    pub row_limit: usize,
     byte_limit: usize,
     work_limit: usize,
     /// How many random members this item has drawn uniformly.
@@ -111,6 +113,7 @@ impl<'a> Buffer<'a> {
             held_limit: usize::MAX,
             exceeded: None,
             limits: None,
+            row_limit: ROW_BYTES,
             byte_limit: 0,
             work_limit: 0,
             draws: 0,
@@ -212,7 +215,7 @@ impl<'a> Buffer<'a> {
         };
         match self.writes[table as usize].get(key) {
             Some(write) => write.value.as_deref().into_iter().for_each(look),
-            None => self.rows.view(table, key, &mut look),
+            None => self.rows.get_with(table, key, &mut |_, value| look(value)),
         }
         self.in_store = false;
         self.pay_for_row(bytes)
@@ -235,7 +238,7 @@ impl<'a> Buffer<'a> {
         self.spend(2)?;
         let (rows, mut result) = (self.rows, Ok(true));
         self.in_store = true;
-        rows.visit(table, from, to, order, &mut |key, value| {
+        rows.scan_with(table, from, to, order, &mut |key, _, value| {
             let bytes = key.len() + value.len();
             (self.in_store, self.held) = (false, self.held + bytes);
             result = self.spend(1 + bytes / BYTES_PER_WORK).and_then(|()| each(key, value));
@@ -293,7 +296,10 @@ impl<'a> Buffer<'a> {
         self.index.ok_or(Error::NeedsWrite)?;
         assert!(table == Table::Strings || key.len() <= ROW_KEY_BYTES, "a row key is too long");
         let length = |value: &Option<Bytes>| value.as_ref().map_or(0, |value| value.len());
-        if length(&value) > ROW_BYTES && self.limits.is_none() {
+        if length(&value) > self.row_limit {
+            self.exceeded = Some(format!(
+                "ERR a row exceeds the limit of {ROW_BYTES} bytes; nothing was changed"
+            ));
             return Err(Error::TooLarge);
         }
         let (key, exists) = (Bytes::from(key), value.is_some());

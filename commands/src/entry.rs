@@ -74,6 +74,10 @@ pub(crate) fn execute_in(
     let header = Header::default();
     let mut context = Context::new(Buffer::new(rows, Some(index)), &header, scripts);
     (context.register, context.node_clock) = (register, clock);
+    if register.is_some() {
+        // A register is one row, which the limit on values bounds.
+        context.buffer.row_limit = usize::MAX;
+    }
     let mut replies = vec![Vec::new(); runs.len()];
     // The bytes of the replies to earlier runs.
     let mut replied = 0;

@@ -63,7 +63,7 @@ impl Limits {
     pub const CHAIN: Limits = Limits {
         value_bytes: 64 << 20,
         command_bytes: 256 << 20,
-        work: 50_000_000,
+        work: 100_000_000,
         script_time: Duration::from_secs(10),
         script_bytes: 512 << 20,
     };

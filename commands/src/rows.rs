@@ -37,6 +37,9 @@ pub struct Row {
     pub value: Bytes,
 }
 
+/// Takes a row's key, index and value, and says whether to go on.
+type EachRow<'a> = dyn FnMut(&[u8], u64, &[u8]) -> bool + 'a;
+
 /// The state before an entry. It must not change during a call of this crate.
 ///
 /// A method that cannot read the store panics, and that panic reaches the caller of this crate.
@@ -58,24 +61,25 @@ pub trait Rows {
     /// The number of rows in [`Table::Strings`] and [`Table::Keys`] together.
     fn keys(&self) -> u64;
 
-    /// Lends the value of the row with this key to `look`, if there is such a row.
-    fn view(&self, table: Table, key: &[u8], look: &mut dyn FnMut(&[u8])) {
-        self.get(table, key).inspect(|row| look(&row.value));
+    /// Lends the index and the value of the row with this key to `look`, if there is such a row.
+    fn get_with(&self, table: Table, key: &[u8], look: &mut dyn FnMut(u64, &[u8])) {
+        self.get(table, key).inspect(|row| look(row.index, &row.value));
     }
 
-    /// Lends the key and the value of each row of a range to `each`, until that returns `false`.
+    /// Lends the key, index and value of each row of a range to `each`, until that returns `false`.
     /// The bounds are as for [`scan`](Self::scan).
-    fn visit(
+    fn scan_with(
         &self,
         table: Table,
         from: Bound<&[u8]>,
         to: Bound<&[u8]>,
         order: Order,
-        each: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+        each: &mut EachRow<'_>,
     ) {
         let mut limit = 4;
         let mut page = self.scan(table, from, to, order, limit);
-        while page.iter().all(|(key, row)| each(key, &row.value)) && page.len() == limit {
+        while page.iter().all(|(key, row)| each(key, row.index, &row.value)) && page.len() == limit
+        {
             let last = Bound::Excluded(&*page[limit - 1].0);
             let (from, to) = if order == Order::Ascending { (last, to) } else { (from, last) };
             if is_empty(from, to) {

@@ -71,6 +71,11 @@ pub(super) fn file(file: &File, length: usize, names: &Names) -> Result<(), Mist
     {
         return Err((ring.span(), mistake));
     }
+    if let Some(limits) = &file.limits
+        && let Some(mistake) = limits.get_ref().mistake(file.protocol)
+    {
+        return Err((limits.span(), mistake));
+    }
     if let Some(door) = &file.door
         && let Some(mistake) = door.get_ref().mistake(names)
     {

@@ -4,8 +4,17 @@ use super::File;
 use super::names::{Alias, Names};
 
 /// The tables of the file, by their plain names; the first stands for the keys above all of them.
-pub(super) const TABLES: [&str; 8] =
-    ["", "[timeouts]", "[ring]", "[clients]", "[tls]", "[[user]]", "[[node]]", "[highest-ids]"];
+pub(super) const TABLES: [&str; 9] = [
+    "",
+    "[timeouts]",
+    "[ring]",
+    "[clients]",
+    "[limits]",
+    "[tls]",
+    "[[user]]",
+    "[[node]]",
+    "[highest-ids]",
+];
 
 /// The older names of tables.
 const OLDER_TABLES: [&str; 2] = ["[door]", "[given-out]"];

@@ -49,6 +49,7 @@ pub struct Tuning {
     addresses: BTreeMap<u32, Addresses>,
     /// The channel patterns of the users that have any, by name.
     pub(super) channels: BTreeMap<String, Vec<String>>,
+    pub(crate) limits: Option<super::limits::LimitsTable>,
     pub(crate) http: Option<Http>,
     /// From the command line, not from the file.
     #[cfg(feature = "otlp")]
@@ -61,7 +62,8 @@ impl Tuning {
     /// # Errors
     /// As of [`Cluster::parse`].
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
-        let File { timeouts, hash_tags, socket_buffer, http, node, user, .. } = File::parse(text)?;
+        let File { timeouts, hash_tags, socket_buffer, limits, http, node, user, .. } =
+            File::parse(text)?;
         let deadline = timeouts.and_then(|table| table.into_inner().deadline);
         let tables = node.into_iter().map(toml::Spanned::into_inner);
         let tables = tables.filter(|table| table.addresses != Addresses::of(table));
@@ -73,6 +75,7 @@ impl Tuning {
             hash_tags: hash_tags.map(toml::Spanned::into_inner),
             socket_buffer: socket_buffer.map(toml::Spanned::into_inner),
             addresses,
+            limits: limits.map(toml::Spanned::into_inner),
             http,
             #[cfg(feature = "otlp")]
             otlp: None,

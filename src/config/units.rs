@@ -39,6 +39,11 @@ where
     Ok(Some(Spanned::new(bytes.span(), bytes.get_ref().0)))
 }
 
+/// Reads a size in bytes, for a key that may be left out.
+pub(super) fn size<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u32>, D::Error> {
+    Unit::Bytes.read(from).map(Some)
+}
+
 struct Millis(u32);
 
 impl<'de> Deserialize<'de> for Millis {

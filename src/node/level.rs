@@ -24,6 +24,10 @@ pub(crate) const AUDIT: u32 = 1;
 /// register (ring).
 pub(crate) const STORED_TIME: u32 = 2;
 
+/// The feature level from which commands carry the limits of `[limits]`, scripts may be sent as
+/// reads, and nodes pass `SCRIPT KILL` on.
+pub(crate) const LIMITS: u32 = 2;
+
 /// The feature level that every release of this wire version supports. A cluster starts with it.
 const OLDEST: u32 = 1;
 

@@ -176,7 +176,7 @@ impl Budget {
     }
 
     /// Returns whether more than half of the limit is in use.
-    fn is_tight(&self) -> bool {
+    pub(super) fn is_tight(&self) -> bool {
         self.used() > self.limit / 2
     }
 
@@ -241,8 +241,8 @@ impl Budget {
                 connection = number,
                 bytes,
                 limit,
-                "closing a connection: clients exceed `memory-mib` together, and this one is \
-                 among the largest"
+                "closing a connection: clients exceed `memory-mib` together, or with large commands \
+                 four times `command-size`, and this one is among the largest"
             );
         }
     }
@@ -290,11 +290,12 @@ impl Account {
         self.entry.is_unauthenticated.store(needs_login, Ordering::Relaxed);
     }
 
-    /// Waits until the connection is chosen for eviction.
-    pub(super) async fn eviction(&self) {
+    /// Waits until the connection is chosen for eviction, and returns the exceeded limit.
+    pub(super) async fn eviction(&self) -> usize {
         while !self.entry.is_closing() {
             self.entry.eviction.notified().await;
         }
+        self.budget.limit
     }
 }
 

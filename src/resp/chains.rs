@@ -12,6 +12,7 @@
 mod backup;
 mod census;
 mod detached;
+mod large_reads;
 mod memory;
 mod scripts;
 mod stamps;
@@ -22,6 +23,7 @@ mod waiters;
 pub(crate) use backup::BackupSnapshot;
 pub(super) use backup::Pages;
 pub use chainring_model::front::resend::Failure;
+pub(crate) use large_reads::ReadSnapshot;
 pub(super) use memory::{MemoryLimit, OVER_MEMORY};
 pub(super) use scripts::Scripts;
 pub(super) use stamps::Stamps;
@@ -31,6 +33,7 @@ pub(super) use waiters::{Moves, Purpose, Unblock, Waiter};
 use super::Registers;
 use super::users::User;
 use census::Census;
+use chainring_commands::limits::{ENTRY_BYTES, Limits};
 use chainring_commands::{Answer, Answers, Header, Message, Placement, RunWriter, decode_signal};
 use chainring_model::chain::Reads;
 use chainring_model::front::delivery::Member;
@@ -38,7 +41,7 @@ use chainring_model::kv::{Effects, Key, Table, Value};
 use futures_util::future::BoxFuture;
 use std::fmt;
 use std::iter::once;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use subscribers::Subscribers;
 use time_wait::{TimeWait, lacks_time};
 use tokio::sync::{mpsc, oneshot};
@@ -59,6 +62,7 @@ struct Inner {
     scripts: Scripts,
     memory: MemoryLimit,
     time_wait: TimeWait,
+    limits: OnceLock<Limits>,
 }
 
 /// The interface that a node provides to its client connections. Chains are numbered from 0.
@@ -83,6 +87,26 @@ pub(crate) trait Backend: Send + Sync {
     fn follows(&self, chain: usize) -> Option<u64>;
     /// Returns the number of keys that have expired in this node's chain since the node started.
     fn expired(&self) -> u64;
+
+    /// Returns the node's limits on commands, and whether the cluster's feature level allows them.
+    fn limits(&self) -> (Limits, bool) {
+        (Limits::FIXED, false)
+    }
+
+    /// Returns the free bytes of the node's disk.
+    fn disk_room(&self) -> u64 {
+        u64::MAX
+    }
+
+    /// Ends the slow scripts of all nodes, and returns whether there were any.
+    fn kill_scripts(&self) -> BoxFuture<'_, bool> {
+        Box::pin(std::future::ready(false))
+    }
+
+    /// Takes a snapshot after the local replica's next step, if that is a chain member.
+    fn snapshot(&self) -> BoxFuture<'_, Option<ReadSnapshot>> {
+        Box::pin(std::future::ready(None))
+    }
 
     /// Returns the local replica's state, if the replica is a member of `chain`.
     fn member(&self, chain: usize) -> Option<Member> {
@@ -127,6 +151,17 @@ pub struct Run {
     pub reply_to: oneshot::Sender<RunResult>,
 }
 
+/// A [`Run`] for a chain, before it is submitted.
+#[derive(Clone)]
+pub(super) struct Request {
+    chain: usize,
+    bytes: Value,
+    key: Option<Key>,
+    scripts: Vec<Value>,
+    reads: Option<Reads>,
+    is_persistent: bool,
+}
+
 /// The encoded answers (at least one) to the commands of a [`Run`], or the reason for its failure.
 pub(crate) type RunResult = Result<Value, Failure>;
 
@@ -138,6 +173,8 @@ pub(super) struct RunOptions<'a> {
     pub(super) reads: Option<Reads>,
     /// See [`Run::is_persistent`].
     pub(super) is_persistent: bool,
+    /// See [`Header::is_brief`].
+    pub(super) is_brief: bool,
     /// See [`Run::key`].
     pub(super) key: Option<&'a Key>,
     /// The user whose rights apply inside scripts and transactions.
@@ -177,8 +214,16 @@ impl Chains {
         queues: Vec<mpsc::UnboundedSender<Run>>,
         events: Arc<Events>,
     ) -> Self {
-        let (scripts, memory, time_wait) = Default::default();
-        Chains(Arc::new(Inner { node: Box::new(node), queues, events, scripts, memory, time_wait }))
+        let (scripts, memory, time_wait, limits) = Default::default();
+        Chains(Arc::new(Inner {
+            node: Box::new(node),
+            queues,
+            events,
+            scripts,
+            memory,
+            time_wait,
+            limits,
+        }))
     }
 
     pub(crate) fn node(&self) -> &dyn Backend {
@@ -197,17 +242,26 @@ impl Chains {
         &self.0.memory
     }
 
-    /// Sends encoded commands to a chain as one [`Run`]. Only nodes of release 0.1.8 use the
-    /// timestamp in its header; later releases read the clock when they execute the commands.
-    pub(super) fn send(
+    /// Returns the node's limits on commands, once they are in use.
+    pub(super) fn limits(&self) -> Option<&Limits> {
+        let known = &self.0.limits;
+        known.get().or_else(|| {
+            let (limits, is_in_use) = self.node().limits();
+            is_in_use.then(|| known.get_or_init(|| limits))
+        })
+    }
+
+    /// Puts encoded commands behind a header. Only nodes of release 0.1.8 use the timestamp in it;
+    /// later releases read the clock when they execute the commands.
+    pub(super) fn request(
         &self,
         chain: usize,
         options: RunOptions<'_>,
         items: &mut dyn ExactSizeIterator<Item = &[u8]>,
         scripts: Vec<Value>,
         stamps: &mut Stamps,
-    ) -> impl Future<Output = RunResult> + use<> {
-        let RunOptions { resp3, reads, is_persistent, key, user } = options;
+    ) -> Request {
+        let RunOptions { resp3, reads, is_persistent, is_brief, key, user } = options;
         // A ring always reads from a quorum, whatever the read policy.
         let reads = if key.is_some() { reads.and(Some(Reads::Any)) } else { reads };
         let full = if reads.is_none() { self.node().full(chain) } else { None };
@@ -220,12 +274,28 @@ impl Chains {
         header.rights = user.map(User::inside_scripts).unwrap_or_default();
         let placement = self.node().placement();
         header.home = (placement.chains > 1).then_some((placement, chain as u32));
+        // A ring has no snapshot to read from, but its long scripts take turns too.
+        header.is_brief = is_brief && (key.is_none() || !scripts.is_empty());
+        header.limits = self.limits().copied();
+        if let Some(limits) = header.limits.as_mut().filter(|_| reads.is_none()) {
+            // An entry takes about four times its size on disk.
+            let room = usize::try_from(self.node().disk_room() / 4).unwrap_or(usize::MAX);
+            limits.command_bytes = limits.command_bytes.min(room.max(ENTRY_BYTES));
+        }
         let mut run = RunWriter::new(&header);
         items.for_each(|item| run.append(item));
-        let (this, bytes, key) = (self.clone(), Value::from(run.as_bytes()), key.cloned());
+        // A batch of reads has no scripts of its own.
+        scripts.iter().filter(|_| reads.is_some()).for_each(|script| run.script(script));
+        let (bytes, key) = (Value::from(run.as_bytes()), key.cloned());
+        Request { chain, bytes, key, scripts, reads, is_persistent }
+    }
+
+    /// Sends a request to its chain.
+    pub(super) fn submit(&self, request: Request) -> impl Future<Output = RunResult> + use<> {
+        let (this, reads) = (self.clone(), request.reads);
         let submit = move |chains: &Chains| {
             let (reply_to, answers) = oneshot::channel();
-            let (bytes, key, scripts) = (bytes.clone(), key.clone(), scripts.clone());
+            let Request { chain, bytes, key, scripts, reads, is_persistent } = request.clone();
             // Sending fails only at shutdown, when the batching task has ended. The reply channel
             // is then dropped, which is handled below.
             let _ = chains.0.queues[chain].send(Run {
@@ -269,7 +339,8 @@ impl Chains {
         item: &[u8],
     ) -> RunResult {
         let send = |options| {
-            self.send(chain, options, &mut once(item), Vec::new(), &mut Stamps::default())
+            let stamps = &mut Stamps::default();
+            self.submit(self.request(chain, options, &mut once(item), Vec::new(), stamps))
         };
         let answers = send(options).await?;
         if Answers::new(&answers).next() != Some(Answer::NeedsWrite) {

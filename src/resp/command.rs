@@ -300,11 +300,27 @@ impl<'a> Call<'a> {
     /// handlers copy, hash and convert arguments without yielding. Data commands have their own
     /// checks, and `ECHO` and `PING` only copy the argument into the reply.
     fn check_lengths(&self) -> Result<(), Reply> {
+        if self.row.spec.is_none_or(|spec| spec.may_block()) {
+            self.check_own_bounds()?;
+        }
         let Command { spec: None, keys: (0, ..), name, .. } = *self.row else { return Ok(()) };
         if matches!(name, "ECHO" | "PING") {
             return Ok(());
         }
         self.words.iter().try_for_each(|word| words::check_length("argument", word, VALUE_BYTES))
+    }
+
+    /// Holds a command for which the server keeps or copies each argument to the server's own
+    /// limits. The parser lets larger commands pass, for the replicas.
+    pub(super) fn check_own_bounds(&self) -> Result<(), Reply> {
+        let (arguments, bytes) = (self.shared.limits.arguments, self.shared.limits.command_bytes);
+        let size = || self.words.iter().map(|word| word.len()).sum::<usize>();
+        if self.words.len() <= arguments && size() <= bytes {
+            return Ok(());
+        }
+        let text =
+            format!("ERR this command takes at most {arguments} arguments and {bytes} bytes");
+        Err(Reply::Error(text.into()))
     }
 
     /// Refuses the command if the client lacks permission for it or for one of its keys.

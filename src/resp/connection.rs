@@ -42,6 +42,7 @@ use super::chains::{Chains, RunResult, Start};
 use super::client::{Client, Registration};
 use super::command::{Action, Call, Command, Exclusive, NO_AUTH, Table};
 use super::item::UNAVAILABLE;
+use super::large::LARGE_BYTES;
 use super::service::DynService;
 use super::settings::{Replies, Settings};
 use super::shared::Shared;
@@ -104,7 +105,7 @@ struct Slot {
 enum SlotState {
     /// The reply is complete, and is written once all earlier replies have been.
     Ready(Reply),
-    /// A long array reply is partly written to the output buffer. Holds the remaining elements.
+    /// A long reply is partly written to the output buffer. Holds the remaining elements or pieces.
     Emitting(std::vec::IntoIter<Reply>),
     /// The command was split by key, and the replies for some keys are outstanding.
     Gathering(Box<Tally>),
@@ -355,14 +356,42 @@ impl Connection {
         !matches!(self.slots.front(), Some(Slot { state: SlotState::Emitting(_), .. }))
     }
 
-    /// Estimates the connection's memory in bytes.
-    pub(super) fn weight(&self) -> usize {
+    /// Estimates the connection's memory in bytes: the ordinary part, and that of
+    /// [large](super::large) commands and replies.
+    pub(super) fn weight(&self) -> (usize, usize) {
         let backlog = self.backlog.as_ref().map_or(0, |backlog| backlog.bytes);
         let bytes = self.reader.capacity() + self.out.capacity() + backlog + self.held;
         let bytes = bytes + self.runs.bytes + self.settings.weight() + self.mail();
-        let bytes = bytes + self.timing.weight() + self.deferred.as_ref().map_or(0, |it| it.bytes);
+        let mut bytes =
+            bytes + self.timing.weight() + self.deferred.as_ref().map_or(0, |it| it.bytes);
+        let (mut large, reply) = (0, self.largest_reply());
+        if bytes.max(reply) > LARGE_BYTES && self.shared.command_limits().is_some() {
+            let (queued, transaction) = (self.runs.bytes, self.settings.transaction.bytes);
+            let parts = [
+                (self.reader.partial(), self.reader.capacity()),
+                (queued, queued),
+                (transaction, transaction),
+                (reply, self.held),
+            ];
+            for (size, counted) in parts.into_iter().filter(|(size, _)| *size > LARGE_BYTES) {
+                (bytes, large) = (bytes - counted, large + counted.max(size));
+            }
+        }
         // Round down, so that small changes do not update the shared memory budget.
-        bytes / 4096 * 4096
+        (bytes / 4096 * 4096, large)
+    }
+
+    /// Returns the memory of the largest encoded reply, if it may be large. None of it is freed
+    /// before its last piece is written.
+    fn largest_reply(&self) -> usize {
+        let slots = self.slots.iter().take(if self.held > LARGE_BYTES { usize::MAX } else { 1 });
+        let replies = slots.filter_map(|slot| match &slot.state {
+            SlotState::Ready(reply) => Some(reply),
+            SlotState::Emitting(rest) => rest.as_slice().first(),
+            _ => None,
+        });
+        let size = |reply: &Reply| if let Reply::Encoded(all, _) = reply { all.len() } else { 0 };
+        replies.map(size).max().unwrap_or(0)
     }
 
     /// Returns whether the connection holds the permit for a large reply that is already complete.
@@ -495,7 +524,7 @@ impl Connection {
 
     /// Returns the size limits for the next request.
     fn bounds(&self) -> Bounds {
-        if self.needs_login() { Bounds::BEFORE_LOGIN } else { self.shared.limits.bounds() }
+        if self.needs_login() { Bounds::BEFORE_LOGIN } else { self.shared.bounds() }
     }
 
     fn has_room(&self, waiting: usize) -> bool {
@@ -549,6 +578,16 @@ impl Connection {
                 SlotState::Ready(Reply::Array(list)) if list.len() > LONG && !*silent => {
                     Reply::begin_array(list.len(), &mut self.out);
                     *state = SlotState::Emitting(std::mem::take(list).into_iter());
+                }
+                SlotState::Ready(Reply::Encoded(all, part))
+                    if part.len() > 2 * BULK && !*silent =>
+                {
+                    let piece =
+                        |at| Reply::Encoded(all.clone(), at..part.end.min(at + BULK as u32));
+                    let pieces: Vec<_> = part.clone().step_by(BULK).map(piece).collect();
+                    self.held += pieces.len() * size_of::<Reply>();
+                    self.pipeline.has_written |= has_written;
+                    *state = SlotState::Emitting(pieces.into_iter());
                 }
                 SlotState::Ready(reply) => {
                     self.pipeline.has_written |= has_written;

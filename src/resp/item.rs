@@ -2,6 +2,7 @@
 
 use super::chains::{Failure, Moves, encoded};
 use super::users::User;
+use chainring_commands::limits::Limits;
 use chainring_commands::{Reply, RunWriter, Spec};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Value};
@@ -23,6 +24,8 @@ pub(super) struct Item {
     pub(super) is_blocking_pop: bool,
     /// The known size of the values that the command reads, if they are large.
     pub(super) stored: usize,
+    /// Whether the command has turned out to be too long or too large for a brief read.
+    pub(super) is_large: bool,
     pub(super) inner: Option<Box<Inner>>,
     pub(super) then: Then,
     /// The operation to execute instead of `bytes`, if the service does not support batches of
@@ -94,6 +97,7 @@ impl Item {
             writes,
             is_blocking_pop: false,
             stored: 0,
+            is_large: false,
             inner: None,
             then: Then::Nothing,
             operation: None,
@@ -132,6 +136,15 @@ impl Item {
     }
 }
 
+/// Refuses a command or transaction whose arguments have too many bytes.
+pub(super) fn check_size(limits: Option<&Limits>, bytes: usize) -> Result<(), Reply> {
+    match limits {
+        _ if bytes <= limits.unwrap_or(&Limits::FIXED).command_bytes => Ok(()),
+        Some(limits) => Err(Reply::Error(limits.size_error("arguments").into())),
+        None => Err(TOO_LARGE),
+    }
+}
+
 /// Returns the error reply for a command whose request to the cluster has failed.
 pub(super) fn failed(failure: Failure, writes: bool) -> Reply {
     match failure {
@@ -148,7 +161,7 @@ pub(super) fn reply(answers: &Value, bytes: &[u8]) -> Reply {
         return Reply::Error(text.strip_suffix("\r\n").unwrap_or(text).to_string().into());
     }
     let start = bytes.as_ptr().addr() - answers.as_ptr().addr();
-    // The offsets fit in `u32`, since `answers` is at most a few MiB long.
+    // The offsets fit in `u32`, since `answers` is shorter than a GiB.
     Reply::Encoded(answers.clone().into_shared(), start as u32..(start + bytes.len()) as u32)
 }
 

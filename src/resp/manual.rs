@@ -23,8 +23,8 @@ const EVERYWHERE: &[(&str, &str)] = &[
     ),
     (
         "MGET, MSET, DEL, UNLINK, EXISTS",
-        "split by keys, and then not atomic, across chains, on a ring, and beyond 4 MiB or 10,000 \
-         keys; if only some keys succeed, the error counts them",
+        "split by keys, and then not atomic, across chains and on a ring; \
+         if only some keys succeed, the error counts them",
     ),
     (
         "other commands on several keys, transactions, scripts",
@@ -58,7 +58,7 @@ const EVERYWHERE: &[(&str, &str)] = &[
         "scores",
         "the same numbers, but one that Redis prints with 16 digits or more may have other digits",
     ),
-    ("keys and values", "keys up to 64 KiB; values, fields and members up to 1 MiB"),
+    ("keys and values", "keys up to 64 KiB; values, fields and members up to `value-size`"),
     ("an unsupported command", "an error that says so"),
 ];
 

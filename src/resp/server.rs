@@ -212,10 +212,10 @@ async fn admit(
         rustix::net::sockopt::set_tcp_keepidle(&stream, KEEP_ALIVE)?;
         let at = (plain(peer), plain(stream.local_addr()?));
         let client = shared.clients.register(number, stream.as_raw_fd(), at);
-        let account = shared.budget.open(number);
+        let accounts = [&shared.budget, &shared.large.budget].map(|budget| budget.open(number));
         let encryption = Encryption::of(shared.tls.as_ref());
         let connection = Connection::new(service, Arc::clone(&shared), client);
-        serve_socket(connection, account, &shared.limits, (&mut stream, encryption), stopped).await
+        serve_socket(connection, accounts, &shared.limits, (&mut stream, encryption), stopped).await
     };
     if let Err(error) = served.await {
         tracing::debug!(%peer, %error, "a connection broke");

@@ -2,10 +2,11 @@
 
 use super::chains::{Listener, Pages, Topic};
 use super::client::Client;
-use chainring_commands::Version;
+use super::users::User;
 use chainring_commands::glob::Pattern;
+use chainring_commands::{RunWriter, Version};
 use chainring_model::chain::Reads;
-use chainring_model::kv::Key;
+use chainring_model::kv::{Key, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -63,6 +64,8 @@ pub(super) struct Subscriptions {
 pub(super) struct Transaction {
     /// The queued commands, or `None` outside `MULTI`.
     pub(super) steps: Option<Vec<Vec<Vec<u8>>>>,
+    /// The commands of a long transaction that were encoded when they were queued.
+    pub(super) encoded: Vec<Encoded>,
     /// Whether a command was refused after `MULTI`, so that `EXEC` aborts.
     pub(super) is_refused: bool,
     /// Whether `EXEC` is currently processing the queued commands.
@@ -74,6 +77,36 @@ pub(super) struct Transaction {
     pub(super) is_unwatched: bool,
     /// Estimated bytes of the queued commands and watched keys.
     pub(super) bytes: usize,
+}
+
+/// Consecutive commands of a transaction, encoded for the replicas.
+pub(super) struct Encoded {
+    /// The number of [`Transaction::steps`] before them.
+    pub(super) after: usize,
+    pub(super) count: usize,
+    pub(super) items: RunWriter,
+    pub(super) chain: Option<usize>,
+    /// The user whose rights were checked.
+    pub(super) user: Option<Arc<User>>,
+    pub(super) needs: Needs,
+}
+
+/// What the encoded commands of a transaction need.
+#[derive(Default)]
+pub(super) struct Needs {
+    pub(super) scripts: Vec<Value>,
+    /// Whether one of them may write.
+    pub(super) writes: bool,
+    /// Whether one of them is not worth trying as a read.
+    pub(super) is_logged: bool,
+}
+
+impl Needs {
+    pub(super) fn add_script(&mut self, script: Value) {
+        if !self.scripts.iter().any(|known| known.as_ptr() == script.as_ptr()) {
+            self.scripts.push(script);
+        }
+    }
 }
 
 impl Settings {

@@ -6,6 +6,7 @@ use super::client::Clients;
 use super::cursor::Cursors;
 use super::guard::Authenticator;
 use super::info_cache::InfoCache;
+use super::large::Large;
 use super::stats::Stats;
 use super::tls::Tls;
 use super::wire::Bounds;
@@ -21,6 +22,7 @@ use tokio::sync::Semaphore;
 /// [`operations`](Limits::operations) in flight return. If the client is not reading replies, the
 /// connection holds up to [`waiting_bytes`](Limits::waiting_bytes) of commands and the same amount
 /// of replies. All connections together hold up to [`memory_bytes`](Limits::memory_bytes).
+/// A node takes larger commands on keys, as the table `[limits]` of its cluster file allows.
 #[derive(Clone, Debug)]
 pub struct Limits {
     /// Maximum number of connections. At the limit, a new connection replaces a client that has yet
@@ -109,6 +111,7 @@ pub(super) struct Shared {
     pub(super) is_stopping: AtomicBool,
     /// The memory budget of all connections.
     pub(super) budget: Arc<Budget>,
+    pub(super) large: Large,
     pub(super) slots: Arc<Semaphore>,
     cursors: Mutex<Cursors>,
 }
@@ -155,6 +158,7 @@ impl Shared {
         limits.scan_page = limits.scan_page.max(1);
         limits.connections = limits.connections.clamp(1, Semaphore::MAX_PERMITS);
         Shared {
+            large: Large::new(chains.as_ref().map_or(0, |it| it.node().limits().0.command_bytes)),
             ring: chains.clone().filter(Chains::is_ring),
             chains: chains.filter(|chains| !chains.is_ring()),
             started: Instant::now(),
@@ -179,6 +183,22 @@ impl Shared {
     /// Returns the chains or the ring, whichever executes this server's commands.
     pub(super) fn executor(&self) -> Option<&Chains> {
         self.chains.as_ref().or(self.ring.as_ref())
+    }
+
+    /// Returns the node's limits on commands, once they are in use.
+    pub(super) fn command_limits(&self) -> Option<&chainring_commands::limits::Limits> {
+        self.executor()?.limits()
+    }
+
+    /// Returns the parser's limits for the request of a client that has logged in.
+    pub(super) fn bounds(&self) -> Bounds {
+        let own = self.limits.bounds();
+        let is_lowered = own.bytes < Limits::default().command_bytes;
+        // The slack is for framing, and lets a command just above the limit keep its connection.
+        self.command_limits().filter(|_| !is_lowered).map_or(own, |limits| Bounds {
+            bytes: own.bytes.max(limits.command_bytes / 4 * 5),
+            arguments: own.arguments.max(limits.command_bytes / 32),
+        })
     }
 
     /// Returns the number of databases.

@@ -76,7 +76,7 @@ enum Timeout {
 /// majority, and is closed when the server shuts down.
 pub(super) async fn serve_socket(
     connection: Connection,
-    account: Account,
+    accounts: [Account; 2],
     limits: &Limits,
     (stream, encryption): (&mut TcpStream, Encryption),
     stopped: watch::Receiver<()>,
@@ -97,20 +97,21 @@ pub(super) async fn serve_socket(
     };
     let client = here.connection.client();
     let talk = async {
-        let ended = tokio::select! {
+        let exceeded = tokio::select! {
             biased;
             // On eviction, the connection's memory is freed before the error is sent.
-            () = account.eviction() => false,
-            ended = here.run(&account, limits, stopped) => { ended?; true }
+            limit = accounts[0].eviction() => Some(limit),
+            limit = accounts[1].eviction() => Some(limit),
+            ended = here.run(&accounts, limits, stopped) => { ended?; None }
         };
-        match ended {
-            true => here.end().await,
+        match exceeded {
+            None => here.end().await,
             // An unauthenticated client is closed without an error reply, since another client may
             // need its connection slot.
-            false if here.login_pending_since.is_some() => {
+            Some(_) if here.login_pending_since.is_some() => {
                 Err(io::ErrorKind::ConnectionAborted.into())
             }
-            false => here.evicted(limits).await,
+            Some(limit) => here.evicted(limit).await,
         }
     };
     tokio::select! {
@@ -125,13 +126,18 @@ pub(super) async fn serve_socket(
 impl Socket<'_> {
     async fn run(
         &mut self,
-        account: &Account,
+        [account, large]: &[Account; 2],
         limits: &Limits,
         stopped: watch::Receiver<()>,
     ) -> io::Result<()> {
         let (client, shared) = (self.connection.client(), self.connection.shared());
         // Created once, to avoid registering a new waiter in each iteration.
         let mut stopped = pin!(signal(stopped));
+        let note = |connection: &Connection, encryption: &Encryption| {
+            let (bytes, large_bytes) = connection.weight();
+            account.note(bytes + encryption.weight());
+            large.note(large_bytes);
+        };
         // Time spent working since this task last yielded.
         let mut worked = Duration::ZERO;
         loop {
@@ -161,7 +167,7 @@ impl Socket<'_> {
                 shared.clients.note(&client, is_login_pending);
                 account.set_needs_login(is_login_pending);
             }
-            account.note(connection.weight() + self.encryption.weight());
+            note(connection, &self.encryption);
             let reads = connection.wants_input() || self.discards_input;
             let waits = !connection.running.is_empty();
             // Fast path: the socket usually accepts all output at once, and no work remains.
@@ -173,7 +179,7 @@ impl Socket<'_> {
                 if !self.connection.is_at_rest() {
                     continue;
                 }
-                account.note(self.connection.weight() + self.encryption.weight());
+                note(&self.connection, &self.encryption);
             }
             let writes = self.written < self.connection.out.len();
             let (stoppable, paused) = (!self.connection.closing, self.connection.paused);
@@ -352,7 +358,7 @@ impl Socket<'_> {
     }
 
     /// Closes an evicted connection. Sends an error first, unless a reply is half written.
-    async fn evicted(self, limits: &Limits) -> io::Result<()> {
+    async fn evicted(self, limit: usize) -> io::Result<()> {
         let whole = self.written == 0 && self.clean
             || self.written == self.connection.out.len() && self.connection.is_between_replies();
         let mut error = Vec::new();
@@ -360,7 +366,7 @@ impl Socket<'_> {
             format!(
                 "ERR connections used more than {} bytes in total, and this one used the most, so \
                  it is closed: its pending commands may or may not have happened",
-                limits.memory_bytes
+                limit
             )
             .into(),
         )

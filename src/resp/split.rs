@@ -1,5 +1,5 @@
 //! Splits `MGET`, `MSET`, `DEL` and `EXISTS` into one command per key. This is needed on a ring,
-//! and when the keys span several chains or are too many for one batch.
+//! and when the keys span several chains or, at feature level 1, are too many for one batch.
 
 mod tally;
 
@@ -11,7 +11,6 @@ use super::ring;
 use super::service::DynService;
 use super::words::check_length;
 use chainring_commands::Reply;
-use chainring_commands::limits::VALUE_BYTES;
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Value};
 use std::collections::HashSet;
@@ -83,7 +82,7 @@ pub(super) fn parts(
     kind: Kind,
     words: &[&[u8]],
     service: &dyn DynService,
-    longest_key: usize,
+    (longest_key, longest_value): (usize, usize),
 ) -> Result<Vec<Part>, Reply> {
     let parts: Vec<Part> = if kind == Kind::Set {
         let (pairs, []) = words[1..].as_chunks::<2>() else {
@@ -100,7 +99,7 @@ pub(super) fn parts(
     for (key, value) in &parts {
         check_length("key", key, longest_key)?;
         if let Some(value) = value {
-            check_length("value", value, VALUE_BYTES)?;
+            check_length("value", value, longest_value)?;
             check_space(service, key)?;
         }
     }

@@ -163,6 +163,11 @@ impl Reader {
         self.announced.max(self.waiting())
     }
 
+    /// Returns how much of the input is known to belong to the partly received command.
+    pub(super) fn partial(&self) -> usize {
+        self.announced.max(self.checked).min(self.waiting())
+    }
+
     /// Returns the buffer's allocated size.
     pub(super) fn capacity(&self) -> usize {
         self.buffer.capacity()

@@ -145,6 +145,9 @@ impl<W: Write> Walk<'_, W> {
                 let is_there =
                     collection::copy(self.connection, self.export, kind, key, first, page_bytes)?;
                 self.end(key, is_there, deadline)?;
+            } else if has_code(&value, "ERR") && bytes != u64::MAX {
+                // The server's limit on replies was lowered after the string was stored.
+                self.long_string(key)?;
             } else {
                 self.string(key, &parse::<Word>(value)?, deadline)?;
             }

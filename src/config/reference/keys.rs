@@ -8,7 +8,9 @@ use crate::config::{Cluster, Tuning};
 /// Every table, in the order of the page.
 pub(super) fn all() -> Vec<Table> {
     let defaults = Cluster::parse(&file("chain", "", "")).unwrap();
-    [top, timeouts, ring, clients, tls, user, node, highest_ids].map(|it| it(&defaults)).into()
+    [top, timeouts, ring, clients, limits, tls, user, node, highest_ids]
+        .map(|it| it(&defaults))
+        .into()
 }
 
 /// A key that each node may set for itself, and that takes effect at its restart.
@@ -175,12 +177,13 @@ fn clients(cluster: &Cluster) -> Table {
         ),
         key("buffer-mib", "size in MiB", door.waiting_mib).tried_with("8").means(
             "How much input, and how much unread output, one connection may have buffered \
-                 before it is closed, from 2 to 4096. One command or reply may be this long, up \
-                 to 64 MiB.",
+                 before it is closed, from 2 to 4096. A value below 64 also bounds a command, and \
+                 lowers the default of `command-size`.",
         ),
         key("memory-mib", "size in MiB", door.memory_mib).tried_with("512").means(
             "Memory for all connections together; beyond it the largest are closed. At least \
-                 four times the longest command.",
+                 four times `buffer-mib`, or 256. Commands and replies above 16 MiB have four \
+                 times `command-size` besides.",
         ),
         key("input-timeout", "duration in s", door.unfinished_after).tried_with("5").means(
             "Closes a connection that stalls in the middle of a command, or has not logged \
@@ -192,6 +195,31 @@ fn clients(cluster: &Cluster) -> Table {
             .means("Lets a node without users listen on an address that is not loopback."),
     ];
     Table { header: "[clients]", about, keys }
+}
+
+fn limits(cluster: &Cluster) -> Table {
+    let usual = crate::config::limits::LimitsTable::default().of(cluster);
+    let mib = |bytes: usize| format!("{} MiB", bytes >> 20);
+    let about = "[Limits](commands.md#limits) of one command, transaction or script. Those of the \
+        node to which the\nclient is connected apply.";
+    let keys = vec![
+        key("value-size", "size in bytes", mib(usual.value_bytes) + "; 16 MiB on a ring")
+            .tried_with("'1 MiB'")
+            .means("The longest string, element, field or member. At most half of `command-size`."),
+        key("command-size", "size in bytes", mib(usual.command_bytes))
+            .tried_with("'8 MiB'")
+            .means("The size of its arguments, of its writes, and of its reply: 2 to 360 MiB."),
+        key("command-work", "integer", usual.work)
+            .tried_with("500000")
+            .means("The units of work that it may do."),
+        key("script-time", "duration in ms", usual.script_time.as_millis())
+            .tried_with("'1s'")
+            .means("The CPU time of its scripts. At most half of `busy`."),
+        key("script-memory", "size in bytes", mib(usual.script_bytes))
+            .tried_with("'64 MiB'")
+            .means("The memory of a script: 32 MiB to 2 GiB."),
+    ];
+    Table { header: "[limits]", about, keys }
 }
 
 fn tls(cluster: &Cluster) -> Table {

@@ -19,17 +19,54 @@ pub(in crate::resp) struct Scripts(Mutex<Cache>);
 
 #[derive(Default)]
 struct Cache {
-    by_sha: HashMap<Sha, Value>,
+    by_sha: HashMap<Sha, (Value, Backoff)>,
     by_age: VecDeque<Sha>,
     bytes: usize,
 }
 
+/// The most calls of a script that go straight to the log after one has turned out to write.
+const MAX_PAUSE: u32 = 4096;
+
+/// Decides which calls of a script are first tried as reads. A script that only reads may still
+/// have to delete a due key, so one write does not decide for ever.
+#[derive(Default)]
+struct Backoff {
+    /// The number of calls that are still to go straight to the log.
+    left: u32,
+    /// The length of the last pause, less the tries since then.
+    pause: u32,
+}
+
+impl Backoff {
+    fn tries_read(&mut self) -> bool {
+        let tries = self.left == 0;
+        self.left = self.left.saturating_sub(1);
+        self.pause = self.pause.saturating_sub(tries.into());
+        tries
+    }
+
+    fn note_write(&mut self) {
+        self.pause = MAX_PAUSE.min(self.pause * 4 + 16);
+        self.left = self.pause;
+    }
+}
+
 impl Scripts {
+    /// Counts a call of a cached script, and returns whether to try it as a read.
+    pub fn tries_read(&self, script: &Value) -> bool {
+        self.cache().backoff(script).is_some_and(Backoff::tries_read)
+    }
+
+    /// Records that a script was tried as a read, and has to write.
+    pub fn note_write(&self, script: &Value) {
+        self.cache().backoff(script).into_iter().for_each(Backoff::note_write);
+    }
+
     /// Looks a script up by its SHA-1, in upper or lower case.
     pub fn get(&self, sha: &[u8]) -> Option<Value> {
         let mut sha = Sha::try_from(sha).ok()?;
         sha.make_ascii_lowercase();
-        self.cache().by_sha.get(&sha).cloned()
+        self.cache().by_sha.get(&sha).map(|(script, _)| script.clone())
     }
 
     /// Compiles a script and adds it to the cache.
@@ -64,16 +101,22 @@ impl Scripts {
 }
 
 impl Cache {
+    fn backoff(&mut self, script: &Value) -> Option<&mut Backoff> {
+        let sha: &Sha = script.first_chunk()?;
+        Some(&mut self.by_sha.get_mut(sha)?.1)
+    }
+
     fn insert(&mut self, sha: Sha, script: Value) {
         let bytes = script.len() + OVERHEAD;
-        if self.by_sha.insert(sha, script).is_none() {
+        if self.by_sha.insert(sha, (script, Backoff::default())).is_none() {
             self.by_age.push_back(sha);
             self.bytes += bytes;
         }
         while self.bytes > MAX_BYTES
             && let Some(oldest) = self.by_age.pop_front()
         {
-            self.bytes -= self.by_sha.remove(&oldest).map_or(0, |script| script.len() + OVERHEAD);
+            self.bytes -=
+                self.by_sha.remove(&oldest).map_or(0, |(script, _)| script.len() + OVERHEAD);
         }
     }
 }
@@ -81,6 +124,22 @@ impl Cache {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_script_is_tried_as_a_read_unless_it_writes_often() {
+        let tries = |writes_every: usize| {
+            let mut backoff = Backoff::default();
+            let tried = (0..100_000_usize).filter(|call| {
+                let tries = backoff.tries_read();
+                if tries && call.is_multiple_of(writes_every) {
+                    backoff.note_write();
+                }
+                tries
+            });
+            tried.count()
+        };
+        assert_eq!((tries(1), tries(1000)), (28, 98_400));
+    }
 
     #[test]
     fn the_oldest_scripts_make_room() {

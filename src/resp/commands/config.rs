@@ -136,7 +136,10 @@ impl Parameter {
             Parameter::AppendOnly => "yes".to_string(),
             Parameter::Databases => shared.databases().to_string(),
             Parameter::MaxClients => limits.connections.to_string(),
-            Parameter::MaxBulk => limits.command_bytes.to_string(),
+            Parameter::MaxBulk => {
+                let value = shared.command_limits().map_or(usize::MAX, |it| it.value_bytes);
+                value.min(shared.bounds().bytes).to_string()
+            }
             Parameter::ReadPolicy => {
                 let name = POLICIES.iter().find(|(_, policy)| *policy == reads);
                 name.map(|(name, _)| name.to_string()).unwrap_or_default()

@@ -6,21 +6,21 @@
 use super::script;
 use crate::resp::chains::{Chains, OVER_MEMORY};
 use crate::resp::command::{Action, Call, Channels, Command, CommandResult, Flags};
-use crate::resp::item::{Item, TOO_LARGE, Then};
+use crate::resp::item::{Item, Then, check_size};
 use crate::resp::ring;
 use crate::resp::split::{self, Kind, Split};
 use crate::resp::users::Rights;
 use crate::resp::words::{NO_NODE, check_length};
-use chainring_commands::limits::{ENTRY_BYTES, KEY_BYTES, VALUE_BYTES};
+use chainring_commands::limits::{KEY_BYTES, VALUE_BYTES};
 use chainring_commands::{MessageKind, Reply, Spec, main_row};
 use chainring_model::chain::Reads;
 use chainring_model::kv::Key;
 
 /// Maximum size of an atomic `MSET`, `MGET`, `DEL` or `EXISTS`, counting its arguments and the
-/// known sizes of the values that it reads. A larger command is split by key and is not atomic.
+/// known sizes of the values that it reads. At feature level 1 a larger command is split by key.
 const ATOMIC_BYTES: usize = 4 << 20;
 
-/// The number of keys above which an `MSET`, `MGET`, `DEL` or `EXISTS` is split.
+/// The number of keys above which an `MSET`, `MGET`, `DEL` or `EXISTS` is split at that level.
 const ATOMIC_KEYS: usize = 10_000;
 
 /// The error for a command whose keys must be in one chain but span several.
@@ -67,22 +67,23 @@ fn route(call: &mut Call<'_>) -> CommandResult {
     let fetches = matches!(spec.name(), "get" | "mget");
     let stored = if fetches { keys().map(|key| chains.node().size_hint(key)).sum() } else { 0 };
     let (db, kind) = (call.settings.db, Kind::of(spec.name()).filter(|_| words.len() > 2));
+    let limits = chains.limits();
+    let is_large = || bytes + stored > ATOMIC_BYTES || keys().nth(ATOMIC_KEYS).is_some();
     if let Some(kind) = kind
-        && (chain.is_err() || bytes + stored > ATOMIC_BYTES || keys().nth(ATOMIC_KEYS).is_some())
+        && (chain.is_err() || limits.is_none() && is_large())
     {
-        let parts = split::parts(kind, words, &**call.service, KEY_BYTES)?;
+        call.check_own_bounds()?;
+        let parts = split::parts(kind, words, &**call.service, (KEY_BYTES, usize::MAX))?;
         return Ok(Action::Split(Split::new(chains, kind, db, call.settings.reads, parts)));
     }
     let (chain, key) = chain?;
-    if bytes > ENTRY_BYTES {
-        return Err(TOO_LARGE);
-    }
+    check_size(limits, bytes)?;
     let mut item = item(call, chains, (spec, chain.unwrap_or(0)), words)?;
     let keys = || keys().map(Key::from).collect();
     if spec.may_block() {
         item.then = Then::Block(spec, db, keys());
         item.is_blocking_pop = item.writes && (spec.name() != "xreadgroup" || has_block(words));
-    } else if kind.is_some_and(|kind| kind != Kind::Set) {
+    } else if limits.is_none() && kind.is_some_and(|kind| kind != Kind::Set) {
         item.then = Then::Split(spec, db, keys());
     } else if chains.events().waiters.blocked() > 0
         && matches!(spec.name(), "lpush" | "rpush")
@@ -117,7 +118,8 @@ fn item(
     if spec.group() == "scripting" {
         let script = script::called(chains, spec, words)?;
         let words = script::by_sha(spec, &script, words);
-        let item = Item::new(chain, None, |run| run.command(db, words, false, 0));
+        let reads = script::tries_read(chains, spec, &script).then_some(Reads::Any);
+        let item = Item::new(chain, reads, |run| run.command(db, words, false, 0));
         let inner = Some(Box::new((call.client.user(), vec![script])));
         return Ok(Item { inner, writes: !spec.name().ends_with("_ro"), ..item });
     }
@@ -138,7 +140,14 @@ fn item(
 /// Refuses a command that is too large, needs a single chain in a cluster with several, or would
 /// add data while `maxmemory` is exceeded.
 pub(super) fn check_limits(call: &Call<'_>, chains: &Chains, spec: &Spec) -> Result<(), Reply> {
-    call.words.iter().try_for_each(|word| check_length("value", word, VALUE_BYTES))?;
+    match chains.limits() {
+        None => call.words.iter().try_for_each(|word| check_length("value", word, VALUE_BYTES))?,
+        Some(limits) => {
+            if let Some(word) = call.words.iter().find(|word| word.len() > limits.value_bytes) {
+                return Err(Reply::Error(limits.value_error(word.len()).into()));
+            }
+        }
+    }
     if (spec.group() == "pubsub" || spec.needs_admin()) && chains.node().count() > 1 {
         return Err(SEVERAL_CHAINS);
     }

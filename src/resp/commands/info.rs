@@ -274,7 +274,7 @@ fn clients(shared: &Shared) -> Lines {
     let mut all = vec![line("connected_clients", shared.connected())];
     all.extend(lines(&[("cluster_connections", "0")]));
     all.push(line("maxclients", shared.limits.connections));
-    all.push(line("mem_clients", shared.budget.used()));
+    all.push(line("mem_clients", shared.budget.used() + shared.large.budget.used()));
     let events = shared.chains.as_ref().map(Chains::events);
     all.push(line("blocked_clients", events.map_or(0, |events| events.waiters.blocked())));
     let (keys, in_groups) = events.map_or((0, 0), |events| events.waiters.keys());

@@ -11,6 +11,9 @@ use crate::resp::syntax::PATTERN;
 use crate::resp::words::pattern;
 use chainring_commands::Reply;
 
+/// The most keys that a node returns.
+const NODE_KEYS: usize = 2_000_000;
+
 pub(super) const KEYS: Command = Command {
     name: "KEYS",
     arity: 2,
@@ -31,6 +34,7 @@ async fn list(service: &dyn DynService, shared: &Shared, wanted: &KeyFilter) -> 
     let Some(_permit) = shared.budget.permit().await else {
         return Reply::error("TRYAGAIN other large replies are being read; use SCAN");
     };
+    let most = shared.command_limits().map_or(limits.keys, |_| NODE_KEYS);
     let (mut keys, mut bytes) = (Vec::new(), 0);
     let mut from = Position::default();
     let listing = Listing { service, chains: shared.executor(), db: wanted.db, kind: None };
@@ -46,8 +50,8 @@ async fn list(service: &dyn DynService, shared: &Shared, wanted: &KeyFilter) -> 
                 format!("ERR more than {} bytes of keys match; use SCAN", limits.reply_bytes);
             return Reply::Error(text.into());
         }
-        if keys.len() > limits.keys {
-            let text = format!("ERR more than {} keys match; use SCAN", limits.keys);
+        if keys.len() > most {
+            let text = format!("ERR more than {most} keys match; use SCAN");
             return Reply::Error(text.into());
         }
         match page.next {

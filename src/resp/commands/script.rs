@@ -58,13 +58,25 @@ const FLUSH: Command = Command {
 const KILL: Command = Command {
     name: "KILL",
     arity: 2,
-    summary: "Always returns `NOTBUSY`: a script ends by itself when its budget is spent.",
-    run: |_| Err(Reply::error("NOTBUSY No scripts in execution right now.")),
+    flags: Flags::new(LOCAL.words, Rights::WRITE),
+    summary: "Ends the scripts that have run for 20 ms on any node, and undoes their writes.",
+    run: kill,
     ..ROW
 };
 
 /// How many hex digits a SHA-1 has.
 const SHA: usize = 40;
+
+fn kill(call: &mut Call<'_>) -> CommandResult {
+    const NOT_BUSY: Reply = Reply::error("NOTBUSY No scripts in execution right now.");
+    let chains = call.chains()?.clone();
+    if chains.limits().is_none() || call.settings.transaction.is_running {
+        return Err(NOT_BUSY);
+    }
+    Action::exclusive(|_, _| async move {
+        if chains.node().kill_scripts().await { Reply::OK } else { NOT_BUSY }
+    })
+}
 
 fn flush(call: &mut Call<'_>) -> CommandResult {
     if !super::flush::is_flush_mode(&call.words[2..]) {
@@ -85,6 +97,12 @@ pub(super) fn called(chains: &Chains, spec: &Spec, words: &[&[u8]]) -> Result<Va
         return chains.scripts().get(words[1]).ok_or(unknown);
     }
     load(chains, words[1])
+}
+
+/// Returns whether to try a call as a read. It goes to the log if it turns out to write.
+pub(super) fn tries_read(chains: &Chains, spec: &Spec, script: &Value) -> bool {
+    chains.limits().is_some()
+        && (spec.name().ends_with("_ro") || chains.scripts().tries_read(script))
 }
 
 /// Rewrites a call as an `EVALSHA`, so that a batch carries the script's text only once.

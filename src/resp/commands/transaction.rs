@@ -3,14 +3,15 @@
 //! The connection queues the commands of a transaction. `EXEC` encodes them as one [`Item`], with
 //! the key versions that `WATCH` has read, so the chain's head executes them atomically. Commands
 //! that the node answers itself run locally at `EXEC`, and their replies are embedded in the
-//! `Item`.
+//! `Item`. The later commands of a long transaction are encoded as they arrive, so that `EXEC` does
+//! not hold up the node's other clients.
 
 use super::{executed, script};
 use crate::resp::chains::Chains;
 use crate::resp::command::{ALL_KEYS, Action, Call, Command, CommandResult, Flags, LOCAL};
-use crate::resp::item::{Item, TOO_LARGE, Then};
+use crate::resp::item::{Item, TOO_LARGE, Then, check_size};
 use crate::resp::ring;
-use crate::resp::settings::Transaction;
+use crate::resp::settings::{Encoded, Needs, Transaction};
 use crate::resp::syntax::KEYS;
 use crate::resp::users::Rights;
 use crate::resp::words::number;
@@ -18,8 +19,9 @@ use chainring_commands::limits::{DATABASES, ENTRY_BYTES};
 use chainring_commands::register::{self, SEVERAL_KEYS};
 use chainring_commands::{Reply, RunWriter, Spec};
 use chainring_model::chain::Reads;
-use chainring_model::kv::{Key, Value};
+use chainring_model::kv::Key;
 use rustix::time::{ClockId, clock_gettime};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const ROW: Command = Command { flags: LOCAL, group: "transactions", ..Command::NEW };
@@ -91,13 +93,20 @@ pub(super) const UNWATCH: Command = Command {
 /// The commands that run at once after `MULTI` instead of being queued. The last is `CLIENT REPLY`.
 const IMMEDIATE: [&str; 7] = ["MULTI", "EXEC", "DISCARD", "WATCH", "QUIT", "RESET", "REPLY"];
 
+/// The size of a transaction from which its commands are encoded as they arrive.
+const LONG_BYTES: usize = 256 << 10;
+
+const USER_CHANGED: Reply = Reply::error(
+    "EXECABORT Transaction discarded because the users were changed while it was being sent",
+);
+
 const NOT_INSIDE: Reply = Reply::error("ERR Command not allowed inside a transaction");
 
 /// Queues or refuses a command after `MULTI`, and returns its reply. Returns `None` for a command
 /// that runs now.
 pub(super) fn queue(call: &mut Call<'_>) -> Option<Reply> {
     call.settings.transaction.steps.as_ref()?;
-    let checked = check(call).map(drop);
+    let checked = check(call);
     // Use the subcommand's name only for `CLIENT`, so that `SLOWLOG RESET` is not mistaken for
     // `RESET`.
     let name = if call.command.name == "CLIENT" { call.row.name } else { call.command.name };
@@ -107,17 +116,62 @@ pub(super) fn queue(call: &mut Call<'_>) -> Option<Reply> {
     let transaction = &mut call.settings.transaction;
     transaction.bytes +=
         call.words.iter().map(|word| word.len() + size_of::<Vec<u8>>()).sum::<usize>();
-    match checked.and(if transaction.bytes > ENTRY_BYTES { Err(TOO_LARGE) } else { Ok(()) }) {
-        Ok(()) => {
-            transaction.steps.as_mut()?.push(call.words.iter().map(|word| word.to_vec()).collect());
+    let size = check_size(call.shared.command_limits(), transaction.bytes);
+    match checked.and_then(|spec| size.map(|()| spec)) {
+        Ok(spec) => {
+            if spec.and_then(|spec| encode_early(call, spec)).is_none() {
+                let words = call.words.iter().map(|word| word.to_vec()).collect();
+                call.settings.transaction.steps.as_mut()?.push(words);
+            }
             Some(Reply::Simple("QUEUED".into()))
         }
         Err(refusal) => {
-            *transaction =
+            call.settings.transaction =
                 Transaction { steps: Some(Vec::new()), is_refused: true, ..Transaction::default() };
             Some(refusal)
         }
     }
+}
+
+/// Encodes a command of a long transaction. Returns `None` if that has to wait for `EXEC`.
+fn encode_early(call: &mut Call<'_>, spec: &Spec) -> Option<()> {
+    let is_early = call.settings.transaction.bytes > LONG_BYTES && spec.name() != "select";
+    let chains = call.shared.chains.as_ref().filter(|it| is_early && it.limits().is_some())?;
+    let chain = executed::place(chains, spec.keys(call.words).map(|at| call.words[at])).ok()?;
+    let (transaction, user) = (&mut call.settings.transaction, call.client.user());
+    let after = transaction.steps.as_ref()?.len();
+    if transaction.encoded.last().is_none_or(|last| (last.after, last.chain) != (after, chain)) {
+        let (items, needs) = (RunWriter::without_header(), Needs::default());
+        transaction.encoded.push(Encoded { after, count: 0, items, chain, user, needs });
+        transaction.bytes += 4 * size_of::<Encoded>();
+    }
+    let last = transaction.encoded.last_mut()?;
+    let known = last.needs.scripts.len();
+    encode(chains, spec, call.words, &mut last.items, &mut last.needs).ok()?;
+    transaction.bytes += last.needs.scripts.get(known).map_or(0, |script| script.len());
+    last.count += 1;
+    Some(())
+}
+
+/// Encodes a step that the replicas execute. Fails with its reply if it calls an unknown script.
+fn encode(
+    chains: &Chains,
+    spec: &Spec,
+    words: &[&[u8]],
+    run: &mut RunWriter,
+    needs: &mut Needs,
+) -> Result<(), Reply> {
+    needs.writes |= !spec.is_read_only();
+    if spec.group() == "scripting" {
+        let script = script::called(chains, spec, words)?;
+        run.command(0, script::by_sha(spec, &script, words), false, 0);
+        needs.is_logged = needs.is_logged || !script::tries_read(chains, spec, &script);
+        needs.add_script(script);
+    } else {
+        run.command(0, words, false, executed::receivers(chains, spec, words));
+        needs.is_logged |= !spec.is_read_only();
+    }
+    Ok(())
 }
 
 /// Checks a queued command's name, arity and rights. Returns the command's definition if replicas
@@ -174,7 +228,7 @@ fn exec(call: &mut Call<'_>) -> CommandResult {
     if call.settings.transaction.steps.is_none() {
         return Err(Reply::error("ERR EXEC without MULTI"));
     }
-    let Transaction { steps, is_refused, watched, is_unwatched, .. } =
+    let Transaction { steps, encoded, is_refused, watched, is_unwatched, .. } =
         std::mem::take(&mut call.settings.transaction);
     if is_refused {
         return Err(Reply::error("EXECABORT Transaction discarded because of previous errors."));
@@ -188,30 +242,46 @@ fn exec(call: &mut Call<'_>) -> CommandResult {
     let specs = steps.iter().filter_map(|words| step(words).zip(Some(words)));
     let keys = specs.flat_map(|(spec, words)| spec.keys(words).map(|at| words[at]));
     let chain = executed::place(chains, keys.chain(watched.keys().map(|(_, key)| &key[..])))?;
+    let chain = chain.or_else(|| encoded.iter().find_map(|part| part.chain));
+    if encoded.iter().any(|part| part.chain.is_some() && part.chain != chain) {
+        return Err(executed::CROSS_SLOT);
+    }
+    let user = call.client.user();
+    if encoded
+        .iter()
+        .any(|part| part.user.as_ref().map(Arc::as_ptr) != user.as_ref().map(Arc::as_ptr))
+    {
+        return Err(USER_CHANGED);
+    }
     let of_watches = watched.keys().map(|(db, key)| (*db, &key[..]));
     let key = ring::register(chains, keys_in_databases(call.settings.db, &steps).chain(of_watches));
     // Use the error code `EXECABORT`, which client libraries recognize in a reply to `EXEC`.
     let why = &SEVERAL_KEYS["ERR ".len()..];
     let key =
         key.map_err(|_| Reply::Error(format!("EXECABORT Transaction discarded: {why}").into()))?;
-    let mut made = Steps { db: call.settings.db, scripts: Vec::new(), writes: false };
+    let mut made = Steps { db: call.settings.db, needs: Needs::default(), replied: 0 };
     call.settings.transaction.is_running = true;
     let (mut timer, mut added) = (Timer { began: Instant::now(), cpu_began: None }, Ok(()));
     let item = Item::new(chain.unwrap_or(0), None, |run| {
         let watched = watched.iter().map(|((db, key), version)| (*db, &key[..], *version));
-        run.exec(made.db, watched, steps.len());
-        added = steps.iter().try_for_each(|words| {
+        run.exec(made.db, watched, steps.len() + encoded.iter().map(|it| it.count).sum::<usize>());
+        let mut encoded = encoded.into_iter().peekable();
+        added = (0..).zip(&steps).try_for_each(|(place, words)| {
+            while let Some(part) = encoded.next_if(|part| part.after == place) {
+                timer.leave_out(|| made.append(part, run));
+            }
             made.add(call, chains, words, run);
-            if run.as_bytes().len() > ENTRY_BYTES { Err(TOO_LARGE) } else { timer.check() }
+            if made.replied > ENTRY_BYTES { Err(TOO_LARGE) } else { timer.check() }
         });
+        encoded.for_each(|part| made.append(part, run));
     });
     call.settings.transaction.is_running = false;
     added?;
-    let Steps { db, scripts, writes } = made;
+    let Steps { db, needs: Needs { scripts, writes, is_logged }, .. } = made;
     let then = if db == call.settings.db { Then::Nothing } else { Then::Select(db) };
-    let (reads, inner) = ((!writes).then_some(Reads::Any), (call.client.user(), scripts));
+    let (reads, inner) = ((!is_logged).then_some(Reads::Any), (user, scripts));
     let item = Item { key, reads, writes, inner: Some(Box::new(inner)), then, ..item };
-    if item.size() > ENTRY_BYTES { Err(TOO_LARGE) } else { Ok(Action::Run(item)) }
+    check_size(chains.limits(), item.size()).map(|()| Action::Run(item))
 }
 
 /// Lists the keys of a transaction that starts in `db`, each with its database.
@@ -248,6 +318,13 @@ impl Timer {
          send commands such as INFO, COMMAND and CLIENT LIST outside of it",
     );
 
+    /// Runs `action`, whose time does not count.
+    fn leave_out(&mut self, action: impl FnOnce()) {
+        let before = Instant::now();
+        action();
+        self.began += before.elapsed();
+    }
+
     fn check(&mut self) -> Result<(), Reply> {
         let cpu = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
         let passed = self.began.elapsed();
@@ -266,11 +343,19 @@ impl Timer {
 /// State accumulated while a transaction's commands are encoded.
 struct Steps {
     db: u8,
-    scripts: Vec<Value>,
-    writes: bool,
+    needs: Needs,
+    /// The bytes of the node's own replies.
+    replied: usize,
 }
 
 impl Steps {
+    fn append(&mut self, Encoded { items, needs, .. }: Encoded, run: &mut RunWriter) {
+        run.append(items.as_bytes());
+        self.needs.writes |= needs.writes;
+        self.needs.is_logged |= needs.is_logged;
+        needs.scripts.into_iter().for_each(|script| self.needs.add_script(script));
+    }
+
     fn add(&mut self, call: &mut Call<'_>, chains: &Chains, words: &[&[u8]], run: &mut RunWriter) {
         let reply = match self.add_command(call, chains, words, run) {
             Ok(()) => return,
@@ -278,6 +363,7 @@ impl Steps {
         };
         let mut bytes = Vec::new();
         call.client.protocol().encode(&reply, &mut bytes);
+        self.replied += bytes.len();
         run.literal(&bytes);
     }
 
@@ -296,16 +382,7 @@ impl Steps {
             let Action::Reply(reply) = (call.row.run)(call)? else { return Err(NOT_INSIDE) };
             return Err(reply);
         };
-        self.writes |= !spec.is_read_only();
-        if spec.group() == "scripting" {
-            let script = script::called(chains, spec, words)?;
-            run.command(self.db, script::by_sha(spec, &script, words), false, 0);
-            if !self.scripts.iter().any(|known| known.as_ptr() == script.as_ptr()) {
-                self.scripts.push(script);
-            }
-            return Ok(());
-        }
-        run.command(self.db, words, false, executed::receivers(chains, spec, words));
+        encode(chains, spec, words, run, &mut self.needs)?;
         self.db = selected(spec, words).unwrap_or(self.db);
         Ok(())
     }

@@ -50,7 +50,8 @@ pub(super) fn exchange(call: &Call<'_>, op: Op, reply: ToReply) -> CommandResult
 
 /// Runs an operation on each of the command's keys.
 pub(super) fn each(call: &Call<'_>, kind: Kind, reply: ToReply) -> CommandResult {
-    let parts = split::parts(kind, call.words, &**call.service, call.service.longest_key())?;
+    let longest = (call.service.longest_key(), kv::MAX_VALUE_BYTES);
+    let parts = split::parts(kind, call.words, &**call.service, longest)?;
     let first = Request::new(call, if kind.is_read() { Op::Get } else { Op::Delete }, reply);
     let item = move |(key, value): Part| {
         let request = first.clone();

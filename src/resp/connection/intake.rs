@@ -29,11 +29,13 @@ pub(super) struct Intake {
 impl Connection {
     /// Requests more memory if the partly received command exceeds its current allowance.
     pub(super) fn ask_for_intake(&mut self) {
-        let lacking = self.reader.announced().saturating_sub(FREE + self.intake.allowed);
-        if lacking == 0 || !self.is_unfinished() || self.needs_login() {
+        let queued = self.large_transaction();
+        let lacking = (self.reader.announced() + queued).saturating_sub(FREE + self.intake.allowed);
+        let awaits_more = self.is_unfinished() || queued > 0 && !self.full && self.wants_input();
+        if lacking == 0 || !awaits_more || self.needs_login() {
             return;
         }
-        let bytes = lacking.min(BULK) + FREE;
+        let bytes = if queued > 0 { BULK } else { lacking.min(BULK) } + FREE;
         self.intake.allowed += bytes;
         let mut grant = self.intake.grant.take().map(|(grant, _)| grant).unwrap_or_default();
         let asked = self.began;
@@ -49,6 +51,13 @@ impl Connection {
         }));
     }
 
+    /// Returns the bytes of an open transaction beyond its first MiB. They count as a part of the
+    /// next command.
+    fn large_transaction(&self) -> usize {
+        let transaction = &self.settings.transaction;
+        transaction.steps.as_ref().map_or(0, |_| transaction.bytes.saturating_sub(BULK))
+    }
+
     /// Stores a memory reservation that was requested at time `asked`.
     pub(super) fn take_intake(&mut self, grant: Grant, asked: Instant) {
         (self.intake.grant, self.intake.is_waiting) = (Some((grant, Instant::now())), false);
@@ -59,7 +68,7 @@ impl Connection {
 
     /// Moves the memory reservation of a fully received command to its entry in the reply queue.
     pub(super) fn pass_intake_on(&mut self) {
-        if self.intake.allowed == 0 {
+        if self.intake.allowed == 0 || self.large_transaction() > 0 {
             return;
         }
         let Intake { grant, .. } = std::mem::take(&mut self.intake);

@@ -167,6 +167,7 @@ fn next_run(queue: &Queue<Queued>, before: u64) -> Option<(queue::Run, RunOption
         let its = item.inner.as_ref().and_then(|inner| inner.0.as_ref());
         let fits = std::ptr::eq(next, first)
             || bytes + item.size() + item.stored <= RUN_BYTES
+                && !first.item.is_large
                 && item.operation.is_none()
                 && *slot < before
                 && *protocol == first.protocol
@@ -178,7 +179,8 @@ fn next_run(queue: &Queue<Queued>, before: u64) -> Option<(queue::Run, RunOption
     })?;
     let queue::Run { reads, is_persistent, .. } = run;
     let (resp3, user) = (first.protocol == Protocol::Resp3, user.map(|user| &**user));
-    Some((run, RunOptions { resp3, reads, is_persistent, key: first.item.key.as_ref(), user }))
+    let (is_brief, key) = (!first.item.is_large, first.item.key.as_ref());
+    Some((run, RunOptions { resp3, reads, is_persistent, is_brief, key, user }))
 }
 
 impl Connection {
@@ -246,7 +248,20 @@ impl Connection {
         }
         let (is_logged, began) = (options.reads.is_none(), self.began);
         let (room, deadline) = (room.filter(|_| !is_logged), self.service.deadline());
-        if let Some(bytes) = expects.filter(|_| !is_logged && room.is_none()) {
+        let of = if self.shared.ring.is_some() { 0 } else { chain };
+        if let Some(chains) = self.shared.executor().filter(|_| !is_logged && !options.is_brief) {
+            let items = &mut items.map(|item| &item.bytes[..]);
+            let request = chains.request(of, options, items, scripts, &mut self.runs.stamps);
+            let (shared, chains) = (Arc::clone(&self.shared), chains.clone());
+            self.running.push_operation(Box::pin(async move {
+                let turn = shared.large.turn(&shared.budget).await;
+                let result = match shared.budget.has_stalled(began) {
+                    true => Err(Failure::Unavailable),
+                    false => chains.read_large(request, turn).await,
+                };
+                Finished::Run(chain, result, began)
+            }));
+        } else if let Some(bytes) = expects.filter(|_| !is_logged && room.is_none()) {
             // Reserve memory first, so that only a few reads with large replies are in flight.
             let (shared, has_permit) =
                 (Arc::clone(&self.shared), matches!(self.permit, Permit::Held(..)));
@@ -254,9 +269,9 @@ impl Connection {
                 Finished::Room(chain, shared.budget.room(bytes, has_permit).await)
             }));
         } else if let Some(chains) = self.shared.executor() {
-            let of = if self.shared.ring.is_some() { 0 } else { chain };
             let items = &mut items.map(|item| &item.bytes[..]);
-            let result = chains.send(of, options, items, scripts, &mut self.runs.stamps);
+            let request = chains.request(of, options, items, scripts, &mut self.runs.stamps);
+            let result = chains.submit(request);
             let blocking = self.blocking.as_ref().filter(|_| run.is_persistent);
             let abandoned = blocking.map(|blocking| blocking.abandoned(deadline));
             self.running.push_operation(Box::pin(async move {
@@ -294,6 +309,9 @@ impl Connection {
         };
         self.pipeline.has_progressed = true;
         for answer in Answers::new(&answers).take(self.runs.queues[chain].on_returned()) {
+            if !matches!(answer, Answer::Reply(_)) && self.note_refusal(chain, &answer) {
+                break;
+            }
             // A blocking command that keeps waiting counts as blocked, regardless of the replica's
             // answer.
             let kind = match &answer {
@@ -322,6 +340,20 @@ impl Connection {
             };
             self.answer(command, reply);
         }
+    }
+
+    /// Learns from a command that was not executed. Returns whether it stays first in its queue, to
+    /// be sent again as a large read.
+    fn note_refusal(&mut self, chain: usize, answer: &Answer) -> bool {
+        let chains = self.shared.executor().filter(|chains| chains.limits().is_some());
+        let Some((chains, Queued { item, .. })) = chains.zip(self.runs.queues[chain].first_mut())
+        else {
+            return false;
+        };
+        if *answer == Answer::NeedsWrite {
+            item.scripts().iter().for_each(|script| chains.scripts().note_write(script));
+        }
+        *answer == Answer::TooLarge && !std::mem::replace(&mut item.is_large, true)
     }
 
     fn fail_run(&mut self, chain: usize, failure: Failure, began: Instant) {

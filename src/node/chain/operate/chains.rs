@@ -4,9 +4,10 @@ use crate::node::chain::ChainProtocol;
 use crate::node::operate::Context;
 use crate::node::protocol::Role;
 use crate::node::session::batches::gather;
-use crate::resp::{Backend, BackupSnapshot, Chains, Events};
+use crate::resp::{Backend, BackupSnapshot, Chains, Events, ReadSnapshot};
 use crate::status::nearly_full;
-use chainring_commands::Placement;
+use chainring_commands::limits::Limits;
+use chainring_commands::{Placement, read_at};
 use chainring_model::front::delivery::Member;
 use chainring_model::kv::Table;
 use futures_util::future::BoxFuture;
@@ -102,6 +103,18 @@ impl Backend for Node {
         self.context.placement()
     }
 
+    fn limits(&self) -> (Limits, bool) {
+        self.context.limits()
+    }
+
+    fn disk_room(&self) -> u64 {
+        self.context.room.bytes()
+    }
+
+    fn kill_scripts(&self) -> BoxFuture<'_, bool> {
+        Box::pin(self.context.kill_scripts())
+    }
+
     fn micros(&self) -> Option<i64> {
         self.context.micros()
     }
@@ -139,6 +152,17 @@ impl Backend for Node {
 
     fn expired(&self) -> u64 {
         self.context.registry.with_role(Role::Replica).map(|replica| replica.status().expired).sum()
+    }
+
+    fn snapshot(&self) -> BoxFuture<'_, Option<ReadSnapshot>> {
+        Box::pin(async {
+            let monitor = self.context.registry.with_role(Role::Replica).next()?.status().monitor;
+            let (rows, time) = (monitor.snapshot().await?, Arc::clone(&self.context.clocks.time));
+            let index = rows.committed;
+            let read =
+                move |run: &[u8]| read_at(Some(&time.clock()), run, &*rows, usize::MAX).into();
+            Some(ReadSnapshot { index, read: Box::new(read) })
+        })
     }
 
     fn freeze(&self) -> BoxFuture<'_, Option<BackupSnapshot>> {

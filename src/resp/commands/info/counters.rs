@@ -18,7 +18,7 @@ pub(in crate::resp) fn totals(shared: &Shared) -> [(&'static str, u64); 13] {
         ("total_net_output_bytes", load(&shared.bytes_out)),
         ("total_error_replies", shared.stats.errors().values().sum()),
         ("rejected_connections", load(&shared.rejected)),
-        ("evicted_clients", shared.budget.closed() as u64),
+        ("evicted_clients", (shared.budget.closed() + shared.large.budget.closed()) as u64),
         ("acl_access_denied_auth", load(passwords)),
         ("acl_access_denied_cmd", load(commands)),
         ("acl_access_denied_key", load(keys)),

@@ -1,0 +1,64 @@
+//! The limits of one command, transaction or script: the table `[limits]`.
+
+use super::{Cluster, DoorConfig, Protocol, units};
+use chainring_commands::limits::{Limits, READ_REPLY_BYTES};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// The table `[limits]`. Sizes are in bytes, and the time is in milliseconds.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub(crate) struct LimitsTable {
+    #[serde(deserialize_with = "units::size", skip_serializing_if = "Option::is_none")]
+    value_size: Option<u32>,
+    #[serde(deserialize_with = "units::size", skip_serializing_if = "Option::is_none")]
+    command_size: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    command_work: Option<u32>,
+    #[serde(deserialize_with = "units::millis", skip_serializing_if = "Option::is_none")]
+    script_time: Option<u32>,
+    #[serde(deserialize_with = "units::size", skip_serializing_if = "Option::is_none")]
+    script_memory: Option<u32>,
+}
+
+impl LimitsTable {
+    /// Returns the limits, with the cluster's defaults for those that are not set.
+    pub(crate) fn of(&self, cluster: &Cluster) -> Limits {
+        let mut limits =
+            if cluster.protocol == Protocol::Ring { Limits::RING } else { Limits::CHAIN };
+        // A file that lowers `buffer-mib` is for a node with little memory.
+        if cluster.door.waiting_mib < DoorConfig::default().waiting_mib {
+            limits.command_bytes = cluster.door.limits().command_bytes.max(READ_REPLY_BYTES);
+        }
+        let or = |set: Option<u32>, usual| set.map_or(usual, |set| set as usize);
+        limits.command_bytes = or(self.command_size, limits.command_bytes);
+        // Whatever can be stored has to fit in a reply.
+        limits.value_bytes = or(self.value_size, limits.value_bytes).min(limits.command_bytes / 2);
+        limits.work = or(self.command_work, limits.work);
+        limits.script_bytes = or(self.script_memory, limits.script_bytes);
+        let time = self.script_time.map(|millis| Duration::from_millis(millis.into()));
+        limits.script_time = time.unwrap_or(limits.script_time);
+        limits
+    }
+
+    /// Says what is wrong with the table, in a sentence.
+    pub(super) fn mistake(&self, protocol: Protocol) -> Option<String> {
+        let half = self.command_size.unwrap_or(Limits::CHAIN.command_bytes as u32) / 2;
+        let value = match protocol {
+            Protocol::Ring if half > 64 << 20 => (64 << 20, " bytes on a ring"),
+            _ => (half, " bytes, which is half of command-size"),
+        };
+        // A log entry holds a command's writes and its reply, and has at most 768 MiB.
+        let ranges = [
+            ("command-size", self.command_size, 2 << 20, (360 << 20, " bytes")),
+            ("value-size", self.value_size, 64 << 10, value),
+            ("command-work", self.command_work, 140_000, (4_000_000_000, "")),
+            ("script-time", self.script_time, 100, (600_000, " milliseconds")),
+            ("script-memory", self.script_memory, 32 << 20, (2 << 30, " bytes")),
+        ];
+        ranges.into_iter().find_map(|(key, set, least, (most, unit))| {
+            let set = set.filter(|set| !(least..=most).contains(set))?;
+            Some(format!("{key} = {set} is not between {least} and {most}{unit}"))
+        })
+    }
+}

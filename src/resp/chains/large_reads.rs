@@ -1,0 +1,76 @@
+//! Runs a long or large read on a snapshot of the node's replica, where it delays nobody else.
+//!
+//! The read first commits an entry that writes nothing. Whatever any client has written or seen by
+//! then has a lower index, so a snapshot of the committed entries before that one is not stale.
+//! This needs no lease. A node without such a snapshot sends the read to a replica like any other.
+
+use super::{Chains, Failure, Request, RunResult, encoded, lacks_time};
+use chainring_commands::{Answer, Answers, RunWriter};
+use chainring_model::chain::Reads;
+use chainring_model::kv::Value;
+use futures_util::FutureExt;
+use std::time::Duration;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+/// How long a read waits for the node's replica to catch up.
+const CATCH_UP: Duration = Duration::from_secs(2);
+
+/// Executes an encoded run, and returns its answers.
+type Read = dyn FnOnce(&[u8]) -> Value + Send;
+
+/// The committed rows of a replica, for one read.
+pub(crate) struct ReadSnapshot {
+    /// The index of the last entry that it includes.
+    pub index: u64,
+    pub read: Box<Read>,
+}
+
+impl Chains {
+    /// Executes a read that was too large to be brief. `turn` is kept for as long as it runs, even
+    /// if the client leaves.
+    pub(in crate::resp) async fn read_large(
+        &self,
+        request: Request,
+        mut turn: impl Send + 'static,
+    ) -> RunResult {
+        // An eventual read must not wait for a write.
+        if request.reads != Some(Reads::Eventual)
+            && self.node().member(request.chain).is_some()
+            && let Some(snapshot) = self.fresh_snapshot(request.chain).await
+        {
+            let run = request.bytes.clone();
+            let read = spawn_blocking(move || ((snapshot.read)(&run), turn));
+            let answers;
+            (answers, turn) = read.await.map_err(|_| Failure::Unavailable)?;
+            if !lacks_time(&answers) {
+                return Ok(answers);
+            }
+        }
+        let result = self.submit(request).await;
+        drop(turn);
+        result
+    }
+
+    async fn fresh_snapshot(&self, chain: usize) -> Option<ReadSnapshot> {
+        let mut first = self.node().snapshot();
+        // Ask before the write, since a replica takes a snapshot only after one of its steps.
+        let early = (&mut first).now_or_never();
+        let answers = self.ask(chain, None, &encoded(RunWriter::index)).await.ok()?;
+        let Answer::Reply([b':', digits @ ..]) = Answers::new(&answers).next()? else {
+            return None;
+        };
+        let index: u64 = str::from_utf8(digits).ok()?.trim_end().parse().ok()?;
+        let caught_up = async {
+            let mut snapshot = match early {
+                Some(early) => early?,
+                None => first.await?,
+            };
+            while snapshot.index + 1 < index {
+                snapshot = self.node().snapshot().await?;
+            }
+            Some(snapshot)
+        };
+        timeout(CATCH_UP, caught_up).await.ok()?
+    }
+}

@@ -1,0 +1,55 @@
+//! Bounds the memory of large commands and replies in sum.
+//!
+//! One of them may exceed the [budget](super::budget) of all connections, so they count against a
+//! second budget. They queue for it: a large command is received only with a
+//! [`Grant`](super::budget::Grant), and a large read waits for its [turn](Large::turn).
+
+use super::budget::Budget;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, sleep};
+
+/// The size above which a command, a transaction or a reply counts against the second budget.
+pub(super) const LARGE_BYTES: usize = 16 << 20;
+
+/// The number of large reads that run at once.
+const READS: usize = 2;
+
+/// How long a large read waits for other clients to take their replies. If it then overruns a
+/// budget, the largest connection is closed.
+const SLOW_CLIENTS: Duration = Duration::from_secs(10);
+
+/// Interval at which a waiting read checks the memory in use.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// The budget of large commands and replies, and the queue of large reads.
+#[derive(Debug)]
+pub(super) struct Large {
+    pub budget: Arc<Budget>,
+    command_bytes: usize,
+    turns: Arc<Semaphore>,
+}
+
+impl Large {
+    /// Makes room for one command of this size and the replies to [`READS`] reads, with slack.
+    pub fn new(command_bytes: usize) -> Self {
+        let budget = Arc::new(Budget::new(4 * command_bytes.max(2 * LARGE_BYTES), command_bytes));
+        Large { budget, command_bytes, turns: Arc::new(Semaphore::new(READS)) }
+    }
+
+    /// Waits until a large read may run, which it may until the result is dropped. Its reply may
+    /// also be small enough for the `ordinary` budget.
+    pub async fn turn(&self, ordinary: &Budget) -> Option<OwnedSemaphorePermit> {
+        // The semaphore is never closed.
+        let turn = Arc::clone(&self.turns).acquire_owned().await.ok();
+        // Let the last read's connection count its reply.
+        tokio::task::yield_now().await;
+        let end = Instant::now() + SLOW_CLIENTS;
+        let is_tight = || self.budget.used() > self.command_bytes || ordinary.is_tight();
+        while is_tight() && Instant::now() < end {
+            sleep(POLL_INTERVAL).await;
+        }
+        turn
+    }
+}
