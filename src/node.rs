@@ -101,7 +101,7 @@ use syncs::Timed;
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
-use topics::{AUDIT, CLOCKS, FIGURES, STOPPING, dispatch};
+use topics::{AUDIT, CLOCKS, FIGURES, KILLS, STOPPING, dispatch};
 
 /// Capacity of the message queue of the auditor, the task that compares replicas' data. Each other
 /// chain member sends two messages per second.
@@ -400,8 +400,14 @@ impl<P: Operate> Running<P> {
         let ((of_audit, heard), (of_clocks, clocks)) = (audit_listener(), clock_listener());
         let ((of_peers, peers), (of_stops, stopping)) =
             (peer_listener(), Stopping::listener(heartbeats));
-        let topics =
-            [(AUDIT, of_audit), (CLOCKS, of_clocks), (FIGURES, of_peers), (STOPPING, of_stops)];
+        let (of_kills, kills) = operate::Kills::listener();
+        let topics = [
+            (AUDIT, of_audit),
+            (CLOCKS, of_clocks),
+            (FIGURES, of_peers),
+            (STOPPING, of_stops),
+            (KILLS, of_kills),
+        ];
         let routes = routes.beside(node.witness(), dispatch(topics, witness.listener()));
         // Skip the rollback detector's message filter when a test scheduler drives the actors,
         // because the schedule relies on every message being delivered.
@@ -438,6 +444,7 @@ impl<P: Operate> Running<P> {
             full: Mutex::default(),
             cut_off: Mutex::default(),
             clocks: Clocks::new(time),
+            kills,
             http: http.address(),
         });
         beside.spawn(watch_clocks(Arc::clone(&context), clocks));
@@ -584,6 +591,7 @@ fn start_tasks<P: Operate>(
 ) -> Option<Chains> {
     context.check_removals();
     beside.spawn(links::watch(Arc::clone(context)));
+    beside.spawn(Arc::clone(context).answer_kills());
     beside.spawn(watch_disks(Arc::clone(context)));
     // A test scheduler replays a model's single-key operations, so disable command batches and the
     // background tasks that could interfere with the schedule.

@@ -4,7 +4,7 @@
 //! nodes, so each node passes its clock in a task-local variable. A trace records every clock
 //! reading for replay.
 
-use chainring_commands::Clock;
+use chainring_commands::{Clock, Interrupts, KillSwitch};
 use chainring_model::clocks::Micros;
 use chainring_runtime::clock::{BootClock, Clock as _};
 use chainring_runtime::trace::{record_input, replayed_input};
@@ -28,11 +28,18 @@ pub(crate) struct Time {
     /// Whether the cluster's feature level allows a batch of commands to store its timestamp with
     /// the data.
     is_stored: AtomicBool,
+    /// Ends the node's slow scripts.
+    pub scripts: Arc<KillSwitch>,
 }
 
 impl Time {
     pub fn new() -> Arc<Self> {
-        Arc::new(Time { offset: UNKNOWN.into(), used: Micros::MIN.into(), is_stored: false.into() })
+        Arc::new(Time {
+            offset: UNKNOWN.into(),
+            used: Micros::MIN.into(),
+            is_stored: false.into(),
+            scripts: Arc::default(),
+        })
     }
 
     pub fn set(&self, offset: Option<Micros>) {
@@ -56,6 +63,20 @@ impl Time {
         if self.is_stored.load(Relaxed) { None } else { self.micros() }
     }
 
+    /// Returns the clock for a batch of commands that starts now.
+    pub fn clock(&self) -> Clock {
+        self.read().1
+    }
+
+    /// Returns the inputs of a new batch's clock, and that clock.
+    fn read(&self) -> ((Option<Micros>, bool), Clock) {
+        let micros = self.micros().map(|now| Clock::after(self.used.load(Relaxed), now));
+        let is_stored = self.is_stored.load(Relaxed);
+        let mut clock = Clock::new(micros, is_stored);
+        clock.interrupts = Interrupts::by(Arc::clone(&self.scripts));
+        ((micros, is_stored), clock)
+    }
+
     /// Wraps `task` so that the commands it executes read this clock.
     pub fn scope<F: Future>(
         self: &Arc<Self>,
@@ -69,19 +90,19 @@ impl Time {
 /// Calls `execute` with the clock for a batch of commands that starts now. Passes `None` when
 /// replaying a trace from an older release, whose commands carry their own timestamps.
 pub(super) fn with_clock<T>(execute: impl FnOnce(Option<&Clock>) -> T) -> T {
-    let reading = TIME.try_with(|(time, is_traced)| {
-        let micros = time.micros().map(|now| Clock::after(time.used.load(Relaxed), now));
-        let reading = (micros, time.is_stored.load(Relaxed));
-        if *is_traced {
-            record_input(&reading);
-        }
-        reading
-    });
-    let reading = reading.ok().or_else(replayed_input);
-    let clock = reading.map(|(micros, is_stored)| Clock::new(micros, is_stored));
-    let result = execute(clock.as_ref());
-    if let Some(used) = clock.and_then(|clock| clock.used()) {
-        _ = TIME.try_with(|(time, _)| time.used.store(used, Relaxed));
+    let Ok((time, is_traced)) = TIME.try_with(Clone::clone) else {
+        let clock = replayed_input().map(|((micros, is_stored), interrupts)| {
+            let mut clock = Clock::new(micros, is_stored);
+            clock.interrupts = Interrupts::replaying(interrupts);
+            clock
+        });
+        return execute(clock.as_ref());
+    };
+    let (reading, clock) = time.read();
+    let result = execute(Some(&clock));
+    clock.used().inspect(|used| time.used.store(*used, Relaxed));
+    if is_traced {
+        record_input(&(reading, clock.interrupts.into_recorded()));
     }
     result
 }

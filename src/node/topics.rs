@@ -15,6 +15,8 @@ pub(super) const CLOCKS: u8 = 201;
 pub(super) const FIGURES: u8 = 210;
 /// The topic of a node's announcement that it is shutting down.
 pub(super) const STOPPING: u8 = 220;
+/// The topic of `SCRIPT KILL`.
+pub(super) const KILLS: u8 = 230;
 
 /// A callback for one topic. It receives the sender and the message, including the topic byte, and
 /// must not block.
@@ -23,7 +25,7 @@ pub(super) type Listener = Box<dyn Fn(Id, &[u8]) + Send + Sync>;
 /// Returns a function that passes each message to its topic's listener, or to the rollback detector
 /// (`witness`) if no topic matches.
 pub(super) fn dispatch(
-    listeners: [(u8, Listener); 4],
+    listeners: [(u8, Listener); 5],
     witness: impl Fn(Id, &[u8]) + Send + Sync,
 ) -> impl Fn(Id, &[u8]) + Send + Sync {
     move |src, bytes| match listeners.iter().find(|(topic, _)| bytes.first() == Some(topic)) {

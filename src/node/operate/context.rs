@@ -1,8 +1,8 @@
 //! The state that a running node's tasks share, and its sections of `INFO`.
 
-use super::{Access, Clocks, Operate};
+use super::{Access, Clocks, Kills, Operate};
 use crate::config::{Cluster, NodeConfig};
-use crate::node::level::Level;
+use crate::node::level::{LIMITS, Level};
 use crate::node::members::Membership;
 use crate::node::observe::{ActorStatus, Roster, StatusRegistry};
 use crate::node::protocol::Role;
@@ -10,6 +10,7 @@ use crate::node::session::client::GatewayClient;
 use crate::resp::Lines;
 use crate::tell;
 use chainring_commands::Placement;
+use chainring_commands::limits::Limits;
 use chainring_runtime::journal::Room;
 use chainring_runtime::transport::Transport;
 use stateright::actor::Id;
@@ -44,6 +45,7 @@ pub(crate) struct Context<P: Operate> {
     pub cut_off: Mutex<Option<BTreeSet<u32>>>,
     /// The time that the nodes have agreed on. See [`Context::now`].
     pub clocks: Clocks,
+    pub kills: Kills,
     /// The node's HTTP address, unless HTTP is off.
     pub http: Option<SocketAddr>,
 }
@@ -97,6 +99,12 @@ impl<P: Operate> Context<P> {
     /// Returns the status of the gateway to the chain with the zero-based index `number`.
     pub fn gateway(&self, number: usize) -> Option<&ActorStatus<P>> {
         self.registry.with_role(Role::Gateway).nth(number).map(|actor| &**actor)
+    }
+
+    /// Returns the node's limits on commands, and whether the feature level allows them.
+    pub fn limits(&self) -> (Limits, bool) {
+        let table = self.members.tuning.limits.unwrap_or_default();
+        (self.with_roster(|cluster| table.of(cluster)), self.level.get().in_use >= LIMITS)
     }
 
     /// Returns the cluster's number.

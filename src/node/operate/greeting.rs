@@ -46,7 +46,12 @@ pub(crate) async fn watch_levels<P: Operate>(node: Arc<Context<P>>) -> DiskError
     let mut timer = interval(INTERVAL);
     timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        timer.tick().await;
+        // Look more often while a level is pending, since clients' limits depend on it.
+        let Levels { supported, in_use } = node.level.get();
+        let is_due = tokio::select! {
+            _ = timer.tick() => true,
+            () = tokio::time::sleep(INTERVAL / 40), if in_use < supported => false,
+        };
         let Some(transport) = node.transport.get() else { continue };
         let (greetings, silent) = (transport.greetings(), transport.silent());
         let others: Vec<_> = node.with_roster(|cluster| {
@@ -54,7 +59,9 @@ pub(crate) async fn watch_levels<P: Operate>(node: Arc<Context<P>>) -> DiskError
             let said = |at| greetings.get(&at).filter(|_| !silent.contains(&at));
             others.map(|other| Levels::of(said(other.udp)?)).collect()
         });
-        if let Err(error) = node.level.follow(&others).await {
+        if (is_due || !others.contains(&None))
+            && let Err(error) = node.level.follow(&others).await
+        {
             return error;
         }
     }

@@ -23,8 +23,13 @@ const QUEUE: usize = 256;
 #[derive(Clone, Copy, Deserialize, Serialize)]
 enum Msg {
     /// Asks a node to end its slow scripts, once for each ticket.
-    Kill { ticket: u64 },
-    Done { ticket: u64, was_busy: bool },
+    Kill {
+        ticket: u64,
+    },
+    Done {
+        ticket: u64,
+        was_busy: bool,
+    },
 }
 
 /// The messages about `SCRIPT KILL` from other nodes.
@@ -55,7 +60,9 @@ impl<P: Operate> Context<P> {
             others.iter().for_each(|other| self.send_kill(*other, Msg::Kill { ticket: own }));
             let answers = async {
                 while !others.is_empty() {
-                    if let Ok((src, Msg::Done { ticket, was_busy })) = heard.recv().await && ticket == own {
+                    if let Ok((src, Msg::Done { ticket, was_busy })) = heard.recv().await
+                        && ticket == own
+                    {
                         any |= others.remove(&src) && was_busy;
                     }
                 }

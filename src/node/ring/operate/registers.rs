@@ -7,6 +7,7 @@ use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
 use crate::resp::{Backend, Chains, Position, Registers, Stored};
 use chainring_commands::Placement;
+use chainring_commands::limits::Limits;
 use chainring_model::kv::Key;
 use chainring_model::ring::encoding::Message;
 use futures_util::future::BoxFuture;
@@ -67,6 +68,18 @@ async fn delete_due_keys(node: Arc<Context<RingProtocol>>, ring: Chains) {
 impl Backend for Node {
     fn placement(&self) -> Placement {
         self.context.placement()
+    }
+
+    fn limits(&self) -> (Limits, bool) {
+        self.context.limits()
+    }
+
+    fn disk_room(&self) -> u64 {
+        self.context.room.bytes()
+    }
+
+    fn kill_scripts(&self) -> BoxFuture<'_, bool> {
+        Box::pin(self.context.kill_scripts())
     }
 
     fn micros(&self) -> Option<i64> {
