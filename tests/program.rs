@@ -26,6 +26,7 @@ mod handover;
 mod harness;
 mod hash_tags;
 mod interface;
+mod limits;
 mod links;
 mod listings;
 mod loops;

@@ -5,9 +5,13 @@
 //! `programs/faults.py` runs a queue while nodes fail. Packages are installed into a temporary
 //! directory. What cannot be installed is said to be not tested, unless `CHAINRING_ALL_TOOLS` asks
 //! for it.
+//!
+//! The scripts `large_NAME` do the frameworks' housekeeping. `CHAINRING_SIZE=1` gives them the
+//! sizes of a busy site.
 
 use crate::clients::installs;
-use crate::harness::{Cluster, Protocol, Setup, answer, chainring, has_tool, output};
+use crate::harness::{Cluster, PATIENT, Protocol, Setup, answer, chainring, has_tool, output};
+use crate::limits::await_limits;
 use chainring::local::links::Links;
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -18,6 +22,9 @@ use tempfile::TempDir;
 
 /// How many jobs pass through a queue while nodes fail, unless `CHAINRING_JOBS` has a number.
 const JOBS: &str = "500";
+
+/// The size factor of the scripts `large_NAME`, unless `CHAINRING_SIZE` has one.
+const SIZE: &str = "0.01";
 
 fn file(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/programs").join(name)
@@ -53,9 +60,11 @@ fn script(name: &str, packages: &Path) -> Command {
     let mut command = Command::new(match name.rsplit('.').next() {
         Some("py") => "python3",
         Some("mjs") => "node",
+        Some("php") => "php",
         _ => "ruby",
     });
     command.arg(file(name)).current_dir(packages).env("PYTHONPATH", packages);
+    command.env("CHAINRING_SIZE", std::env::var("CHAINRING_SIZE").as_deref().unwrap_or(SIZE));
     command
 }
 
@@ -81,6 +90,30 @@ fn all_pass_on(protocol: Protocol, scripts: &[&str], packages: &Path) {
     for name in scripts {
         answer(|| redis::cmd("FLUSHALL").exec(&mut cluster.connect(0)));
         assert!(output(script(name, packages).args(&urls)).status.success(), "{name} failed");
+    }
+}
+
+/// Runs the scripts `large_NAME`, which may take long, and expects the view to stay. With
+/// `CHAINRING_SIZE` the cluster has the default timeouts.
+fn all_pass_at_size(scripts: &[&str], packages: &Path) {
+    let by_default = |file: &Path| {
+        let text = fs::read_to_string(file).expect("a file of ours");
+        assert!(text.contains(PATIENT));
+        fs::write(file, text.replace(PATIENT, "")).expect("a file of ours");
+    };
+    let cluster = match std::env::var_os("CHAINRING_SIZE") {
+        Some(_) => Cluster::set_up(Setup { before_start: Some(by_default), ..Setup::default() }),
+        None => patient(Protocol::Chain),
+    };
+    await_limits(&cluster);
+    let urls = [0, 2].map(|node| format!("redis://{}", cluster.resp[node]));
+    let epoch = || cluster.status(1)["epoch"].as_u64().expect("a view");
+    let first = epoch();
+    for name in scripts {
+        answer(|| redis::cmd("FLUSHALL").exec(&mut cluster.connect(0)));
+        let status = script(name, packages).args(&urls).status().expect("an interpreter");
+        assert!(status.success(), "{name} failed");
+        assert_eq!(epoch(), first, "{name} changed the view");
     }
 }
 
@@ -130,6 +163,13 @@ fn programs_of_python_run_and_celery_loses_no_job() {
         "python/use_huey.py",
     ];
     all_pass(&scripts, packages.path());
+    let large = [
+        "python/large_commands.py",
+        "python/large_django.py",
+        "python/large_queues.py",
+        "python/large_celery.py",
+    ];
+    all_pass_at_size(&large, packages.path());
     loses_no_job("celery", packages.path());
 }
 
@@ -137,6 +177,7 @@ fn programs_of_python_run_and_celery_loses_no_job() {
 fn arq_and_flask_limiter_run() {
     let Some(packages) = python_packages("python/requirements-redis5.txt") else { return };
     all_pass(&["python/use_arq.py", "python/use_flask_limiter.py"], packages.path());
+    all_pass_at_size(&["python/large_limits.py"], packages.path());
 }
 
 #[test]
@@ -151,6 +192,7 @@ fn programs_of_node_run_and_bullmq_loses_no_job() {
         "node/use_bullmq.mjs",
     ];
     all_pass(&scripts, packages.path());
+    all_pass_at_size(&["node/large_bullmq.mjs"], packages.path());
     if has_tool("python3", &["--version"]) {
         loses_no_job("bullmq", packages.path());
     }
@@ -173,5 +215,12 @@ fn sidekiq_runs() {
     if has_tool("sidekiq", &["--version"]) {
         let dir = TempDir::new().expect("a temporary directory");
         all_pass(&["ruby/use_sidekiq.rb"], dir.path());
+        all_pass_at_size(&["ruby/large_sidekiq.rb"], dir.path());
     }
+}
+
+#[test]
+#[ignore = "needs Debian's php-cli, php-redis, php-illuminate-queue and php-illuminate-redis"]
+fn laravel_queues_its_due_jobs() {
+    all_pass_at_size(&["php/large_laravel.php"], &file("php"));
 }

@@ -183,8 +183,9 @@ fn run(context: &mut Context, caller: &mut Caller, mut job: Job) -> engine::Verd
     let mut timer = None;
     if !interrupts.is_replay {
         let stopwatch = context.stopwatch.unwrap_or_else(Stopwatch::start);
-        timer.insert(Timer::new(stopwatch, interrupts.switch.clone())).watched =
-            context.watched.take();
+        timer
+            .insert(Timer::new(stopwatch, interrupts.switch.clone().filter(|_| !context.is_brief)))
+            .watched = context.watched.take();
         if context.is_brief {
             (job.is_brief, job.budget.time) = (true, SLOW);
         }

@@ -62,3 +62,38 @@ impl LimitsTable {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Tuning;
+
+    fn limits(protocol: &str, table: &str) -> Result<Limits, String> {
+        let text = format!(
+            "cluster = 1\nprotocol = '{protocol}'\n[limits]\n{table}\n[[node]]\nid = 1\n\
+             udp = '127.0.0.1:1'\nresp = '127.0.0.1:2'\nreplica = 0\ngateway = 1\ndoor = 2\n"
+        );
+        let cluster = Cluster::parse(&text).map_err(|error| error.to_string())?;
+        let rewritten = cluster.to_text_with(&Tuning::parse(&text).unwrap());
+        Ok(Tuning::parse(&rewritten).unwrap().limits.unwrap().of(&cluster))
+    }
+
+    #[test]
+    fn limits_have_defaults_and_ranges() {
+        assert_eq!(
+            [limits("chain", ""), limits("ring", "")],
+            [Ok(Limits::CHAIN), Ok(Limits::RING)]
+        );
+        let small = limits("chain", "script-time = '2s'\n[clients]\nbuffer-mib = 16").unwrap();
+        assert_eq!((small.command_bytes, small.value_bytes), (16 << 20, 8 << 20));
+        assert_eq!(small.script_time.as_secs(), 2);
+        assert_eq!(limits("chain", "value-size = '128 MiB'").unwrap().value_bytes, 128 << 20);
+        for (protocol, table, why) in [
+            ("chain", "value-size = '129 MiB'", "half of command-size"),
+            ("ring", "value-size = '65 MiB'", "bytes on a ring"),
+            ("chain", "script-time = 10", "script-time = 10 is not between 100 and"),
+        ] {
+            assert!(limits(protocol, table).unwrap_err().contains(why), "{table}");
+        }
+    }
+}

@@ -12,12 +12,20 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
+# Scales the programs `large_NAME.py`. At 1 they have the sizes of a busy site.
+FACTOR = float(os.environ.get("CHAINRING_SIZE", "1"))
+
 # The longest that anything is waited for, in seconds.
-PATIENCE = 120
+PATIENCE = 120 * max(1, FACTOR)
 
 # A worker has its own arguments, and imports the program again: it inherits the second URL.
 URL = os.environ.get("WORKER_URL") or sys.argv[1]
 OTHER_URL = os.environ.get("WORKER_URL") or sys.argv[2]
+
+
+def sized(count: int) -> int:
+    """Scales a count or a length."""
+    return max(1, round(count * FACTOR))
 
 
 def until(what: str, holds: Callable[[], object]) -> None:

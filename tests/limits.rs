@@ -1,0 +1,130 @@
+//! The limits of `[limits]`, large reads and long scripts, on real clusters.
+
+use crate::harness::{Cluster, Protocol, Setup, eventually, run};
+use redis::{Commands, RedisResult, cmd};
+use std::fs;
+use std::path::Path;
+
+const MIB: usize = 1 << 20;
+
+/// Waits until the limits of the cluster file are in use at all nodes.
+pub fn await_limits(cluster: &Cluster) {
+    for node in 0..cluster.resp.len() {
+        // The script is refused either way, but only the new error names a setting.
+        let mut connection = cluster.connect(node);
+        eventually("the limits are in use", || {
+            let script = cmd("EVAL").arg(("string.rep('xx', 2^31 - 1)", 0)).exec(&mut connection);
+            refusal(script).contains("`script-memory`")
+        });
+    }
+}
+
+fn start(protocol: Protocol, trace: bool) -> Cluster {
+    let limit = |file: &Path| {
+        let text = fs::read_to_string(file).unwrap().replace("deadline = 5000", "deadline = 60000");
+        let limits = "[limits]\nvalue-size = '3 MiB'\ncommand-size = '20 MiB'";
+        fs::write(file, format!("{text}\n{limits}\n")).unwrap();
+    };
+    let cluster =
+        Cluster::set_up(Setup { protocol, trace, before_start: Some(limit), ..Setup::default() });
+    await_limits(&cluster);
+    cluster
+}
+
+fn refusal(result: RedisResult<()>) -> String {
+    result.unwrap_err().to_string()
+}
+
+#[test]
+fn a_value_may_be_as_long_as_the_setting_says() {
+    for protocol in [Protocol::Chain, Protocol::Ring] {
+        let (cluster, long) = (start(protocol, false), vec![7_u8; 3 * MIB + 1]);
+        let () = cluster.connect(1).set("k", &long[1..]).unwrap();
+        for result in [cluster.connect(1).set("k", &long), cluster.connect(1).append("k", "v")] {
+            assert!(refusal(result).contains("limit of 3145728 bytes (`value-size` in [limits])"));
+        }
+        assert!(cluster.connect(2).get::<_, Vec<u8>>("k").unwrap() == long[1..]);
+    }
+}
+
+#[test]
+fn large_reads_see_earlier_writes_and_keep_their_place_in_a_pipeline() {
+    let cluster = start(Protocol::Chain, false);
+    for node in 0..3 {
+        let value = vec![node as u8; MIB];
+        let () = cluster.connect((node + 1) % 3).set("k", &value).unwrap();
+        let mut pipe = redis::pipe();
+        pipe.mget(&["k"; 19]).append("k", "v").ignore().mget(&["k"; 5]).del("k").ignore();
+        let (before, after): (Vec<Vec<u8>>, Vec<Vec<u8>>) =
+            pipe.query(&mut cluster.connect(node)).unwrap();
+        assert!(
+            before == vec![value.clone(); 19] && after == vec![[&value, &b"v"[..]].concat(); 5]
+        );
+    }
+    let (mut connection, value) = (cluster.connect(0), vec![0_u8; MIB]);
+    let () = connection.set("k", &value).unwrap();
+    assert!(refusal(connection.mget(&["k"; 20])).contains("20971520 bytes of reply"));
+    let mut arguments = vec![&value[..]; 20];
+    arguments[0] = &value["SMISMEMBERs".len()..];
+    cmd("SMISMEMBER").arg("s").arg(&arguments).exec(&mut connection).unwrap();
+    let longer = cmd("SMISMEMBER").arg("s2").arg(&arguments).exec(&mut connection);
+    assert!(refusal(longer).contains("20971520 bytes of arguments (`command-size`"));
+}
+
+#[test]
+fn a_long_transaction_keeps_the_order_of_all_kinds_of_steps() {
+    let (cluster, key) = (start(Protocol::Chain, false), "k".repeat(400));
+    let (mut pipe, mut expected) = (redis::pipe(), Vec::new());
+    for round in 0..6 {
+        pipe.cmd("SELECT").arg(round % 2).ignore().cmd("CLIENT").arg("ID").ignore();
+        (0..499).for_each(|_| _ = pipe.incr(&key, 1));
+        pipe.cmd("EVAL").arg(("return redis.call('incr', KEYS[1])", 1, &key));
+        expected.extend((1..=500).map(|count| round / 2 * 500 + count));
+    }
+    assert_eq!(pipe.atomic().query::<Vec<u32>>(&mut cluster.connect(1)).unwrap(), expected);
+}
+
+#[test]
+fn scripts_that_read_are_not_logged_and_many_keys_are_one_entry() {
+    let cluster = start(Protocol::Chain, false);
+    let mut connection = cluster.connect(2);
+    let committed = || {
+        let info: redis::InfoDict = cmd("INFO").query(&mut cluster.connect(2)).unwrap();
+        info.get::<u64>("committed").unwrap()
+    };
+    let (before, keys) = (committed(), Vec::from_iter(0..10_001));
+    let () = connection.mset(&Vec::from_iter(keys.iter().map(|key| (key, 7)))).unwrap();
+    let script = |name, verb| cmd(name).arg(("return redis.call(ARGV[1], 1)", 0, verb)).take();
+    for name in ["EVAL", "EVAL_RO"] {
+        assert_eq!(script(name, "get").query(&mut connection), Ok(7));
+        let inside = redis::pipe().atomic().add_command(script(name, "get")).query(&mut connection);
+        assert_eq!(inside, Ok((7,)));
+    }
+    assert_eq!(script("EVAL", "incr").query(&mut connection), Ok(8));
+    assert_eq!(connection.del(&keys), Ok(keys.len()));
+    eventually("the tail reports the writes", || committed() >= before + 3);
+    assert_eq!(committed(), before + 3);
+}
+
+#[test]
+fn any_node_kills_a_script_and_the_trace_replays() {
+    for protocol in [Protocol::Chain, Protocol::Ring] {
+        let mut cluster = start(protocol, true);
+        let kill = |node| cmd("SCRIPT").arg("KILL").exec(&mut cluster.connect(node));
+        for (verb, killer) in [("incr", 0), ("incr", 2), ("get", 1), ("get", 2)] {
+            assert_eq!(kill(killer).unwrap_err().code(), Some("NOTBUSY"));
+            let script = format!("while true do redis.call('{verb}', KEYS[1]) end");
+            let mut connection = cluster.connect(1);
+            let running =
+                std::thread::spawn(move || cmd("EVAL").arg((script, 1, "n")).exec(&mut connection));
+            eventually("the script is killed", || kill(killer).is_ok());
+            let why = refusal(running.join().unwrap());
+            assert!(why.contains("killed by SCRIPT KILL"), "{why}");
+        }
+        assert_eq!(cluster.connect(0).exists("n"), Ok(false));
+        cluster.stop();
+        let files = [0, 1, 2].map(|node| cluster.trace_file(node).display().to_string());
+        let out = run(&["replay", &files[0], &files[1], &files[2]]);
+        assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
+    }
+}
