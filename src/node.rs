@@ -110,7 +110,7 @@ use syncs::Timed;
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
-use topics::{CLOCKS, EXTENSIONS, FIGURES, STOPPING, dispatch};
+use topics::{CLOCKS, EXTENSIONS, FIGURES, KILLS, STOPPING, dispatch};
 use turns::Turns;
 use watchdog::Watchdog;
 
@@ -430,11 +430,13 @@ impl<P: Operate> Running<P> {
             (extension_listener(Arc::clone(&activity)), clock_listener());
         let ((of_peers, peers), (of_stops, stopping)) =
             (peer_listener(), Stopping::listener(heartbeats.clone()));
+        let (of_kills, kills) = operate::Kills::listener();
         let topics = [
             (EXTENSIONS, of_audit),
             (CLOCKS, of_clocks),
             (FIGURES, of_peers),
             (STOPPING, of_stops),
+            (KILLS, of_kills),
         ];
         let routes = routes.beside(node.witness(), dispatch(topics, witness.listener()));
         // Skip the rollback detector's message filter when a test scheduler drives the actors,
@@ -474,6 +476,7 @@ impl<P: Operate> Running<P> {
             full: Mutex::default(),
             cut_off: Mutex::default(),
             clocks: Clocks::new(time),
+            kills,
             http: http.address(),
         });
         actors.spawn(takeover::run(jobs, turns, Watchdog::new(Arc::clone(&context), heartbeats)));
@@ -622,6 +625,7 @@ fn start_tasks<P: Operate>(
 ) -> Option<Chains> {
     context.check_removals();
     beside.spawn(links::watch(Arc::clone(context)));
+    beside.spawn(Arc::clone(context).answer_kills());
     beside.spawn(watch_disks(Arc::clone(context)));
     // A test scheduler replays a model's single-key operations, so disable command batches and the
     // background tasks that could interfere with the schedule.

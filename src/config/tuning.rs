@@ -51,6 +51,7 @@ pub struct Tuning {
     addresses: BTreeMap<u32, Addresses>,
     /// The channel patterns of the users that have any, by name.
     pub(super) channels: BTreeMap<String, Vec<String>>,
+    pub(crate) limits: Option<super::limits::LimitsTable>,
     pub(crate) http: Option<Http>,
     /// From the command line, not from the file.
     #[cfg(feature = "otlp")]
@@ -63,7 +64,8 @@ impl Tuning {
     /// # Errors
     /// As of [`Cluster::parse`].
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
-        let File { timeouts, hash_tags, socket_buffer, http, node, user, .. } = File::parse(text)?;
+        let File { timeouts, hash_tags, socket_buffer, limits, http, node, user, .. } =
+            File::parse(text)?;
         let TimeoutsTable { deadline, busy, .. } =
             timeouts.map(toml::Spanned::into_inner).unwrap_or_default();
         let tables = node.into_iter().map(toml::Spanned::into_inner);
@@ -77,6 +79,7 @@ impl Tuning {
             hash_tags: hash_tags.map(toml::Spanned::into_inner),
             socket_buffer: socket_buffer.map(toml::Spanned::into_inner),
             addresses,
+            limits: limits.map(toml::Spanned::into_inner),
             http,
             #[cfg(feature = "otlp")]
             otlp: None,

@@ -4,7 +4,7 @@
 //! nodes, so each node passes its clock in a thread-local variable. A trace records every clock
 //! reading for replay.
 
-use chainring_commands::Clock;
+use chainring_commands::{Clock, Interrupts, KillSwitch};
 use chainring_model::clocks::Micros;
 use chainring_runtime::clock::{BootClock, Clock as _};
 use chainring_runtime::trace::{record_input, replayed_input};
@@ -29,11 +29,18 @@ pub(crate) struct Time {
     /// Whether the cluster's feature level allows a batch of commands to store its timestamp with
     /// the data.
     is_stored: AtomicBool,
+    /// Ends the node's slow scripts.
+    pub scripts: Arc<KillSwitch>,
 }
 
 impl Time {
     pub fn new() -> Arc<Self> {
-        Arc::new(Time { offset: UNKNOWN.into(), used: Micros::MIN.into(), is_stored: false.into() })
+        Arc::new(Time {
+            offset: UNKNOWN.into(),
+            used: Micros::MIN.into(),
+            is_stored: false.into(),
+            scripts: Arc::default(),
+        })
     }
 
     pub fn set(&self, offset: Option<Micros>) {
@@ -57,21 +64,33 @@ impl Time {
         if self.is_stored.load(Relaxed) { None } else { self.micros() }
     }
 
+    /// Returns the clock for a batch of commands that starts now.
+    pub fn clock(&self) -> Clock {
+        self.read().1
+    }
+
+    /// Returns the inputs of a new batch's clock, and that clock.
+    fn read(&self) -> ((Option<Micros>, bool), Clock) {
+        let micros = self.micros().map(|now| Clock::after(self.used.load(Relaxed), now));
+        let is_stored = self.is_stored.load(Relaxed);
+        let mut clock = Clock::new(micros, is_stored);
+        clock.interrupts = Interrupts::by(Arc::clone(&self.scripts));
+        ((micros, is_stored), clock)
+    }
+
     /// Calls `execute` with the clock for commands that start now, on any thread. `is_traced` says
     /// whether they are part of a traced step.
     pub fn with_clock<T>(&self, is_traced: bool, execute: impl FnOnce(Option<&Clock>) -> T) -> T {
         let before = self.used.load(Relaxed);
-        let micros = self.micros().map(|now| Clock::after(before, now));
-        let is_stored = self.is_stored.load(Relaxed);
-        if is_traced {
-            record_input(&(micros, is_stored));
-        }
-        let clock = Clock::new(micros, is_stored);
+        let (reading, clock) = self.read();
         let result = execute(Some(&clock));
         if let Some(used) = clock.used()
             && self.used.compare_exchange(before, used, Relaxed, Relaxed).is_err()
         {
             self.used.fetch_max(used, Relaxed); // another thread has executed commands meanwhile
+        }
+        if is_traced {
+            record_input(&(reading, clock.interrupts.into_recorded()));
         }
         result
     }
@@ -88,7 +107,12 @@ pub(super) fn with_clock<T>(execute: impl FnOnce(Option<&Clock>) -> T) -> T {
     TIME.with_borrow(|own| match own {
         Some((time, is_traced)) => time.with_clock(*is_traced, execute),
         None => {
-            execute(replayed_input().map(|(micros, stored)| Clock::new(micros, stored)).as_ref())
+            let clock = replayed_input().map(|((micros, is_stored), interrupts)| {
+                let mut clock = Clock::new(micros, is_stored);
+                clock.interrupts = Interrupts::replaying(interrupts);
+                clock
+            });
+            execute(clock.as_ref())
         }
     })
 }
