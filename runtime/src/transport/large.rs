@@ -39,9 +39,9 @@ pub(super) const BUFFERED_BYTES: usize = MAX_LARGE_BYTES + (512 << 20);
 /// A transfer is abandoned after this multiple of the transport's `patience` without progress.
 pub(super) const PATIENCE_FACTOR: u32 = 4;
 
-/// The most that one message counts towards an inbox's size. An inbox of the default size then
+/// The most that one message counts towards an inbox's size. A node's inbox of 2 GiB then
 /// takes three large messages, and still has space for small ones.
-pub(super) const INBOX_WEIGHT: usize = 20 << 20;
+pub(super) const INBOX_WEIGHT: usize = 640 << 20;
 
 /// Capacity of the thread's queue.
 const JOBS: usize = 256;

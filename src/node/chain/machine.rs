@@ -40,8 +40,15 @@ pub(crate) struct Stored<'a>(pub &'a dyn Rows);
 
 impl commands::Rows for Stored<'_> {
     fn get(&self, of: commands::Table, key: &[u8]) -> Option<commands::Row> {
-        let (index, value) = self.0.get(&Key::of(table(of), key.into()))?;
-        Some(commands::Row { index, value: value.into_shared() })
+        let mut row = None;
+        self.get_with(of, key, &mut |index, value| {
+            row = Some(commands::Row { index, value: value.into() });
+        });
+        row
+    }
+
+    fn get_with(&self, of: commands::Table, key: &[u8], each: &mut dyn FnMut(u64, &[u8])) {
+        self.0.get_with(table(of), key, each);
     }
 
     fn scan(
@@ -52,14 +59,29 @@ impl commands::Rows for Stored<'_> {
         order: commands::Order,
         limit: usize,
     ) -> Vec<(Bytes, commands::Row)> {
+        let mut rows = Vec::new();
+        if limit > 0 {
+            self.scan_with(of, from, to, order, &mut |key, index, value| {
+                rows.push((key.into(), commands::Row { index, value: value.into() }));
+                rows.len() < limit
+            });
+        }
+        rows
+    }
+
+    fn scan_with(
+        &self,
+        of: commands::Table,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        order: commands::Order,
+        each: &mut (dyn FnMut(&[u8], u64, &[u8]) -> bool + '_),
+    ) {
         let order = match order {
             commands::Order::Ascending => Order::Ascending,
             commands::Order::Descending => Order::Descending,
         };
-        let row = |(key, index, value): (Key, u64, Value)| {
-            (key.into_shared(), commands::Row { index, value: value.into_shared() })
-        };
-        self.0.scan((table(of), from, to), order, limit).into_iter().map(row).collect()
+        self.0.scan_with((table(of), from, to), order, each);
     }
 
     fn keys(&self) -> u64 {
