@@ -1,17 +1,17 @@
 //! List commands. [`list`] has the rows, and [`pops`] the commands that take elements from an end.
 
-mod list;
 mod pops;
 #[cfg(test)]
 mod tests;
+mod unpacked;
 
 use crate::args::{at_least, integer, integer_in, is};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::reply::Reply;
 use crate::spec::{Spec, counted_keys};
-use list::{End, List};
 use std::ops::Range;
+use unpacked::{End, List};
 
 const MOVES_ELEMENTS: &str = "It rewrites the elements between the change and the nearer end, \
      and is refused if they exceed the limits of one command.";

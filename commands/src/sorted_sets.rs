@@ -32,9 +32,9 @@ mod pops;
 mod ranges;
 mod ranks;
 mod samples;
-mod set;
 #[cfg(test)]
 mod tests;
+mod unpacked;
 
 use crate::reply::Reply;
 use crate::rows::Order::{Ascending, Descending};
@@ -44,7 +44,7 @@ use algebra::{combine, combine_into};
 use bounds::By;
 use pops::{bzpop, zpop};
 use ranges::{zcount, zrange, zremrange};
-use set::Pair;
+use unpacked::Pair;
 
 /// A set of up to this many members is cheap to read whole. Redis keeps such a set in one piece.
 const SMALL: u64 = 128;

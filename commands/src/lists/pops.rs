@@ -1,7 +1,7 @@
 //! The commands that take elements from an end of a list, and those that wait for one.
 
-use super::list::{End, List};
 use super::push_event;
+use super::unpacked::{End, List};
 use crate::args::{at_least, is, positive, timeout_seconds};
 use crate::context::Context;
 use crate::error::{Error, Result};

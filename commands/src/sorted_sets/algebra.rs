@@ -3,7 +3,7 @@
 use super::change::store;
 use super::listing;
 use super::order::Cut;
-use super::set::{Pair, Score, SortedSet};
+use super::unpacked::{Pair, Score, SortedSet};
 use crate::args::{at_least, integer, is, parse_float};
 use crate::collection::Collection;
 use crate::context::Context;

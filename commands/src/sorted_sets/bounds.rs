@@ -1,7 +1,7 @@
 //! The three kinds of range, and the members that each selects.
 
 use super::order::{Cut, Found};
-use super::set::{Score, SortedSet};
+use super::unpacked::{Score, SortedSet};
 use crate::args::{integer, parse_float};
 use crate::context::Context;
 use crate::error::{Error, Result};

@@ -1,7 +1,7 @@
 //! Adds and removes members, and keeps the order and the ranks up to date.
 
 use super::order::slot;
-use super::set::{BODY, Member, Pair, Score, SortedSet};
+use super::unpacked::{BODY, Member, Pair, Score, SortedSet};
 use crate::context::Context;
 use crate::error::Result;
 use crate::notify::Class;

@@ -1,7 +1,7 @@
 //! Commands on members that are given by name.
 
 use super::order::Cut;
-use super::set::{Member, Score, SortedSet};
+use super::unpacked::{Member, Score, SortedSet};
 use crate::args::{float, is};
 use crate::context::Context;
 use crate::error::{Error, Result};

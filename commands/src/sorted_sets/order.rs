@@ -4,7 +4,7 @@
 //! chunks with compressed paths. Its root level is the whole index of a set of short members.
 //! The rows are described in the parent module.
 
-use super::set::{CHUNK, Digest, NODE, ORDER, Pair, Score, SortedSet};
+use super::unpacked::{CHUNK, Digest, NODE, ORDER, Pair, Score, SortedSet};
 use crate::codec::Reader;
 use crate::collection::{self, Element};
 use crate::context::Context;

@@ -1,7 +1,7 @@
 //! Commands that remove and return the members at one end.
 
 use super::listing;
-use super::set::{Pair, SortedSet};
+use super::unpacked::{Pair, SortedSet};
 use crate::args::{at_least, is, positive, timeout_seconds};
 use crate::context::Context;
 use crate::error::{Error, Result};

@@ -2,7 +2,7 @@
 
 use super::bounds::{By, Limit, Range};
 use super::change::store;
-use super::set::{Pair, SortedSet};
+use super::unpacked::{Pair, SortedSet};
 use super::{SMALL, listing};
 use crate::args::{integer, is};
 use crate::context::Context;

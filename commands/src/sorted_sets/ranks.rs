@@ -2,7 +2,7 @@
 //! that follows it. Finding a rank reads the fences from the nearer end, and a part of one block.
 
 use super::order::{Cut, Found, Walk};
-use super::set::{FENCE, SortedSet};
+use super::unpacked::{FENCE, SortedSet};
 use crate::buffer::AHEAD_ROWS;
 use crate::codec::Reader;
 use crate::collection::Element;

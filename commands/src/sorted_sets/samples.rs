@@ -1,6 +1,6 @@
 //! Commands that go by the hashes of members: scanning, and choosing at random.
 
-use super::set::{MEMBER, Pair, SortedSet};
+use super::unpacked::{MEMBER, Pair, SortedSet};
 use super::{SMALL, listing};
 use crate::args::is;
 use crate::context::Context;

@@ -1,6 +1,6 @@
 //! What a comparison with Redis on small sets cannot show.
 
-use super::set::CHUNK;
+use super::unpacked::CHUNK;
 use crate::Answers;
 use crate::testing::Store;
 use std::collections::BTreeMap;
