@@ -6,11 +6,16 @@ use crate::error::{Error, Result};
 use crate::layout::{Kind, Value};
 use crate::notify::Class;
 use crate::reply::Reply;
+use crate::rows::Bytes;
 use crate::spec::Spec;
-use crate::strings::{bytes, clamp, padded, update};
+use crate::strings::{clamp, length, overwrite};
+use std::ops::Range;
 
 /// How many bytes that a command passes over count as one unit of work.
 const BYTES_PER_WORK: usize = 128;
+
+/// How many bytes `BITCOUNT` and `BITPOS` read at a time.
+const WINDOW: usize = 256 << 10;
 
 pub(crate) static COMMANDS: &[Spec] = &[
     Spec::new("bitmap", "getbit", 3, "readonly fast", getbit).doc(
@@ -21,7 +26,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
     Spec::new("bitmap", "setbit", 4, "write denyoom", setbit)
         .also_reads()
         .doc("2.2.0", "key offset value", "Sets or clears one bit, and returns what it was.")
-        .differing("Offsets end at 8,388,607, since a value has at most 1 MiB."),
+        .differing("Offsets end at the limit of a value."),
     Spec::new("bitmap", "bitcount", -2, "readonly", bitcount).doc(
         "2.6.0",
         "key [start end [BYTE|BIT]]",
@@ -68,9 +73,16 @@ fn put_bit(bytes: &mut [u8], at: u64, is_set: bool) {
     *byte = if is_set { *byte | mask } else { *byte & !mask };
 }
 
+/// Reads the byte that has bit `at`. Beyond the end it is zero.
+fn byte_at(context: &mut Context, value: &Option<Value>, at: u64) -> Result<[u8; 1]> {
+    let (Some(value), start) = (value, (at / 8) as usize) else { return Ok([0]) };
+    Ok([context.part_of(value, start..start + 1)?.first().copied().unwrap_or(0)])
+}
+
 fn getbit(context: &mut Context, words: &[&[u8]]) -> Result {
     let at = offset(words[2], None)?;
-    Ok(Reply::count(bit(&context.string(words[1])?.unwrap_or_default(), at)))
+    let value = context.find_kind(words[1], Kind::String)?;
+    Ok(Reply::count(bit(&byte_at(context, &value, at)?, at % 8)))
 }
 
 fn setbit(context: &mut Context, words: &[&[u8]]) -> Result {
@@ -79,12 +91,13 @@ fn setbit(context: &mut Context, words: &[&[u8]]) -> Result {
         return Err(Error::fixed("ERR bit is not an integer or out of range"));
     };
     let old = context.find_kind(words[1], Kind::String)?;
-    let mut new = padded(bytes(&old), at / 8 + 1)?;
-    put_bit(&mut new, at, *digit == b'1');
-    if new != bytes(&old) {
-        update(context, words[1], old.as_ref(), &new, "setbit")?;
+    let before = byte_at(context, &old, at)?;
+    let mut new = before;
+    put_bit(&mut new, at % 8, *digit == b'1');
+    if new != before || at / 8 >= length(&old) as u64 {
+        overwrite(context, words[1], old.as_ref(), (at / 8, &new), "setbit")?;
     }
-    Ok(Reply::count(bit(bytes(&old), at)))
+    Ok(Reply::count(bit(&before, at % 8)))
 }
 
 /// How many bits the places of a range stand for.
@@ -96,20 +109,39 @@ fn unit(word: Option<&&[u8]>) -> Result<usize> {
     }
 }
 
-/// The place of each byte in a range of `value`, and a mask of its bits that are in the range.
-fn masks(value: &[u8], start: i64, end: i64, unit: usize) -> impl Iterator<Item = (usize, u8)> {
-    clamp(start, end, value.len() * 8 / unit).into_iter().flat_map(move |(start, end)| {
-        let (first, last) = (start * unit, end * unit + unit - 1);
-        (first / 8..=last / 8).map(move |at| {
-            let head = if at == first / 8 { 0xff >> (first % 8) } else { 0xff };
-            let tail = if at == last / 8 { 0xff << (7 - last % 8) } else { 0xff };
-            (at, head & tail)
-        })
-    })
+/// Divides a range of `value` into windows, each as its first and its last bit.
+fn windows(value: &Value, start: i64, end: i64, unit: usize) -> Vec<(usize, usize)> {
+    let Some((start, end)) = clamp(start, end, value.string_len() * 8 / unit) else {
+        return Vec::new();
+    };
+    let last = end * unit + unit - 1;
+    (start * unit..=last)
+        .step_by(WINDOW * 8)
+        .map(|at| (at, last.min(at + WINDOW * 8 - 1)))
+        .collect()
+}
+
+/// Reads the bytes of a window. A bit of the result is set if it is in the window and is `wanted`.
+fn hits(
+    context: &mut Context,
+    value: &Value,
+    (first, last): (usize, usize),
+    wanted: bool,
+) -> Result<Vec<u8>> {
+    let mut bytes = context.part_of(value, first / 8..last / 8 + 1)?.into_owned();
+    context.spend(bytes.len() / BYTES_PER_WORK)?;
+    if !wanted {
+        bytes.iter_mut().for_each(|byte| *byte = !*byte);
+    }
+    bytes[0] &= 0xff >> (first % 8);
+    bytes[last / 8 - first / 8] &= 0xff << (7 - last % 8);
+    Ok(bytes)
 }
 
 fn bitcount(context: &mut Context, words: &[&[u8]]) -> Result {
-    let Some(value) = context.string(words[1])? else { return Ok(Reply::Integer(0)) };
+    let Some(value) = context.find_kind(words[1], Kind::String)? else {
+        return Ok(Reply::Integer(0));
+    };
     let (start, end) = match words.len() {
         2 => (0, -1),
         4 | 5 => (integer(words[2])?, integer(words[3])?),
@@ -118,31 +150,37 @@ fn bitcount(context: &mut Context, words: &[&[u8]]) -> Result {
     if end < start && start < 0 {
         return Ok(Reply::Integer(0));
     }
-    context.spend(value.len() / BYTES_PER_WORK)?;
-    let masks = masks(&value, start, end, unit(words.get(4))?);
-    Ok(Reply::count(masks.map(|(at, mask)| (value[at] & mask).count_ones()).sum::<u32>()))
+    let mut count = 0;
+    for window in windows(&value, start, end, unit(words.get(4))?) {
+        let bytes = hits(context, &value, window, true)?;
+        count += i64::from(bytes.iter().map(|byte| byte.count_ones()).sum::<u32>());
+    }
+    Ok(Reply::Integer(count))
 }
 
 fn bitpos(context: &mut Context, words: &[&[u8]]) -> Result {
     let wanted @ (0 | 1) = integer(words[2])? else {
         return Err(Error::fixed("ERR The bit argument must be 1 or 0."));
     };
-    let Some(value) = context.string(words[1])? else { return Ok(Reply::Integer(-wanted)) };
+    let Some(value) = context.find_kind(words[1], Kind::String)? else {
+        return Ok(Reply::Integer(-wanted));
+    };
     if words.len() > 6 {
         return Err(Error::SYNTAX);
     }
     let start = words.get(3).map_or(Ok(0), |word| integer(word))?;
     let unit = unit(words.get(5))?;
     let end = words.get(4).map(|word| integer(word)).transpose()?;
-    context.spend(value.len() / BYTES_PER_WORK)?;
-    let mut masks = masks(&value, start, end.unwrap_or(-1), unit).peekable();
+    let windows = windows(&value, start, end.unwrap_or(-1), unit);
+    for window in &windows {
+        let bytes = hits(context, &value, *window, wanted == 1)?;
+        if let Some(at) = bytes.iter().position(|byte| *byte != 0) {
+            return Ok(Reply::count((window.0 / 8 + at) * 8 + bytes[at].leading_zeros() as usize));
+        }
+    }
     // Without an end, the value counts as followed by clear bits.
-    let beyond = (wanted == 0 && end.is_none() && masks.peek().is_some()).then(|| value.len() * 8);
-    let found = masks.find_map(|(at, mask)| {
-        let hits = mask & if wanted == 1 { value[at] } else { !value[at] };
-        (hits != 0).then(|| at * 8 + hits.leading_zeros() as usize)
-    });
-    Ok(found.or(beyond).map_or(Reply::Integer(-1), Reply::count))
+    let is_beyond = wanted == 0 && end.is_none() && !windows.is_empty();
+    Ok(if is_beyond { Reply::count(value.string_len() * 8) } else { Reply::Integer(-1) })
 }
 
 fn bitop(context: &mut Context, words: &[&[u8]]) -> Result {
@@ -204,12 +242,18 @@ impl Field {
         if self.is_signed { -(1 << (self.width - 1)) } else { 0 }
     }
 
+    /// The places of the bytes that the field touches.
+    fn bytes(&self) -> Range<usize> {
+        (self.offset / 8) as usize..(self.offset + u64::from(self.width)).div_ceil(8) as usize
+    }
+
     fn wrap(&self, number: i128) -> i128 {
         (number - self.min()).rem_euclid(1 << self.width) + self.min()
     }
 
+    /// Reads the number from bytes that start with the field's first.
     fn read(&self, bytes: &[u8]) -> i128 {
-        let places = self.offset..self.offset + u64::from(self.width);
+        let places = self.offset % 8..self.offset % 8 + u64::from(self.width);
         self.wrap(places.fold(0, |number, at| number << 1 | i128::from(bit(bytes, at))))
     }
 
@@ -228,7 +272,7 @@ impl Field {
             Overflow::Saturate => exact.clamp(self.min(), self.min() + (1 << self.width) - 1),
             Overflow::Fail => Some(exact).filter(|exact| self.wrap(*exact) == *exact)?,
         };
-        for (at, shift) in (self.offset..).zip((0..self.width).rev()) {
+        for (at, shift) in (self.offset % 8..).zip((0..self.width).rev()) {
             put_bit(bytes, at, new >> shift & 1 == 1);
         }
         Some(if matches!(self.action, Action::Set(_)) { old } else { new })
@@ -282,27 +326,39 @@ fn bitfield(context: &mut Context, words: &[&[u8]], may_write: bool) -> Result {
     let fields = fields(&words[2..])?;
     context.spend(fields.len())?;
     let written = fields.iter().filter(|field| field.action != Action::Get);
-    let length = written.map(|field| (field.offset + u64::from(field.width)).div_ceil(8)).max();
-    if length.is_some() && !may_write {
+    let needed = written.map(|field| field.bytes().end).max();
+    if needed.is_some() && !may_write {
         return Err(Error::fixed("ERR BITFIELD_RO only supports the GET subcommand"));
     }
     let old = context.find_kind(words[1], Kind::String)?;
-    let mut new = padded(bytes(&old), length.unwrap_or(0))?;
+    let grown = needed.filter(|needed| *needed > length(&old));
+    // As in Redis, the value grows even if every write fails, and then nobody is notified.
+    let mut new = match grown {
+        Some(needed) => context.patch(old.as_ref(), needed as u64, &[])?,
+        None => old.clone().unwrap_or_else(|| Value::string([], None)),
+    };
     let (mut replies, mut is_changed) = (Vec::new(), false);
-    let is_grown = new.len() != bytes(&old).len();
     for field in &fields {
-        let before = field.read(&new);
-        let reply = field.apply(&mut new);
+        let (places, mut bytes) = (field.bytes(), [0; 9]);
+        let part = context.part_of(&new, places.clone())?;
+        bytes[..part.len()].copy_from_slice(&part);
+        let before = bytes;
+        let reply = field.apply(&mut bytes);
         let is_written = reply.is_some() && field.action != Action::Get;
-        is_changed |= is_written && (is_grown || field.read(&new) != before);
+        is_changed |= is_written && (grown.is_some() || bytes != before);
+        let part = &bytes[..places.len()];
+        if bytes != before && new.is_packed {
+            new = context.patch(Some(&new), places.start as u64, part)?;
+        } else if bytes != before {
+            Bytes::make_mut(&mut new.body)[places].copy_from_slice(part);
+        }
         replies.push(reply.map_or(Reply::Nil, |number| Reply::Integer(number as i64)));
     }
+    if is_changed || grown.is_some() {
+        context.replace(words[1], old.as_ref(), &new)?;
+    }
     if is_changed {
-        update(context, words[1], old.as_ref(), &new, "setbit")?;
-    } else if is_grown {
-        // As in Redis, the value grows even if every write fails, and nobody is notified.
-        let deadline = old.as_ref().and_then(|old| old.deadline);
-        context.replace(words[1], old.as_ref(), &Value::string(new, deadline))?;
+        context.notify(Class::String, "setbit", words[1])?;
     }
     Ok(Reply::Array(replies))
 }

@@ -1,18 +1,51 @@
-//! Collections: a main row, and element rows under the collection's object number.
+//! Collections: a main row, and element rows or chunks under the collection's object number.
 //!
-//! A type chooses the suffixes and values of its element rows, and keeps `len` up to date.
+//! In format 5 each element has rows of its own, whose suffixes and values the type chooses. In
+//! format 6 the collection is *packed*: its elements are records in [trees](crate::tree). Each write
+//! of an old collection moves a few elements into the trees, so a large one has both for a while.
 //! Deleting, renaming and copying a collection need no code of the type.
+//!
+//! **This is a stored format**: later releases must read it. A packed collection's main row has the
+//! object number (12), and then the varints of the number of elements in rows, of the number of
+//! those in trees, and of the last chunk. The type's own bytes of format 5 follow, behind the
+//! varint of their length. The rest is the type's *roots*.
 
 use crate::buffer::{Cursor, prefix_end};
-use crate::codec::{Reader, put_bytes};
+use crate::chunks::{self, Chunks};
+use crate::codec::{Reader, put_bytes, put_sized, put_varint};
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::layout::{CHUNK, DETACHED, object_prefix};
 use crate::layout::{ELEMENT_PREFIX, Kind, Object, Value, element_row, garbage_row};
+use crate::limits::{ENTRY_TARGET_BYTES, VALUE_BYTES};
+use crate::long_string::last_chunk;
 use crate::rows::{Bytes, Order, Table};
 use std::ops::Bound;
 
 /// The elements of a longer collection are deleted by later sweeps.
 const SMALL: u64 = 16;
+
+/// The same for the chunks of a string. That is 5 MB.
+const FEW_CHUNKS: u64 = 256;
+
+/// The work of one step of a conversion, which is about a hundred short elements.
+const STEP_WORK: usize = 600;
+
+/// An entry that has done so much work converts no more. A script of many writes would otherwise
+/// pay for a whole collection.
+const CONVERSION_WORK: usize = 4000;
+
+/// Where a step of a conversion ends, in the buffer's counts.
+pub(crate) struct Step {
+    work: usize,
+    bytes: usize,
+}
+
+impl Step {
+    pub fn goes_on(&self, context: &Context) -> bool {
+        context.buffer.work < self.work && context.buffer.bytes < self.bytes
+    }
+}
 
 /// A copy of a collection's main row. Changes take effect with [`Context::save`].
 #[derive(Clone, Debug)]
@@ -20,10 +53,15 @@ pub(crate) struct Collection {
     pub key: Vec<u8>,
     pub kind: Kind,
     pub deadline: Option<i64>,
-    /// No other collection has this number.
-    pub object: Object,
-    /// The number of elements, as the user counts them.
+    pub field_deadline: Option<i64>,
+    pub chunks: Chunks,
+    pub is_packed: bool,
+    /// The number of elements that have rows of their own, as the user counts them.
     pub len: u64,
+    /// The number of elements in trees.
+    pub packed_len: u64,
+    /// The roots of the trees, as the type encodes them. A new collection has none.
+    pub roots: Vec<u8>,
     /// A few bytes that belong to the type. A new collection has none.
     pub extra: Vec<u8>,
 }
@@ -68,16 +106,80 @@ impl Walk {
 }
 
 impl Collection {
+    fn empty(key: &[u8], kind: Kind, object: Object, is_packed: bool) -> Collection {
+        Collection {
+            key: key.to_vec(),
+            kind,
+            deadline: None,
+            field_deadline: None,
+            chunks: Chunks { object, last: 0 },
+            is_packed,
+            len: 0,
+            packed_len: 0,
+            roots: Vec::new(),
+            extra: Vec::new(),
+        }
+    }
+
     pub fn decode(key: &[u8], value: &Value) -> Result<Collection> {
-        let mut reader = Reader(&value.body);
-        let (object, len) = reader.array().zip(reader.u64()).ok_or(Error::CORRUPT)?;
-        let Value { kind, deadline, .. } = *value;
-        Ok(Collection { key: key.to_vec(), kind, deadline, object, len, extra: reader.0.to_vec() })
+        let decode = |mut reader: Reader| {
+            let mut it = Collection::empty(key, value.kind, reader.array()?, value.is_packed);
+            (it.deadline, it.field_deadline) = (value.deadline, value.field_deadline);
+            if it.is_packed {
+                (it.len, it.packed_len) = (reader.varint()?, reader.varint()?);
+                it.chunks.last = reader.varint()?;
+                (it.extra, it.roots) = (reader.sized()?.to_vec(), reader.0.to_vec());
+            } else {
+                (it.len, it.extra) = (reader.u64()?, reader.0.to_vec());
+            }
+            Some(it)
+        };
+        decode(Reader(&value.body)).ok_or(Error::CORRUPT)
     }
 
     pub fn value(&self) -> Value {
-        let body = [&self.object[..], &self.len.to_be_bytes(), &self.extra].concat();
-        Value { kind: self.kind, deadline: self.deadline, body: body.into() }
+        let Collection { kind, deadline, field_deadline, is_packed, .. } = *self;
+        let mut body = Vec::with_capacity(32 + self.extra.len() + self.roots.len());
+        body.extend_from_slice(self.object());
+        if is_packed {
+            for number in [self.len, self.packed_len, self.chunks.last] {
+                put_varint(&mut body, number);
+            }
+            put_sized(&mut body, &self.extra);
+            body.extend_from_slice(&self.roots);
+        } else {
+            body.extend_from_slice(&self.len.to_be_bytes());
+            body.extend_from_slice(&self.extra);
+        }
+        Value { kind, deadline, field_deadline, is_packed, body: body.into() }
+    }
+
+    /// No other collection has this number.
+    pub fn object(&self) -> &Object {
+        &self.chunks.object
+    }
+
+    /// The number of all elements.
+    pub fn total(&self) -> u64 {
+        self.len + self.packed_len
+    }
+
+    /// Says whether all elements are in trees, and new ones go there.
+    pub fn is_converted(&self) -> bool {
+        self.is_packed && self.len == 0
+    }
+
+    /// Starts a step of the conversion, if elements are left and the entry has room for that.
+    /// `longest` is the length of what is about to be put among the element rows. If a row cannot
+    /// hold that, the step takes all elements.
+    pub fn step(&mut self, context: &Context, longest: usize) -> Option<Step> {
+        self.is_packed |= context.has_new_layout();
+        let work = CONVERSION_WORK.min(context.buffer.work + STEP_WORK);
+        let step = match longest {
+            ..=VALUE_BYTES => Step { work, bytes: ENTRY_TARGET_BYTES / 2 },
+            _ => Step { work: usize::MAX, bytes: usize::MAX },
+        };
+        (self.is_packed && self.len > 0 && step.goes_on(context)).then_some(step)
     }
 
     /// The element rows whose suffixes are in a range. `from` is the lower bound in either order.
@@ -93,7 +195,7 @@ impl Collection {
         to: Bound<&[u8]>,
         order: Order,
     ) -> Walk {
-        let start = element_row(&self.object, prefix);
+        let start = element_row(self.object(), prefix);
         let row = |rest: &[u8]| Bytes::from([&start, rest].concat());
         let from = if from == Bound::Unbounded { Bound::Included(row(&[])) } else { from.map(row) };
         let to = if to == Bound::Unbounded { prefix_end(&start) } else { to.map(row) };
@@ -116,24 +218,12 @@ pub(crate) fn kept_range(garbage: &[u8]) -> Result<(&[u8], &[u8])> {
 impl Context<'_> {
     /// An empty collection without a deadline. Saving it replaces whatever `key` holds.
     pub fn new_collection(&mut self, key: &[u8], kind: Kind) -> Result<Collection> {
-        let index = self.buffer.index.ok_or(Error::NeedsWrite)?;
-        let mut object = [0; 12];
-        object[..8].copy_from_slice(&index.to_be_bytes());
-        object[8..].copy_from_slice(&self.buffer.objects.to_be_bytes());
-        self.buffer.objects += 1;
-        Ok(Collection {
-            key: key.to_vec(),
-            kind,
-            deadline: None,
-            object,
-            len: 0,
-            extra: Vec::new(),
-        })
+        Ok(Collection::empty(key, kind, chunks::new_object(self)?, self.has_new_layout()))
     }
 
     /// The value of an element row.
     pub fn element(&mut self, of: &Collection, suffix: &[u8]) -> Result<Option<Bytes>> {
-        let row = self.buffer.get(Table::Parts, &element_row(&of.object, suffix))?;
+        let row = self.buffer.get(Table::Parts, &element_row(of.object(), suffix))?;
         Ok(row.map(|row| row.value))
     }
 
@@ -144,11 +234,11 @@ impl Context<'_> {
         suffix: &[u8],
         value: impl Into<Bytes>,
     ) -> Result<()> {
-        self.buffer.write(Table::Parts, &element_row(&of.object, suffix), Some(value.into()))
+        self.buffer.write(Table::Parts, &element_row(of.object(), suffix), Some(value.into()))
     }
 
     pub fn delete_element(&mut self, of: &Collection, suffix: &[u8]) -> Result<()> {
-        self.buffer.write(Table::Parts, &element_row(&of.object, suffix), None)
+        self.buffer.write(Table::Parts, &element_row(of.object(), suffix), None)
     }
 
     /// Leaves the element rows before `from`, and those from `to` on, to sweeps. As long as the
@@ -157,32 +247,46 @@ impl Context<'_> {
         let mut range = Vec::new();
         put_bytes(&mut range, from);
         put_bytes(&mut range, to);
-        self.buffer.write(Table::Parts, &garbage_row(&of.object), Some(range.into()))
+        self.buffer.write(Table::Parts, &garbage_row(of.object()), Some(range.into()))
     }
 
     /// Whether sweeps have yet to finish what [`keep_only`](Self::keep_only) left to them.
     pub fn has_garbage(&mut self, of: &Collection) -> Result<bool> {
-        Ok(self.buffer.get(Table::Parts, &garbage_row(&of.object))?.is_some())
+        Ok(self.buffer.get(Table::Parts, &garbage_row(of.object()))?.is_some())
     }
 
     /// Leaves the element rows whose suffixes start with `prefix` to sweeps. The type must never
     /// use that prefix again.
     pub fn drop_prefix(&mut self, of: &Collection, prefix: &[u8]) -> Result<()> {
-        let row = [&garbage_row(&of.object), prefix].concat();
+        let row = [&garbage_row(of.object()), prefix].concat();
         self.buffer.write(Table::Parts, &row, Some(Bytes::default()))
     }
 
-    /// Deletes the element rows of a value that no key holds any more, or leaves them to sweeps.
+    /// Deletes the other rows of a value that no key holds any more, or leaves them to sweeps.
     pub fn drop_elements(&mut self, value: &Value) -> Result<()> {
-        if value.kind == Kind::String {
-            return Ok(());
+        let Some(object) = value.object() else { return Ok(()) };
+        let last = if value.kind == Kind::String {
+            Some(last_chunk(value.string_len())).filter(|last| *last <= FEW_CHUNKS)
+        } else {
+            let it = Collection::decode(&[], value)?;
+            (it.chunks.last <= SMALL && self.drop_few_rows(&it)?).then_some(it.chunks.last)
+        };
+        match last {
+            Some(last) => (1..=last).try_for_each(|number| chunks::delete(self, &object, number)),
+            None => self.buffer.write(Table::Parts, &garbage_row(&object), Some(Bytes::default())),
         }
-        let collection = Collection::decode(&[], value)?;
+    }
+
+    /// Deletes the element rows if they are few, and says whether that was all.
+    fn drop_few_rows(&mut self, collection: &Collection) -> Result<bool> {
+        if collection.is_converted() && collection.kind != Kind::Stream {
+            return Ok(true);
+        }
         if collection.len <= SMALL {
             let (mut walk, mut bytes) = (collection.walk_prefix(&[], Order::Ascending), 0);
             // A type may have two rows for an element, and a short stream any number of rows.
             for _ in 0..=2 * SMALL {
-                let Some(element) = walk.next(self)? else { return Ok(()) };
+                let Some(element) = walk.next(self)? else { return Ok(true) };
                 self.buffer.write(Table::Parts, &element.row_key, None)?;
                 bytes += element.value.len();
                 if bytes > 64 << 10 {
@@ -190,28 +294,38 @@ impl Context<'_> {
                 }
             }
         }
-        self.buffer.write(Table::Parts, &garbage_row(&collection.object), Some(Bytes::default()))
+        Ok(false)
     }
 
-    /// A value with the same content, whose elements are rows of its own.
+    /// Makes a value with the same content, whose rows are its own.
     pub fn duplicate(&mut self, value: &Value) -> Result<Value> {
+        let Some(original) = value.object() else { return Ok(value.clone()) };
+        let object = chunks::new_object(self)?;
+        for tag in [CHUNK, DETACHED].into_iter().filter(|_| value.is_packed) {
+            let mut rows = Cursor::prefixed(Table::Parts, &object_prefix(tag, &original));
+            while let Some((row_key, row)) = rows.next(&mut self.buffer)? {
+                let row_key = [&object_prefix(tag, &object), &row_key[ELEMENT_PREFIX..]].concat();
+                self.buffer.write(Table::Parts, &row_key, Some(row))?;
+            }
+        }
         if value.kind == Kind::String {
-            return Ok(value.clone());
+            let body = [&object, &value.body[object.len()..]].concat().into();
+            return Ok(Value { body, ..*value });
         }
         let source = Collection::decode(&[], value)?;
-        let mut walk = match self.buffer.get(Table::Parts, &garbage_row(&source.object))? {
+        let mut walk = match self.buffer.get(Table::Parts, &garbage_row(&original))? {
             Some(garbage) => {
                 let (from, to) = kept_range(&garbage.value)?;
                 source.walk(Bound::Included(from), Bound::Excluded(to), Order::Ascending)
             }
             None => source.walk_prefix(&[], Order::Ascending),
         };
-        let copy = Collection { object: self.new_collection(&[], value.kind)?.object, ..source };
+        let copy = Collection { chunks: Chunks { object, ..source.chunks }, ..source };
         while let Some(element) = walk.next(self)? {
             self.put_element(&copy, element.suffix(), element.value.clone())?;
         }
         // Rows under dropped prefixes have been copied too, and are garbage in the copy as well.
-        let whole = garbage_row(&source.object);
+        let whole = garbage_row(&original);
         let (from, to) = (Bound::Excluded(whole[..].into()), prefix_end(&whole));
         let mut dropped = Cursor::new(Table::Parts, from, to, Order::Ascending);
         while let Some((marker, _)) = dropped.next(&mut self.buffer)? {

@@ -6,8 +6,8 @@ use crate::error::{Error, Result};
 use crate::reply::Reply;
 use crate::slices::{Found, KeyWalk};
 
-/// The most keys that `SWAPDB` moves. Keys with deadlines, which cost most, fit an item's work.
-const SWAPPED_KEYS: u64 = 4000;
+/// The work of moving a key with a deadline, which costs most.
+const SWAP_WORK: usize = 35;
 
 /// `FLUSHDB` and `FLUSHALL` in a transaction or a script. If the keys are too many, the whole item
 /// is too large. Outside of these, a node flushes slice by slice.
@@ -35,9 +35,10 @@ pub(crate) fn swap(context: &mut Context, words: &[&[u8]]) -> Result {
         return Ok(Reply::OK);
     }
     let count = context.size(one)? + context.size(other)?;
-    if count > SWAPPED_KEYS {
+    let most = (context.limits().work / SWAP_WORK) as u64;
+    if count > most {
         return Err(Error::new(format!(
-            "ERR SWAPDB moves each key, at most {SWAPPED_KEYS}, and these databases have {count}; \
+            "ERR SWAPDB moves each key, at most {most}, and these databases have {count}; \
              nothing was changed: let clients SELECT the other database instead"
         )));
     }

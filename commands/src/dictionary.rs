@@ -2,7 +2,8 @@
 //!
 //! Both map names to values; the values of a set are empty. Numbers are big-endian. The *id* of a
 //! name is the first 53 bits of its BLAKE2s-256 hash as a number (8 bytes), and then either 0 and
-//! the name, or, for a name of more than 384 bytes, 1 and the whole hash. The element rows are:
+//! the name, or, for a name of more than 384 bytes, 1 and the whole hash. Format 6 has
+//! [`packed`] entries. The element rows of format 5 are:
 //!
 //! | suffix | value |
 //! |---|---|
@@ -21,19 +22,25 @@
 //! entries without counting them. The sequence numbers give a small collection the order that it
 //! has in Redis: the integers that a set started with ascend, and the rest is in insertion order.
 
+pub(crate) mod deadlines;
+pub(crate) mod listing;
+mod packed;
 pub(crate) mod scan;
 #[cfg(test)]
 mod tests;
 
 use crate::args::parse_integer;
-use crate::codec::Reader;
+use crate::codec::{Reader, put_varint};
 use crate::collection::{Collection, Element, Walk};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::layout::{HASH_BITS, Kind, digest, is_long};
+use crate::layout::{HASH_BITS, Kind, digest, hash_key, is_long};
 use crate::notify::Class;
 use crate::rows::{Bytes, Order};
-use crate::sample::Members;
+use crate::sample::{Drawn, Members};
+use crate::tree::Tree;
+use deadlines::Deadlines;
+use packed::Record;
 use std::ops::Bound;
 
 const ENTRY: u8 = b'e';
@@ -56,7 +63,11 @@ impl Id {
         let digest = digest(name);
         let hash = Reader(&digest).u64().unwrap_or(0) >> (64 - HASH_BITS);
         let rest = if is_long(name) { &digest } else { name };
-        Ok(Id([&hash.to_be_bytes()[..], &[is_long(name).into()], rest].concat()))
+        Ok(Id::new(hash, is_long(name), rest))
+    }
+
+    fn new(hash: u64, is_long: bool, rest: &[u8]) -> Id {
+        Id([&hash.to_be_bytes()[..], &[is_long.into()], rest].concat())
     }
 
     fn hash(&self) -> u64 {
@@ -79,7 +90,8 @@ pub(crate) struct Entry {
     sequence: u64,
     name_len: usize,
     pub value_len: usize,
-    /// The row's value, which ends with a short value.
+    is_packed: bool,
+    /// The record; or the row's value, which ends with a short value.
     row: Bytes,
 }
 
@@ -95,7 +107,7 @@ impl Entry {
         let name_len = id.name().map(<[u8]>::len).or_else(|| Some(reader.u32()? as usize))?;
         let value_len = if reader.0.is_empty() { 0 } else { reader.u32()? as usize };
         let is_whole = reader.0.len() == if value_len > SHORT_VALUE { 0 } else { value_len };
-        is_whole.then_some(Entry { id, sequence, name_len, value_len, row })
+        is_whole.then_some(Entry { id, sequence, name_len, value_len, is_packed: false, row })
     }
 
     /// The name, if it is an integer.
@@ -105,31 +117,62 @@ impl Entry {
 }
 
 /// A walk over entries in the order of their hashes.
-pub(crate) struct Entries(Walk);
+pub(crate) struct Entries<'a> {
+    tree: &'a Tree,
+    rank: u64,
+    rows: Option<Walk>,
+}
 
-impl Entries {
+impl Entries<'_> {
     pub fn next(&mut self, context: &mut Context) -> Result<Option<Entry>> {
-        self.0.next(context)?.map(Entry::of_row).transpose()
+        if let Some(record) = self.tree.get(context, self.rank)? {
+            self.rank += 1;
+            context.hold(record.len())?;
+            return Entry::of_record(record).map(Some);
+        }
+        let Some(rows) = &mut self.rows else { return Ok(None) };
+        rows.next(context)?.map(Entry::of_row).transpose()
     }
 }
 
 /// A hash or a set. Changes take effect with [`Dictionary::save`].
 pub(crate) struct Dictionary {
     collection: Collection,
+    tree: Tree,
+    /// The entries with lower hashes are in the tree.
+    boundary: u64,
+    deadlines: Deadlines,
     next_sequence: u64,
     /// The entries with a lower sequence number are integers that a set started with.
     integers: u64,
 }
 
 impl Dictionary {
+    /// Opens the collection at `key`, after deleting its due fields.
     pub fn open(context: &mut Context, key: &[u8], kind: Kind) -> Result<Option<Dictionary>> {
-        context.collection(key, kind)?.map(Dictionary::decode).transpose()
+        let Some(collection) = context.collection(key, kind)? else { return Ok(None) };
+        let mut it = Dictionary::decode(collection)?;
+        if context.is_due(it.collection.field_deadline) {
+            let hides = context.buffer.index.is_none() && context.header.hides_due;
+            if !hides {
+                context.require_head()?;
+            }
+            it.remove_due(context, &|_| false)?;
+            if !hides {
+                it.save(context, "hexpired")?;
+            }
+        }
+        Ok((it.len() > 0).then_some(it))
     }
 
     pub fn decode(collection: Collection) -> Result<Dictionary> {
         let mut reader = Reader(&collection.extra);
         let (next_sequence, integers) = reader.u64().zip(reader.u64()).ok_or(Error::CORRUPT)?;
-        Ok(Dictionary { collection, next_sequence, integers })
+        let (roots, object) = (&mut Reader(&collection.roots), *collection.object());
+        let boundary = roots.varint().unwrap_or(0);
+        let tree = Tree::read(roots, object, packed::SHAPE)?;
+        let deadlines = Deadlines::read(roots, object)?;
+        Ok(Dictionary { collection, tree, boundary, deadlines, next_sequence, integers })
     }
 
     pub fn open_or_new(context: &mut Context, key: &[u8], kind: Kind) -> Result<Dictionary> {
@@ -140,11 +183,18 @@ impl Dictionary {
     /// An empty collection. Saving it replaces whatever `key` holds.
     pub fn new(context: &mut Context, key: &[u8], kind: Kind) -> Result<Dictionary> {
         let collection = context.new_collection(key, kind)?;
-        Ok(Dictionary { collection, next_sequence: 0, integers: 0 })
+        Dictionary::decode(Collection { extra: vec![0; 16], ..collection })
     }
 
     /// Writes the main row, or deletes the key if nothing is left, and notifies `event`.
     pub fn save(&mut self, context: &mut Context, event: &str) -> Result<()> {
+        self.convert(context, 0)?;
+        let Collection { chunks, roots, len, packed_len, .. } = &mut self.collection;
+        *packed_len = self.tree.len();
+        roots.clear();
+        put_varint(roots, if *len == 0 { 0 } else { self.boundary });
+        self.tree.save(context, chunks, roots)?;
+        self.deadlines.save(context, &mut self.collection)?;
         let numbers = [self.next_sequence, self.integers].map(u64::to_be_bytes);
         self.collection.extra = numbers.as_flattened().to_vec();
         let class = if self.collection.kind == Kind::Set { Class::Set } else { Class::Hash };
@@ -152,7 +202,7 @@ impl Dictionary {
     }
 
     pub fn len(&self) -> u64 {
-        self.collection.len
+        self.tree.len() + self.collection.len
     }
 
     /// Whether this is a set that has never had a member other than an integer.
@@ -181,6 +231,9 @@ impl Dictionary {
     }
 
     pub fn find(&self, context: &mut Context, id: &Id) -> Result<Option<Entry>> {
+        if self.is_packed(id) {
+            return self.locate(context, id)?.1.map(Entry::of_record).transpose();
+        }
         let row = context.element(&self.collection, &id.suffix(ENTRY))?;
         row.map(|row| Entry::decode(id.clone(), row).ok_or(Error::CORRUPT)).transpose()
     }
@@ -188,11 +241,17 @@ impl Dictionary {
     pub fn name(&self, context: &mut Context, entry: &Entry) -> Result<Bytes> {
         match entry.id.name() {
             Some(name) => Ok(name.into()),
+            None if entry.is_packed => {
+                Record::decode(&entry.row)?.name.shared(context, self.collection.object())
+            }
             None => self.own_row(context, entry, NAME),
         }
     }
 
     pub fn value(&self, context: &mut Context, entry: &Entry) -> Result<Bytes> {
+        if entry.is_packed {
+            return Record::decode(&entry.row)?.value.shared(context, self.collection.object());
+        }
         if entry.value_len > SHORT_VALUE {
             return self.own_row(context, entry, VALUE);
         }
@@ -203,7 +262,7 @@ impl Dictionary {
         context.element(&self.collection, &entry.id.suffix(row))?.ok_or(Error::CORRUPT)
     }
 
-    /// Gives `name` a value. `old` is what [`find`](Self::find) returns for `id`.
+    /// Gives `name` a value, and keeps its deadline. `old` is what [`find`](Self::find) returns.
     pub fn put(
         &mut self,
         context: &mut Context,
@@ -215,6 +274,14 @@ impl Dictionary {
         if old.is_none() {
             self.integers += u64::from(self.has_only_integers() && parse_integer(name).is_some());
             self.next_sequence += 1;
+        }
+        if !self.is_packed(id) {
+            self.convert(context, name.len().max(value.len()))?;
+        }
+        if self.is_packed(id) {
+            return self.put_record(context, (id, sequence), name, value);
+        }
+        if old.is_none() {
             self.collection.len += 1;
             if is_long(name) {
                 context.put_element(&self.collection, &id.suffix(NAME), name)?;
@@ -250,13 +317,21 @@ impl Dictionary {
     }
 
     pub fn remove(&mut self, context: &mut Context, entry: &Entry) -> Result<()> {
+        self.set_deadline(context, entry, None)?;
+        match self.is_packed(&entry.id) {
+            true => self.remove_record(context, &entry.id),
+            false => self.remove_rows(context, entry),
+        }
+    }
+
+    fn remove_rows(&mut self, context: &mut Context, entry: &Entry) -> Result<()> {
         if entry.id.name().is_none() {
             context.delete_element(&self.collection, &entry.id.suffix(NAME))?;
         }
         if entry.value_len > SHORT_VALUE {
             context.delete_element(&self.collection, &entry.id.suffix(VALUE))?;
         }
-        self.collection.len = self.len().checked_sub(1).ok_or(Error::CORRUPT)?;
+        self.collection.len = self.collection.len.checked_sub(1).ok_or(Error::CORRUPT)?;
         context.delete_element(&self.collection, &entry.id.suffix(ENTRY))
     }
 
@@ -280,15 +355,19 @@ impl Dictionary {
     }
 
     /// The entries whose hashes are at least `from`. The caller expects to take `expected`.
-    pub fn walk(&self, from: u64, expected: usize) -> Entries {
-        let from = Bound::Included(&from.to_be_bytes()[..]);
-        let walk = self.collection.walk_under(&[ENTRY], from, Bound::Unbounded, Order::Ascending);
-        Entries(walk.expecting(expected))
+    pub fn walk(&self, context: &mut Context, from: u64, expected: usize) -> Result<Entries<'_>> {
+        let rows = (self.collection.len > 0).then(|| self.rows_from(from).expecting(expected));
+        Ok(Entries { tree: &self.tree, rank: self.tree.below(context, &hash_key(from))?, rows })
+    }
+
+    fn rows_from(&self, hash: u64) -> Walk {
+        let from = Bound::Included(&hash.to_be_bytes()[..]);
+        self.collection.walk_under(&[ENTRY], from, Bound::Unbounded, Order::Ascending)
     }
 
     /// All entries, in Redis's order if the collection is small.
     pub fn entries(&self, context: &mut Context) -> Result<Vec<Entry>> {
-        let (mut walk, mut entries) = (self.walk(0, self.len() as usize + 1), Vec::new());
+        let (mut walk, mut entries) = (self.walk(context, 0, self.len() as usize + 1)?, Vec::new());
         while let Some(entry) = walk.next(context)? {
             entries.push(entry);
         }
@@ -301,7 +380,15 @@ impl Dictionary {
         if count >= self.len() {
             return self.entries(context);
         }
-        self.members().distinct(context, count)?.into_iter().map(Entry::of_row).collect()
+        let drawn = self.members().distinct(context, count)?;
+        drawn.into_iter().map(|drawn| self.drawn(context, drawn)).collect()
+    }
+
+    fn drawn(&self, context: &mut Context, drawn: Drawn) -> Result<Entry> {
+        match drawn {
+            Drawn::Rank(rank) => Entry::of_record(self.tree.at(context, rank)?),
+            Drawn::Row(row) => Entry::of_row(row),
+        }
     }
 
     /// Picks entries, and returns what `load` makes of each. A negative count allows repeats.
@@ -315,20 +402,27 @@ impl Dictionary {
             let entries = self.sample(context, count as u64)?;
             return entries.iter().map(|entry| load(context, entry)).collect();
         }
-        let load = |context: &mut Context, row| load(context, &Entry::of_row(row)?);
+        let load = |context: &mut Context, drawn| {
+            self.drawn(context, drawn).and_then(|entry| load(context, &entry))
+        };
         self.members().with_repeats(context, count.unsigned_abs(), load)
     }
 
     fn members(&self) -> Members<'_> {
-        Members { of: &self.collection, tag: ENTRY }
+        Members { of: &self.collection, tag: ENTRY, packed: self.tree.len(), lowest: self.boundary }
     }
 
     fn sort(&self, entries: &mut [Entry]) {
         if self.is_small() {
-            entries.sort_by_cached_key(|entry| match entry.sequence < self.integers {
-                true => (None, entry.integer()),
-                false => (Some(entry.sequence), None),
-            });
+            entries.sort_by_cached_key(|it| self.place(it.sequence, &it.id.0[ID_PREFIX..]));
+        }
+    }
+
+    /// Returns a number that puts the entries of a small collection in Redis's order.
+    fn place(&self, sequence: u64, name: &[u8]) -> i128 {
+        match sequence < self.integers {
+            true => parse_integer(name).unwrap_or(0).into(),
+            false => 1 << 64 | i128::from(sequence),
         }
     }
 }

@@ -74,8 +74,8 @@ pub(crate) struct Unit {
 impl Unit {
     pub const EX: Unit = Unit { ms: 1000, is_relative: true };
     pub const PX: Unit = Unit { ms: 1, is_relative: true };
-    const EXAT: Unit = Unit { ms: 1000, is_relative: false };
-    const PXAT: Unit = Unit { ms: 1, is_relative: false };
+    pub const EXAT: Unit = Unit { ms: 1000, is_relative: false };
+    pub const PXAT: Unit = Unit { ms: 1, is_relative: false };
 
     /// The unit of an option of `SET` or `GETEX`.
     pub fn named(word: &[u8]) -> Option<Unit> {
@@ -87,21 +87,32 @@ impl Unit {
         if self.is_relative { context.now() } else { Ok(0) }
     }
 
+    /// Expresses a deadline that has not passed in this unit, rounded up.
+    pub fn rounded_up(self, context: &Context, deadline: i64) -> Result<i64> {
+        Ok(((deadline - self.origin(context)?).max(0) + self.ms - 1) / self.ms)
+    }
+
     /// The deadline for which a number of at least `min` stands. `command` is named in the error.
     pub fn deadline(self, context: &Context, word: &[u8], min: i64, command: &[u8]) -> Result<i64> {
-        let invalid = || {
-            let name = shown(command).to_lowercase();
-            Error::new(format!("ERR invalid expire time in '{name}' command"))
-        };
+        let invalid = || invalid_time(command);
         let number = Some(integer(word)?).filter(|number| *number >= min);
         let ms = number.and_then(|number| number.checked_mul(self.ms)).ok_or_else(invalid)?;
         ms.checked_add(self.origin(context)?).ok_or_else(invalid)
     }
 }
 
+pub(crate) fn invalid_time(command: &[u8]) -> Error {
+    Error::new(format!("ERR invalid expire time in '{}' command", shown(command).to_lowercase()))
+}
+
+/// Says whether a new deadline deletes its key or field at once.
+pub(crate) fn has_passed(context: &Context, at: i64) -> bool {
+    at <= context.clock().unwrap_or(0).max(0)
+}
+
 /// Gives a key that holds `old` a deadline, or deletes it if that has passed.
 pub(crate) fn set_deadline(context: &mut Context, key: &[u8], old: &Value, at: i64) -> Result<()> {
-    if at <= context.clock().unwrap_or(0).max(0) {
+    if has_passed(context, at) {
         context.remove(key, old)?;
         return context.notify(Class::Generic, "del", key);
     }

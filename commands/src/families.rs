@@ -20,6 +20,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Spec> {
         memory::COMMANDS,
         lists::COMMANDS,
         hashes::COMMANDS,
+        hashes::expiry::COMMANDS,
         sets::COMMANDS,
         sorted_sets::COMMANDS,
         streams::COMMANDS,

@@ -1,8 +1,11 @@
 //! Hash commands. [`crate::dictionary`] has the rows.
 
+pub(crate) mod expiry;
+
 use crate::args::{integer, is, parse_integer};
 use crate::context::Context;
 use crate::decimal;
+use crate::dictionary::listing::Listed;
 use crate::dictionary::scan::scan;
 use crate::dictionary::{Dictionary, Entry, Id};
 use crate::error::{Error, Result};
@@ -57,12 +60,21 @@ pub(crate) static COMMANDS: &[Spec] = &[
         "key field",
         "Counts the bytes that a field holds.",
     ),
-    Spec::new("hash", "hkeys", 2, "readonly", |c, words| all(c, words, field).map(Reply::Array))
-        .doc("2.0.0", "key", "Lists the fields of a hash."),
-    Spec::new("hash", "hvals", 2, "readonly", |c, words| all(c, words, value).map(Reply::Array))
-        .doc("2.0.0", "key", "Lists the values of a hash."),
-    Spec::new("hash", "hgetall", 2, "readonly", |c, words| all(c, words, pair).map(Reply::Map))
-        .doc("2.0.0", "key", "Lists the fields of a hash with their values."),
+    Spec::new("hash", "hkeys", 2, "readonly", |c, words| all(c, words, Listed::Names)).doc(
+        "2.0.0",
+        "key",
+        "Lists the fields of a hash.",
+    ),
+    Spec::new("hash", "hvals", 2, "readonly", |c, words| all(c, words, Listed::Values)).doc(
+        "2.0.0",
+        "key",
+        "Lists the values of a hash.",
+    ),
+    Spec::new("hash", "hgetall", 2, "readonly", |c, words| all(c, words, Listed::Both)).doc(
+        "2.0.0",
+        "key",
+        "Lists the fields of a hash with their values.",
+    ),
     Spec::new("hash", "hincrby", 4, "write denyoom fast", hincrby)
         .doc("2.0.0", "key field increment", "Adds to the integer in a field.")
         .also_reads(),
@@ -97,14 +109,8 @@ fn pair(context: &mut Context, hash: &Dictionary, entry: &Entry) -> Result<(Repl
     Ok((field(context, hash, entry)?, value(context, hash, entry)?))
 }
 
-/// What `load` makes of each entry.
-fn all<T>(
-    context: &mut Context,
-    words: &[&[u8]],
-    load: fn(&mut Context, &Dictionary, &Entry) -> Result<T>,
-) -> Result<Vec<T>> {
-    let Some(hash) = open(context, words[1])? else { return Ok(Vec::new()) };
-    hash.entries(context)?.iter().map(|entry| load(context, &hash, entry)).collect()
+fn all(context: &mut Context, words: &[&[u8]], listed: Listed) -> Result {
+    Dictionary::list(context, words[1], Kind::Hash, listed)
 }
 
 /// Sets the fields for the command `name`, and returns the number of new ones.
@@ -116,6 +122,9 @@ fn set_fields(context: &mut Context, words: &[&[u8]], name: &str) -> Result<u64>
         let id = Id::of(context, field)?;
         let old = hash.find(context, &id)?;
         hash.put(context, (&id, old.as_ref()), field, value)?;
+        if let Some(old) = &old {
+            hash.set_deadline(context, old, None)?;
+        }
     }
     hash.save(context, "hset")?;
     Ok(hash.len() - before)

@@ -260,12 +260,13 @@ fn describe(context: &mut Context, words: &[&[u8]], describe: fn(&Value) -> Resu
 
 fn encoding(value: &Value) -> Result {
     Ok(Reply::text(match value.kind {
+        Kind::String if value.is_packed => "raw",
         Kind::String if parse_integer(&value.body).is_some() => "int",
         Kind::String if value.body.len() <= 44 => "embstr",
         Kind::String => "raw",
         Kind::Stream => "stream",
         Kind::Hash | Kind::Set => Dictionary::decode(Collection::decode(&[], value)?)?.encoding(),
-        _ if Collection::decode(&[], value)?.len <= 128 => "listpack",
+        _ if Collection::decode(&[], value)?.total() <= 128 => "listpack",
         Kind::List => "quicklist",
         Kind::SortedSet => "skiplist",
     }))

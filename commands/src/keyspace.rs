@@ -5,8 +5,8 @@ use crate::collection::Collection;
 use crate::context::Context;
 use crate::error::{Error, Result, SEVERAL_KEYS};
 use crate::layout::{COUNTS, EXPIRED_ROW, Kind, MainRow, PLAIN_KEY_BYTES, Value};
-use crate::layout::{deadline_row, deleted_row, is_long, main_row};
-use crate::limits::{DATABASES, KEY_BYTES, VALUE_BYTES};
+use crate::layout::{DEADLINE, FIELD_DEADLINE, deadline_row, deleted_row, is_long, main_row};
+use crate::limits::{DATABASES, KEY_BYTES};
 use crate::notify::Class;
 use crate::register_layout::{self, Held, is_own_key};
 use crate::rows::{Bytes, Table};
@@ -42,7 +42,7 @@ impl Context<'_> {
 
     /// A string's value.
     pub fn string(&mut self, key: &[u8]) -> Result<Option<Bytes>> {
-        Ok(self.find_kind(key, Kind::String)?.map(|value| value.body))
+        self.find_kind(key, Kind::String)?.map(|value| self.bytes_of(&value)).transpose()
     }
 
     /// The collection at `key`, or `WRONGTYPE` for a key of another type.
@@ -55,7 +55,7 @@ impl Context<'_> {
     /// if it existed. The element rows of an empty collection that remain are deleted with it.
     pub fn save(&mut self, collection: &Collection) -> Result<()> {
         let key = &collection.key;
-        if collection.len > 0 || collection.kind == Kind::Stream {
+        if collection.total() > 0 || collection.kind == Kind::Stream {
             self.store(key, &collection.value())
         } else if self.delete(key)? {
             self.notify(Class::Generic, "del", key)
@@ -66,7 +66,7 @@ impl Context<'_> {
 
     /// Saves a collection and notifies `event`, in Redis's order: after `new`, and before `del`.
     pub fn save_and_notify(&mut self, it: &Collection, class: Class, event: &str) -> Result<()> {
-        if it.len == 0 && it.kind != Kind::Stream {
+        if it.total() == 0 && it.kind != Kind::Stream {
             self.notify(class, event, &it.key)?;
             return self.save(it);
         }
@@ -76,14 +76,18 @@ impl Context<'_> {
 
     /// Makes `key` hold `value`, in place of whatever it holds.
     pub fn store(&mut self, key: &[u8], value: &Value) -> Result<()> {
+        if value.kind == Kind::String {
+            self.check_value(value.string_len())?;
+        }
         let old = self.find(key)?;
         self.replace(key, old.as_ref(), value)
     }
 
     /// As [`store`](Self::store), for a caller that has just found `old` there.
     pub fn replace(&mut self, key: &[u8], old: Option<&Value>, value: &Value) -> Result<()> {
-        if value.kind == Kind::String && value.body.len() > VALUE_BYTES {
-            return Err(Error::too_long("value", value.body.len(), VALUE_BYTES));
+        if value.object().is_none() && self.wants_chunks(value.body.len()) {
+            let long = self.new_string(old, &value.body, value.deadline)?;
+            return self.replace(key, old, &long);
         }
         if let Some(old) = old.filter(|old| old.object() != value.object()) {
             self.drop_elements(old)?;
@@ -154,8 +158,7 @@ impl Context<'_> {
             return self.write_register(key, new);
         }
         let may_be_plain = self.may_be_plain(key);
-        let is_plain =
-            |it: &&Value| may_be_plain && it.kind == Kind::String && it.deadline.is_none();
+        let is_plain = |it: &&Value| may_be_plain && it.object().is_none() && it.deadline.is_none();
         if new.is_none() {
             self.buffer.write(Table::Parts, &deleted_row(self.db, key), Some(Bytes::default()))?;
         }
@@ -170,10 +173,12 @@ impl Context<'_> {
         let row = main_row(self.db, key);
         self.buffer.write(Table::Keys, &row, new.map(|new| new.encode(key)))?;
         let (before, after) = (old.and_then(|it| it.deadline), new.and_then(|it| it.deadline));
-        if before != after {
-            for (deadline, value) in [(before, None), (after, Some(Bytes::default()))] {
-                if let Some(deadline) = deadline {
-                    self.buffer.write(Table::Parts, &deadline_row(deadline, &row), value)?;
+        let fields = [old, new].map(|it| it.and_then(|it| it.field_deadline));
+        for (tag, [before, after]) in [(DEADLINE, [before, after]), (FIELD_DEADLINE, fields)] {
+            for (deadline, exists) in [(before, false), (after, true)] {
+                if let Some(deadline) = deadline.filter(|_| before != after) {
+                    let value = exists.then(Bytes::default);
+                    self.buffer.write(Table::Parts, &deadline_row(tag, deadline, &row), value)?;
                 }
             }
         }

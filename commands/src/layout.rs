@@ -4,16 +4,21 @@
 //! otherwise its first 384 bytes and the BLAKE2s-256 hash of all of it.
 //!
 //! A string of database 0 without a deadline, whose key has at most 510 bytes, is a row of
-//! [`Table::Strings`](crate::Table::Strings). Every other key has a *main row* in
-//! [`Table::Keys`](crate::Table::Keys), under the database (1 byte) and the key's short name:
+//! [`Table::Strings`](crate::Table::Strings), unless it is packed. Every other key has a *main row*
+//! in [`Table::Keys`](crate::Table::Keys), under the database (1 byte) and the key's short name:
 //!
 //! | bytes | content |
 //! |---|---|
 //! | 1 | the [`Kind`] |
-//! | 1 | flags: 1 if there is a deadline, 2 if the name follows |
+//! | 1 | flags: 1 for a deadline, 2 for a name, 4 if the key is *packed*, 8 for a field's deadline |
 //! | 8 | the deadline in ms since 1970, if there is one |
+//! | 8 | the earliest deadline of a field of the hash, if there is one |
 //! | 4 + n | the length of the name and the name, if it is longer than 384 bytes |
 //! | rest | a string's value; or an object number (12), a length (8) and the type's own bytes |
+//!
+//! Format 6 adds the flags 4 and 8, and the rows `f`, `h` and `p`. They are written from feature
+//! level 2 on. The rest of a packed key is that of a [long string](crate::long_string) or of a
+//! [packed collection](crate::collection).
 //!
 //! An object number is the index of the entry that made the collection (8) and a counter within
 //! that entry (4), so it is never used twice. [`Table::Parts`](crate::Table::Parts) has these rows:
@@ -23,9 +28,12 @@
 //! | `c`, database | its rows in `Keys` (8; 0 for database 0), and its keys with a deadline (8) |
 //! | `d`, deadline (8), main row's key | empty; the keys in the order of their deadlines |
 //! | `e`, object number, suffix | an element; each type's module gives its suffixes and values |
-//! | `g`, object number | a collection with element rows that remain to be deleted: see below |
+//! | `f`, deadline (8), main row's key | empty; hashes by the earliest deadline of a field |
+//! | `g`, object number | an object with element rows or chunks that remain to be deleted: see below |
 //! | `g`, object number, prefix | empty; its elements with that prefix remain to be deleted |
+//! | `h`, object number, chunk (8) | a subtree to delete: its keys' width (1), 1 for cells (1) |
 //! | `n` | the flags of keyspace notifications (2); absent if there are none |
+//! | `p`, object number, chunk (8) | a [chunk](crate::chunks) |
 //! | `t` | the last time that an entry has used, in µs since 1970 (8); from feature level 2 on |
 //! | `w`, bucket (2) | empty; rewritten when a key of that hash bucket is deleted, for `WATCH` |
 //! | `x` | the number of keys that have expired (8); absent if none has |
@@ -55,10 +63,16 @@ pub(crate) const ELEMENT_PREFIX: usize = 13;
 /// JavaScript and Lua keep them in a double.
 pub(crate) const HASH_BITS: u32 = 53;
 
+/// The bytes of such a hash at the start of a record.
+pub(crate) const HASH_BYTES: usize = 7;
+
 pub(crate) const COUNTS: u8 = b'c';
 pub(crate) const DEADLINE: u8 = b'd';
 pub(crate) const ELEMENT: u8 = b'e';
+pub(crate) const FIELD_DEADLINE: u8 = b'f';
 pub(crate) const GARBAGE: u8 = b'g';
+pub(crate) const DETACHED: u8 = b'h';
+pub(crate) const CHUNK: u8 = b'p';
 pub(crate) const NOTIFICATIONS: u8 = b'n';
 pub(crate) const TIME_ROW: &[u8] = b"t";
 const DELETED: u8 = b'w';
@@ -70,6 +84,8 @@ pub const EXPIRED_ROW: &[u8] = b"x";
 const DELETE_BUCKETS: u64 = 1 << 14;
 const HAS_DEADLINE: u8 = 1;
 const HAS_NAME: u8 = 2;
+const IS_PACKED: u8 = 4;
+const HAS_FIELD_DEADLINE: u8 = 8;
 
 /// The number under which a collection's elements are stored.
 pub(crate) type Object = [u8; 12];
@@ -101,27 +117,44 @@ pub(crate) struct Value {
     pub kind: Kind,
     /// In ms since 1970, and never negative.
     pub deadline: Option<i64>,
-    /// A string's value, or a collection's object number, length and own bytes.
+    /// The earliest deadline of a field of a hash.
+    pub field_deadline: Option<i64>,
+    /// Whether it has the layout of format 6.
+    pub is_packed: bool,
+    /// The rest of the main row. For a string that is not packed, that is its value.
     pub body: Bytes,
 }
 
 impl Value {
     pub fn string(body: impl Into<Bytes>, deadline: Option<i64>) -> Value {
-        Value { kind: Kind::String, deadline, body: body.into() }
+        let body = body.into();
+        Value { kind: Kind::String, deadline, field_deadline: None, is_packed: false, body }
     }
 
-    /// A collection's object number.
+    pub fn is_long_string(&self) -> bool {
+        self.kind == Kind::String && self.is_packed
+    }
+
+    pub fn string_len(&self) -> usize {
+        let stored = self.body.last_chunk().filter(|_| self.is_packed);
+        stored.map_or(self.body.len(), |len| u64::from_be_bytes(*len) as usize)
+    }
+
+    /// The object number of a collection or a long string.
     pub fn object(&self) -> Option<Object> {
-        self.body.first_chunk().copied().filter(|_| self.kind != Kind::String)
+        self.body.first_chunk().copied().filter(|_| self.kind != Kind::String || self.is_packed)
     }
 
     /// The value of the main row of `key`.
     pub fn encode(&self, key: &[u8]) -> Bytes {
         let mut out = Vec::with_capacity(10 + self.body.len());
-        out.extend_from_slice(&[self.kind as u8, 0]);
-        if let Some(deadline) = self.deadline {
-            out[1] |= HAS_DEADLINE;
-            out.extend_from_slice(&deadline.to_be_bytes());
+        out.extend_from_slice(&[self.kind as u8, if self.is_packed { IS_PACKED } else { 0 }]);
+        for (flag, at) in [(HAS_DEADLINE, self.deadline), (HAS_FIELD_DEADLINE, self.field_deadline)]
+        {
+            if let Some(at) = at {
+                out[1] |= flag;
+                out.extend_from_slice(&at.to_be_bytes());
+            }
         }
         if is_long(key) {
             out[1] |= HAS_NAME;
@@ -136,6 +169,8 @@ impl Value {
 pub(crate) struct MainRow<'a> {
     pub kind: Kind,
     pub deadline: Option<i64>,
+    field_deadline: Option<i64>,
+    is_packed: bool,
     /// The key, if it is long.
     name: Option<&'a [u8]>,
     body: &'a [u8],
@@ -146,10 +181,13 @@ impl<'a> MainRow<'a> {
         let decode = || {
             let mut reader = Reader(row);
             let kind = *Kind::ALL.get(usize::from(reader.u8()?))?;
-            let flags = reader.u8().filter(|flags| flags & !(HAS_DEADLINE | HAS_NAME) == 0)?;
+            let flags = reader.u8().filter(|flags| *flags < 2 * HAS_FIELD_DEADLINE)?;
             let deadline = if flags & HAS_DEADLINE != 0 { Some(reader.i64()?) } else { None };
+            let field_deadline =
+                if flags & HAS_FIELD_DEADLINE != 0 { Some(reader.i64()?) } else { None };
+            let is_packed = flags & IS_PACKED != 0;
             let name = if flags & HAS_NAME != 0 { Some(reader.bytes()?) } else { None };
-            Some(MainRow { kind, deadline, name, body: reader.0 })
+            Some(MainRow { kind, deadline, field_deadline, is_packed, name, body: reader.0 })
         };
         decode().ok_or(Error::CORRUPT)
     }
@@ -160,13 +198,25 @@ impl<'a> MainRow<'a> {
     }
 
     pub fn value(&self) -> Value {
-        Value { kind: self.kind, deadline: self.deadline, body: self.body.into() }
+        let MainRow { kind, deadline, field_deadline, is_packed, .. } = *self;
+        Value { kind, deadline, field_deadline, is_packed, body: self.body.into() }
     }
 }
 
 /// A collision-resistant hash of a name.
 pub(crate) fn digest(name: &[u8]) -> [u8; 32] {
     Blake2s256::digest(name).into()
+}
+
+/// Encodes a member's hash as the key of a record. A cursor may be greater than every hash.
+pub(crate) fn hash_key(hash: u64) -> [u8; HASH_BYTES] {
+    let [_, key @ ..] = hash.min(1 << HASH_BITS).to_be_bytes();
+    key
+}
+
+/// Decodes the hash with which a record starts.
+pub(crate) fn hash_in(record: &[u8]) -> u64 {
+    record.iter().take(HASH_BYTES).fold(0, |hash, byte| hash << 8 | u64::from(*byte))
 }
 
 /// Whether a row under the short name of `name` must hold the whole name.
@@ -186,16 +236,30 @@ pub fn main_row(db: u8, key: &[u8]) -> Vec<u8> {
     [&[db], &*short_name(key)].concat()
 }
 
-pub(crate) fn deadline_row(deadline: i64, main_row: &[u8]) -> Vec<u8> {
-    [&[DEADLINE][..], &deadline.to_be_bytes(), main_row].concat()
+/// `tag` is [`DEADLINE`] or [`FIELD_DEADLINE`].
+pub(crate) fn deadline_row(tag: u8, deadline: i64, main_row: &[u8]) -> Vec<u8> {
+    [&[tag][..], &deadline.to_be_bytes(), main_row].concat()
 }
 
 pub(crate) fn element_row(object: &Object, suffix: &[u8]) -> Vec<u8> {
     [&[ELEMENT][..], object, suffix].concat()
 }
 
+/// `tag` is [`CHUNK`] or [`DETACHED`].
+pub(crate) fn numbered_row(tag: u8, object: &Object, number: u64) -> [u8; ELEMENT_PREFIX + 8] {
+    let mut row = [tag; ELEMENT_PREFIX + 8];
+    row[1..ELEMENT_PREFIX].copy_from_slice(object);
+    row[ELEMENT_PREFIX..].copy_from_slice(&number.to_be_bytes());
+    row
+}
+
+/// What the keys of an object's rows with this tag start with.
+pub(crate) fn object_prefix(tag: u8, object: &Object) -> Vec<u8> {
+    [&[tag][..], object].concat()
+}
+
 pub(crate) fn garbage_row(object: &Object) -> Vec<u8> {
-    [&[GARBAGE][..], object].concat()
+    object_prefix(GARBAGE, object)
 }
 
 pub(crate) fn deleted_row(db: u8, key: &[u8]) -> [u8; 3] {

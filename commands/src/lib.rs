@@ -22,8 +22,10 @@
 mod answer;
 mod args;
 mod buffer;
+mod bulks;
 #[doc(hidden)]
 pub mod channel;
+mod chunks;
 mod clock;
 mod codec;
 mod collection;
@@ -41,6 +43,7 @@ mod keyspace;
 mod layout;
 pub mod left_out;
 pub mod limits;
+mod long_string;
 mod message;
 mod notify;
 mod placement;
@@ -58,6 +61,7 @@ mod table;
 #[cfg(test)]
 mod testing;
 mod transaction;
+mod tree;
 
 // The families of commands. Each has a table `COMMANDS`.
 mod bits;
@@ -92,4 +96,6 @@ pub use {
     entry::{execute_at, read_at},
     error::NO_TIME,
     interrupts::{Interrupts, KillSwitch},
+    recreate::{long_strings, read_string},
+    slices::by_name::list_start,
 };

@@ -1,20 +1,20 @@
 //! List commands. [`list`] has the rows, and [`pops`] the commands that take elements from an end.
 
+mod list;
 mod pops;
 #[cfg(test)]
 mod tests;
 mod unpacked;
 
 use crate::args::{at_least, integer, integer_in, is};
+use crate::bulks::{Bulks, Form};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::reply::Reply;
 use crate::spec::{Spec, counted_keys};
+use list::List;
 use std::ops::Range;
-use unpacked::{End, List};
-
-const MOVES_ELEMENTS: &str = "It rewrites the elements between the change and the nearer end, \
-     and is refused if they exceed the limits of one command.";
+use unpacked::End;
 
 pub(crate) static COMMANDS: &[Spec] = &[
     Spec::new("list", "lpush", -3, "write denyoom fast", |c, words| push(c, words, End::Left)).doc(
@@ -53,12 +53,16 @@ pub(crate) static COMMANDS: &[Spec] = &[
         "key index element",
         "Replaces the element at an index.",
     ),
-    Spec::new("list", "linsert", 5, "write denyoom", linsert)
-        .doc("2.2.0", "key BEFORE|AFTER pivot element", "Inserts an element beside another one.")
-        .differing(MOVES_ELEMENTS),
-    Spec::new("list", "lrem", 4, "write", lrem)
-        .doc("1.0.0", "key count element", "Removes occurrences of an element from a list.")
-        .differing(MOVES_ELEMENTS),
+    Spec::new("list", "linsert", 5, "write denyoom", linsert).doc(
+        "2.2.0",
+        "key BEFORE|AFTER pivot element",
+        "Inserts an element beside another one.",
+    ),
+    Spec::new("list", "lrem", 4, "write", lrem).doc(
+        "1.0.0",
+        "key count element",
+        "Removes occurrences of an element from a list.",
+    ),
     Spec::new("list", "ltrim", 4, "write", ltrim).doc(
         "1.0.0",
         "key start stop",
@@ -129,7 +133,7 @@ fn push_event(end: End) -> &'static str {
 fn push(context: &mut Context, words: &[&[u8]], end: End) -> Result {
     let mut list = List::open_or_new(context, words[1])?;
     for element in &words[2..] {
-        list.push(context, end, (*element).into())?;
+        list.push(context, end, element)?;
     }
     list.save(context, push_event(end))?;
     Ok(Reply::count(list.len()))
@@ -171,7 +175,10 @@ fn lindex(context: &mut Context, words: &[&[u8]]) -> Result {
 fn lrange(context: &mut Context, words: &[&[u8]]) -> Result {
     let (start, stop) = (integer(words[2])?, integer(words[3])?);
     let Some(list) = List::open(context, words[1])? else { return Ok(Reply::Array(Vec::new())) };
-    list.read(context, resolve_range(&list, start, stop), End::Left).map(Reply::bulks)
+    let indices = resolve_range(&list, start, stop);
+    let mut reply = Bulks::new(context, Form::Array, indices.end - indices.start);
+    list.lend(context, indices, |context, element| reply.push(context, element))?;
+    Ok(reply.finish())
 }
 
 /// A limit for which 0 means that there is none.
@@ -217,7 +224,7 @@ fn lpos(context: &mut Context, words: &[&[u8]]) -> Result {
 fn lset(context: &mut Context, words: &[&[u8]]) -> Result {
     let mut list = List::open(context, words[1])?.ok_or(Error::NO_SUCH_KEY)?;
     let index = resolve_index(&list, integer(words[2])?);
-    list.set(context, index.ok_or(Error::fixed("ERR index out of range"))?, words[3].into())?;
+    list.set(context, index.ok_or(Error::fixed("ERR index out of range"))?, words[3])?;
     list.save(context, "lset")?;
     Ok(Reply::OK)
 }
@@ -231,7 +238,7 @@ fn linsert(context: &mut Context, words: &[&[u8]]) -> Result {
     let Some(pivot) = list.search(context, words[3], End::Left, 1, u64::MAX)?.pop() else {
         return Ok(Reply::Integer(-1));
     };
-    list.insert(context, pivot + u64::from(is_after), words[4].into())?;
+    list.insert(context, pivot + u64::from(is_after), words[4])?;
     list.save(context, "linsert")?;
     Ok(Reply::count(list.len()))
 }

@@ -1,13 +1,16 @@
 //! `MEMORY USAGE`: how many bytes a key's rows take.
 
 use crate::args::{integer, is};
+use crate::buffer::Cursor;
+use crate::codec::Reader;
 use crate::collection::Collection;
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::layout::{ELEMENT_PREFIX, Kind};
+use crate::layout::{CHUNK, ELEMENT_PREFIX, Kind, numbered_row};
 use crate::reply::Reply;
-use crate::rows::Order;
+use crate::rows::{Bytes, Order, Table};
 use crate::spec::{Spec, help};
+use std::ops::Bound::{Excluded, Included};
 
 /// What a row takes beside its key and its value: its header in a page, and the index of the entry
 /// that wrote it.
@@ -28,8 +31,8 @@ static MEMORY: &[Spec] = &[
         .keys_at(2, 2, 1)
         .doc("4.0.0", "key [SAMPLES count]", "Returns about how many bytes a key takes.")
         .differing(
-            "These are bytes in one copy on disk. The size of a collection is estimated from its \
-             first 64 elements, or with `SAMPLES` from up to 10,000.",
+            "These are bytes in one copy on disk. The size of a collection is estimated from 64 \
+             samples, or with `SAMPLES` from up to 10,000.",
         ),
     Spec::new("server", "memory|help", 2, "loading stale", |_, _| Ok(help("MEMORY", MEMORY)))
         .no_keys()
@@ -52,13 +55,45 @@ fn usage(context: &mut Context, words: &[&[u8]]) -> Result {
     let Some(value) = context.find(key)? else { return Ok(Reply::Nil) };
     let main = (ROW_BYTES + key.len() + value.body.len()) as u64;
     if value.kind == Kind::String {
-        return Ok(Reply::count(main));
+        return Ok(Reply::count(
+            main + if value.is_packed { value.string_len() as u64 } else { 0 },
+        ));
     }
     let (collection, mut bytes) = (Collection::decode(key, &value)?, main);
     for prefix in prefixes(&collection) {
         bytes = bytes.saturating_add(bytes_under(context, &collection, &prefix, samples)?);
     }
-    Ok(Reply::count(bytes))
+    Ok(Reply::count(bytes.saturating_add(chunk_bytes(context, &collection, samples)?)))
+}
+
+/// Estimates the bytes of a collection's chunks. It reads a few at each of up to `samples` evenly
+/// spaced numbers, since numbers that are no longer in use leave gaps.
+fn chunk_bytes(context: &mut Context, of: &Collection, samples: usize) -> Result<u64> {
+    let (mut next, end, mut sum) = (1, of.chunks.last + 1, 0);
+    let row = |number| Bytes::from(numbered_row(CHUNK, of.object(), number));
+    for left in (1..=samples as u64).rev() {
+        let (from, to) = (Included(row(next)), Excluded(row(end)));
+        // The first number found, the first that was not read, and the end of the stretch.
+        let (mut span, mut bytes) = (None, 0);
+        Cursor::new(Table::Parts, from, to, Order::Ascending).visit(
+            &mut context.buffer,
+            |key, value| {
+                let number = Reader(&key[ELEMENT_PREFIX..]).u64().ok_or(Error::CORRUPT)?;
+                let (_, read, stop) =
+                    span.get_or_insert((number, 0, number + (end - number).div_ceil(left)));
+                *read = number.min(*stop);
+                if number >= *stop || bytes >= SAMPLE_BYTES / SAMPLES {
+                    return Ok(false);
+                }
+                (*read, bytes) = (*stop, bytes + ROW_BYTES + key.len() + value.len());
+                Ok(true)
+            },
+        )?;
+        let Some((start, read, stop)) = span else { break };
+        sum += (bytes as u64).saturating_mul(stop - start) / (read - start);
+        next = stop;
+    }
+    Ok(sum)
 }
 
 /// The starts of the suffixes under which a type has a row for each element, or for each long one.

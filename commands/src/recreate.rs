@@ -5,9 +5,10 @@ use crate::args::parse_integer;
 use crate::buffer::Buffer;
 use crate::context::Context;
 use crate::error::Error;
-use crate::layout::Kind;
+use crate::layout::{Kind, PLAIN_KEY_BYTES};
+use crate::limits::Limits;
 use crate::reply::{Reply, format_double};
-use crate::rows::{Bytes, Rows};
+use crate::rows::{Bytes, Rows, Table};
 use crate::run::Header;
 use crate::slices::{Found, KeyWalk};
 use crate::streams::each_consumer;
@@ -38,14 +39,31 @@ pub fn recreate(
     rows: &dyn Rows,
     mut emit: impl FnMut(u8, &[u8], &[&[u8]]) -> io::Result<()>,
 ) -> io::Result<()> {
-    let header = Header::default();
-    let mut context = Context::new(Buffer::new(rows, None), &header, &[]);
-    context.buffer.lift_work_limit();
-    let mut walk = KeyWalk::new(None, None);
-    while let Some(found) = walk.next(&mut context).map_err(invalid)? {
-        Key { rows, found: &found, emit: &mut emit, page: PAGE }.recreate()?;
-    }
-    Ok(())
+    unbounded(rows, None, |context| {
+        let mut walk = KeyWalk::new(None, None);
+        while let Some(found) = walk.next(context).map_err(invalid)? {
+            Key { rows, found: &found, emit: &mut emit, page: PAGE }.recreate()?;
+        }
+        Ok(())
+    })
+}
+
+/// Lists the keys of [`Table::Keys`], if all are strings that are there only because of their
+/// length. Format 5 keeps such strings in [`Table::Strings`].
+pub fn long_strings(rows: &dyn Rows) -> Option<Vec<Vec<u8>>> {
+    unbounded(rows, None, |context| {
+        let (mut walk, mut keys) = (KeyWalk::new(None, Some(&[Table::Keys as u8])), Vec::new());
+        while let Some(Found { db, key, value, .. }) = walk.next(context).ok()? {
+            let is_plain = db == 0 && key.len() <= PLAIN_KEY_BYTES && value.deadline.is_none();
+            keys.push((is_plain && value.is_long_string()).then_some(key)?);
+        }
+        Some(keys)
+    })
+}
+
+/// Reads a string of database 0.
+pub fn read_string(rows: &dyn Rows, key: &[u8]) -> Option<Bytes> {
+    unbounded(rows, None, |context| context.string(key).ok()?)
 }
 
 fn invalid(what: impl std::fmt::Debug) -> io::Error {
@@ -82,18 +100,27 @@ fn field<'a>(reply: &'a Reply, name: &str) -> io::Result<&'a Reply> {
     found.map(|(_, value)| value).ok_or_else(|| invalid(reply))
 }
 
-/// Returns the last moment at which a key is not due.
+/// Returns the last moment at which neither a key nor any of its fields is due.
 fn last_moment(found: &Found) -> i64 {
-    found.value.deadline.unwrap_or(LATE)
+    found.value.deadline.into_iter().chain(found.value.field_deadline).min().unwrap_or(LATE)
 }
 
-/// Runs `action` in a key's database, with no limit on its work.
-fn reading<T>(rows: &dyn Rows, found: &Found, action: impl FnOnce(&mut Context) -> T) -> T {
-    let header = Header { now: Some(last_moment(found)), ..Header::default() };
+/// Runs `action` at a time, with no limit on its work or on the length of a word.
+fn unbounded<T>(rows: &dyn Rows, now: Option<i64>, action: impl FnOnce(&mut Context) -> T) -> T {
+    let limits = Some(Limits { value_bytes: usize::MAX, ..Limits::FIXED });
+    let header = Header { now, limits, ..Header::default() };
     let mut context = Context::new(Buffer::new(rows, None), &header, &[]);
-    context.db = found.db;
     context.buffer.lift_work_limit();
     action(&mut context)
+}
+
+/// Runs `action` in a key's database.
+fn reading<T>(rows: &dyn Rows, found: &Found, action: impl FnOnce(&mut Context) -> T) -> T {
+    unbounded(rows, Some(last_moment(found)), |context| {
+        // A script gets the elements of a reply one by one.
+        (context.db, context.in_script) = (found.db, true);
+        action(context)
+    })
 }
 
 /// The key that is being recreated.
@@ -109,7 +136,10 @@ impl Key<'_> {
     fn recreate(&mut self) -> io::Result<()> {
         let Found { key, value, .. } = self.found;
         match value.kind {
-            Kind::String => self.emit(&[b"SET", key, &value.body])?,
+            Kind::String => {
+                let bytes = reading(self.rows, self.found, |context| context.bytes_of(value));
+                self.emit(&[b"SET", key, &bytes.map_err(invalid)?])?;
+            }
             Kind::List => self.list()?,
             Kind::Hash => self.scanned(b"HSCAN", b"HSET", 2)?,
             Kind::Set => self.scanned(b"SSCAN", b"SADD", 1)?,
@@ -135,12 +165,18 @@ impl Key<'_> {
         loop {
             let last = (base + self.page as i64).to_string();
             let page = reading(self.rows, self.found, |context| {
-                context.buffer.start_item();
+                // A single element is read whatever its size.
+                if self.page > 1 {
+                    context.buffer.start_item();
+                }
                 dispatch(context, &[words, &[last.as_bytes()]].concat())
             });
             match page {
                 Err(Error::TooLarge) if self.page > 1 => self.page /= 2,
-                result => return result.map_err(invalid),
+                result => {
+                    self.page = PAGE.min(self.page + 1);
+                    return result.map_err(invalid);
+                }
             }
         }
     }
@@ -185,11 +221,26 @@ impl Key<'_> {
                 elements.chunks_mut(2).for_each(<[_]>::reverse);
             }
             self.add(add, &elements, width)?;
+            if self.found.value.field_deadline.is_some() {
+                self.field_deadlines(&elements)?;
+            }
             cursor = word(next)?;
             if *cursor == *b"0" {
                 return Ok(());
             }
         }
+    }
+
+    /// Emits the deadlines of fields, each of which is followed by its value in `pairs`.
+    fn field_deadlines(&mut self, pairs: &[Bytes]) -> io::Result<()> {
+        let key = &self.found.key;
+        for field in pairs.iter().step_by(2) {
+            let reply = self.read(&[b"HPEXPIRETIME", key, b"FIELDS", b"1", field])?;
+            if let [at @ Reply::Integer(0..)] = tuple(&reply)? {
+                self.emit(&[b"HPEXPIREAT", key, &word(at)?, b"FIELDS", b"1", field])?;
+            }
+        }
+        Ok(())
     }
 
     fn stream(&mut self) -> io::Result<()> {

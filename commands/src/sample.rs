@@ -1,9 +1,11 @@
 //! Random members of a hash, a set or a sorted set, at a cost that follows their number.
 //!
-//! Their rows are in the order of their hashes, and have no ranks. Taking the row after a random
-//! hash would favour rows that follow wide gaps, so this uses rejection sampling: it reads a random
-//! window of hashes, draws one of [`SLOTS`] places in it, and tries again if no row has that place.
-//! Every row lies in equally many windows, so all have the same chance.
+//! Packed members are drawn by their ranks.
+//!
+//! Rows of format 5 are in the order of their hashes, and have no ranks. Taking the row after a
+//! random hash would favour rows that follow wide gaps, so this uses rejection sampling: it reads a
+//! random window of hashes, draws one of [`SLOTS`] places in it, and tries again if no row has that
+//! place. Every row lies in equally many windows, so all have the same chance.
 
 use crate::args::integer_in;
 use crate::codec::Reader;
@@ -12,7 +14,7 @@ use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::layout::HASH_BITS;
 use crate::rows::Order::{self, Ascending, Descending};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included};
 
 /// The number of possible hashes.
@@ -36,15 +38,51 @@ pub(crate) fn parse_count(word: &[u8]) -> Result<i64> {
     integer_in(word, -i64::MAX, i64::MAX)
 }
 
-/// The rows of a collection whose suffixes start with `tag` and a hash. Each member has one.
+/// The members of a collection. Each is packed, or has a row whose suffix starts with `tag` and a
+/// hash.
 pub(crate) struct Members<'a> {
     pub of: &'a Collection,
     pub tag: u8,
+    /// The number of packed members.
+    pub packed: u64,
+    /// No row has a lower hash.
+    pub lowest: u64,
+}
+
+/// A member that was drawn.
+pub(crate) enum Drawn {
+    Rank(u64),
+    Row(Element),
 }
 
 impl Members<'_> {
-    /// Picks `count` different rows, in random order. The collection must have so many.
-    pub fn distinct(&self, context: &mut Context, count: u64) -> Result<Vec<Element>> {
+    /// Picks `count` different members, in random order. The collection must have so many.
+    pub fn distinct(&self, context: &mut Context, count: u64) -> Result<Vec<Drawn>> {
+        if self.packed == 0 {
+            return Ok(self.rows(context, count)?.into_iter().map(Drawn::Row).collect());
+        }
+        context.hold(count as usize * size_of::<Drawn>())?;
+        // This shuffles the first places of all ranks, and notes only those that have moved.
+        let mut moved = BTreeMap::new();
+        let draw = |at| {
+            let other = at + context.random_below(self.packed + self.of.len - at);
+            let displaced = moved.get(&at).copied().unwrap_or(at);
+            moved.insert(other, displaced).unwrap_or(other)
+        };
+        let ranks: Vec<u64> = (0..count).map(draw).collect();
+        let mut rows = match ranks.iter().filter(|rank| **rank >= self.packed).count() {
+            0 => Vec::new(),
+            count => self.rows(context, count as u64)?,
+        };
+        let drawn = ranks.into_iter().filter_map(|rank| match rank < self.packed {
+            true => Some(Drawn::Rank(rank)),
+            false => rows.pop().map(Drawn::Row),
+        });
+        Ok(drawn.collect())
+    }
+
+    /// Picks `count` different rows, in random order.
+    fn rows(&self, context: &mut Context, count: u64) -> Result<Vec<Element>> {
         let draws = count.min(MOST_DRAWS - context.buffer.draws);
         context.buffer.draws += draws;
         context.buffer.raise_work_limit((draws * DRAW_WORK) as usize);
@@ -61,18 +99,19 @@ impl Members<'_> {
         Ok(rows)
     }
 
-    /// Picks `count` rows that may repeat, and returns what `load` makes of each.
+    /// Picks `count` members that may repeat, and returns what `load` makes of each.
     pub fn with_repeats<T: Clone>(
         &self,
         context: &mut Context,
         count: u64,
-        mut load: impl FnMut(&mut Context, Element) -> Result<T>,
+        mut load: impl FnMut(&mut Context, Drawn) -> Result<T>,
     ) -> Result<Vec<T>> {
         context.spend(usize::try_from(count).unwrap_or(usize::MAX))?;
+        context.hold((count as usize).saturating_mul(size_of::<(usize, T)>()))?;
         // Each draw repeats an earlier row as often as it would among all rows.
         let mut different = 0;
         let draw = |_| {
-            let drawn = context.random_below(self.of.len).min(different);
+            let drawn = context.random_below(self.packed + self.of.len).min(different);
             different = different.max(drawn + 1);
             drawn as usize
         };
@@ -90,12 +129,13 @@ impl Members<'_> {
         count: usize,
         seen: &mut BTreeSet<Vec<u8>>,
     ) -> Result<Vec<Element>> {
-        let (width, mut rows) = (HASHES / self.of.len * WINDOW_ROWS, Vec::new());
+        let hashes = HASHES - self.lowest;
+        let (width, mut rows) = (hashes / self.of.len * WINDOW_ROWS, Vec::new());
         for _ in 0..32 + 8 * count {
             if rows.len() == count {
                 break;
             }
-            let end = context.random_below(HASHES + width);
+            let end = self.lowest + context.random_below(hashes + width);
             let mut window =
                 self.between(end.saturating_sub(width), end, Ascending).take(context, SLOTS + 1)?;
             if window.len() > SLOTS {
@@ -124,7 +164,7 @@ impl Members<'_> {
         let (lowest, highest) = if is_bunched {
             (self.end(context, Ascending)?, self.end(context, Descending)?)
         } else {
-            (0, HASHES - 1)
+            (self.lowest, HASHES - 1)
         };
         let start = lowest + context.random_below(highest - lowest + 1);
         let (wanted, mut rows) = (count + SLOTS - 1, Vec::new());

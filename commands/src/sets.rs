@@ -4,6 +4,7 @@ mod algebra;
 
 use crate::args::positive;
 use crate::context::Context;
+use crate::dictionary::listing::Listed;
 use crate::dictionary::scan::scan;
 use crate::dictionary::{Dictionary, Entry};
 use crate::error::{Error, Result};
@@ -43,7 +44,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         "key member [member ...]",
         "Says for each member whether a set has it.",
     ),
-    Spec::new("set", "smembers", 2, "readonly", |c, words| reply(c, words, intersection)).doc(
+    Spec::new("set", "smembers", 2, "readonly", smembers).doc(
         "1.0.0",
         "key",
         "Lists the members of a set.",
@@ -137,6 +138,10 @@ fn smove(context: &mut Context, words: &[&[u8]]) -> Result {
 
 fn scard(context: &mut Context, words: &[&[u8]]) -> Result {
     Ok(Reply::count(open(context, words[1])?.map_or(0, |set| set.len())))
+}
+
+fn smembers(context: &mut Context, words: &[&[u8]]) -> Result {
+    Dictionary::list(context, words[1], Kind::Set, Listed::Names)
 }
 
 fn has(context: &mut Context, set: Option<&Dictionary>, member: &[u8]) -> Result {

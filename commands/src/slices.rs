@@ -1,14 +1,20 @@
 //! Work on all keys, a bounded slice at a time: listing, flushing and sweeping.
 
+pub(crate) mod by_name;
+
 use crate::args::is;
 use crate::buffer::{Cursor, prefix_end};
 use crate::collection::kept_range;
 use crate::context::Context;
+use crate::dictionary::deadlines::expire_fields;
 use crate::error::{Error, Result};
+use crate::layout::{CHUNK, FIELD_DEADLINE, object_prefix};
 use crate::layout::{DEADLINE, GARBAGE, Kind, MainRow, Object, Value, deadline_row, element_row};
 use crate::limits::{DATABASES, ENTRY_TARGET_BYTES};
 use crate::reply::Reply;
 use crate::rows::{Bytes, Order, Table};
+use crate::tree::delete_detached;
+use by_name::{AFTER_STRING, ByName};
 use std::ops::Bound;
 
 /// The work after which a slice ends.
@@ -122,6 +128,28 @@ pub(crate) fn has_type(kind: Kind, wanted: Option<&[u8]>) -> bool {
 /// The names of a page, and the position after it.
 pub(crate) type Page = (Vec<Vec<u8>>, Option<Vec<u8>>);
 
+/// The walk that a listing's position belongs to.
+enum Listing {
+    ByTable(KeyWalk),
+    ByName(ByName),
+}
+
+impl Listing {
+    fn next(&mut self, context: &mut Context) -> Result<Option<Found>> {
+        match self {
+            Listing::ByTable(walk) => walk.next(context),
+            Listing::ByName(walk) => walk.next(context),
+        }
+    }
+
+    fn position(&self, found: &Found) -> Vec<u8> {
+        match self {
+            Listing::ByTable(_) => found.position(),
+            Listing::ByName(walk) => walk.position(found),
+        }
+    }
+}
+
 pub(crate) fn list(
     context: &mut Context,
     after: Option<&[u8]>,
@@ -129,12 +157,17 @@ pub(crate) fn list(
     kind: Option<&[u8]>,
 ) -> Result<Page> {
     let slice = Slice::start(context, SLICE_WORK);
-    let mut walk = KeyWalk::new(Some(context.db), after);
+    let mut walk = match after {
+        Some(position @ [AFTER_STRING..=u8::MAX, ..]) => {
+            Listing::ByName(ByName::resume(context, position)?)
+        }
+        _ => Listing::ByTable(KeyWalk::new(Some(context.db), after)),
+    };
     let (mut names, mut seen, mut bytes) = (Vec::new(), 0, 0);
     while let Some(found) = walk.next(context)? {
         (seen, bytes) = (seen + 1, bytes + found.key.len());
         let is_full = seen >= count || bytes >= ENTRY_TARGET_BYTES || slice.is_full(context);
-        let position = is_full.then(|| found.position());
+        let position = is_full.then(|| walk.position(&found));
         if has_type(found.value.kind, kind) && found.is_live(context)? {
             names.push(found.key);
         }
@@ -160,17 +193,19 @@ pub(crate) fn flush(context: &mut Context, db: Option<u8>, after: Option<&[u8]>)
 
 /// Due keys and garbage each get a slice, so that neither waits for the other to end.
 pub(crate) fn sweep(context: &mut Context) -> Result {
-    let more_due = delete_due_keys(context)?;
-    Ok(Reply::count(delete_garbage(context)? || more_due))
+    let more_due = delete_due(context, DEADLINE)? | delete_due(context, FIELD_DEADLINE)?;
+    let slice = Slice::start(context, SLICE_WORK / 2);
+    let more_detached = delete_detached(context, &|context| slice.is_full(context))?;
+    Ok(Reply::count(delete_garbage(context)? || more_due || more_detached))
 }
 
-/// Says whether more keys may be due.
-fn delete_due_keys(context: &mut Context) -> Result<bool> {
+/// Deletes due keys or fields, which the rows with this tag list. Says whether more may be due.
+fn delete_due(context: &mut Context, tag: u8) -> Result<bool> {
     let Some(now @ 0..) = context.clock() else { return Ok(false) };
     let mut slice = Slice::start(context, GENTLE_WORK);
     let full = Slice::start(context, SLICE_WORK);
-    let overdue = deadline_row((now - OVERDUE).max(0), &[]);
-    let (from, to) = (Bytes::from([DEADLINE]), Bytes::from(deadline_row(now, &[])));
+    let overdue = deadline_row(tag, (now - OVERDUE).max(0), &[]);
+    let (from, to) = (Bytes::from([tag]), Bytes::from(deadline_row(tag, now, &[])));
     let mut due =
         Cursor::new(Table::Parts, Bound::Included(from), Bound::Excluded(to), Order::Ascending);
     while let Some((entry, _)) = due.next(&mut context.buffer)? {
@@ -183,9 +218,15 @@ fn delete_due_keys(context: &mut Context) -> Result<bool> {
         let row_key = entry.get(9..).ok_or(Error::CORRUPT)?;
         let row = context.buffer.get(Table::Keys, row_key)?.ok_or(Error::CORRUPT)?;
         let row = MainRow::decode(&row.value)?;
-        if context.is_due(row.deadline) {
-            context.db = row_key[0];
-            context.expire(row.key(row_key), &row.value())?;
+        let (key, value) = (row.key(row_key), &row.value());
+        context.db = row_key[0];
+        if context.is_due(value.deadline) {
+            context.expire(key, value)?;
+        } else if context.is_due(value.field_deadline) {
+            expire_fields(context, (key, value), &|context| slice.is_full(context))?;
+            if slice.is_full(context) {
+                return Ok(true);
+            }
         }
     }
     Ok(false)
@@ -231,11 +272,13 @@ fn delete_garbage(context: &mut Context) -> Result<bool> {
     Ok(false)
 }
 
-/// The element rows that a garbage row with this prefix and the value `kept` gives up.
+/// The rows that a garbage row with this prefix and the value `kept` gives up.
 fn dead_elements(object: &Object, prefix: &[u8], kept: &[u8]) -> Result<Vec<Cursor>> {
     let row = |suffix: &[u8]| Bytes::from(element_row(object, suffix));
     if kept.is_empty() {
-        return Ok(vec![Cursor::prefixed(Table::Parts, &row(prefix))]);
+        let chunks = prefix.is_empty().then(|| object_prefix(CHUNK, object));
+        let starts = [element_row(object, prefix)].into_iter().chain(chunks);
+        return Ok(starts.map(|start| Cursor::prefixed(Table::Parts, &start)).collect());
     }
     let (from, to) = kept_range(kept)?;
     let range = |from, to| Cursor::new(Table::Parts, Bound::Included(from), to, Order::Ascending);

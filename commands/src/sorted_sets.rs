@@ -8,6 +8,8 @@
 //! from a multiple of 384, and a member is *long* if its first chunk is whole. A member's *name* is
 //! the byte 0 and the member, or if it is long, the byte 1 and its BLAKE2s-256 digest.
 //!
+//! Format 6 has [`packed`] members. The rest of this describes format 5.
+//!
 //! The type's own bytes in the main row are the number of members before the first fence (8), the
 //! number of fences (8), and the last number that was given to a node (8). The element rows are:
 //!
@@ -28,10 +30,12 @@ mod bounds;
 mod change;
 mod members;
 mod order;
+mod packed;
 mod pops;
 mod ranges;
 mod ranks;
 mod samples;
+mod set;
 #[cfg(test)]
 mod tests;
 mod unpacked;

@@ -27,6 +27,10 @@
 //! entries read (-1 if unknown), its last delivered ID, and its name. A consumer is the time when
 //! it was last seen, the time when it last got an entry (-1 if never), its count of pending
 //! entries, and its name. Group numbers and consumer numbers are not used twice.
+//!
+//! In format 6, a [tree](crate::tree) takes the place of the rows `e`. Its entries are newer than
+//! all that still have rows. A record is the ID, which is its key, and a [cell](crate::chunks) of
+//! the words, each behind the varint of its length.
 
 mod entries;
 mod group;

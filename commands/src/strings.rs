@@ -8,9 +8,9 @@ use crate::decimal;
 use crate::error::{Error, Result};
 use crate::expiry::{Unit, clear_deadline, set_deadline};
 use crate::layout::{Kind, Value};
-use crate::limits::VALUE_BYTES;
 use crate::notify::Class;
 use crate::reply::Reply;
+use crate::rows::Bytes;
 use crate::spec::{Handler, Spec};
 
 const READ: &str = "readonly fast";
@@ -200,11 +200,12 @@ fn set(context: &mut Context, words: &[&[u8]]) -> Result {
     let needs_string = get || matches!(condition, Condition::Equal(_));
     let old =
         if needs_string { context.find_kind(key, Kind::String)? } else { context.find(key)? };
+    let previous = if needs_string { bytes(context, &old)? } else { None };
     let holds = match condition {
         Condition::Always => true,
         Condition::Absent => old.is_none(),
         Condition::Present => old.is_some(),
-        Condition::Equal(expected) => old.as_ref().is_some_and(|old| *old.body == *expected),
+        Condition::Equal(expected) => previous.as_deref() == Some(expected),
     };
     if holds && expiry == Expiry::Keep {
         update(context, key, old.as_ref(), words[2], "set")?;
@@ -212,7 +213,7 @@ fn set(context: &mut Context, words: &[&[u8]]) -> Result {
         write(context, key, old.as_ref(), words[2], deadline)?;
     }
     Ok(if get {
-        Reply::bulk_or_nil(old.map(|old| old.body))
+        Reply::bulk_or_nil(previous)
     } else if holds {
         Reply::OK
     } else {
@@ -228,7 +229,8 @@ fn write(
     new: &[u8],
     deadline: Option<i64>,
 ) -> Result<()> {
-    context.replace(key, old, &Value::string(new, deadline.map(|at| at.max(0))))?;
+    let new = context.new_string(old, new, deadline.map(|at| at.max(0)))?;
+    context.replace(key, old, &new)?;
     context.notify(Class::String, "set", key)?;
     if deadline.is_some() { context.notify(Class::Generic, "expire", key) } else { Ok(()) }
 }
@@ -241,27 +243,34 @@ pub(crate) fn update(
     new: &[u8],
     event: &str,
 ) -> Result<()> {
-    context.replace(key, old, &Value::string(new, old.and_then(|old| old.deadline)))?;
+    context.check_value(new.len())?;
+    let new = context.new_string(old, new, old.and_then(|old| old.deadline))?;
+    context.replace(key, old, &new)?;
     context.notify(Class::String, event, key)
 }
 
-/// The bytes of a string. An absent key has none.
-pub(crate) fn bytes(value: &Option<Value>) -> &[u8] {
-    value.as_ref().map_or(&[], |value| &value.body)
+/// Reads the bytes of a string, if there is one.
+fn bytes(context: &mut Context, value: &Option<Value>) -> Result<Option<Bytes>> {
+    value.as_ref().map(|value| context.bytes_of(value)).transpose()
 }
 
-/// A copy of `old`, padded with zero bytes to at least `length`.
-pub(crate) fn padded(old: &[u8], length: u64) -> Result<Vec<u8>> {
-    if length > 512 << 20 {
-        return Err(Error::fixed("ERR string exceeds maximum allowed size (proto-max-bulk-len)"));
-    }
-    let length = old.len().max(length as usize);
-    if length > VALUE_BYTES {
-        return Err(Error::too_long("value", length, VALUE_BYTES));
-    }
-    let mut new = vec![0; length];
-    new[..old.len()].copy_from_slice(old);
-    Ok(new)
+/// The length of a string. An absent key has none.
+pub(crate) fn length(value: &Option<Value>) -> usize {
+    value.as_ref().map_or(0, Value::string_len)
+}
+
+/// Overwrites a part of `old`, and replies the new length.
+pub(crate) fn overwrite(
+    context: &mut Context,
+    key: &[u8],
+    old: Option<&Value>,
+    (offset, part): (u64, &[u8]),
+    event: &str,
+) -> Result {
+    let new = context.patch(old, offset, part)?;
+    context.replace(key, old, &new)?;
+    context.notify(Class::String, event, key)?;
+    Ok(Reply::count(new.string_len()))
 }
 
 fn setnx(context: &mut Context, words: &[&[u8]]) -> Result {
@@ -281,15 +290,17 @@ fn setex(context: &mut Context, words: &[&[u8]], unit: Unit) -> Result {
 
 fn getset(context: &mut Context, words: &[&[u8]]) -> Result {
     let old = context.find_kind(words[1], Kind::String)?;
+    let previous = bytes(context, &old)?;
     write(context, words[1], old.as_ref(), words[2], None)?;
-    Ok(Reply::bulk_or_nil(old.map(|old| old.body)))
+    Ok(Reply::bulk_or_nil(previous))
 }
 
 fn getdel(context: &mut Context, words: &[&[u8]]) -> Result {
     let Some(old) = context.find_kind(words[1], Kind::String)? else { return Ok(Reply::Nil) };
+    let bytes = context.bytes_of(&old)?;
     context.remove(words[1], &old)?;
     context.notify(Class::Generic, "del", words[1])?;
-    Ok(Reply::Bulk(old.body))
+    Ok(Reply::Bulk(bytes))
 }
 
 fn getex(context: &mut Context, words: &[&[u8]]) -> Result {
@@ -298,19 +309,20 @@ fn getex(context: &mut Context, words: &[&[u8]]) -> Result {
         return Err(Error::SYNTAX);
     }
     let Some(old) = context.find_kind(key, Kind::String)? else { return Ok(Reply::Nil) };
+    let bytes = context.bytes_of(&old)?;
     if let Expiry::At(unit, word) = expiry {
         let deadline = unit.deadline(context, word, 1, words[0])?;
         set_deadline(context, key, &old, deadline)?;
     } else if expiry == Expiry::Persist {
         clear_deadline(context, key, &old)?;
     }
-    Ok(Reply::Bulk(old.body))
+    Ok(Reply::Bulk(bytes))
 }
 
 fn mget(context: &mut Context, words: &[&[u8]]) -> Result {
     let values = words[1..].iter().map(|key| {
         let value = context.find(key)?.filter(|value| value.kind == Kind::String);
-        Ok(Reply::bulk_or_nil(value.map(|value| value.body)))
+        bytes(context, &value).map(Reply::bulk_or_nil)
     });
     values.collect::<Result<_>>().map(Reply::Array)
 }
@@ -335,14 +347,12 @@ fn msetnx(context: &mut Context, words: &[&[u8]]) -> Result {
 }
 
 fn strlen(context: &mut Context, words: &[&[u8]]) -> Result {
-    Ok(Reply::count(context.string(words[1])?.map_or(0, |value| value.len())))
+    Ok(Reply::count(length(&context.find_kind(words[1], Kind::String)?)))
 }
 
 fn append(context: &mut Context, words: &[&[u8]]) -> Result {
     let old = context.find_kind(words[1], Kind::String)?;
-    let new = [bytes(&old), words[2]].concat();
-    update(context, words[1], old.as_ref(), &new, "append")?;
-    Ok(Reply::count(new.len()))
+    overwrite(context, words[1], old.as_ref(), (length(&old) as u64, words[2]), "append")
 }
 
 /// The first and the last place of a range in a string of this length, if it has any. A negative
@@ -356,9 +366,11 @@ pub(crate) fn clamp(start: i64, end: i64, length: usize) -> Option<(usize, usize
 
 fn getrange(context: &mut Context, words: &[&[u8]]) -> Result {
     let (start, end) = (integer(words[2])?, integer(words[3])?);
-    let value = context.string(words[1])?.unwrap_or_default();
-    let range = clamp(start, end, value.len()).filter(|_| !(end < start && start < 0));
-    Ok(Reply::bulk(range.map_or(&[][..], |(start, end)| &value[start..=end])))
+    let Some(value) = context.find_kind(words[1], Kind::String)? else {
+        return Ok(Reply::text(""));
+    };
+    let range = clamp(start, end, value.string_len()).filter(|_| !(end < start && start < 0));
+    context.part_of(&value, range.map_or(0..0, |(start, end)| start..end + 1)).map(Reply::bulk)
 }
 
 fn setrange(context: &mut Context, words: &[&[u8]]) -> Result {
@@ -367,17 +379,14 @@ fn setrange(context: &mut Context, words: &[&[u8]]) -> Result {
         (offset.map_err(|_| Error::fixed("ERR offset is out of range"))?, words[3]);
     let old = context.find_kind(words[1], Kind::String)?;
     if part.is_empty() {
-        return Ok(Reply::count(bytes(&old).len()));
+        return Ok(Reply::count(length(&old)));
     }
-    let mut new = padded(bytes(&old), offset + part.len() as u64)?;
-    new[offset as usize..][..part.len()].copy_from_slice(part);
-    update(context, words[1], old.as_ref(), &new, "setrange")?;
-    Ok(Reply::count(new.len()))
+    overwrite(context, words[1], old.as_ref(), (offset, part), "setrange")
 }
 
 fn add(context: &mut Context, key: &[u8], increment: i64) -> Result {
     let old = context.find_kind(key, Kind::String)?;
-    let number = old.as_ref().map_or(Ok(0), |old| integer(&old.body))?;
+    let number = bytes(context, &old)?.map_or(Ok(0), |old| integer(&old))?;
     let sum = number.checked_add(increment).ok_or(Error::OVERFLOW)?;
     update(context, key, old.as_ref(), itoa::Buffer::new().format(sum).as_bytes(), "incrby")?;
     Ok(Reply::Integer(sum))
@@ -390,7 +399,7 @@ fn decrby(context: &mut Context, words: &[&[u8]]) -> Result {
 
 fn incrbyfloat(context: &mut Context, words: &[&[u8]]) -> Result {
     let old = context.find_kind(words[1], Kind::String)?;
-    let number = decimal::parse(old.as_ref().map_or(b"0", |old| &old.body));
+    let number = decimal::parse(bytes(context, &old)?.as_deref().unwrap_or(b"0"));
     let (number, increment) = number.zip(decimal::parse(words[2])).ok_or(Error::NOT_FLOAT)?;
     context.spend(number.work() + increment.work())?;
     let sum = decimal::add(&number, &increment)

@@ -1,11 +1,13 @@
 //! A store in memory that runs lines of words, for the tests of commands.
 
-use crate::layout::{ELEMENT, ELEMENT_PREFIX};
+use crate::layout::{CHUNK, DETACHED, ELEMENT, ELEMENT_PREFIX, FIELD_DEADLINE, GARBAGE};
+use crate::limits::{Limits, ROW_BYTES};
 use crate::rows::{Bytes, Row};
 use crate::{Answer, Answers, Header, MemoryRows, Message, Order, Rows, RunWriter, Table, execute};
 use crate::{Clock, execute_at};
 use std::cell::Cell;
 use std::ops::Bound::{self, Unbounded};
+use std::ops::Range;
 
 /// Each call is one entry, and is applied at once.
 pub(crate) struct Store {
@@ -37,6 +39,31 @@ impl Store {
         }
     }
 
+    /// An empty store at feature level 2.
+    pub fn packing() -> Store {
+        let mut store = Store::new();
+        store.start_packing();
+        store
+    }
+
+    pub fn start_packing(&mut self) {
+        self.header.limits = Some(Limits::CHAIN);
+    }
+
+    /// Runs a command that goes on with some words for each number.
+    pub fn fill(&mut self, start: &str, numbers: Range<usize>, words: fn(usize) -> String) {
+        let reply = self.run(&format!("{start} {}", Vec::from_iter(numbers.map(words)).join(" ")));
+        assert!(!reply.starts_with(['-', 'T']), "{start}: {reply}");
+    }
+
+    /// Sweeps until nothing is left, and counts the rows that hold or index parts of values.
+    pub fn parts(&mut self) -> usize {
+        self.element_rows();
+        let rows = self.rows.scan(Table::Parts, Unbounded, Unbounded, Order::Ascending, usize::MAX);
+        let tags = [CHUNK, DETACHED, ELEMENT, FIELD_DEADLINE, GARBAGE];
+        rows.iter().filter(|(key, _)| tags.contains(&key[0])).count()
+    }
+
     /// Executes the run that `write` writes, and returns the encoded answers.
     pub fn execute(&mut self, write: impl FnOnce(&mut RunWriter)) -> Vec<u8> {
         let mut run = RunWriter::new(&self.header);
@@ -46,6 +73,7 @@ impl Store {
         let mut executed =
             execute_at(self.clock.as_ref(), &[run.as_bytes()], &scripts, self.index, &self.rows);
         self.rows.apply(self.index, &executed.writes);
+        assert!(executed.writes.iter().flat_map(|it| &it.2).all(|row| row.len() <= ROW_BYTES));
         assert_eq!(executed.keys, self.rows.keys());
         for message in &executed.messages {
             let Message { channel, payload, .. } = Message::decode(message).expect("a message");
@@ -103,21 +131,29 @@ impl Store {
 
     /// The same for several lines in one entry.
     pub fn rows_read_by(&self, lines: &[&str]) -> usize {
+        self.cost(lines)[0]
+    }
+
+    /// Counts the rows that such an entry would read, the bytes of their values, the rows that it
+    /// would write or delete, and their bytes.
+    pub fn cost(&self, lines: &[&str]) -> [usize; 4] {
         let mut run = RunWriter::new(&self.header);
         lines.iter().for_each(|line| run.command(self.db, split(line), self.may_block, 0));
-        let rows = Counting(&self.rows, Cell::new(0));
-        execute(&[run.as_bytes()], &[], self.index + 1, &rows);
-        rows.1.get()
+        let rows = Counting(&self.rows, Cell::new(0), Cell::new(0));
+        let writes = execute(&[run.as_bytes()], &[], self.index + 1, &rows).writes;
+        let bytes =
+            writes.iter().map(|(_, key, row)| key.len() + row.as_ref().map_or(0, |it| it.len()));
+        [rows.1.get(), rows.2.get(), writes.len(), bytes.sum()]
     }
 }
 
-/// Counts each row that is asked for by its key, or returned by a scan.
-struct Counting<'a>(&'a MemoryRows, Cell<usize>);
+/// Counts each row that is asked for by its key, or returned by a scan, and their bytes.
+struct Counting<'a>(&'a MemoryRows, Cell<usize>, Cell<usize>);
 
 impl Rows for Counting<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Row> {
         self.1.set(self.1.get() + 1);
-        self.0.get(table, key)
+        self.0.get(table, key).inspect(|row| self.2.set(self.2.get() + row.value.len()))
     }
 
     fn scan(
@@ -130,6 +166,7 @@ impl Rows for Counting<'_> {
     ) -> Vec<(Bytes, Row)> {
         let rows = self.0.scan(table, from, to, order, limit);
         self.1.set(self.1.get() + rows.len());
+        self.2.set(self.2.get() + rows.iter().map(|it| it.1.value.len()).sum::<usize>());
         rows
     }
 

@@ -100,7 +100,7 @@ fn page(
     options: &Options,
 ) -> Result<(Vec<Entry>, u64)> {
     let count = if dictionary.is_small() { dictionary.len() as usize } else { options.count };
-    let mut walk = dictionary.walk(cursor, count + 1);
+    let mut walk = dictionary.walk(context, cursor, count + 1)?;
     let (mut entries, mut bytes, mut next) = (Vec::<Entry>::new(), 0, 0);
     while let Some(entry) = walk.next(context)? {
         // No cursor lies between names with the same hash.

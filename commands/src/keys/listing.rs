@@ -6,17 +6,14 @@
 //! from the start, and starts the scan again if it is gone, which repeats keys but skips none.
 
 use crate::args::{integer, is};
-use crate::buffer::{Cursor, prefix_end};
 use crate::context::Context;
 use crate::dictionary::scan::parse_cursor;
 use crate::error::{Error, Result};
 use crate::glob::Pattern;
-use crate::layout::NAME_PREFIX;
 use crate::limits::ITEM_WORK;
 use crate::reply::Reply;
-use crate::rows::{Order, Table};
+use crate::slices::by_name::{ByName, ordered, prefix_of};
 use crate::slices::{Found, has_type};
-use std::ops::Bound::Included;
 
 /// The work after which a page ends, whatever `COUNT` says.
 const PAGE_WORK: usize = ITEM_WORK / 2;
@@ -91,11 +88,6 @@ fn cursor_of(name: &[u8]) -> u64 {
     (xxhash_rust::xxh3::xxh3_64(name) >> (64 - CURSOR_BITS)).max(1)
 }
 
-/// Cuts a name to the part by which both tables order it.
-fn ordered(name: &[u8]) -> &[u8] {
-    &name[..name.len().min(NAME_PREFIX)]
-}
-
 /// Which keys are listed.
 struct Filter<'a> {
     pattern: Pattern,
@@ -108,8 +100,7 @@ struct Filter<'a> {
 impl<'a> Filter<'a> {
     fn new(text: &'a [u8], kind: Option<&'a [u8]>) -> Result<Self> {
         let pattern = Pattern::new(text).map_err(Error::new)?;
-        let literal = text.split(|byte| br"*?[\".contains(byte)).next().unwrap_or_default();
-        Ok(Filter { pattern, pattern_len: text.len(), prefix: ordered(literal), kind })
+        Ok(Filter { pattern, pattern_len: text.len(), prefix: prefix_of(text), kind })
     }
 
     /// Returns the name of a key that matches, has the type, and is open to the user.
@@ -119,47 +110,15 @@ impl<'a> Filter<'a> {
             && has_type(found.value.kind, self.kind)
             && context.may_access(&found.key)
             && found.is_live(context)?;
+        context.hold(if is_listed { found.key.len() } else { 0 })?;
         Ok(is_listed.then(|| Reply::bulk(&found.key[..])))
-    }
-}
-
-/// A walk over keys of the selected database. It merges the two tables by name, because a string
-/// moves from one to the other when it gains or loses a deadline.
-struct ByName(Vec<(Found, Table, Cursor)>);
-
-impl ByName {
-    /// Starts at the first key with this prefix that is not before `from`.
-    fn new(context: &mut Context, prefix: &[u8], from: &[u8]) -> Result<ByName> {
-        let (mut walk, db) = (ByName(Vec::new()), [context.db]);
-        let strings = (db == [0]).then_some((Table::Strings, &[][..]));
-        for (table, start) in strings.into_iter().chain([(Table::Keys, &db[..])]) {
-            let from = Included([start, from.max(prefix)].concat().into());
-            let to = prefix_end(&[start, prefix].concat());
-            walk.read(context, table, Cursor::new(table, from, to, Order::Ascending))?;
-        }
-        Ok(walk)
-    }
-
-    fn next(&mut self, context: &mut Context) -> Result<Option<Found>> {
-        let least = (0..self.0.len()).min_by_key(|place| &self.0[*place].0.key);
-        let Some(place) = least else { return Ok(None) };
-        let (found, table, rest) = self.0.swap_remove(place);
-        self.read(context, table, rest)?;
-        Ok(Some(found))
-    }
-
-    /// Keeps the next key of a table, with the cursor behind it.
-    fn read(&mut self, context: &mut Context, table: Table, mut cursor: Cursor) -> Result<()> {
-        if let Some((row_key, row)) = cursor.next(&mut context.buffer)? {
-            self.0.push((Found::decode(table, row_key, row)?, table, cursor));
-        }
-        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use crate::testing::Store;
+    use crate::{Answer, Answers};
     use std::collections::BTreeSet;
 
     /// Adds numbered keys, of which every second one has a deadline.
@@ -227,6 +186,28 @@ mod tests {
         listed.sort();
         assert!(listed == keys && pages.len() == 8, "{}", pages.len());
         assert_eq!(store.run(&format!("KEYS {long}2?")).matches(&long).count(), 5);
+    }
+
+    #[test]
+    fn a_node_lists_only_a_prefix_and_misses_no_key_that_changes_its_table() {
+        let (mut store, long) = (Store::packing(), "k".repeat(400));
+        let short = fill(&mut store, "ka", 9);
+        let keys = &short | &fill(&mut store, &long, 9);
+        store.run("MSET a 1 l 2");
+        let (mut listed, mut after) = (Vec::new(), Some(crate::list_start(b"k*")));
+        let mut values = ["v", &long.repeat(20)].map(String::from).into_iter().cycle();
+        while after.is_some() {
+            let answers = store.execute(|run| run.list(0, after.as_deref(), 2, None));
+            let Some(Answer::Page(page)) = Answers::new(&answers).next() else { panic!() };
+            assert_eq!(page.names.len(), 2);
+            listed.extend(page.names.iter().map(|name| name.escape_ascii().to_string()));
+            after = page.next.map(Vec::from);
+            for (key, value) in short.iter().zip(&mut values) {
+                store.run_words(&["SET", key, &value]);
+            }
+        }
+        listed.sort();
+        assert_eq!(listed, Vec::from_iter(keys));
     }
 
     #[test]

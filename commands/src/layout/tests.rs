@@ -1,5 +1,8 @@
 //! Pins the stored format. If one of these fails, a released store would not open.
 
+mod conversion;
+mod costs;
+
 use super::*;
 use crate::testing::Store;
 use crate::{Order, Rows, Table};
@@ -64,4 +67,39 @@ fn a_collection_has_an_object_number_and_leaves_garbage() {
     assert!(rows(&store).contains(&format!("Parts g{object} = ")));
     assert_eq!(store.element_rows(), 0);
     assert_eq!(Kind::ALL.map(|kind| kind as u8), [0, 1, 2, 3, 4, 5]);
+}
+
+/// Shows the rows that some lines leave in format 6, in hexadecimal. In a line, `a*9` stands for
+/// nine letters. In a row, `61*9` stands for nine equal bytes.
+fn packed_rows(lines: &str) -> String {
+    let mut store = Store::packing();
+    for line in lines.split("; ") {
+        let word = |word: &str| match word.split_once('*') {
+            Some((letter, count)) => letter.repeat(count.parse().unwrap()),
+            None => word.to_string(),
+        };
+        store.run_words(&Vec::from_iter(line.split(' ').map(word)));
+    }
+    let hex = |bytes: &[u8]| {
+        String::from_iter(bytes.chunk_by(u8::eq).map(|same| match same.len() {
+            len @ ..5 => format!("{:02x}", same[0]).repeat(len),
+            len => format!(" {:02x}*{len} ", same[0]),
+        }))
+    };
+    let mut text = format!("> {lines}\n");
+    for table in [Table::Strings, Table::Keys, Table::Parts] {
+        for (key, row) in store.rows.scan(table, Unbounded, Unbounded, Order::Ascending, 99) {
+            text += format!("{table:?} {} = {}", hex(&key), hex(&row.value)).trim_end();
+            text += "\n";
+        }
+    }
+    text
+}
+
+#[test]
+fn packed_keys_have_their_rows() {
+    let golden = include_str!("tests/packed.txt");
+    let found =
+        String::from_iter(golden.lines().filter_map(|it| it.strip_prefix("> ")).map(packed_rows));
+    assert!(found == golden, "the rows are now:\n{found}");
 }

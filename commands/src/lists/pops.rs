@@ -1,7 +1,8 @@
 //! The commands that take elements from an end of a list, and those that wait for one.
 
+use super::list::List;
 use super::push_event;
-use super::unpacked::{End, List};
+use super::unpacked::End;
 use crate::args::{at_least, is, positive, timeout_seconds};
 use crate::context::Context;
 use crate::error::{Error, Result};
@@ -136,7 +137,7 @@ fn transfer(
     }
     let element = source.pop(context, from, 1)?.pop().ok_or(Error::CORRUPT)?;
     let destination = other.as_mut().unwrap_or(&mut source);
-    destination.push(context, to, element.clone())?;
+    destination.push(context, to, &element)?;
     destination.save(context, push_event(to))?;
     source.save(context, pop_event(from))?;
     Ok(Reply::Bulk(element))

@@ -1,4 +1,4 @@
-//! How a list is stored. **This is a stored format**: later releases must read it.
+//! A list's rows in format 5. **This is a stored format**: later releases must read it.
 //!
 //! The elements have consecutive *positions*, which start near 2^63 and grow towards the right.
 //! An element row's suffix is the position (8 bytes, big-endian), and its value is the element.
@@ -11,9 +11,8 @@ use crate::codec::Reader;
 use crate::collection::{Collection, Walk};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::layout::Kind;
-use crate::notify::Class;
 use crate::rows::{Bytes, Order};
+use crate::tree::Visitor;
 use std::ops::{Bound, Range};
 
 /// A cut of more elements leaves their rows to sweeps.
@@ -25,9 +24,26 @@ pub(super) enum End {
     Right,
 }
 
-/// A list. Changes take effect with [`List::save`].
-pub(super) struct List {
-    collection: Collection,
+impl End {
+    /// The order of a walk that starts here.
+    pub fn order(self) -> Order {
+        if self == End::Left { Order::Ascending } else { Order::Descending }
+    }
+
+    /// The index of the element, among `len`, that has `distance` others between it and this end.
+    pub fn index(self, len: u64, distance: u64) -> u64 {
+        if self == End::Left { distance } else { len - 1 - distance }
+    }
+
+    /// The indices of the `count` elements at this end, or of all `len` if there are fewer.
+    pub fn outermost(self, len: u64, count: u64) -> Range<u64> {
+        if self == End::Left { 0..count.min(len) } else { len.saturating_sub(count)..len }
+    }
+}
+
+/// The elements of a list that have rows of their own.
+pub(super) struct Unpacked {
+    pub collection: Collection,
     /// The position of index 0.
     first: u64,
     /// Whether the list had garbage when it was saved last. Sweeps may have ended that since.
@@ -36,32 +52,29 @@ pub(super) struct List {
     adds_garbage: bool,
 }
 
-impl List {
-    pub fn open(context: &mut Context, key: &[u8]) -> Result<Option<List>> {
-        let Some(collection) = context.collection(key, Kind::List)? else { return Ok(None) };
+impl Unpacked {
+    pub fn decode(collection: Collection) -> Result<Unpacked> {
         let mut reader = Reader(&collection.extra);
-        let (first, had_garbage) = reader.u64().zip(reader.bool()).ok_or(Error::CORRUPT)?;
-        Ok(Some(List { collection, first, had_garbage, adds_garbage: false }))
+        let (first, had_garbage) = match collection.len {
+            0 => (1 << 63, false),
+            _ => reader.u64().zip(reader.bool()).ok_or(Error::CORRUPT)?,
+        };
+        Ok(Unpacked { collection, first, had_garbage, adds_garbage: false })
     }
 
-    pub fn open_or_new(context: &mut Context, key: &[u8]) -> Result<List> {
-        if let Some(list) = List::open(context, key)? {
-            return Ok(list);
-        }
-        let collection = context.new_collection(key, Kind::List)?;
-        Ok(List { collection, first: 1 << 63, had_garbage: false, adds_garbage: false })
-    }
-
-    /// Writes the main row, or deletes the key if the list is empty, and notifies `event`.
-    pub fn save(&mut self, context: &mut Context, event: &str) -> Result<()> {
+    /// Prepares the collection for being saved.
+    pub fn finish(&mut self, context: &mut Context) -> Result<()> {
         // Sweeps must learn the new ends, because a push takes over the row of a cut element.
-        self.had_garbage = self.len() > 0
+        self.had_garbage = self.collection.total() > 0
             && (self.adds_garbage || self.had_garbage && context.has_garbage(&self.collection)?);
         if self.had_garbage {
             context.keep_only(&self.collection, &self.suffix(0), &self.suffix(self.len()))?;
         }
-        self.collection.extra = [&self.suffix(0)[..], &[self.had_garbage.into()]].concat();
-        context.save_and_notify(&self.collection, Class::List, event)
+        self.collection.extra = match self.len() {
+            0 => Vec::new(),
+            _ => [&self.suffix(0)[..], &[self.had_garbage.into()]].concat(),
+        };
+        Ok(())
     }
 
     pub fn len(&self) -> u64 {
@@ -70,17 +83,6 @@ impl List {
 
     fn suffix(&self, index: u64) -> [u8; 8] {
         (self.first + index).to_be_bytes()
-    }
-
-    /// The index of the element that has `distance` others between it and `end`.
-    pub fn index_from(&self, end: End, distance: u64) -> u64 {
-        if end == End::Left { distance } else { self.len() - 1 - distance }
-    }
-
-    /// The indices of the `count` elements at `end`, or of all if there are fewer.
-    fn outermost(&self, end: End, count: u64) -> Range<u64> {
-        let count = count.min(self.len());
-        if end == End::Left { 0..count } else { self.len() - count..self.len() }
     }
 
     pub fn get(&self, context: &mut Context, index: u64) -> Result<Bytes> {
@@ -92,48 +94,29 @@ impl List {
     }
 
     /// The elements at `indices`, starting with the one that is nearest to `end`.
-    fn walk(&self, indices: Range<u64>, end: End) -> Walk {
+    pub fn walk(&self, indices: Range<u64>, end: End) -> Walk {
         let (from, to) = (self.suffix(indices.start), self.suffix(indices.end));
-        let order = if end == End::Left { Order::Ascending } else { Order::Descending };
-        self.collection.walk(Bound::Included(&from), Bound::Excluded(&to), order)
+        self.collection.walk(Bound::Included(&from), Bound::Excluded(&to), end.order())
     }
 
-    /// The elements at `indices`, starting with the one that is nearest to `end`.
-    pub fn read(&self, context: &mut Context, indices: Range<u64>, end: End) -> Result<Vec<Bytes>> {
-        let count = (indices.end - indices.start) as usize;
-        if count == 1 {
-            return Ok(vec![self.get(context, indices.start)?]);
-        }
-        let rows = self.walk(indices, end).take(context, count)?;
-        Ok(rows.into_iter().map(|row| row.value).collect())
-    }
-
-    /// The indices of the first `count` elements that equal `wanted`, among the `reach` elements
-    /// at `end`, in the order in which they are found.
-    pub fn search(
+    /// Visits the elements of a [walk](Self::walk), and says whether the visitor took all of them.
+    pub fn visit(
         &self,
         context: &mut Context,
-        wanted: &[u8],
+        indices: Range<u64>,
         end: End,
-        count: u64,
-        reach: u64,
-    ) -> Result<Vec<u64>> {
-        let mut walk = self.walk(self.outermost(end, reach), end);
-        let (mut found, mut distance) = (Vec::new(), 0);
-        while (found.len() as u64) < count
-            && let Some(row) = walk.next(context)?
-        {
-            if *row.value == *wanted {
-                found.push(self.index_from(end, distance));
-            }
-            distance += 1;
+        visitor: Visitor,
+    ) -> Result<bool> {
+        if indices.is_empty() {
+            return Ok(true);
         }
-        Ok(found)
-    }
-
-    pub fn push(&mut self, context: &mut Context, end: End, element: Bytes) -> Result<()> {
-        self.grow(end);
-        self.set(context, self.index_from(end, 0), element)
+        let mut walk = self.walk(indices, end);
+        while let Some(row) = walk.next(context)? {
+            if !visitor(context, &row.value)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Adds a place at `end`, which the caller fills.
@@ -142,16 +125,9 @@ impl List {
         self.collection.len += 1;
     }
 
-    /// Removes and returns up to `count` elements, starting with the outermost.
-    pub fn pop(&mut self, context: &mut Context, end: End, count: u64) -> Result<Vec<Bytes>> {
-        let elements = self.read(context, self.outermost(end, count), end)?;
-        self.cut(context, end, count)?;
-        Ok(elements)
-    }
-
     /// Removes up to `count` elements without reading them.
     pub fn cut(&mut self, context: &mut Context, end: End, count: u64) -> Result<()> {
-        let indices = self.outermost(end, count);
+        let indices = end.outermost(self.len(), count);
         let count = indices.end - indices.start;
         if count > LONGEST_CUT {
             self.adds_garbage = true;
@@ -169,11 +145,11 @@ impl List {
     pub fn insert(&mut self, context: &mut Context, index: u64, element: Bytes) -> Result<()> {
         let after = self.len() - index;
         let (end, count) = if index < after { (End::Left, index) } else { (End::Right, after) };
-        let mut walk = self.walk(self.outermost(end, count), end);
+        let mut walk = self.walk(end.outermost(self.len(), count), end);
         self.grow(end);
         for distance in 0..count {
             let row = walk.next(context)?.ok_or(Error::CORRUPT)?;
-            self.set(context, self.index_from(end, distance), row.value)?;
+            self.set(context, end.index(self.len(), distance), row.value)?;
         }
         self.set(context, index, element)
     }

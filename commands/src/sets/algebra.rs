@@ -100,7 +100,7 @@ pub(super) fn sintercard(context: &mut Context, words: &[&[u8]]) -> Result {
         [only] => return Ok(Reply::count(only.len().min(limit))),
         [smallest, others @ ..] => (smallest, others),
     };
-    let (mut walk, mut count) = (smallest.walk(0, limit as usize), 0);
+    let (mut walk, mut count) = (smallest.walk(context, 0, limit as usize)?, 0);
     while count < limit
         && let Some(entry) = walk.next(context)?
     {

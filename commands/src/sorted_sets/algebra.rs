@@ -1,9 +1,8 @@
 //! Unions, intersections and differences of sorted sets and plain sets.
 
-use super::change::store;
 use super::listing;
-use super::order::Cut;
-use super::unpacked::{Pair, Score, SortedSet};
+use super::set::{SortedSet, store};
+use super::unpacked::{Pair, Score};
 use crate::args::{at_least, integer, is, parse_float};
 use crate::collection::Collection;
 use crate::context::Context;
@@ -64,15 +63,7 @@ impl Source {
     ) -> Result<()> {
         match self {
             Source::Absent => {}
-            Source::Sorted(set) => {
-                let mut walk = set.walk(Cut::START, Cut::END, Order::Ascending, set.len());
-                while let Some(found) = walk.next(context)? {
-                    let pair = set.pair(context, &found)?;
-                    if !visit(context, pair)? {
-                        break;
-                    }
-                }
-            }
+            Source::Sorted(set) => set.visit(context, Order::Ascending, &mut visit)?,
             Source::Plain(set) => {
                 for entry in set.entries(context)? {
                     let member = set.name(context, &entry)?;

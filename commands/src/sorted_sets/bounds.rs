@@ -1,10 +1,12 @@
 //! The three kinds of range, and the members that each selects.
 
-use super::order::{Cut, Found};
-use super::unpacked::{Score, SortedSet};
+use super::order::Cut;
+use super::set::{Selection, SortedSet};
+use super::unpacked::Score;
 use crate::args::{integer, parse_float};
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::rows::Bytes;
 use crate::rows::Order::{self, Ascending, Descending};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -92,15 +94,11 @@ impl Range {
         set: &SortedSet,
         order: Order,
         limit: Limit,
-    ) -> Result<Vec<Found>> {
+    ) -> Result<Selection> {
         let cuts = match self {
             Range::Ranks(start, stop) => {
                 let (skip, count) = ranks(*start, *stop, set.len());
-                return if count == 0 {
-                    Ok(Vec::new())
-                } else {
-                    set.by_rank(context, order, skip, count)
-                };
+                return set.by_rank(context, order, skip, count);
             }
             Range::Scores(from, to) => (from.clone(), to.clone()),
             Range::Members(min, max) => match lex_cuts(context, set, min, max)? {
@@ -117,7 +115,7 @@ impl Range {
             Range::Scores(from, to) => set.count(context, from, to),
             Range::Members(min, max) => match lex_cuts(context, set, min, max)? {
                 Some((from, to)) => set.count(context, &from, &to),
-                None => Ok(self.select(context, set, Ascending, Limit::NONE)?.len() as u64),
+                None => Ok(self.select(context, set, Ascending, Limit::NONE)?.len()),
             },
         }
     }
@@ -144,13 +142,14 @@ fn lex_cuts(
     if (min, max) == (&Lex::Before(Vec::new()), &Lex::End) {
         return Ok(Some((Cut::START, Cut::END)));
     }
-    let (first, last) = (end(context, set, Ascending)?.score, end(context, set, Descending)?.score);
+    let (first, last) = (set.end_score(context, Ascending)?, set.end_score(context, Descending)?);
     Ok((first == last).then(|| (min.cut(first), max.cut(first))))
 }
 
 /// The first member in this order.
-fn end(context: &mut Context, set: &SortedSet, order: Order) -> Result<Found> {
-    set.walk(Cut::START, Cut::END, order, 1).next(context)?.ok_or(Error::CORRUPT)
+fn end(context: &mut Context, set: &SortedSet, order: Order) -> Result<Bytes> {
+    let end = set.by_rank(context, order, 0, 1)?;
+    Ok(set.pairs(context, &end)?.pop().ok_or(Error::CORRUPT)?.0)
 }
 
 /// A range of members in a set with several scores, for which Redis promises no result. This is
@@ -162,32 +161,27 @@ fn among_scores(
     (min, max): (&Lex, &Lex),
     order: Order,
     limit: Limit,
-) -> Result<Vec<Found>> {
-    let mut selected = Vec::new();
-    if min.is_after(&end(context, set, Descending)?.member(context, set)?)
-        || !max.is_after(&end(context, set, Ascending)?.member(context, set)?)
+) -> Result<Selection> {
+    if min.is_after(&end(context, set, Descending)?)
+        || !max.is_after(&end(context, set, Ascending)?)
     {
-        return Ok(selected);
+        return Ok(Selection::EMPTY);
     }
-    let mut walk = set.walk(Cut::START, Cut::END, order, set.len());
-    let mut reached = 0;
-    while (selected.len() as u64) < limit.count
-        && let Some(found) = walk.next(context)?
-    {
-        let member = found.member(context, set)?;
+    let (mut early, mut reached) = (0, 0);
+    set.visit(context, order, &mut |_, (member, _)| {
         let (is_low, is_high) = (min.is_after(&member), !max.is_after(&member));
         let (is_early, is_late) =
             if order == Ascending { (is_low, is_high) } else { (is_high, is_low) };
         if reached == 0 && is_early {
-            continue;
+            early += 1;
+            return Ok(true);
         }
         if is_late && (reached == 0 || reached >= limit.skip) {
-            break;
-        }
-        if reached >= limit.skip {
-            selected.push(found);
+            return Ok(false);
         }
         reached += 1;
-    }
-    Ok(selected)
+        Ok(reached < limit.skip.saturating_add(limit.count))
+    })?;
+    let count = reached.saturating_sub(limit.skip).min(limit.count);
+    set.by_rank(context, order, limit.skip.saturating_add(early), count)
 }

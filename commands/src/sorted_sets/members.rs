@@ -1,7 +1,8 @@
 //! Commands on members that are given by name.
 
 use super::order::Cut;
-use super::unpacked::{Member, Score, SortedSet};
+use super::set::SortedSet;
+use super::unpacked::{Member, Score};
 use crate::args::{float, is};
 use crate::context::Context;
 use crate::error::{Error, Result};
@@ -81,7 +82,7 @@ fn add(context: &mut Context, words: &[&[u8]], options: AddOptions) -> Result {
     let (before, mut changed, mut last) = (set.len(), 0_u64, None);
     for (pair, given) in pairs.chunks(2).zip(scores) {
         let member = Member::new(context, pair[1])?;
-        let old = if set.len() == 0 { None } else { set.score(context, &member)? };
+        let old = set.score(context, &member)?;
         last = options.apply(old.map(Score::number), given)?;
         if let Some(new) = last.map(Score::of).filter(|new| Some(*new) != old) {
             set.put(context, &member, old, new)?;
@@ -103,9 +104,7 @@ pub(super) fn zrem(context: &mut Context, words: &[&[u8]]) -> Result {
     let before = set.len();
     for word in &words[2..] {
         let member = Member::new(context, word)?;
-        if let Some(score) = set.score(context, &member)? {
-            set.remove(context, &member, score)?;
-        }
+        set.remove(context, &member)?;
     }
     let removed = before - set.len();
     if removed > 0 {

@@ -4,7 +4,7 @@
 //! chunks with compressed paths. Its root level is the whole index of a set of short members.
 //! The rows are described in the parent module.
 
-use super::unpacked::{CHUNK, Digest, NODE, ORDER, Pair, Score, SortedSet};
+use super::unpacked::{CHUNK, Digest, NODE, ORDER, Pair, Score, Unpacked};
 use crate::codec::Reader;
 use crate::collection::{self, Element};
 use crate::context::Context;
@@ -19,8 +19,8 @@ const BRANCH: u8 = 1;
 /// A place in the order: just before where this member with this score is, or would be.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Cut {
-    score: u64,
-    member: Vec<u8>,
+    pub score: u64,
+    pub member: Vec<u8>,
 }
 
 impl Cut {
@@ -131,7 +131,7 @@ impl Slot<'_> {
     }
 }
 
-impl SortedSet {
+impl Unpacked {
     /// Enters a member that is not in the order. The caller stores the body of a long one.
     pub(super) fn link(
         &mut self,
@@ -206,15 +206,11 @@ impl SortedSet {
         Ok((found.member(context, self)?, found.score.number()))
     }
 
-    pub fn pairs(&self, context: &mut Context, found: &[Found]) -> Result<Vec<Pair>> {
-        found.iter().map(|found| self.pair(context, found)).collect()
-    }
-
     /// The members between two cuts, of which the caller expects to take `expected`.
     pub(super) fn walk(&self, from: Cut, to: Cut, order: Order, expected: u64) -> Walk<'_> {
         let expected = usize::try_from(expected).unwrap_or(usize::MAX);
         let mut levels = Vec::new();
-        if from < to {
+        if from < to && self.len() > 0 {
             let key = |cut: &Cut| Node::root(cut.score).key(&cut.member);
             let (low, high) = (key(&from), key(&to));
             let rows = self.rows.walk(Included(&low), Included(&high), order).expecting(expected);
@@ -237,7 +233,7 @@ impl Found {
         &self.root.suffix()[1..]
     }
 
-    pub fn member(&self, context: &mut Context, set: &SortedSet) -> Result<Bytes> {
+    pub fn member(&self, context: &mut Context, set: &Unpacked) -> Result<Bytes> {
         match &self.digest {
             Some(digest) => set.body(context, digest),
             None => Ok(self.slot()[8..].into()),
@@ -256,7 +252,7 @@ struct Level {
 
 /// An iterator over members. It does not expect the set to change meanwhile.
 pub(super) struct Walk<'a> {
-    set: &'a SortedSet,
+    set: &'a Unpacked,
     from: Cut,
     to: Cut,
     order: Order,

@@ -1,7 +1,8 @@
 //! Commands that remove and return the members at one end.
 
 use super::listing;
-use super::unpacked::{Pair, SortedSet};
+use super::set::SortedSet;
+use super::unpacked::Pair;
 use crate::args::{at_least, is, positive, timeout_seconds};
 use crate::context::Context;
 use crate::error::{Error, Result};
@@ -20,10 +21,10 @@ fn pop<'a>(
         if count == 0 {
             break;
         }
-        let found = set.by_rank(context, order, 0, count.min(set.len()))?;
+        let found = set.by_rank(context, order, 0, count)?;
         let pairs = set.pairs(context, &found)?;
-        set.remove_all(context, &pairs)?;
-        set.popped = (count == 1).then_some(order);
+        set.trim(context, found)?;
+        set.rest.popped = (count == 1).then_some(order);
         set.save(context, if order == Ascending { "zpopmin" } else { "zpopmax" })?;
         return Ok(Some((key, pairs)));
     }

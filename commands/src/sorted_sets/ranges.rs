@@ -1,10 +1,11 @@
 //! Commands that read, copy, count or remove a range.
 
+use super::SMALL;
 use super::bounds::{By, Limit, Range};
-use super::change::store;
-use super::unpacked::{Pair, SortedSet};
-use super::{SMALL, listing};
+use super::set::{SortedSet, store};
+use super::unpacked::Pair;
 use crate::args::{integer, is};
+use crate::bulks::{Bulks, Form};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::reply::Reply;
@@ -69,9 +70,16 @@ impl<'a> Query<'a> {
 
 /// `ZRANGE`, or an older form of it.
 pub(super) fn zrange(context: &mut Context, words: &[&[u8]], form: Option<(By, Order)>) -> Result {
-    let query = Query::parse(&words[1..], form, false)?;
-    let pairs = query.run(context)?;
-    Ok(listing(pairs, query.with_scores, context.resp3))
+    let Query { key, range, order, limit, with_scores } = Query::parse(&words[1..], form, false)?;
+    let Some(set) = SortedSet::open(context, key)? else { return Ok(Reply::Array(Vec::new())) };
+    let found = range.select(context, &set, order, limit)?;
+    let form = if with_scores && context.resp3 { Form::Pairs } else { Form::Array };
+    let mut reply = Bulks::new(context, form, found.len() * if with_scores { 2 } else { 1 });
+    set.lend(context, &found, |context, member, score| {
+        reply.push(context, member)?;
+        if with_scores { reply.push_score(context, score.number()) } else { Ok(()) }
+    })?;
+    Ok(reply.finish())
 }
 
 pub(super) fn zrangestore(context: &mut Context, words: &[&[u8]]) -> Result {
@@ -92,21 +100,18 @@ pub(super) fn zremrange(context: &mut Context, words: &[&[u8]], by: By) -> Resul
     let range = Range::parse(by, words[2], words[3])?;
     let Some(mut set) = SortedSet::open(context, words[1])? else { return Ok(Reply::Integer(0)) };
     let before = set.len();
+    let event = match by {
+        By::Rank => "zremrangebyrank",
+        By::Score => "zremrangebyscore",
+        By::Lex => "zremrangebylex",
+    };
     if before > SMALL && range.count(context, &set)? == before {
-        // The key is deleted, and sweeps delete its rows.
-        set.rows.len = 0;
-    } else {
-        let found = range.select(context, &set, Ascending, Limit::NONE)?;
-        let pairs = set.pairs(context, &found)?;
-        set.remove_all(context, &pairs)?;
+        return set.delete(context, event).map(|()| Reply::count(before));
     }
+    let found = range.select(context, &set, Ascending, Limit::NONE)?;
+    set.trim(context, found)?;
     let removed = before - set.len();
     if removed > 0 {
-        let event = match by {
-            By::Rank => "zremrangebyrank",
-            By::Score => "zremrangebyscore",
-            By::Lex => "zremrangebylex",
-        };
         set.save(context, event)?;
     }
     Ok(Reply::count(removed))

@@ -2,7 +2,7 @@
 //! that follows it. Finding a rank reads the fences from the nearer end, and a part of one block.
 
 use super::order::{Cut, Found, Walk};
-use super::unpacked::{FENCE, SortedSet};
+use super::unpacked::{FENCE, Unpacked};
 use crate::buffer::AHEAD_ROWS;
 use crate::codec::Reader;
 use crate::collection::Element;
@@ -55,12 +55,12 @@ fn share(total: u64, mut next: impl FnMut(bool) -> Result<Option<u64>>) -> Resul
     }
 }
 
-impl SortedSet {
+impl Unpacked {
     /// The last block whose fence is within `to`.
     fn block(&self, context: &mut Context, to: Bound<&[u8]>) -> Result<Block> {
         if self.fences > 0 {
             if self.fences < AHEAD_ROWS as u64 {
-                context.buffer.read_ahead(|| element_row(&self.rows.object, &[FENCE]));
+                context.buffer.read_ahead(|| element_row(self.rows.object(), &[FENCE]));
             }
             let mut earlier =
                 self.rows.walk_under(&[FENCE], Unbounded, to, Descending).expecting(1);

@@ -1,6 +1,7 @@
 //! Commands that go by the hashes of members: scanning, and choosing at random.
 
-use super::unpacked::{MEMBER, Pair, SortedSet};
+use super::set::SortedSet;
+use super::unpacked::{MEMBER, Pair, Unpacked};
 use super::{SMALL, listing};
 use crate::args::is;
 use crate::context::Context;
@@ -8,7 +9,7 @@ use crate::dictionary::scan::{Options, PAGE_BYTES, parse_cursor};
 use crate::error::{Error, Result};
 use crate::reply::{Reply, format_double};
 use crate::rows::Order::{Ascending, Descending};
-use crate::sample::{Members, parse_count};
+use crate::sample::{Drawn, Members, parse_count};
 
 pub(super) fn zscan(context: &mut Context, words: &[&[u8]]) -> Result {
     let reply = |next: u64, items| Reply::Array(vec![Reply::text(next.to_string()), items]);
@@ -36,22 +37,49 @@ fn page(
 ) -> Result<(Vec<Pair>, u64)> {
     if set.len() <= SMALL {
         let all = set.by_rank(context, Ascending, 0, set.len())?;
-        if all.iter().all(|found| found.digest.is_none()) {
+        if !set.has_long(context, &all)? {
             return Ok((set.pairs(context, &all)?, 0));
         }
     }
-    let mut rows = set.by_hash(cursor).expecting(options.count + 1);
-    let (mut pairs, mut bytes, mut last) = (Vec::new(), 0, cursor);
-    while let Some(row) = rows.next(context)? {
-        let hash = SortedSet::hash_in(&row)?;
-        if hash != last && (pairs.len() >= options.count || bytes >= PAGE_BYTES) {
-            return Ok((pairs, hash));
+    let [mut packed, mut rest] =
+        [(); 2].map(|()| Page { options, passed: Vec::new(), bytes: 0, next: None });
+    set.packed.by_hash(context, cursor, |context, hash, live| {
+        packed.add(hash, || live.map(|live| set.pair(context, live)).transpose())
+    })?;
+    let mut rows = set.rest.by_hash(cursor).expecting(options.count + 1);
+    while set.rest.len() > 0
+        && let Some(row) = rows.next(context)?
+        && rest.add(Unpacked::hash_in(&row)?, || set.rest.pair_in(context, &row).map(Some))?
+    {}
+    let next = packed.next.into_iter().chain(rest.next).min();
+    let passed = packed.passed.into_iter().chain(rest.passed);
+    let pairs = passed.filter_map(|(hash, pair)| pair.filter(|_| next.is_none_or(|it| hash < it)));
+    Ok((pairs.collect(), next.unwrap_or(0)))
+}
+
+/// A page of the packed members, or of the others.
+struct Page<'a> {
+    options: &'a Options,
+    /// The hashes, each with its member unless that is gone.
+    passed: Vec<(u64, Option<Pair>)>,
+    bytes: usize,
+    /// The first hash that did not fit.
+    next: Option<u64>,
+}
+
+impl Page<'_> {
+    /// Adds a member, and says whether it fit. No page ends between equal hashes.
+    fn add(&mut self, hash: u64, read: impl FnOnce() -> Result<Option<Pair>>) -> Result<bool> {
+        let is_full = self.passed.len() >= self.options.count || self.bytes >= PAGE_BYTES;
+        if is_full && self.passed.last().is_some_and(|last| last.0 != hash) {
+            self.next = Some(hash);
+            return Ok(false);
         }
-        let pair = set.pair_in(context, &row)?;
-        (bytes, last) = (bytes + options.weight(pair.0.len()), hash);
-        pairs.push(pair);
+        let pair = read()?;
+        self.bytes += pair.as_ref().map_or(0, |pair| self.options.weight(pair.0.len()));
+        self.passed.push((hash, pair));
+        Ok(true)
     }
-    Ok((pairs, 0))
 }
 
 pub(super) fn zrandmember(context: &mut Context, words: &[&[u8]]) -> Result {
@@ -78,13 +106,17 @@ pub(super) fn zrandmember(context: &mut Context, words: &[&[u8]]) -> Result {
 
 /// Picks `count` random members.
 fn sample(context: &mut Context, set: &SortedSet, count: u64, repeats: bool) -> Result<Vec<Pair>> {
-    let members = Members { of: &set.rows, tag: MEMBER };
+    let members = Members { of: &set.rest.rows, tag: MEMBER, packed: set.packed.len(), lowest: 0 };
+    let load = |context: &mut Context, drawn| match drawn {
+        Drawn::Rank(rank) => set.packed.at(context, rank).and_then(|it| set.pair(context, it)),
+        Drawn::Row(row) => set.rest.pair_in(context, &row),
+    };
     if repeats {
-        return members.with_repeats(context, count, |context, row| set.pair_in(context, &row));
+        return members.with_repeats(context, count, load);
     }
     if count == set.len() {
         let all = set.by_rank(context, Descending, 0, count)?;
         return set.pairs(context, &all);
     }
-    members.distinct(context, count)?.iter().map(|row| set.pair_in(context, row)).collect()
+    members.distinct(context, count)?.into_iter().map(|drawn| load(context, drawn)).collect()
 }

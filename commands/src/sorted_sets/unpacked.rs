@@ -4,7 +4,7 @@ use crate::codec::Reader;
 use crate::collection::{Collection, Element};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::layout::{HASH_BITS, Kind, digest};
+use crate::layout::{HASH_BITS, digest};
 use crate::rows::{Bytes, Order};
 use std::ops::Bound::{Included, Unbounded};
 
@@ -49,22 +49,26 @@ pub(super) struct Member<'a> {
     pub bytes: &'a [u8],
     /// The digest of a long member.
     pub digest: Option<Digest>,
-    pub suffix: Vec<u8>,
+    pub hash: u64,
 }
 
 impl<'a> Member<'a> {
     pub fn new(context: &mut Context, bytes: &'a [u8]) -> Result<Self> {
         context.spend(bytes.len() / 128)?;
         let digest = (bytes.len() >= CHUNK).then(|| digest(bytes));
-        let (form, name) = digest.as_ref().map_or((SHORT, bytes), |digest| (LONG, digest));
-        let hash = xxhash_rust::xxh3::xxh3_64(name) >> (64 - HASH_BITS);
-        let suffix = [&[MEMBER][..], &hash.to_be_bytes(), &[form], name].concat();
-        Ok(Member { bytes, digest, suffix })
+        let name = digest.as_ref().map_or(bytes, |digest| digest);
+        Ok(Member { bytes, digest, hash: xxhash_rust::xxh3::xxh3_64(name) >> (64 - HASH_BITS) })
+    }
+
+    /// The suffix of the row with its score.
+    pub fn suffix(&self) -> Vec<u8> {
+        let (form, name) = self.digest.as_ref().map_or((SHORT, self.bytes), |it| (LONG, it));
+        [&[MEMBER][..], &self.hash.to_be_bytes(), &[form], name].concat()
     }
 }
 
-/// A copy of a sorted set's main row. Changes take effect with [`SortedSet::save`].
-pub(super) struct SortedSet {
+/// The members of a sorted set that have rows of their own.
+pub(super) struct Unpacked {
     pub rows: Collection,
     /// The number of members before the first fence.
     pub unfenced: u64,
@@ -77,16 +81,11 @@ pub(super) struct SortedSet {
     pub popped: Option<Order>,
 }
 
-impl SortedSet {
-    /// The sorted set at `key`, or `WRONGTYPE` for a key of another type.
-    pub fn open(context: &mut Context, key: &[u8]) -> Result<Option<SortedSet>> {
-        context.collection(key, Kind::SortedSet)?.map(SortedSet::decode).transpose()
-    }
-
-    pub fn decode(rows: Collection) -> Result<SortedSet> {
+impl Unpacked {
+    pub fn decode(rows: Collection) -> Result<Unpacked> {
         let mut reader = Reader(&rows.extra);
-        let mut number = || reader.u64().ok_or(Error::CORRUPT);
-        Ok(SortedSet {
+        let mut number = || if rows.len == 0 { Ok(0) } else { reader.u64().ok_or(Error::CORRUPT) };
+        Ok(Unpacked {
             unfenced: number()?,
             fences: number()?,
             nodes: number()?,
@@ -96,23 +95,18 @@ impl SortedSet {
         })
     }
 
-    /// An empty sorted set. Saving it replaces whatever `key` holds.
-    pub fn new(context: &mut Context, key: &[u8]) -> Result<SortedSet> {
-        let rows = context.new_collection(key, Kind::SortedSet)?;
-        Ok(SortedSet { rows, unfenced: 0, fences: 0, nodes: 0, changes: Vec::new(), popped: None })
-    }
-
     pub fn len(&self) -> u64 {
         self.rows.len
     }
 
     pub fn score(&self, context: &mut Context, member: &Member) -> Result<Option<Score>> {
-        context.element(&self.rows, &member.suffix)?.map(|value| Score::decode(&value)).transpose()
-    }
-
-    pub fn score_of(&self, context: &mut Context, member: &[u8]) -> Result<Option<Score>> {
-        let member = Member::new(context, member)?;
-        self.score(context, &member)
+        if self.len() == 0 {
+            return Ok(None);
+        }
+        context
+            .element(&self.rows, &member.suffix())?
+            .map(|value| Score::decode(&value))
+            .transpose()
     }
 
     /// The bytes of a long member.

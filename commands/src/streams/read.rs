@@ -116,7 +116,7 @@ fn next_entry(
     page: &mut Page,
 ) -> Result<Option<(Id, Reply)>> {
     let Some(walk) = walk.as_mut().filter(|_| !page.is_closed()) else { return Ok(None) };
-    let Some(entry) = walk.next(context)? else { return Ok(None) };
+    let Some(entry) = walk.next(context, stream)? else { return Ok(None) };
     let (reply, bytes) = stream.show(context, &entry)?;
     Ok(page.admit(bytes).then_some((entry.id, reply)))
 }

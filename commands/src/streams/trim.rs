@@ -7,7 +7,7 @@ use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::rows::Order::{Ascending, Descending};
 
-/// The most entries that `~` trims at a time, which is also Redis's default.
+/// The most entries that `~` trims by default, as in Redis. No `LIMIT` raises it for rows.
 const SLICE: u64 = 10_000;
 
 /// `~` trims whole blocks of this many entries, as Redis does with the default size of its nodes.
@@ -29,6 +29,43 @@ impl Threshold {
             Threshold::MaxLen(len) => newer < len,
             Threshold::MinId(id) => entry.id >= id,
         }
+    }
+
+    /// Removes up to `limit` entries that are not packed. `going` rounds their number down.
+    fn trim_rows(
+        self,
+        context: &mut Context,
+        stream: &mut Stream,
+        (limit, expected): (u64, u64),
+        going: &dyn Fn(u64) -> u64,
+    ) -> Result<()> {
+        let (len, packed) = (stream.len(), stream.tree.len());
+        let mut oldest = stream.walk(stream.first, Id::MAX, Ascending, expected);
+        let mut newest = stream.walk(stream.first, Id::MAX, Descending, len);
+        let (mut removed, mut kept, mut first) = (Vec::new(), Vec::new(), Id::ZERO);
+        while let Some(entry) = oldest.next_row(context)? {
+            let count = removed.len() as u64;
+            if count == limit || self.keeps(&entry, len - 1 - count) {
+                first = entry.id;
+                break;
+            }
+            removed.push(entry);
+            if count >= MANY {
+                match newest.next_row(context)? {
+                    Some(entry) if self.keeps(&entry, packed + kept.len() as u64) => {
+                        kept.push(entry)
+                    }
+                    _ => return stream.keep_only(context, &kept),
+                }
+            }
+        }
+        let count = going(removed.len() as u64) as usize;
+        if let Some(oldest_kept) = removed.get(count) {
+            first = oldest_kept.id;
+        }
+        removed[..count].iter().try_for_each(|entry| stream.delete(context, entry))?;
+        stream.first = first;
+        Ok(())
     }
 }
 
@@ -121,35 +158,27 @@ impl<'a> Options<'a> {
         };
         let limit = match self.limit {
             _ if !self.is_approximate => u64::MAX,
+            Some(0) if stream.rows.len == 0 => u64::MAX,
+            Some(limit) if stream.rows.len == 0 => limit,
             Some(limit @ 1..) => limit.min(SLICE),
             _ => SLICE,
         };
-        let mut oldest = stream.walk(stream.first, Id::MAX, Ascending, expected);
-        let mut newest = stream.walk(stream.first, Id::MAX, Descending, len);
-        let (mut removed, mut kept, mut first) = (Vec::new(), Vec::new(), Id::ZERO);
-        while let Some(entry) = oldest.next(context)? {
-            let count = removed.len() as u64;
-            if count == limit || threshold.keeps(&entry, len - 1 - count) {
-                first = entry.id;
-                break;
+        let (in_rows, packed) = (stream.rows.len, stream.tree.len());
+        let excess = match threshold {
+            Threshold::MaxLen(most) => packed.saturating_sub(most),
+            Threshold::MinId(least) => stream.tree.below(context, &least.bytes())?,
+        };
+        if let count @ 1.. = going(limit.min(in_rows + excess)).saturating_sub(in_rows) {
+            if in_rows > 0 {
+                stream.keep_only(context, &[])?;
             }
-            removed.push(entry);
-            if count >= MANY {
-                match newest.next(context)? {
-                    Some(entry) if threshold.keeps(&entry, kept.len() as u64) => kept.push(entry),
-                    _ => {
-                        stream.keep_only(context, &kept)?;
-                        return Ok(len - stream.len());
-                    }
-                }
-            }
+            stream.tree.remove(context, 0..count)?;
+        } else if in_rows > 0 {
+            threshold.trim_rows(context, stream, (limit, expected), &going)?;
         }
-        let count = going(removed.len() as u64) as usize;
-        if let Some(oldest_kept) = removed.get(count) {
-            first = oldest_kept.id;
+        if packed > 0 {
+            stream.find_first(context)?;
         }
-        removed[..count].iter().try_for_each(|entry| stream.delete(context, entry))?;
-        stream.first = first;
         Ok(len - stream.len())
     }
 }

@@ -32,7 +32,8 @@ pub(super) fn lcs(context: &mut Context, words: &[&[u8]]) -> Result {
         let text = "ERR If you want both the length and indexes, please just use IDX.";
         return Err(Error::fixed(text));
     }
-    let (a, b) = (bytes(&values[0]), bytes(&values[1]));
+    let [a, b] = values.map(|value| bytes(context, &value).map(Option::unwrap_or_default));
+    let (a, b) = (&*a?, &*b?);
     context.spend((a.len() + 1).saturating_mul(b.len() + 1) / CELLS_PER_WORK)?;
     let pairs = common_places(a, b);
     if len {

@@ -3,6 +3,7 @@
 //! No drawn command depends on the exact time: deadlines are long past or hours away, and relative
 //! ones are hours apart.
 
+use crate::large;
 use chainring_commands::{Spec, all};
 
 pub type Words = Vec<Vec<u8>>;
@@ -138,10 +139,17 @@ pub struct Draw {
     state: u64,
     /// The commands to draw from. Some are there several times.
     specs: Vec<&'static Spec>,
-    group: &'static str,
+    pub group: &'static str,
     /// The relative deadlines and the stream ids that have been drawn.
     deadlines: u64,
     ids: u64,
+    /// Whether the words suit [`large`] values.
+    pub is_large: bool,
+}
+
+/// Says whether Redis 7.2 lacks a command.
+pub fn is_newer(spec: &Spec) -> bool {
+    spec.since() >= "7.4"
 }
 
 /// The commands and subcommands that are drawn.
@@ -150,7 +158,7 @@ pub fn drawn() -> impl Iterator<Item = &'static Spec> {
         [] => std::slice::from_ref(spec),
         subcommands => subcommands,
     });
-    specs.filter(|spec| {
+    specs.filter(|spec| !is_newer(spec)).filter(|spec| {
         let is_left_out = LEFT_OUT.split_whitespace().any(|name| name == spec.name());
         !is_left_out && spec.group() != "scripting" && !spec.name().ends_with("|help")
     })
@@ -168,7 +176,14 @@ impl Draw {
             std::iter::repeat_n(spec, weight * if adds { 5 } else { 1 })
         };
         let specs = drawn().flat_map(copies).collect();
-        Draw { state: seed, specs, group: "", deadlines: 0, ids: 0 }
+        Draw { state: seed, specs, group: "", deadlines: 0, ids: 0, is_large: false }
+    }
+
+    pub fn with_large_values(mut self, is_large: bool) -> Draw {
+        // `LCS` of long strings is beyond the limits, and the pages of a large collection differ.
+        self.specs
+            .retain(|it| !is_large || !["lcs", "hscan", "sscan", "zscan"].contains(&it.name()));
+        Draw { is_large, ids: if is_large { large::ENTRIES as u64 } else { 0 }, ..self }
     }
 
     pub fn below(&mut self, bound: usize) -> usize {
@@ -257,6 +272,12 @@ impl Draw {
     }
 
     fn placeholder(&mut self, name: &str) -> Vec<u8> {
+        if self.is_large
+            && !self.one_in(4)
+            && let Some(text) = large::placeholder(self, name)
+        {
+            return text.into_bytes();
+        }
         match name {
             _ if name == "numkeys" || !name.starts_with(char::is_lowercase) => word(name),
             "key" | "key1" | "key2" | "newkey" | "source" | "destination" | "destkey" => self.key(),

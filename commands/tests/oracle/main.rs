@@ -2,6 +2,8 @@
 //! keyspace notification and the final contents. Each sequence then checks that `recreate` gives
 //! Redis the same contents again, and that deleting all keys leaves no rows.
 //!
+//! A sequence writes format 5, or format 6, or changes between them. Some have [`large`] values.
+//!
 //! | variable | meaning |
 //! |---|---|
 //! | `CHAINRING_REDIS` | the path of `redis-server`; by default `.ci/redis` finds or installs one |
@@ -11,6 +13,7 @@
 
 mod compare;
 mod draw;
+mod large;
 mod ours;
 mod redis;
 mod value;
@@ -55,7 +58,8 @@ struct Sequence<'a> {
 }
 
 impl Sequence<'_> {
-    fn run(&mut self, resp3: bool) -> Outcome {
+    fn run(&mut self, seed: u64) -> Outcome {
+        let resp3 = seed / 8 % 2 == 1;
         self.ours.resp3 = resp3;
         self.ours.enable_notifications();
         self.redis.ask(&["HELLO", if resp3 { "3" } else { "2" }]);
@@ -67,6 +71,22 @@ impl Sequence<'_> {
             self.hashes.push(hash);
         }
         for step in 0..STEPS {
+            self.ours.packs = match seed / 16 % 6 {
+                0 => false,
+                1 | 2 => true,
+                3 => step % 50 > 0,
+                4 => step >= STEPS / 2,
+                // Nodes learn of the feature level at different times.
+                _ => step > 20 && self.draw.one_in(2),
+            };
+            if self.draw.is_large && step % 50 == 0 {
+                for words in large::fill(&mut self.draw, seed) {
+                    self.command(("fill", words))?;
+                }
+            }
+            if self.draw.one_in(20) {
+                self.ours.sweep();
+            }
             // Ranges by name are defined only where all scores are equal.
             if step % 40 == 0 {
                 self.command(("zadd", line("ZADD lex 0 '' 0 a 0 b 0 c 0 LONG3 0 LONG1 0 LONG2")))?;
@@ -136,7 +156,8 @@ impl Sequence<'_> {
     }
 
     fn note(&mut self, words: &[Vec<u8>]) {
-        self.history.push(words.iter().map(|word| shown(word)).collect::<Vec<_>>().join(" "));
+        self.history
+            .push(words.iter().take(40).map(|word| shown(word)).collect::<Vec<_>>().join(" "));
     }
 
     fn compare(&mut self, name: &'static str, mut ours: Value, mut theirs: Value) -> Outcome {
@@ -296,14 +317,14 @@ fn replies_and_contents_are_those_of_redis() {
             ours: Ours::default(),
             redis: server.connect(),
             subscriber: &mut subscriber,
-            draw: Draw::new(seed),
+            draw: Draw::new(seed).with_large_values(matches!(seed / 16 % 6, 2 | 3 | 5)),
             still_due: BTreeSet::new(),
             started: Instant::now(),
             hashes: Vec::new(),
             history: Vec::new(),
             succeeded: &mut succeeded,
         };
-        if let Err((name, how)) = sequence.run(seed / 8 % 2 == 1) {
+        if let Err((name, how)) = sequence.run(seed) {
             let last = sequence.history[sequence.history.len().saturating_sub(8)..].join("\n  ");
             // `LCS` of long strings is beyond the limits here, which ends the sequence.
             if how.starts_with("here:  -TooLarge") && last.contains("lcs ") {
@@ -329,6 +350,9 @@ fn the_table_describes_commands_as_redis_does() {
     let (mut redis, mut differences) = (server.connect(), BTreeSet::new());
     let text = |value: &Value| String::from_utf8_lossy(&value.leaves().join(&b' ')).into_owned();
     for spec in all().flat_map(|spec| std::iter::once(spec).chain(spec.subcommands())) {
+        if draw::is_newer(spec) {
+            continue;
+        }
         let mut info = redis.ask(&["COMMAND", "INFO", spec.name()]);
         let mut docs = redis.ask(&["COMMAND", "DOCS", spec.name()]);
         let (info, docs) = (info.items()[0].items(), docs.items()[1].items());

@@ -2,7 +2,7 @@
 
 use crate::draw::Words;
 use crate::value::Value;
-use chainring_commands::limits::READ_REPLY_BYTES;
+use chainring_commands::limits::{Limits, READ_REPLY_BYTES};
 use chainring_commands::{Answer, Answers, Header, MemoryRows, Message, Order, Rows, RunWriter};
 use chainring_commands::{Table, Version, execute, read};
 use std::ops::Bound::Unbounded;
@@ -14,6 +14,9 @@ pub struct Ours {
     index: u64,
     runs: u64,
     pub resp3: bool,
+    /// Whether runs come from a node at feature level 2.
+    pub packs: bool,
+    has_packed: bool,
     pub db: u8,
     pub scripts: Vec<Vec<u8>>,
     watched: Vec<(u8, Vec<u8>, Version)>,
@@ -28,6 +31,8 @@ impl Ours {
         self.runs += 1;
         let mut header = Header::default();
         (header.now, header.resp3, header.seed) = (Some(now), self.resp3, self.runs);
+        header.limits = self.packs.then_some(Limits::CHAIN);
+        self.has_packed |= self.packs;
         let mut run = RunWriter::new(&header);
         write(&mut run);
         let answers = read(run.as_bytes(), &self.rows, READ_REPLY_BYTES);
@@ -38,6 +43,12 @@ impl Ours {
         let scripts: Vec<_> = self.scripts.iter().map(Vec::as_slice).collect();
         let mut executed = execute(&[run.as_bytes()], &scripts, self.index, &self.rows);
         self.rows.apply(self.index, &executed.writes);
+        let is_of_format_5 = executed.writes.iter().all(|(table, key, row)| match table {
+            Table::Strings => true,
+            Table::Keys => row.as_ref().is_none_or(|row| row[1] < 4),
+            Table::Parts => b"cdegnwx".contains(&key[0]),
+        });
+        assert!(is_of_format_5 || self.has_packed);
         assert_eq!(executed.keys, self.rows.keys());
         for message in executed.messages.iter().map(|it| Message::decode(it).expect("a message")) {
             self.messages.push(vec![message.channel.to_vec(), message.payload.to_vec()]);
@@ -88,6 +99,15 @@ impl Ours {
 
     pub fn enable_notifications(&mut self) {
         self.run(|run| run.notifications(Some(b"EAn")));
+    }
+
+    /// Takes one slice of a sweep. It has no time, so due keys stay, as they do in Redis.
+    pub fn sweep(&mut self) {
+        let mut run = RunWriter::new(&Header::default());
+        run.sweep();
+        self.index += 1;
+        let executed = execute(&[run.as_bytes()], &[], self.index, &self.rows);
+        self.rows.apply(self.index, &executed.writes);
     }
 
     /// Deletes all keys, and returns the rows that are left although they belonged to one.

@@ -1,0 +1,234 @@
+//! A counted B+ tree: a sequence of short records, packed into chunks. **This is a stored format**:
+//! later releases must read it.
+//!
+//! A record is found by its rank. A type that keeps its records sorted also finds a rank by a *key*,
+//! which is the first bytes of a record. Several records may have the same key. The root is a part
+//! of the key's main row, so a small collection has no other row. There it stands behind the varint
+//! of its length, which is 0 for an empty tree. Each other node is a [chunk](crate::chunks).
+//!
+//! A node starts with its height (1) and the varint of the number of its records or children.
+//!
+//! | height | rest |
+//! |---|---|
+//! | 0 | for each record, the sum of the lengths up to it (2, big-endian); then the records |
+//! | more | for each child: its chunk and its count of records (varints), and its first key |
+//!
+//! A child's key stands behind its length (1). A tree without keys stores neither. The sizes at
+//! which nodes are split and joined are no part of the format.
+
+mod change;
+mod garbage;
+mod node;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use garbage::delete_detached;
+
+use crate::chunks::{self, Cell, Chunks};
+use crate::codec::{Reader, put_sized};
+use crate::context::Context;
+use crate::error::{Error, Result};
+use crate::layout::Object;
+use crate::rows::Order;
+use node::{Child, Node};
+use std::ops::Range;
+
+/// What a tree knows about its records.
+#[derive(Clone, Copy)]
+pub(crate) struct Shape {
+    /// How many bytes of a record are its key: at most 32.
+    pub width: usize,
+    /// Whether a cell follows the key, whose chunks are deleted with the record.
+    pub has_cell: bool,
+}
+
+/// Takes a record, and says whether to go on.
+pub(crate) type Visitor<'a> = &'a mut dyn FnMut(&mut Context, &[u8]) -> Result<bool>;
+
+/// Where the nodes of a tree are, and how they are decoded.
+#[derive(Clone, Copy)]
+struct Nodes {
+    object: Object,
+    shape: Shape,
+}
+
+/// A tree, with the nodes that the command has used. Changes take effect with [`Tree::save`].
+pub(crate) struct Tree {
+    nodes: Nodes,
+    root: Node,
+    len: u64,
+}
+
+impl Tree {
+    /// Takes a root off `roots`. If they have ended, the tree is empty.
+    pub fn read(roots: &mut Reader, object: Object, shape: Shape) -> Result<Tree> {
+        let bytes = if roots.0.is_empty() { &[] } else { roots.sized().ok_or(Error::CORRUPT)? };
+        let root = match bytes {
+            [] => Node::default(),
+            _ => Node::decode(bytes, shape.width).ok_or(Error::CORRUPT)?,
+        };
+        Ok(Tree { nodes: Nodes { object, shape }, len: root.count(), root })
+    }
+
+    /// Writes the nodes that have changed, and appends the root to `roots`.
+    pub fn save(
+        &mut self,
+        context: &mut Context,
+        chunks: &mut Chunks,
+        roots: &mut Vec<u8>,
+    ) -> Result<()> {
+        let width = self.nodes.shape.width;
+        save_below(context, chunks, &mut self.root, width)?;
+        put_sized(roots, &if self.len == 0 { Vec::new() } else { self.root.encode(width) });
+        Ok(())
+    }
+
+    pub fn len(&self) -> u64 {
+        self.len
+    }
+
+    /// Reads the record with this rank, if there is one.
+    pub fn get(&self, context: &mut Context, mut rank: u64) -> Result<Option<&[u8]>> {
+        if rank >= self.len {
+            return Ok(None);
+        }
+        context.spend(1)?;
+        let mut node = &self.root;
+        while node.height > 0 {
+            let (at, within) = node.locate(rank);
+            (node, rank) = (self.nodes.child(context, node, at)?, within);
+        }
+        Ok(Some(node.record(rank as usize)))
+    }
+
+    /// Reads a record that must exist.
+    pub fn at(&self, context: &mut Context, rank: u64) -> Result<&[u8]> {
+        self.get(context, rank)?.ok_or(Error::CORRUPT)
+    }
+
+    /// Counts the records whose keys are less than `key`.
+    pub fn below(&self, context: &mut Context, key: &[u8]) -> Result<u64> {
+        self.count_while(context, |other| other < key)
+    }
+
+    /// Counts the records whose keys are at most `key`.
+    pub fn up_to(&self, context: &mut Context, key: &[u8]) -> Result<u64> {
+        self.count_while(context, |other| other <= key)
+    }
+
+    fn count_while(&self, context: &mut Context, holds: impl Fn(&[u8]) -> bool) -> Result<u64> {
+        let (mut node, mut rank) = (&self.root, 0);
+        loop {
+            let (mut low, mut high) = (0, node.len());
+            while low < high {
+                let middle = low.midpoint(high);
+                match holds(node.key(middle, self.nodes.shape.width)) {
+                    true => low = middle + 1,
+                    false => high = middle,
+                }
+            }
+            if node.height == 0 || low == 0 {
+                return Ok(rank + low as u64);
+            }
+            rank += node.children[..low - 1].iter().map(|child| child.count).sum::<u64>();
+            node = self.nodes.child(context, node, low - 1)?;
+        }
+    }
+
+    /// Visits the records with these ranks, and says whether the visitor took all of them. The
+    /// nodes that it reads are not kept.
+    pub fn visit(
+        &self,
+        context: &mut Context,
+        ranks: Range<u64>,
+        order: Order,
+        visitor: Visitor,
+    ) -> Result<bool> {
+        let ranks = ranks.start..ranks.end.min(self.len);
+        Ok(ranks.is_empty() || self.nodes.visit(context, &self.root, ranks, order, visitor)?)
+    }
+}
+
+impl Nodes {
+    fn load(&self, context: &mut Context, number: u64) -> Result<Option<Node>> {
+        let decode = |bytes: &[u8]| Node::decode(bytes, self.shape.width).ok_or(Error::CORRUPT);
+        chunks::view(context, &self.object, number, decode)?.transpose()
+    }
+
+    /// Reads a child, which must agree with what its parent says of it.
+    fn load_child(&self, context: &mut Context, child: &Child, height: u8) -> Result<Node> {
+        let node = self.load(context, child.number)?;
+        node.filter(|it| it.height == height && it.count() == child.count).ok_or(Error::CORRUPT)
+    }
+
+    fn child<'a>(&self, context: &mut Context, parent: &'a Node, at: usize) -> Result<&'a Node> {
+        let child = &parent.children[at];
+        if let Some(node) = child.node.get() {
+            return Ok(node);
+        }
+        let node = self.load_child(context, child, parent.height - 1)?;
+        Ok(child.node.get_or_init(|| Box::new(node)))
+    }
+
+    fn visit(
+        &self,
+        context: &mut Context,
+        node: &Node,
+        ranks: Range<u64>,
+        order: Order,
+        visitor: Visitor,
+    ) -> Result<bool> {
+        let ((first, from), (last, to)) = match node.height {
+            0 => ((ranks.start as usize, 0), (ranks.end as usize - 1, 0)),
+            _ => (node.locate(ranks.start), node.locate(ranks.end - 1)),
+        };
+        for step in 0..last + 1 - first {
+            let at = if order == Order::Ascending { first + step } else { last - step };
+            let goes_on = if let Some(child) = node.children.get(at) {
+                let start = if at == first { from } else { 0 };
+                let end = if at == last { to + 1 } else { child.count };
+                let below = match child.node.get() {
+                    Some(below) => &**below,
+                    None => &self.load_child(context, child, node.height - 1)?,
+                };
+                self.visit(context, below, start..end, order, visitor)?
+            } else {
+                visitor(context, node.record(at))?
+            };
+            if !goes_on {
+                return context.spend(step).map(|()| false);
+            }
+        }
+        context.spend(last + 1 - first).map(|()| true)
+    }
+
+    /// Deletes the chunks that belong to these records of a leaf.
+    fn free(&self, context: &mut Context, leaf: &Node, records: Range<usize>) -> Result<()> {
+        if self.shape.has_cell {
+            for at in records {
+                Cell::decode(&leaf.record(at)[self.shape.width..])?.free(context, &self.object)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn save_below(
+    context: &mut Context,
+    chunks: &mut Chunks,
+    parent: &mut Node,
+    width: usize,
+) -> Result<()> {
+    for child in &mut parent.children {
+        let Some(node) = child.node.get_mut() else { continue };
+        save_below(context, chunks, node, width)?;
+        if child.number == 0 {
+            child.number = chunks.add(context, &node.encode(width))?;
+        } else if node.is_changed {
+            chunks::write(context, &chunks.object, child.number, &node.encode(width))?;
+        }
+        // A large command would otherwise hold each node twice.
+        child.node.take();
+    }
+    Ok(())
+}

@@ -1,0 +1,76 @@
+//! Compares a tree with a vector, and checks its nodes.
+
+use super::node::LEAF_BYTES;
+use super::*;
+use crate::buffer::Buffer;
+use crate::limits::Limits;
+use crate::testing::Store;
+
+const SHAPE: Shape = Shape { width: 32, has_cell: false };
+
+/// Checks the keys and sizes below a node, and returns the number of chunks.
+fn check(tree: &Tree, context: &mut Context, node: &Node) -> usize {
+    assert!(node.fill(SHAPE.width) <= 2 * LEAF_BYTES);
+    let below = node.children.iter().enumerate().map(|(at, child)| {
+        let below = tree.nodes.child(context, node, at).unwrap();
+        assert_eq!(child.key(), below.key(0, SHAPE.width));
+        1 + check(tree, context, below)
+    });
+    below.sum()
+}
+
+fn change(context: &mut Context, tree: &mut Tree, model: &mut Vec<Vec<u8>>, grows: bool) {
+    let mut record = format!("{:032}", context.random_below(3000)).into_bytes();
+    let ranks = tree.below(context, &record).unwrap()..tree.up_to(context, &record).unwrap();
+    let at = model.partition_point(|it| it[..32] < *record);
+    assert_eq!(ranks, at as u64..model.partition_point(|it| it[..32] <= *record) as u64);
+    record.resize(32 + context.random_below(1400) as usize, context.random() as u8);
+    if !ranks.is_empty() && context.random_below(8) == 0 {
+        tree.replace(context, ranks.start, &record).unwrap();
+        model[at] = record;
+    } else if grows {
+        tree.insert(context, ranks.start, &record).unwrap();
+        model.insert(at, record);
+    } else {
+        let most = if context.random_below(100) == 0 { 2500 } else { 4 };
+        let end = model.len().min(at + context.random_below(most) as usize);
+        tree.remove(context, ranks.start..end as u64).unwrap();
+        model.drain(at..end);
+    }
+}
+
+#[test]
+fn a_tree_grows_and_shrinks_as_a_vector_does_and_leaves_no_chunk_behind() {
+    let (mut store, mut model, mut roots) = (Store::packing(), Vec::new(), Vec::new());
+    let (mut chunks, mut heights) = (Chunks { object: [7; 12], last: 0 }, Vec::new());
+    for round in 0..32 {
+        let mut context = Context::new(Buffer::new(&store.rows, Some(round)), &store.header, &[]);
+        context.buffer.limits = Some(Limits::CHAIN);
+        context.buffer.start_item();
+        let mut tree = Tree::read(&mut Reader(&roots), chunks.object, SHAPE).unwrap();
+        for _ in 0..if round % 16 < 4 { 1200 } else { 200 } {
+            change(&mut context, &mut tree, &mut model, round % 16 < 4);
+        }
+        roots.clear();
+        tree.save(&mut context, &mut chunks, &mut roots).unwrap();
+        let mut expected = model.iter().rev();
+        let same = &mut |_: &mut Context, it: &[u8]| Ok(expected.next().unwrap() == it);
+        assert_eq!(tree.visit(&mut context, 0..u64::MAX, Order::Descending, same), Ok(true));
+        assert_eq!((expected.len(), tree.len()), (0, model.len() as u64));
+        let used = check(&tree, &mut context, &tree.root);
+        heights.push(tree.root.height);
+        let writes = context.buffer.into_writes();
+        store.rows.apply(round, &writes);
+        assert_eq!(store.parts(), used, "round {round}");
+    }
+    assert!(heights.contains(&3) && heights.contains(&0), "{heights:?}");
+}
+
+#[test]
+fn a_node_that_is_cut_short_or_too_long_is_refused() {
+    for whole in [&b"\x00\x02\x00\x01\x00\x03abc"[..], b"\x01\x02\x01\x05\x01a\x81\x01\x07\x02bc"] {
+        assert_eq!(Node::decode(whole, 2).unwrap().encode(2), whole);
+        assert!((0..whole.len()).all(|len| Node::decode(&whole[..len], 2).is_none()));
+        assert!(Node::decode(&[whole, b"x"].concat(), 2).is_none());
+    }
+}
