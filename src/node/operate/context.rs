@@ -106,7 +106,10 @@ impl<P: Operate> Context<P> {
     /// Returns the node's limits on commands, and whether the feature level allows them.
     pub fn limits(&self) -> (Limits, bool) {
         let table = self.members.tuning.limits.unwrap_or_default();
-        (self.with_roster(|cluster| table.of(cluster)), self.level.get().in_use >= LIMITS)
+        let mut limits = self.with_roster(|cluster| table.of(cluster));
+        // A script that outlasted `busy` would cost each head in turn its place.
+        limits.script_time = limits.script_time.min(self.members.tuning.busy() / 2);
+        (limits, self.level.get().in_use >= LIMITS)
     }
 
     /// Returns the cluster's number.
