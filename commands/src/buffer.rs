@@ -187,7 +187,9 @@ impl<'a> Buffer<'a> {
             }
             None => self.stored(table, key),
         };
-        self.pay_for_row(row.as_ref().map_or(0, |row| row.value.len()))?;
+        let bytes = row.as_ref().map_or(0, |row| row.value.len());
+        self.held += if bytes < LARGE_ROW { 0 } else { bytes };
+        self.spend(2 + bytes / BYTES_PER_WORK)?;
         Ok(row)
     }
 
@@ -218,11 +220,6 @@ impl<'a> Buffer<'a> {
             None => self.rows.get_with(table, key, &mut |_, value| look(value)),
         }
         self.in_store = false;
-        self.pay_for_row(bytes)
-    }
-
-    fn pay_for_row(&mut self, bytes: usize) -> Result<()> {
-        self.held += if bytes < LARGE_ROW { 0 } else { bytes };
         self.spend(2 + bytes / BYTES_PER_WORK)
     }
 
@@ -240,7 +237,7 @@ impl<'a> Buffer<'a> {
         self.in_store = true;
         rows.scan_with(table, from, to, order, &mut |key, _, value| {
             let bytes = key.len() + value.len();
-            (self.in_store, self.held) = (false, self.held + bytes);
+            self.in_store = false;
             result = self.spend(1 + bytes / BYTES_PER_WORK).and_then(|()| each(key, value));
             self.in_store = true;
             matches!(result, Ok(true))

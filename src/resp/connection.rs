@@ -365,7 +365,11 @@ impl Connection {
         let mut bytes =
             bytes + self.timing.weight() + self.deferred.as_ref().map_or(0, |it| it.bytes);
         let (mut large, reply) = (0, self.largest_reply());
-        if bytes.max(reply) > LARGE_BYTES && self.shared.command_limits().is_some() {
+        if self.settings.backup.is_some() {
+            // A page holds a whole value, however little memory clients have.
+            large = self.held + self.out.capacity();
+            bytes -= large;
+        } else if bytes.max(reply) > LARGE_BYTES && self.shared.command_limits().is_some() {
             let (queued, transaction) = (self.runs.bytes, self.settings.transaction.bytes);
             let parts = [
                 (self.reader.partial(), self.reader.capacity()),

@@ -34,7 +34,7 @@ pub(super) struct Large {
 impl Large {
     /// Makes room for one command of this size and the replies to [`READS`] reads, with slack.
     pub fn new(command_bytes: usize) -> Self {
-        let budget = Arc::new(Budget::new(4 * command_bytes.max(2 * LARGE_BYTES), command_bytes));
+        let budget = Arc::new(Budget::new(4 * command_bytes.max(4 * LARGE_BYTES), command_bytes));
         Large { budget, command_bytes, turns: Arc::new(Semaphore::new(READS)) }
     }
 

@@ -189,7 +189,7 @@ fn clients(cluster: &Cluster) -> Table {
         key("memory-mib", "size in MiB", door.memory_mib).tried_with("512").means(
             "Memory for all connections together; beyond it the largest are closed. At least \
                  four times `buffer-mib`, or 256. Commands and replies above 16 MiB have four \
-                 times `command-size` besides.",
+                 times `command-size` besides, or 256 MiB.",
         ),
         key("input-timeout", "duration in s", door.unfinished_after).tried_with("5").means(
             "Closes a connection that stalls in the middle of a command, or has not logged \

@@ -11,7 +11,6 @@ use chainring_model::kv::Value;
 use futures_util::FutureExt;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
 
 /// How long a read waits for the node's replica to catch up.
 const CATCH_UP: Duration = Duration::from_secs(2);
@@ -71,6 +70,6 @@ impl Chains {
             }
             Some(snapshot)
         };
-        timeout(CATCH_UP, caught_up).await.ok()?
+        self.within(CATCH_UP, caught_up).await?
     }
 }

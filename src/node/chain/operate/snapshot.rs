@@ -35,6 +35,10 @@ impl Rows for Snapshot {
         self.store.get(&row_key(table, key)).and_then(data)
     }
 
+    fn get_with(&self, table: Table, key: &[u8], look: &mut dyn FnMut(u64, &[u8])) {
+        self.store.get_with(&row_key(table, key), look);
+    }
+
     fn scan(
         &self,
         table: Table,
