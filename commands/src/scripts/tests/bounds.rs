@@ -165,3 +165,13 @@ fn a_stack_that_outgrows_the_whole_memory_stops_the_script() {
     let own = "return (pcall(error, 'too many results to unpack'))";
     check(&[(own, "nil"), (&format!("string.rep('y', 4e5) {own}"), "nil")]);
 }
+
+/// Lua's own hash reads none of the bytes in which these strings differ, and would take minutes.
+#[test]
+fn strings_that_look_alike_do_not_share_a_slot() {
+    let mut store = Store::new();
+    store.header.limits = Some(crate::limits::Limits::CHAIN);
+    let script = "local t, rest = {}, string.rep('x', 500) \
+                  for i = 100000, 299999 do t[i .. rest] = i end return t[123456 .. rest]";
+    assert_eq!(store.eval(script), "123456");
+}

@@ -1,0 +1,19 @@
+//! Builds Lua 5.1 with the hash of strings in `lua/whole_hash.h`.
+
+use std::env;
+
+fn main() {
+    println!("cargo::rerun-if-changed=lua");
+    let flags = env::var("CFLAGS").unwrap_or_default();
+    // SAFETY: this program has started no other thread. `lua_src` takes flags in no other way.
+    #[allow(unsafe_code)]
+    unsafe {
+        env::set_var("CFLAGS", format!("{flags} -Ilua -DLUA_USER_H=<whole_hash.h>"));
+    }
+    let lua = lua_src::Build::new().build(lua_src::Lua51);
+    println!("cargo::rustc-link-search=native={}", lua.lib_dir().display());
+    for library in lua.libs() {
+        // The linker meets this crate before `mlua`, and would otherwise drop what that needs.
+        println!("cargo::rustc-link-lib=static:+whole-archive={library}");
+    }
+}
