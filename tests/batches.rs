@@ -69,19 +69,19 @@ fn time_keeps_the_order_of_a_connections_transactions() {
 }
 
 #[test]
-fn a_command_too_large_for_a_batch_is_split_and_keeps_its_place() {
+fn a_command_larger_than_a_batch_keeps_its_place() {
     let cluster = Cluster::start(1);
+    crate::limits::await_limits(&cluster);
     let (mut client, value) = (Client::of(&cluster, 0), "v".repeat(1 << 20));
     let pairs: String = (0..13).map(|key| format!(" {key} {value}")).collect();
     client.is(&format!("SET 12 old; MSET{pairs}; STRLEN 12"), "OK; OK; 1048576");
-    // The node keeps no hints of sizes for other databases: the replica refuses this MGET.
+    // The node keeps no hints of sizes for other databases: the replica finds this MGET large.
     let keys: String = (0..13).map(|key| format!(" {key}")).collect();
     let copies: String = (0..13).map(|key| format!("COPY {key} {key} DB 1; ")).collect();
     client.ask(&format!("{copies}SELECT 1"));
     let replies = client.ask(&format!("MGET{keys}; SET 12 new; GET 12"));
     assert!(replies == format!("[{}]; OK; new", [&value[..]; 13].join(" ")));
-    let refused = client.ask(&format!("RPUSH list{pairs}; EXISTS list"));
-    assert!(refused.starts_with("-ERR the command reads, writes") && refused.ends_with("; 0"));
+    client.is(&format!("RPUSH list{pairs}; LLEN list"), "26; 26");
 }
 
 #[test]

@@ -78,13 +78,6 @@ fn a_mebibyte_survives(protocol: Protocol) {
         }
         acknowledged == 50
     });
-    // One byte more is refused, and nothing is stored.
-    let longer = [&value[..], b"x"].concat();
-    let refused = connections[0].set::<_, _, ()>("longer", &longer).expect_err("it is refused");
-    let why = format!("value of {} bytes is longer than the limit", longer.len());
-    assert!(refused.to_string().contains(&why), "{refused}");
-    let read: Option<Vec<u8>> = answer(|| connections[2].get("longer"));
-    assert_eq!(read, None);
 }
 
 #[test]

@@ -40,6 +40,7 @@ fn large_values_get_no_error(protocol: Protocol) {
     let (options, before_start) = (&["--nodes", "3"], Some(with_a_long_deadline as fn(&Path)));
     let mut cluster =
         Cluster::set_up(Setup { protocol, options, before_start, ..Setup::default() });
+    crate::limits::await_limits(&cluster);
     let (keys, value) = (keys(60), vec![b'x'; MIB]);
     let mut pipeline = redis::pipe();
     for key in &keys {

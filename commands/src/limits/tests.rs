@@ -4,8 +4,8 @@ use super::Limits;
 use crate::buffer::{Buffer, Cursor};
 use crate::testing::{Store, show, split};
 use crate::{Bytes, Clock, Interrupts, KillSwitch, MemoryRows, Order, RunWriter, Table};
-use crate::{execute_at, read, script_sha};
-use std::ops::Bound::Unbounded;
+use crate::{Row, Rows, execute_at, read, script_sha};
+use std::ops::Bound::{self, Unbounded};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -131,33 +131,52 @@ fn a_script_earns_steps_only_by_touching_data() {
     refused(&mut store, &[&count("get", 12_000_000)], "(`script-time` in [limits])");
 }
 
+/// An empty store that sends `SCRIPT KILL` whenever it is read.
+struct Killing(Arc<KillSwitch>);
+
+impl Rows for Killing {
+    fn get(&self, _: Table, _: &[u8]) -> Option<Row> {
+        self.0.kill();
+        None
+    }
+
+    fn scan(
+        &self,
+        _: Table,
+        _: Bound<&[u8]>,
+        _: Bound<&[u8]>,
+        _: Order,
+        _: usize,
+    ) -> Vec<(Bytes, Row)> {
+        Vec::new()
+    }
+
+    fn keys(&self) -> u64 {
+        0
+    }
+}
+
 #[test]
 fn an_interrupted_script_changes_nothing_and_is_replayed_alike() {
-    let endless = r#"EVAL 'while true do pcall(redis.call, "incr", "n") end' 0"#;
+    let endless = r#"EVAL 'for n = 1, 1e9 do pcall(redis.call, "incr", n) end' 0"#;
     let search = format!(r#"EVAL 'ARGV[1]:find(".-.-.-b")' 0 {}"#, "a".repeat(1 << 20));
     for (script, millis, why) in [
         (endless, 50, "50 ms of CPU time (`script-time`"),
         (endless, 4_000_000, "SCRIPT KILL"),
-        (&search, 4_000_000, "SCRIPT KILL"),
+        (&search, 10, "10 ms of CPU time"),
     ] {
         let store = store(Limits { script_time: Duration::from_millis(millis), ..USUAL });
         let run = run_of(&store, &["SET a 1", script]);
+        let rows = Killing(Arc::default());
         let execute = |interrupts| {
             let mut clock = Clock::new(None, true);
             clock.interrupts = interrupts;
-            let done = execute_at(Some(&clock), &[run.as_bytes()], &[], 1, &MemoryRows::default());
+            let done = execute_at(Some(&clock), &[run.as_bytes()], &[], 1, &rows);
             (done, clock.interrupts.into_recorded())
         };
-        let switch = Arc::<KillSwitch>::default();
-        let (done, recorded) = std::thread::scope(|scope| {
-            let running = scope.spawn(|| execute(Interrupts::by(Arc::clone(&switch))));
-            while !running.is_finished() && !switch.kill() {
-                std::thread::sleep(Duration::from_millis(5));
-            }
-            running.join().unwrap()
-        });
+        let (done, recorded) = execute(Interrupts::by(Arc::clone(&rows.0)));
         assert!(show(&done.replies[0]).contains(why), "{}", show(&done.replies[0]));
-        assert_eq!((done.writes.len(), switch.kill()), (1, false));
+        assert_eq!((done.writes.len(), rows.0.kill()), (1, false));
         assert_eq!(execute(Interrupts::replaying(recorded)).0, done);
     }
 }
