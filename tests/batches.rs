@@ -75,7 +75,6 @@ fn a_command_larger_than_a_batch_keeps_its_place() {
     let (mut client, value) = (Client::of(&cluster, 0), "v".repeat(1 << 20));
     let pairs: String = (0..13).map(|key| format!(" {key} {value}")).collect();
     client.is(&format!("SET 12 old; MSET{pairs}; STRLEN 12"), "OK; OK; 1048576");
-    // The node keeps no hints of sizes for other databases: the replica finds this MGET large.
     let keys: String = (0..13).map(|key| format!(" {key}")).collect();
     let copies: String = (0..13).map(|key| format!("COPY {key} {key} DB 1; ")).collect();
     client.ask(&format!("{copies}SELECT 1"));

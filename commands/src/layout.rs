@@ -203,6 +203,12 @@ impl<'a> MainRow<'a> {
     }
 }
 
+/// Returns the length of the string in chunks whose main row has this value, if it is one.
+pub fn long_string_len(row: &[u8]) -> Option<usize> {
+    let row = MainRow::decode(row).ok().filter(|it| it.kind == Kind::String && it.is_packed)?;
+    Some(row.value().string_len())
+}
+
 /// A collision-resistant hash of a name.
 pub(crate) fn digest(name: &[u8]) -> [u8; 32] {
     Blake2s256::digest(name).into()

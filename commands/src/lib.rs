@@ -96,6 +96,7 @@ pub use {
     entry::{execute_at, read_at},
     error::NO_TIME,
     interrupts::{Interrupts, KillSwitch},
+    layout::long_string_len,
     recreate::{long_strings, read_string},
     slices::by_name::list_start,
 };

@@ -6,7 +6,6 @@
 //! hints for back-pressure: an error affects performance, but never a reply.
 
 use crate::resp::LARGE;
-use chainring_model::kv::Key;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -33,7 +32,7 @@ impl Sizes {
     }
 
     /// Records the size of a key's value.
-    pub fn note(&self, key: &Key, bytes: usize) {
+    pub fn note(&self, key: &[u8], bytes: usize) {
         if bytes <= LARGE && !self.has_any.load(Ordering::Relaxed) {
             return;
         }
@@ -65,6 +64,7 @@ fn forget_smaller_half(sizes: &mut HashMap<u64, u32>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use chainring_model::kv::Key;
 
     #[test]
     fn large_values_are_remembered_within_a_bound() {

@@ -7,7 +7,7 @@ use crate::node::session::batches::gather;
 use crate::resp::{Backend, BackupSnapshot, Chains, Events, ReadSnapshot};
 use crate::status::nearly_full;
 use chainring_commands::limits::Limits;
-use chainring_commands::{Placement, read_at};
+use chainring_commands::{Placement, long_string_len, read_at};
 use chainring_model::busy::INTERVAL;
 use chainring_model::front::delivery::Member;
 use chainring_model::kv::Table;
@@ -50,9 +50,14 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
     let was_large = Arc::<AtomicBool>::default();
     let is_large = Arc::clone(&was_large);
     context.clients[node.own()].on_commit(move |index, effects| {
-        for (key, value) in effects.writes.iter().take_while(|(key, _)| key.table() == Table::Plain)
+        for (key, value) in effects.writes.iter().take_while(|(key, _)| key.table() != Table::Parts)
         {
-            sizes.note(key, value.as_ref().map_or(0, |value| value.len()));
+            let value = value.as_deref().unwrap_or_default();
+            match (key.table(), &key[..]) {
+                (Table::Plain, name) => sizes.note(name, value.len()),
+                (_, [_db, name @ ..]) => sizes.note(name, long_string_len(value).unwrap_or(0)),
+                (_, []) => {}
+            }
         }
         if effects.writes.len() > SMALL_SLICE {
             is_large.store(true, Relaxed);
