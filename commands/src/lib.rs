@@ -22,8 +22,10 @@
 mod answer;
 mod args;
 mod buffer;
+mod bulks;
 #[doc(hidden)]
 pub mod channel;
+mod chunks;
 mod clock;
 mod codec;
 mod collection;
@@ -35,11 +37,13 @@ mod entry;
 mod error;
 mod families;
 pub mod glob;
+mod interrupts;
 mod invoke;
 mod keyspace;
 mod layout;
 pub mod left_out;
 pub mod limits;
+mod long_string;
 mod message;
 mod notify;
 mod placement;
@@ -57,6 +61,7 @@ mod table;
 #[cfg(test)]
 mod testing;
 mod transaction;
+mod tree;
 
 // The families of commands. Each has a table `COMMANDS`.
 mod bits;
@@ -90,4 +95,8 @@ pub use {
     clock::Clock,
     entry::{execute_at, read_at},
     error::NO_TIME,
+    interrupts::{Interrupts, KillSwitch},
+    layout::long_string_len,
+    recreate::{long_strings, read_string},
+    slices::by_name::list_start,
 };

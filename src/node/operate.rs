@@ -11,6 +11,7 @@ mod context;
 mod coordinators;
 mod greeting;
 mod health;
+mod kills;
 mod links;
 mod removals;
 mod room;
@@ -22,6 +23,7 @@ pub(crate) use contact::watch_contact;
 pub(crate) use context::{Context, yes_or_no};
 pub(crate) use coordinators::watch_coordinators;
 pub(crate) use greeting::watch_levels;
+pub(crate) use kills::Kills;
 pub(crate) use links::{LinkWarnings, greeting};
 pub(crate) use room::watch_disks;
 pub(crate) use stopping::Stopping;
@@ -30,6 +32,7 @@ use crate::node::observe::Observe;
 use crate::node::shaper::Heartbeats;
 use crate::resp::{Chains, Lines, MembershipRequest};
 use crate::status::NodeHealth;
+use chainring_model::extension::Extension;
 use chainring_model::roster::Replicated;
 use chainring_runtime::driver::Inbox;
 use stateright::actor::Id;
@@ -43,7 +46,7 @@ use tokio::task::JoinSet;
 pub(crate) struct AuditLink<Msg> {
     pub replica: Inbox<Msg>,
     /// Encoded audit messages from other nodes, each with its sender.
-    pub heard: mpsc::Receiver<(Id, Vec<u8>)>,
+    pub heard: mpsc::Receiver<(Id, Extension)>,
 }
 
 /// The protocol-specific part of a node's status, operator commands and background tasks.

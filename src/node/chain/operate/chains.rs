@@ -4,11 +4,14 @@ use crate::node::chain::ChainProtocol;
 use crate::node::operate::Context;
 use crate::node::protocol::Role;
 use crate::node::session::batches::gather;
-use crate::resp::{Backend, BackupSnapshot, Chains, Events};
+use crate::resp::{Backend, BackupSnapshot, Chains, Events, ReadSnapshot};
 use crate::status::nearly_full;
-use chainring_commands::Placement;
+use chainring_commands::limits::Limits;
+use chainring_commands::{Placement, long_string_len, read_at};
+use chainring_model::busy::INTERVAL;
 use chainring_model::front::delivery::Member;
 use chainring_model::kv::Table;
+use chainring_runtime::clock::{BootClock, Clock};
 use futures_util::future::BoxFuture;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, PoisonError};
@@ -38,7 +41,7 @@ struct Node {
 pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<()>) -> Chains {
     let runs = context.clients.iter().map(|client| {
         let (runs, gathered) = mpsc::unbounded_channel();
-        tasks.spawn(gather(client.clone(), gathered));
+        tasks.spawn(gather(client.clone(), gathered, Arc::clone(&context.activity)));
         runs
     });
     let (node, queues) = (Node { context: Arc::clone(context) }, runs.collect());
@@ -47,9 +50,14 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
     let was_large = Arc::<AtomicBool>::default();
     let is_large = Arc::clone(&was_large);
     context.clients[node.own()].on_commit(move |index, effects| {
-        for (key, value) in effects.writes.iter().take_while(|(key, _)| key.table() == Table::Plain)
+        for (key, value) in effects.writes.iter().take_while(|(key, _)| key.table() != Table::Parts)
         {
-            sizes.note(key, value.as_ref().map_or(0, |value| value.len()));
+            let value = value.as_deref().unwrap_or_default();
+            match (key.table(), &key[..]) {
+                (Table::Plain, name) => sizes.note(name, value.len()),
+                (_, [_db, name @ ..]) => sizes.note(name, long_string_len(value).unwrap_or(0)),
+                (_, []) => {}
+            }
         }
         if effects.writes.len() > SMALL_SLICE {
             is_large.store(true, Relaxed);
@@ -91,6 +99,15 @@ async fn sweep(node: Node, chains: Chains, was_large: Arc<AtomicBool>) {
 }
 
 impl Node {
+    /// Returns the state of the replica after its last step, if it is a member of `chain`.
+    fn published(&self, chain: usize) -> Option<Member> {
+        let replica = self.context.registry.with_role(Role::Replica).next()?;
+        let (view, status) = (replica.view().filter(|_| chain == self.own())?, replica.status());
+        let has_lease = status.lease || view.coordinators.is_empty();
+        let member = Member { committed: status.committed, received: status.received, has_lease };
+        view.chain.contains(&replica.config.id).then_some(member)
+    }
+
     /// Returns the zero-based index of this node's chain.
     fn own(&self) -> usize {
         self.context.node.chain as usize - 1
@@ -100,6 +117,18 @@ impl Node {
 impl Backend for Node {
     fn placement(&self) -> Placement {
         self.context.placement()
+    }
+
+    fn limits(&self) -> (Limits, bool) {
+        self.context.limits()
+    }
+
+    fn disk_room(&self) -> u64 {
+        self.context.room.bytes()
+    }
+
+    fn kill_scripts(&self) -> BoxFuture<'_, bool> {
+        Box::pin(self.context.kill_scripts())
     }
 
     fn micros(&self) -> Option<i64> {
@@ -126,19 +155,32 @@ impl Backend for Node {
     }
 
     fn follows(&self, chain: usize) -> Option<u64> {
-        self.member(chain).filter(|member| member.has_lease).map(|member| member.committed)
+        self.published(chain).filter(|member| member.has_lease).map(|member| member.committed)
     }
 
     fn member(&self, chain: usize) -> Option<Member> {
-        let replica = self.context.registry.with_role(Role::Replica).next()?;
-        let (view, status) = (replica.view().filter(|_| chain == self.own())?, replica.status());
-        let has_lease = status.lease || view.coordinators.is_empty();
-        let member = Member { committed: status.committed, received: status.received, has_lease };
-        view.chain.contains(&replica.config.id).then_some(member)
+        // During a long step the lease ends, but the replica cannot publish that.
+        let is_fresh = self.context.activity.step.age(BootClock.now()) < INTERVAL;
+        self.published(chain).map(|it| Member { has_lease: it.has_lease && is_fresh, ..it })
+    }
+
+    fn grace(&self) -> Option<Duration> {
+        self.context.activity.grace(&|_| true)
     }
 
     fn expired(&self) -> u64 {
         self.context.registry.with_role(Role::Replica).map(|replica| replica.status().expired).sum()
+    }
+
+    fn snapshot(&self) -> BoxFuture<'_, Option<ReadSnapshot>> {
+        Box::pin(async {
+            let monitor = self.context.registry.with_role(Role::Replica).next()?.status().monitor;
+            let (rows, time) = (monitor.snapshot().await?, Arc::clone(&self.context.clocks.time));
+            let index = rows.committed;
+            let read =
+                move |run: &[u8]| read_at(Some(&time.clock()), run, &*rows, usize::MAX).into();
+            Some(ReadSnapshot { index, read: Box::new(read) })
+        })
     }
 
     fn freeze(&self) -> BoxFuture<'_, Option<BackupSnapshot>> {
