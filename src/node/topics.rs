@@ -6,9 +6,8 @@
 
 use stateright::actor::Id;
 
-/// The topic of protocol extension messages, all of which belong to the audit that compares chain
-/// replicas' data.
-pub(super) const AUDIT: u8 = chainring_model::extension::FIRST_BYTE;
+/// The topic of protocol extension messages: the audit's, and the busy message.
+pub(super) const EXTENSIONS: u8 = chainring_model::extension::FIRST_BYTE;
 /// The topic of the messages with which nodes compare their clocks.
 pub(super) const CLOCKS: u8 = 201;
 /// The topic of node statistics for the live status page.
