@@ -8,6 +8,9 @@ use crate::reply::{Reply, put_number};
 const USUAL_ELEMENT: u64 = 32;
 const MOST_RESERVED: u64 = 64 << 10;
 
+/// The memory that an element of a script's reply takes besides its bytes.
+const ITEM_BYTES: usize = 48;
+
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Form {
     Array,
@@ -50,7 +53,7 @@ impl Bulks {
     pub fn push(&mut self, context: &mut Context, bytes: &[u8]) -> Result<()> {
         self.left -= 1;
         if let Some(items) = &mut self.items {
-            context.hold(bytes.len())?;
+            context.hold(bytes.len() + ITEM_BYTES)?;
             items.push(Reply::bulk(bytes));
             return Ok(());
         }

@@ -125,7 +125,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
             "key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]",
             "Returns the longest common subsequence of two values.",
         )
-        .differing("The product of the two lengths must be below about 8 million."),
+        .differing("The product of the two lengths must fit the limits of one command."),
 ];
 
 #[derive(Clone, Copy, Default, PartialEq)]

@@ -172,3 +172,13 @@ fn the_longest_elements_enter_old_collections_and_backups() {
         assert_eq!(store.parts(), 0);
     }
 }
+
+#[test]
+fn long_strings_are_told_from_keys_that_were_never_plain() {
+    let mut store = Store::packing();
+    store.check(&[("SET short v", "OK"), ("SETRANGE long 5000 v", "5001")]);
+    assert_eq!(crate::long_strings(&store.rows), Some(vec![b"long".to_vec()]));
+    assert_eq!(crate::read_string(&store.rows, b"long").unwrap()[4999..], *b"\0v");
+    store.run("EXPIRE long 9");
+    assert_eq!(crate::long_strings(&store.rows), None);
+}
