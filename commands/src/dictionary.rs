@@ -127,7 +127,7 @@ impl Entries<'_> {
     pub fn next(&mut self, context: &mut Context) -> Result<Option<Entry>> {
         if let Some(record) = self.tree.get(context, self.rank)? {
             self.rank += 1;
-            context.hold(record.len())?;
+            context.hold(size_of::<Entry>())?;
             return Entry::of_record(record).map(Some);
         }
         let Some(rows) = &mut self.rows else { return Ok(None) };

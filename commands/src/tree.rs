@@ -167,6 +167,7 @@ impl Nodes {
             return Ok(node);
         }
         let node = self.load_child(context, child, parent.height - 1)?;
+        context.buffer.held += node.fill(self.shape.width);
         Ok(child.node.get_or_init(|| Box::new(node)))
     }
 

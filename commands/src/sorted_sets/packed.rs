@@ -225,8 +225,8 @@ impl Packed {
             return self.order.remove(context, ranks);
         }
         self.order.remove(context, ranks)?;
-        // Looking at two records for each stale one that is added keeps those in the minority.
-        if self.stale() > self.len() / 4 { self.clean(context, 2 * count) } else { Ok(()) }
+        // With three looks for each new stale record, about a third of a stretch is stale.
+        if self.stale() > self.len() / 4 { self.clean(context, 3 * count) } else { Ok(()) }
     }
 
     /// Removes the stale ones among the next `count` records of the index.

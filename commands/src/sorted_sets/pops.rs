@@ -22,8 +22,7 @@ fn pop<'a>(
             break;
         }
         let found = set.by_rank(context, order, 0, count)?;
-        let pairs = set.pairs(context, &found)?;
-        set.trim(context, found)?;
+        let pairs = set.pop(context, found)?;
         set.rest.popped = (count == 1).then_some(order);
         set.save(context, if order == Ascending { "zpopmin" } else { "zpopmax" })?;
         return Ok(Some((key, pairs)));

@@ -270,12 +270,19 @@ impl SortedSet {
 
     /// Removes the selected members.
     pub fn trim(&mut self, context: &mut Context, selection: Selection) -> Result<()> {
-        for found in &selection.rest {
-            let bytes = found.member(context, &self.rest)?;
-            let member = Member::new(context, &bytes)?;
-            self.rest.remove(context, &member, found.score)?;
-        }
+        self.pop(context, Selection { packed: 0..0, ..selection })?;
         self.packed.trim(context, selection.packed)
+    }
+
+    /// Removes and returns the selected members.
+    pub fn pop(&mut self, context: &mut Context, selection: Selection) -> Result<Vec<Pair>> {
+        let (pairs, count) = (self.pairs(context, &selection)?, selection.rest.len());
+        let start = if selection.order == Ascending { pairs.len() - count } else { 0 };
+        for (bytes, score) in &pairs[start..][..count] {
+            let member = Member::new(context, bytes)?;
+            self.rest.remove(context, &member, Score::of(*score))?;
+        }
+        self.packed.trim(context, selection.packed).map(|()| pairs)
     }
 
     /// Takes a [step](Collection::step) of the conversion.

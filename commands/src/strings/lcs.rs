@@ -34,7 +34,9 @@ pub(super) fn lcs(context: &mut Context, words: &[&[u8]]) -> Result {
     }
     let [a, b] = values.map(|value| bytes(context, &value).map(Option::unwrap_or_default));
     let (a, b) = (&*a?, &*b?);
-    context.spend((a.len() + 1).saturating_mul(b.len() + 1) / CELLS_PER_WORK)?;
+    let cells = (a.len() + 1).saturating_mul(b.len() + 1);
+    context.buffer.held += cells * size_of::<u16>();
+    context.spend(cells / CELLS_PER_WORK)?;
     let pairs = common_places(a, b);
     if len {
         return Ok(Reply::count(pairs.len()));
@@ -58,7 +60,7 @@ pub(super) fn lcs(context: &mut Context, words: &[&[u8]]) -> Result {
 /// The places in `a` and `b` of each byte of the subsequence, from the last to the first.
 fn common_places(a: &[u8], b: &[u8]) -> Vec<(usize, usize)> {
     let width = b.len() + 1;
-    // The bound on work keeps the shorter string far below 65,536 bytes.
+    // The bounds on work and memory keep the shorter string far below 65,536 bytes.
     let mut lengths = vec![0_u16; (a.len() + 1) * width];
     for (i, x) in a.iter().enumerate() {
         let (above, row) = lengths[i * width..].split_at_mut(width);

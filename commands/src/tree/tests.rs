@@ -51,6 +51,10 @@ fn a_tree_grows_and_shrinks_as_a_vector_does_and_leaves_no_chunk_behind() {
         for _ in 0..if round % 16 < 4 { 1200 } else { 200 } {
             change(&mut context, &mut tree, &mut model, round % 16 < 4);
         }
+        if round % 16 == 15 {
+            tree.remove(&mut context, 1..u64::MAX).unwrap();
+            model.truncate(1);
+        }
         roots.clear();
         tree.save(&mut context, &mut chunks, &mut roots).unwrap();
         let mut expected = model.iter().rev();

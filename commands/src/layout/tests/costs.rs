@@ -20,7 +20,14 @@ fn a_small_collection_is_one_row() {
     store.fill("RPUSH l", 0..100, |n| format!("element:{n}"));
     store.run("XADD x 1 a b");
     assert_eq!(store.parts(), 0);
-    pin(&store, &[("HGETALL h", [0; 4]), ("HSET h a b", [0; 4]), ("DEL h", [0; 4])]);
+    pin(
+        &store,
+        &[
+            ("HGETALL h", [2, 579, 0, 0]),
+            ("HSET h a b", [3, 579, 1, 595]),
+            ("DEL h", [3, 579, 2, 5]),
+        ],
+    );
     store.fill("RPUSH l", 0..5000, |n| format!("element:{n}"));
     store.run("LTRIM l 2000 2050");
     assert_eq!(store.parts(), 0);
@@ -33,14 +40,14 @@ fn a_change_of_a_list_writes_one_path() {
     pin(
         &store,
         &[
-            ("RPUSH l a", [0; 4]),
-            ("LPOP l", [0; 4]),
-            ("LSET l 15000 a", [0; 4]),
-            ("LRANGE l 15000 15099", [0; 4]),
-            ("LREM l 1 job:15000", [0; 4]),
-            ("LINSERT l AFTER job:15000 a", [0; 4]),
-            ("LTRIM l 29000 -1", [0; 4]),
-            ("DEL l", [0; 4]),
+            ("RPUSH l a", [5, 482, 3, 530]),
+            ("LPOP l", [5, 2132, 3, 2168]),
+            ("LSET l 15000 a", [5, 2130, 2, 1949]),
+            ("LRANGE l 15000 15099", [4, 2130, 0, 0]),
+            ("LREM l 1 job:15000", [97, 173240, 3, 2162]),
+            ("LINSERT l AFTER job:15000 a", [97, 173240, 3, 2178]),
+            ("LTRIM l 29000 -1", [5, 2163, 54, 1680]),
+            ("DEL l", [3, 35, 3, 18]),
         ],
     );
 }
@@ -52,13 +59,13 @@ fn a_rank_reads_one_path_and_a_trim_writes_few_rows() {
     pin(
         &store,
         &[
-            ("ZRANK z job:14000", [0; 4]),
-            ("ZCOUNT z 500 15000", [0; 4]),
-            ("ZRANGE z 9000 9099", [0; 4]),
-            ("ZADD z 20000 new", [0; 4]),
-            ("ZPOPMIN z", [0; 4]),
-            ("ZREMRANGEBYSCORE z 0 999", [0; 4]),
-            ("ZREMRANGEBYSCORE z 0 14999", [0; 4]),
+            ("ZRANK z job:14000", [6, 5241, 0, 0]),
+            ("ZCOUNT z 500 15000", [6, 5334, 0, 0]),
+            ("ZRANGE z 9000 9099", [5, 4665, 0, 0]),
+            ("ZADD z 20000 new", [7, 3898, 5, 4017]),
+            ("ZPOPMIN z", [9, 7099, 5, 4651]),
+            ("ZREMRANGEBYSCORE z 0 999", [13, 17885, 11, 1053]),
+            ("ZREMRANGEBYSCORE z 0 14999", [450, 611950, 416, 140997]),
         ],
     );
 }
@@ -74,7 +81,7 @@ fn the_index_of_a_sliding_window_stays_in_proportion() {
         add(&mut store, start..start + 100);
         store.check(&[("ZREMRANGEBYRANK z 0 99", "100")]);
         store.check(&[(&format!("ZSCORE z job:{}", start - 901), "nil")]);
-        assert!(store.parts() < 2 * before);
+        assert!(store.parts() < 2 * before, "{} after {before}", store.parts());
     }
 }
 
@@ -85,9 +92,9 @@ fn a_trim_of_a_stream_writes_few_rows() {
     pin(
         &store,
         &[
-            ("XADD x MAXLEN 5000 * a b", [0; 4]),
-            ("XRANGE x 2000 + COUNT 10", [0; 4]),
-            ("XTRIM x MINID 2500", [0; 4]),
+            ("XADD x MAXLEN 5000 * a b", [7, 4230, 5, 4309]),
+            ("XRANGE x 2000 + COUNT 10", [4, 3232, 0, 0]),
+            ("XTRIM x MINID 2500", [5, 3232, 42, 2172]),
         ],
     );
 }
@@ -99,16 +106,16 @@ fn a_command_on_a_long_string_touches_one_chunk_or_none() {
     pin(
         &store,
         &[
-            ("SETBIT page 4000000 1", [0; 4]),
-            ("APPEND page a", [0; 4]),
-            ("GETRANGE page 500000 500009", [0; 4]),
-            ("SETBIT new 536870911 1", [0; 4]),
-            ("STRLEN page", [0; 4]),
-            ("EXPIRE page 9", [0; 4]),
-            ("TTL page", [0; 4]),
-            ("KEYS *", [0; 4]),
-            ("RENAME page other", [0; 4]),
-            ("DEL page", [0; 4]),
+            ("SETBIT page 4000000 1", [5, 40854, 2, 20464]),
+            ("APPEND page a", [4, 20054, 2, 20081]),
+            ("GETRANGE page 500000 500009", [3, 20438, 0, 0]),
+            ("SETBIT new 536870911 1", [4, 0, 2, 1519]),
+            ("STRLEN page", [2, 22, 0, 0]),
+            ("EXPIRE page 9", [4, 22, 3, 67]),
+            ("TTL page", [2, 22, 0, 0]),
+            ("KEYS *", [1, 22, 0, 0]),
+            ("RENAME page other", [7, 44, 3, 36]),
+            ("DEL page", [3, 22, 51, 1037]),
         ],
     );
     assert!(
