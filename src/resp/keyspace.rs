@@ -5,7 +5,7 @@ use super::item::content;
 use super::service::DynService;
 use super::words::number;
 use super::{Position, ScanPage, ring};
-use chainring_commands::{Answer, Answers, RunWriter};
+use chainring_commands::{Answer, Answers, RunWriter, list_start};
 use chainring_model::chain::Reads;
 use chainring_model::kv::Key;
 use std::collections::BTreeMap;
@@ -18,6 +18,8 @@ pub(super) struct Listing<'a> {
     pub(super) db: u8,
     /// If set, only keys of this Redis type are listed.
     pub(super) kind: Option<&'a [u8]>,
+    /// Keys that do not match this pattern may be skipped.
+    pub(super) pattern: &'a [u8],
 }
 
 impl Listing<'_> {
@@ -32,7 +34,9 @@ impl Listing<'_> {
             return Some(page);
         };
         let limit = u32::try_from(limit).unwrap_or(u32::MAX);
-        let item = encoded(|run| run.list(self.db, from.after.as_deref(), limit, self.kind));
+        let start = chains.limits().map(|_| list_start(self.pattern));
+        let after = from.after.as_deref().or(start.as_deref());
+        let item = encoded(|run| run.list(self.db, after, limit, self.kind));
         slice(chains, from.part, Some(Reads::Any), &item).await.ok()
     }
 }

@@ -8,7 +8,6 @@ use crate::resp::keyspace::Listing;
 use crate::resp::service::DynService;
 use crate::resp::shared::Shared;
 use crate::resp::syntax::PATTERN;
-use crate::resp::words::pattern;
 use chainring_commands::Reply;
 
 /// The most keys that a node returns.
@@ -23,7 +22,7 @@ pub(super) const KEYS: Command = Command {
     differs: Some(("KEYS", "refused if too many keys match")),
     arguments: &[PATTERN],
     run: |call| {
-        let wanted = KeyFilter::of(call, Some(pattern(call.words[1])?));
+        let wanted = KeyFilter::of(call, Some(call.words[1]))?;
         Action::exclusive(|service, shared| async move { list(&*service, &shared, &wanted).await })
     },
     ..Command::NEW
@@ -37,7 +36,13 @@ async fn list(service: &dyn DynService, shared: &Shared, wanted: &KeyFilter) -> 
     let most = shared.command_limits().map_or(limits.keys, |_| NODE_KEYS);
     let (mut keys, mut bytes) = (Vec::new(), 0);
     let mut from = Position::default();
-    let listing = Listing { service, chains: shared.executor(), db: wanted.db, kind: None };
+    let listing = Listing {
+        service,
+        chains: shared.executor(),
+        db: wanted.db,
+        kind: None,
+        pattern: &wanted.text,
+    };
     loop {
         let Some(page) = listing.page(from, limits.scan_page).await else {
             return UNAVAILABLE;

@@ -61,13 +61,17 @@ pub(super) struct KeyFilter {
     pub(super) db: u8,
     /// The pattern that keys must match.
     pattern: Option<Pattern>,
+    /// The same as text. It is empty if there is none.
+    pub(super) text: Vec<u8>,
     /// The user whose key patterns must allow each key.
     user: Option<Arc<User>>,
 }
 
 impl KeyFilter {
-    pub(super) fn of(call: &Call<'_>, pattern: Option<Pattern>) -> Self {
-        KeyFilter { db: call.settings.db, pattern, user: call.client.user() }
+    pub(super) fn of(call: &Call<'_>, text: Option<&[u8]>) -> Result<Self, Reply> {
+        let pattern = text.map(words::pattern).transpose()?;
+        let text = text.unwrap_or_default().to_vec();
+        Ok(KeyFilter { db: call.settings.db, pattern, text, user: call.client.user() })
     }
 
     fn has(&self, key: &[u8]) -> bool {
@@ -89,7 +93,7 @@ impl Page {
         let cursor = cursor.filter(|cursor| cursor.bytes().all(|digit| digit.is_ascii_digit()));
         let cursor = cursor.and_then(|cursor| cursor.parse::<u64>().ok());
         let cursor = cursor.ok_or(Reply::error("ERR invalid cursor"))?;
-        let wanted = KeyFilter::of(call, None);
+        let wanted = KeyFilter::of(call, None)?;
         let mut page = Page { cursor, wanted, count: 10, kind: None };
         let mut pattern = None;
         for (at, pair) in call.words[2..].chunks(2).enumerate() {
@@ -114,7 +118,7 @@ impl Page {
                 _ => return Err(SYNTAX),
             }
         }
-        page.wanted.pattern = pattern.map(|pattern| words::pattern(pattern)).transpose()?;
+        page.wanted = KeyFilter::of(call, pattern.copied())?;
         Ok(page)
     }
 
@@ -127,7 +131,8 @@ impl Page {
             },
         };
         let (chains, db, kind) = (shared.executor(), self.wanted.db, self.kind.as_deref());
-        let Some(page) = Listing { service, chains, db, kind }.page(from, self.count).await else {
+        let listing = Listing { service, chains, db, kind, pattern: &self.wanted.text };
+        let Some(page) = listing.page(from, self.count).await else {
             return UNAVAILABLE;
         };
         let next = page.next.clone().map_or(0, |at| shared.cursors().remember(at));
