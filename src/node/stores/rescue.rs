@@ -10,7 +10,7 @@ use crate::node::chain::ChainProtocol;
 use crate::node::chain::machine::Stored;
 use crate::node::protocol::{Protocol, Role, StoreOf, read_kind};
 use crate::node::ring::{RingProtocol, named};
-use chainring_model::machine::{Order, Rows};
+use chainring_commands::{long_strings, read_string};
 use chainring_model::{chain, kv, ring};
 use chainring_runtime::disk::DiskError;
 use chainring_runtime::journal::Journal;
@@ -18,7 +18,6 @@ use chainring_runtime::store::{LmdbOptions, whose};
 use stateright::actor::Id;
 use std::fs;
 use std::io;
-use std::ops::Bound::Unbounded;
 use std::path::Path;
 use std::time::SystemTime;
 
@@ -83,9 +82,14 @@ impl Rescue {
         let (rescue, state) = Self::look(dir)?;
         let (has_others, pairs): (_, Box<dyn Iterator<Item = _>>) = match state {
             Keys::Chain(state) => {
-                let others =
-                    state.scan((kv::Table::Keys, Unbounded, Unbounded), Order::Ascending, 1);
-                (!others.is_empty(), Box::new(state.into_pairs()))
+                let (long, rows) = (long_strings(&Stored(&*state)), state.clone());
+                let has_others = long.is_none();
+                let long = long.into_iter().flatten().map(move |key| {
+                    let value =
+                        read_string(&Stored(&*rows), &key).expect("the key was just listed");
+                    (kv::Key::from(&key[..]), kv::Value::of(value))
+                });
+                (has_others, Box::new(state.into_pairs().chain(long)))
             }
             Keys::Ring(id, state) => {
                 let is_other = |(key, value): (kv::Key, kv::Value)| {
