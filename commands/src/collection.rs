@@ -57,7 +57,7 @@ pub(crate) struct Collection {
     pub chunks: Chunks,
     pub is_packed: bool,
     /// The number of elements that have rows of their own, as the user counts them.
-    pub len: u64,
+    pub unpacked_len: u64,
     /// The number of elements in trees.
     pub packed_len: u64,
     /// The roots of the trees, as the type encodes them. A new collection has none.
@@ -114,7 +114,7 @@ impl Collection {
             field_deadline: None,
             chunks: Chunks { object, last: 0 },
             is_packed,
-            len: 0,
+            unpacked_len: 0,
             packed_len: 0,
             roots: Vec::new(),
             extra: Vec::new(),
@@ -126,11 +126,11 @@ impl Collection {
             let mut it = Collection::empty(key, value.kind, reader.array()?, value.is_packed);
             (it.deadline, it.field_deadline) = (value.deadline, value.field_deadline);
             if it.is_packed {
-                (it.len, it.packed_len) = (reader.varint()?, reader.varint()?);
+                (it.unpacked_len, it.packed_len) = (reader.varint()?, reader.varint()?);
                 it.chunks.last = reader.varint()?;
                 (it.extra, it.roots) = (reader.sized()?.to_vec(), reader.0.to_vec());
             } else {
-                (it.len, it.extra) = (reader.u64()?, reader.0.to_vec());
+                (it.unpacked_len, it.extra) = (reader.u64()?, reader.0.to_vec());
             }
             Some(it)
         };
@@ -142,13 +142,13 @@ impl Collection {
         let mut body = Vec::with_capacity(32 + self.extra.len() + self.roots.len());
         body.extend_from_slice(self.object());
         if is_packed {
-            for number in [self.len, self.packed_len, self.chunks.last] {
+            for number in [self.unpacked_len, self.packed_len, self.chunks.last] {
                 put_varint(&mut body, number);
             }
             put_sized(&mut body, &self.extra);
             body.extend_from_slice(&self.roots);
         } else {
-            body.extend_from_slice(&self.len.to_be_bytes());
+            body.extend_from_slice(&self.unpacked_len.to_be_bytes());
             body.extend_from_slice(&self.extra);
         }
         Value { kind, deadline, field_deadline, is_packed, body: body.into() }
@@ -161,12 +161,12 @@ impl Collection {
 
     /// The number of all elements.
     pub fn total(&self) -> u64 {
-        self.len + self.packed_len
+        self.unpacked_len + self.packed_len
     }
 
     /// Says whether all elements are in trees, and new ones go there.
     pub fn is_converted(&self) -> bool {
-        self.is_packed && self.len == 0
+        self.is_packed && self.unpacked_len == 0
     }
 
     /// Starts a step of the conversion, if elements are left and the entry has room for that.
@@ -179,7 +179,7 @@ impl Collection {
             ..=VALUE_BYTES => Step { work, bytes: ENTRY_TARGET_BYTES / 2 },
             _ => Step { work: usize::MAX, bytes: usize::MAX },
         };
-        (self.is_packed && self.len > 0 && step.goes_on(context)).then_some(step)
+        (self.is_packed && self.unpacked_len > 0 && step.goes_on(context)).then_some(step)
     }
 
     /// The element rows whose suffixes are in a range. `from` is the lower bound in either order.
@@ -282,7 +282,7 @@ impl Context<'_> {
         if collection.is_converted() && collection.kind != Kind::Stream {
             return Ok(true);
         }
-        if collection.len <= SMALL {
+        if collection.unpacked_len <= SMALL {
             let (mut walk, mut bytes) = (collection.walk_prefix(&[], Order::Ascending), 0);
             // A type may have two rows for an element, and a short stream any number of rows.
             for _ in 0..=2 * SMALL {

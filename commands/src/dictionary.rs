@@ -189,10 +189,10 @@ impl Dictionary {
     /// Writes the main row, or deletes the key if nothing is left, and notifies `event`.
     pub fn save(&mut self, context: &mut Context, event: &str) -> Result<()> {
         self.convert(context, 0)?;
-        let Collection { chunks, roots, len, packed_len, .. } = &mut self.collection;
+        let Collection { chunks, roots, unpacked_len, packed_len, .. } = &mut self.collection;
         *packed_len = self.tree.len();
         roots.clear();
-        put_varint(roots, if *len == 0 { 0 } else { self.boundary });
+        put_varint(roots, if *unpacked_len == 0 { 0 } else { self.boundary });
         self.tree.save(context, chunks, roots)?;
         self.deadlines.save(context, &mut self.collection)?;
         let numbers = [self.next_sequence, self.integers].map(u64::to_be_bytes);
@@ -202,7 +202,7 @@ impl Dictionary {
     }
 
     pub fn len(&self) -> u64 {
-        self.tree.len() + self.collection.len
+        self.tree.len() + self.collection.unpacked_len
     }
 
     /// Whether this is a set that has never had a member other than an integer.
@@ -282,7 +282,7 @@ impl Dictionary {
             return self.put_record(context, (id, sequence), name, value);
         }
         if old.is_none() {
-            self.collection.len += 1;
+            self.collection.unpacked_len += 1;
             if is_long(name) {
                 context.put_element(&self.collection, &id.suffix(NAME), name)?;
             }
@@ -331,7 +331,8 @@ impl Dictionary {
         if entry.value_len > SHORT_VALUE {
             context.delete_element(&self.collection, &entry.id.suffix(VALUE))?;
         }
-        self.collection.len = self.collection.len.checked_sub(1).ok_or(Error::CORRUPT)?;
+        self.collection.unpacked_len =
+            self.collection.unpacked_len.checked_sub(1).ok_or(Error::CORRUPT)?;
         context.delete_element(&self.collection, &entry.id.suffix(ENTRY))
     }
 
@@ -356,7 +357,8 @@ impl Dictionary {
 
     /// The entries whose hashes are at least `from`. The caller expects to take `expected`.
     pub fn walk(&self, context: &mut Context, from: u64, expected: usize) -> Result<Entries<'_>> {
-        let rows = (self.collection.len > 0).then(|| self.rows_from(from).expecting(expected));
+        let rows =
+            (self.collection.unpacked_len > 0).then(|| self.rows_from(from).expecting(expected));
         Ok(Entries { tree: &self.tree, rank: self.tree.below(context, &hash_key(from))?, rows })
     }
 

@@ -125,7 +125,7 @@ fn bytes_under(
         bytes += ROW_BYTES + ELEMENT_PREFIX + row.suffix().len() + row.value.len();
         rows += 1;
     }
-    Ok(of.len.saturating_mul(bytes as u64) / rows as u64)
+    Ok(of.unpacked_len.saturating_mul(bytes as u64) / rows as u64)
 }
 
 #[cfg(test)]

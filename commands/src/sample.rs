@@ -65,7 +65,7 @@ impl Members<'_> {
         // This shuffles the first places of all ranks, and notes only those that have moved.
         let mut moved = BTreeMap::new();
         let draw = |at| {
-            let other = at + context.random_below(self.packed + self.of.len - at);
+            let other = at + context.random_below(self.packed + self.of.unpacked_len - at);
             let displaced = moved.get(&at).copied().unwrap_or(at);
             moved.insert(other, displaced).unwrap_or(other)
         };
@@ -86,8 +86,8 @@ impl Members<'_> {
         let draws = count.min(MOST_DRAWS - context.buffer.draws);
         context.buffer.draws += draws;
         context.buffer.raise_work_limit((draws * DRAW_WORK) as usize);
-        let mut rows = if self.of.len <= count + draws * DRAW_WORK {
-            self.between(0, HASHES, Ascending).take(context, self.of.len as usize)?
+        let mut rows = if self.of.unpacked_len <= count + draws * DRAW_WORK {
+            self.between(0, HASHES, Ascending).take(context, self.of.unpacked_len as usize)?
         } else {
             let mut seen = BTreeSet::new();
             let mut rows = self.draw(context, draws as usize, &mut seen)?;
@@ -111,7 +111,7 @@ impl Members<'_> {
         // Each draw repeats an earlier row as often as it would among all rows.
         let mut different = 0;
         let draw = |_| {
-            let drawn = context.random_below(self.packed + self.of.len).min(different);
+            let drawn = context.random_below(self.packed + self.of.unpacked_len).min(different);
             different = different.max(drawn + 1);
             drawn as usize
         };
@@ -130,7 +130,7 @@ impl Members<'_> {
         seen: &mut BTreeSet<Vec<u8>>,
     ) -> Result<Vec<Element>> {
         let hashes = HASHES - self.lowest;
-        let (width, mut rows) = (hashes / self.of.len * WINDOW_ROWS, Vec::new());
+        let (width, mut rows) = (hashes / self.of.unpacked_len * WINDOW_ROWS, Vec::new());
         for _ in 0..32 + 8 * count {
             if rows.len() == count {
                 break;

@@ -27,7 +27,9 @@ impl Dictionary {
         let found = Dictionary::open(context, key, kind)?;
         let mut reply = Bulks::new(context, form, each * found.as_ref().map_or(0, Dictionary::len));
         match &found {
-            Some(it) if it.collection.len == 0 => it.list_records(context, listed, &mut reply)?,
+            Some(it) if it.collection.unpacked_len == 0 => {
+                it.list_records(context, listed, &mut reply)?
+            }
             Some(it) => it.list_entries(context, listed, &mut reply)?,
             None => {}
         }

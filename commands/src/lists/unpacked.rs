@@ -55,7 +55,7 @@ pub(super) struct Unpacked {
 impl Unpacked {
     pub fn decode(collection: Collection) -> Result<Unpacked> {
         let mut reader = Reader(&collection.extra);
-        let (first, had_garbage) = match collection.len {
+        let (first, had_garbage) = match collection.unpacked_len {
             0 => (1 << 63, false),
             _ => reader.u64().zip(reader.bool()).ok_or(Error::CORRUPT)?,
         };
@@ -78,7 +78,7 @@ impl Unpacked {
     }
 
     pub fn len(&self) -> u64 {
-        self.collection.len
+        self.collection.unpacked_len
     }
 
     fn suffix(&self, index: u64) -> [u8; 8] {
@@ -122,7 +122,7 @@ impl Unpacked {
     /// Adds a place at `end`, which the caller fills.
     fn grow(&mut self, end: End) {
         self.first -= u64::from(end == End::Left);
-        self.collection.len += 1;
+        self.collection.unpacked_len += 1;
     }
 
     /// Removes up to `count` elements without reading them.
@@ -137,7 +137,7 @@ impl Unpacked {
             }
         }
         self.first += if end == End::Left { count } else { 0 };
-        self.collection.len -= count;
+        self.collection.unpacked_len -= count;
         Ok(())
     }
 

@@ -28,7 +28,7 @@ impl Unpacked {
             self.unlink(context, old, member.bytes)?;
             self.changes.push((slot(old, member.bytes), -1));
         } else {
-            self.rows.len += 1;
+            self.rows.unpacked_len += 1;
             if let Some(digest) = &member.digest {
                 context.put_element(&self.rows, &[&[BODY][..], digest].concat(), member.bytes)?;
             }
@@ -40,7 +40,7 @@ impl Unpacked {
 
     /// Removes a member that has this score.
     pub fn remove(&mut self, context: &mut Context, member: &Member, score: Score) -> Result<()> {
-        self.rows.len -= 1;
+        self.rows.unpacked_len -= 1;
         context.delete_element(&self.rows, &member.suffix())?;
         if let Some(digest) = &member.digest {
             context.delete_element(&self.rows, &[&[BODY][..], digest].concat())?;

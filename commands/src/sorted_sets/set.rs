@@ -71,7 +71,7 @@ impl SortedSet {
     /// Deletes the key, and notifies `event`.
     pub fn delete(mut self, context: &mut Context, event: &str) -> Result<()> {
         self.rest.finish(context)?;
-        let empty = Collection { len: 0, packed_len: 0, ..self.rest.rows };
+        let empty = Collection { unpacked_len: 0, packed_len: 0, ..self.rest.rows };
         context.save_and_notify(&empty, Class::SortedSet, event)
     }
 

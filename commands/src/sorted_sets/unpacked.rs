@@ -84,7 +84,8 @@ pub(super) struct Unpacked {
 impl Unpacked {
     pub fn decode(rows: Collection) -> Result<Unpacked> {
         let mut reader = Reader(&rows.extra);
-        let mut number = || if rows.len == 0 { Ok(0) } else { reader.u64().ok_or(Error::CORRUPT) };
+        let mut number =
+            || if rows.unpacked_len == 0 { Ok(0) } else { reader.u64().ok_or(Error::CORRUPT) };
         Ok(Unpacked {
             unfenced: number()?,
             fences: number()?,
@@ -96,7 +97,7 @@ impl Unpacked {
     }
 
     pub fn len(&self) -> u64 {
-        self.rows.len
+        self.rows.unpacked_len
     }
 
     pub fn score(&self, context: &mut Context, member: &Member) -> Result<Option<Score>> {

@@ -140,7 +140,7 @@ impl Stream {
     }
 
     pub fn len(&self) -> u64 {
-        self.rows.len + self.tree.len()
+        self.rows.unpacked_len + self.tree.len()
     }
 
     /// Writes the main row, which wakes blocked readers and aborts `WATCH`.
@@ -173,7 +173,7 @@ impl Stream {
 
     /// The entries from `start` to `end`, of which the caller expects to take `expected`.
     pub fn walk(&self, start: Id, end: Id, order: Order, expected: u64) -> Entries {
-        let rows = (self.rows.len > 0).then(|| {
+        let rows = (self.rows.unpacked_len > 0).then(|| {
             let (start, end) = (self.head_row(start), self.head_row(end));
             let walk = self.rows.walk(Included(&start), Included(&end), order);
             walk.expecting(expected.try_into().unwrap_or(usize::MAX))
@@ -189,7 +189,7 @@ impl Stream {
     pub fn entry(&self, context: &mut Context, id: Id) -> Result<Option<Entry>> {
         let rank = self.tree.below(context, &id.bytes())?;
         let record = self.tree.get(context, rank)?.filter(|it| it.starts_with(&id.bytes()));
-        if record.is_some() || self.rows.len == 0 {
+        if record.is_some() || self.rows.unpacked_len == 0 {
             return record.map(Entry::of_record).transpose();
         }
         let head = context.element(&self.rows, &self.head_row(id))?;
@@ -275,7 +275,7 @@ impl Stream {
             }
             head = [&[IN_PIECES][..], &count.to_be_bytes()].concat();
         }
-        self.rows.len += 1;
+        self.rows.unpacked_len += 1;
         context.put_element(&self.rows, &self.head_row(id), head)
     }
 
@@ -311,7 +311,7 @@ impl Stream {
         for number in 0..entry.pieces()? {
             context.delete_element(&self.rows, &self.piece_row(entry.id, number))?;
         }
-        self.rows.len -= 1;
+        self.rows.unpacked_len -= 1;
         context.delete_element(&self.rows, &self.head_row(entry.id))
     }
 
@@ -328,7 +328,8 @@ impl Stream {
                 context.put_element(&self.rows, &row, piece.ok_or(Error::CORRUPT)?)?;
             }
         }
-        (self.rows.len, self.first) = (kept.len() as u64, kept.last().map_or(Id::ZERO, |it| it.id));
+        (self.rows.unpacked_len, self.first) =
+            (kept.len() as u64, kept.last().map_or(Id::ZERO, |it| it.id));
         context.drop_prefix(&self.rows, &old)
     }
 

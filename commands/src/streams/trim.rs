@@ -158,12 +158,12 @@ impl<'a> Options<'a> {
         };
         let limit = match self.limit {
             _ if !self.is_approximate => u64::MAX,
-            Some(0) if stream.rows.len == 0 => u64::MAX,
-            Some(limit) if stream.rows.len == 0 => limit,
+            Some(0) if stream.rows.unpacked_len == 0 => u64::MAX,
+            Some(limit) if stream.rows.unpacked_len == 0 => limit,
             Some(limit @ 1..) => limit.min(SLICE),
             _ => SLICE,
         };
-        let (in_rows, packed) = (stream.rows.len, stream.tree.len());
+        let (in_rows, packed) = (stream.rows.unpacked_len, stream.tree.len());
         let excess = match threshold {
             Threshold::MaxLen(most) => packed.saturating_sub(most),
             Threshold::MinId(least) => stream.tree.below(context, &least.bytes())?,
