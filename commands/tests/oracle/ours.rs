@@ -34,6 +34,9 @@ impl Ours {
         header.limits = self.packs.then_some(Limits::CHAIN);
         self.has_packed |= self.packs;
         let mut run = RunWriter::new(&header);
+        if self.packs {
+            self.scripts.iter().for_each(|script| run.script(script));
+        }
         write(&mut run);
         let answers = read(run.as_bytes(), &self.rows, READ_REPLY_BYTES);
         if Answers::new(&answers).next() != Some(Answer::NeedsWrite) {
