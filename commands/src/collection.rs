@@ -1,9 +1,9 @@
 //! Collections: a main row, and element rows or chunks under the collection's object number.
 //!
 //! In format 5 each element has rows of its own, whose suffixes and values the type chooses. In
-//! format 6 the collection is *packed*: its elements are records in [trees](crate::tree). Each write
-//! of an old collection moves a few elements into the trees, so a large one has both for a while.
-//! Deleting, renaming and copying a collection need no code of the type.
+//! format 6 the collection is *packed*: its elements are records in [trees](crate::tree). Each
+//! write of an old collection moves a few elements into the trees, so a large one has both for a
+//! while. Deleting, renaming and copying a collection need no code of the type.
 //!
 //! **This is a stored format**: later releases must read it. A packed collection's main row has the
 //! object number (12), and then the varints of the number of elements in rows, of the number of

@@ -78,7 +78,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
     row("scan", -2, "readonly", listing::scan)
         .no_keys()
         .doc("2.8.0", "cursor [MATCH pattern] [COUNT count] [TYPE type]", "Returns a page of keys.")
-        .differing("In a transaction or a script, a scan starts again if its next key is deleted."),
+        .differing("In a transaction or a script, a scan may restart if its next key is deleted."),
     Spec::container("generic", "object", OBJECT).doc("2.2.3", "", "Describes how a key is kept."),
 ];
 

@@ -10,14 +10,14 @@
 //! | bytes | content |
 //! |---|---|
 //! | 1 | the [`Kind`] |
-//! | 1 | flags: 1 for a deadline, 2 for a name, 4 if the key is *packed*, 8 for a field's deadline |
+//! | 1 | flags: 1 for a deadline, 2 for a name, 4 if it is *packed*, 8 for a field's deadline |
 //! | 8 | the deadline in ms since 1970, if there is one |
 //! | 8 | the earliest deadline of a field of the hash, if there is one |
 //! | 4 + n | the length of the name and the name, if it is longer than 384 bytes |
 //! | rest | a string's value; or an object number (12), a length (8) and the type's own bytes |
 //!
-//! Format 6 adds the flags 4 and 8, and the rows `f`, `h` and `p`. They are written from feature
-//! level 2 on. The rest of a packed key is that of a [long string](crate::long_string) or of a
+//! Format 6 adds the flags 4 and 8, and the rows `f`, `h`, `p` and `s`. They are written from
+//! feature level 2 on. The rest of a packed key is that of a [long string](crate::long_string) or a
 //! [packed collection](crate::collection).
 //!
 //! An object number is the index of the entry that made the collection (8) and a counter within
@@ -29,11 +29,12 @@
 //! | `d`, deadline (8), main row's key | empty; the keys in the order of their deadlines |
 //! | `e`, object number, suffix | an element; each type's module gives its suffixes and values |
 //! | `f`, deadline (8), main row's key | empty; hashes by the earliest deadline of a field |
-//! | `g`, object number | an object with element rows or chunks that remain to be deleted: see below |
+//! | `g`, object number | an object whose elements or chunks remain to be deleted: see below |
 //! | `g`, object number, prefix | empty; its elements with that prefix remain to be deleted |
 //! | `h`, object number, chunk (8) | a subtree to delete: its keys' width (1), 1 for cells (1) |
 //! | `n` | the flags of keyspace notifications (2); absent if there are none |
 //! | `p`, object number, chunk (8) | a [chunk](crate::chunks) |
+//! | `s`, cursor modulo 4,096 (2) | the name at which a `SCAN` in a script or transaction goes on |
 //! | `t` | the last time that an entry has used, in µs since 1970 (8); from feature level 2 on |
 //! | `w`, bucket (2) | empty; rewritten when a key of that hash bucket is deleted, for `WATCH` |
 //! | `x` | the number of keys that have expired (8); absent if none has |
@@ -75,12 +76,14 @@ pub(crate) const DETACHED: u8 = b'h';
 pub(crate) const CHUNK: u8 = b'p';
 pub(crate) const NOTIFICATIONS: u8 = b'n';
 pub(crate) const TIME_ROW: &[u8] = b"t";
+const SCANNED: u8 = b's';
 const DELETED: u8 = b'w';
 
 /// The row of [`Table::Parts`](crate::Table::Parts) that counts the keys that have expired. Its
 /// value has 8 bytes, big-endian.
 pub const EXPIRED_ROW: &[u8] = b"x";
 
+const SCAN_BUCKETS: u64 = 1 << 12;
 const DELETE_BUCKETS: u64 = 1 << 14;
 const HAS_DEADLINE: u8 = 1;
 const HAS_NAME: u8 = 2;
@@ -260,6 +263,11 @@ pub(crate) fn object_prefix(tag: u8, object: &Object) -> Vec<u8> {
 
 pub(crate) fn garbage_row(object: &Object) -> Vec<u8> {
     object_prefix(GARBAGE, object)
+}
+
+pub(crate) fn scanned_row(cursor: u64) -> [u8; 3] {
+    let bucket = cursor % SCAN_BUCKETS;
+    [SCANNED, (bucket >> 8) as u8, bucket as u8]
 }
 
 pub(crate) fn deleted_row(db: u8, key: &[u8]) -> [u8; 3] {

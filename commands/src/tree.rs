@@ -1,10 +1,10 @@
 //! A counted B+ tree: a sequence of short records, packed into chunks. **This is a stored format**:
 //! later releases must read it.
 //!
-//! A record is found by its rank. A type that keeps its records sorted also finds a rank by a *key*,
-//! which is the first bytes of a record. Several records may have the same key. The root is a part
-//! of the key's main row, so a small collection has no other row. There it stands behind the varint
-//! of its length, which is 0 for an empty tree. Each other node is a [chunk](crate::chunks).
+//! A record is found by its rank. A type that keeps its records sorted also finds a rank by a
+//! *key*, which is the first bytes of a record. Several records may have the same key. The root is
+//! a part of the main row, so a small collection has no other row. There it stands behind the
+//! varint of its length, which is 0 for an empty tree. Each other node is a [chunk](crate::chunks).
 //!
 //! A node starts with its height (1) and the varint of the number of its records or children.
 //!

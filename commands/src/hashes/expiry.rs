@@ -127,9 +127,11 @@ fn deadline(context: &Context, unit: Unit, word: &[u8], command: &[u8]) -> Resul
     if at <= LATEST { Ok(at) } else { Err(invalid_time(command)) }
 }
 
+type Words<'a> = &'a [&'a [u8]];
+
 /// Takes `FIELDS`, a number and so many groups of `width` words from among the options. Returns
 /// the options and those groups.
-fn split<'a>(words: &'a [&'a [u8]], width: usize) -> Result<(Vec<&'a [u8]>, &'a [&'a [u8]])> {
+fn split<'a>(words: Words<'a>, width: usize) -> Result<(Vec<&'a [u8]>, Words<'a>)> {
     let missing = "ERR Mandatory argument FIELDS is missing or not at the right position";
     let at = words.iter().position(|word| is(word, "FIELDS")).ok_or(Error::fixed(missing))?;
     let Some(count @ 1..) = words.get(at + 1).and_then(|word| parse_integer(word)) else {

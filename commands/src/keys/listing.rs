@@ -4,22 +4,28 @@
 //! Keys are stored in the order of their names, and a name does not fit into a cursor. So a cursor
 //! is the hash of the next name. Within a run that name is remembered. A later run looks for it
 //! from the start, and starts the scan again if it is gone, which repeats keys but skips none.
+//! From feature level 2 on, a scan that has come far leaves the name in a row instead.
 
 use crate::args::{integer, is};
 use crate::context::Context;
 use crate::dictionary::scan::parse_cursor;
 use crate::error::{Error, Result};
 use crate::glob::Pattern;
+use crate::layout::scanned_row;
 use crate::limits::ITEM_WORK;
 use crate::reply::Reply;
+use crate::rows::Table;
 use crate::slices::by_name::{ByName, ordered, prefix_of};
 use crate::slices::{Found, has_type};
 
 /// The work after which a page ends, whatever `COUNT` says.
 const PAGE_WORK: usize = ITEM_WORK / 2;
 
-/// A page has at least one key for every so many before it. That keeps the work of a whole scan
-/// linear, although each run passes over the earlier keys.
+/// A scan that has passed so many keys writes down where it goes on.
+const FAR: usize = 256;
+
+/// Where it cannot do that, a page has at least one key for every so many before it. That keeps the
+/// work of a whole scan linear, although each run passes over the earlier keys.
 const GROWTH: usize = 32;
 
 /// Lua prints a number of so many bits with all its digits.
@@ -47,7 +53,10 @@ pub(super) fn scan(context: &mut Context, words: &[&[u8]]) -> Result {
     }
     let filter = Filter::new(pattern, kind)?;
     let (from, mut passed) = resume(context, filter.prefix, cursor)?;
-    let end = passed.saturating_add((count as usize).max(passed / GROWTH));
+    let may_write =
+        context.has_new_layout() && (context.buffer.index.is_some() || !context.header.hides_due);
+    let least = if may_write { 1 } else { passed / GROWTH };
+    let end = passed.saturating_add((count as usize).max(least));
     let end_work = context.buffer.work + PAGE_WORK;
     let mut walk = ByName::new(context, filter.prefix, &from)?;
     let (mut names, mut last, mut next) = (Vec::new(), None::<Vec<u8>>, 0);
@@ -59,6 +68,9 @@ pub(super) fn scan(context: &mut Context, words: &[&[u8]]) -> Result {
             && context.may_access(&found.key)
         {
             (next, context.scanned) = (cursor_of(name), Some((name.to_vec(), passed)));
+            if may_write && passed >= FAR {
+                context.buffer.write(Table::Parts, &scanned_row(next), Some(name.into()))?;
+            }
             break;
         }
         names.extend(filter.apply(context, &found)?);
@@ -67,12 +79,18 @@ pub(super) fn scan(context: &mut Context, words: &[&[u8]]) -> Result {
     Ok(Reply::Array(vec![Reply::text(next.to_string()), Reply::Array(names)]))
 }
 
-/// Finds the name at which a scan goes on, and the number of keys before it.
+/// Finds the name at which a scan goes on, and a lower bound on the number of keys before it.
 fn resume(context: &mut Context, prefix: &[u8], cursor: u64) -> Result<(Vec<u8>, usize)> {
     if let Some(known) = context.scanned.take().filter(|(name, _)| cursor_of(name) == cursor) {
         return Ok(known);
     }
     if cursor != 0 {
+        if let Some(row) = context.buffer.get(Table::Parts, &scanned_row(cursor))?
+            && cursor_of(&row.value) == cursor
+            && context.may_access(&row.value)
+        {
+            return Ok((row.value.to_vec(), FAR));
+        }
         let (mut walk, mut passed) = (ByName::new(context, prefix, &[])?, 0);
         while let Some(found) = walk.next(context)? {
             if cursor_of(ordered(&found.key)) == cursor && context.may_access(&found.key) {
@@ -217,6 +235,16 @@ mod tests {
         let pages = pages(&mut store, "COUNT 3", |store, _| drop(store.run("DEL k3")));
         keys.remove("k3");
         assert_eq!(BTreeSet::from_iter(pages.concat()), keys);
+    }
+
+    #[test]
+    fn a_scan_that_has_come_far_keeps_its_count_and_its_place() {
+        let mut store = Store::packing();
+        store.fill("MSET", 1000..2000, |n| format!("k{n} v"));
+        assert!(pages(&mut store, "COUNT 20", |_, _| {}).iter().all(|page| page.len() == 20));
+        let line = format!("SCAN {} COUNT 1", super::cursor_of(b"k1980"));
+        store.run("DEL k1980");
+        assert!(store.run(&line).ends_with(r#"["k1981"]]"#) && store.rows_read(&line) < 10);
     }
 
     #[test]
