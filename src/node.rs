@@ -41,6 +41,7 @@ mod http;
 mod keys;
 mod level;
 mod links;
+mod listeners;
 mod loops;
 mod members;
 mod observe;
@@ -68,9 +69,8 @@ use crate::resp::{Chains, Server, ServerOptions};
 use crate::status::me;
 use activity::Activity;
 use chain::ChainProtocol;
-use chainring_model::extension::{Extension, Packet};
+use chainring_model::extension::Extension;
 use chainring_model::release::Release;
-use chainring_runtime::codec;
 #[cfg(feature = "mutants")]
 use chainring_runtime::driver::Lead;
 use chainring_runtime::driver::{
@@ -83,7 +83,6 @@ use chainring_runtime::transport::{
 };
 use futures_util::future::{BoxFuture, join};
 use host::{Host, Jobs};
-use http::peer_listener;
 use level::Level;
 use loops::Loops;
 use members::Membership;
@@ -110,16 +109,9 @@ use syncs::Timed;
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
-use topics::{CLOCKS, EXTENSIONS, FIGURES, KILLS, STOPPING, dispatch};
+use topics::dispatch;
 use turns::Turns;
 use watchdog::Watchdog;
-
-/// Capacity of the message queue of the auditor, the task that compares replicas' data. Each other
-/// chain member sends two messages per second.
-const AUDIT_QUEUE: usize = 32;
-
-/// Maximum size of an audit message, which holds two keys or one digest per hash bucket.
-const AUDIT_BYTES: usize = 4096;
 
 /// Maximum size in memory of the messages that wait for the actors. The largest entry has to fit.
 const INBOX_BYTES: usize = 2 << 30;
@@ -396,23 +388,21 @@ impl<P: Operate> Running<P> {
         let hash_tags = placement::hash_tags(cluster, tuning, node, base)?;
         let http = http::Port::open(tuning.http.unwrap_or_default(), node.id).await?;
         let (configs, disks) = open_stores::<P>(cluster, hash_tags, node, configs, base).await?;
-        let (length, room, upgrade) = (disks.length(), disks.room(), disks.upgrade());
-        let witness = witness::Prepared::new(cluster, node, base, length)?;
+        let (journal, room, upgrade) = (disks.activity(), disks.room(), disks.upgrade());
+        let witness = witness::Prepared::new(cluster, node, base, disks.length())?;
         let trace = options.trace.map(|path| open_trace(path, &members, deadline)).transpose()?;
-        let keys = cluster.keys(base)?;
-        let endpoint =
-            Endpoint::bind(node.udp, transport_config(cluster, tuning, hash_tags, keys))?;
+        let config = transport_config(cluster, tuning, hash_tags, cluster.keys(base)?);
+        let endpoint = Endpoint::bind(node.udp, config)?;
 
-        let roster = Arc::clone(&members.roster);
-        let registry = StatusRegistry::of(&configs, &roster);
+        let registry = StatusRegistry::of(&configs, &members.roster);
         let (time, is_traced) = (time::Time::new(), trace.is_some());
         time.enter(is_traced);
         let watches = ActorObservers::of(&registry, is_traced);
         #[cfg(feature = "otlp")]
         let watches = observe::spans::WithSpans::new(watches, tuning, cluster.cluster, node.id);
         let driver = driver::<P>(configs, Timed(disks, http.syncs()), watches, trace);
-        let (heartbeats, activity) =
-            (Heartbeats::new(), Activity::new(node.replica(), tuning.busy()));
+        let heartbeats = Heartbeats::new();
+        let activity = Activity::new(node.replica(), tuning.busy());
         let driver = driver.shaped(NodeShaper::<P>::new(heartbeats.clone(), activity.clone()));
         #[cfg(feature = "mutants")]
         let (is_led, driver) = match options.lead {
@@ -426,18 +416,8 @@ impl<P: Operate> Running<P> {
         let clients =
             gateway_clients(node, &registry, &inboxes, &courier(Arc::clone(&post)), deadline);
         let routes = routes(node, &inboxes, &clients);
-        let ((of_audit, heard), (of_clocks, clocks)) =
-            (extension_listener(Arc::clone(&activity)), clock_listener());
-        let ((of_peers, peers), (of_stops, stopping)) =
-            (peer_listener(), Stopping::listener(heartbeats.clone()));
-        let (of_kills, kills) = operate::Kills::listener();
-        let topics = [
-            (EXTENSIONS, of_audit),
-            (CLOCKS, of_clocks),
-            (FIGURES, of_peers),
-            (STOPPING, of_stops),
-            (KILLS, of_kills),
-        ];
+        let (of_clocks, clocks) = clock_listener();
+        let (topics, heard) = listeners::listeners(&activity, &heartbeats, of_clocks);
         let routes = routes.beside(node.witness(), dispatch(topics, witness.listener()));
         // Skip the rollback detector's message filter when a test scheduler drives the actors,
         // because the schedule relies on every message being delivered.
@@ -454,8 +434,8 @@ impl<P: Operate> Running<P> {
         witness.await_verdict(&mut receiver).await?;
         admit(&members, || ()).await?; // a late reply may report that this node was removed
         let turns = driver.start(Router::new(routes, large.post()))?;
-        let (mut actors, notifier) = (JoinSet::new(), witness.notifier());
         let turns = Turns::new(turns, receiver, Arc::clone(&activity))?;
+        let (mut actors, notifier) = (JoinSet::new(), witness.notifier());
         actors.spawn(async { Err(witness.run_background().await) });
         actors.spawn(until_removed(Arc::clone(&members)));
         let access =
@@ -465,7 +445,7 @@ impl<P: Operate> Running<P> {
             dir: node.directory(base),
             clients,
             hash_tags,
-            roster,
+            roster: Arc::clone(&members.roster),
             members: Arc::clone(&members),
             level,
             activity,
@@ -476,19 +456,18 @@ impl<P: Operate> Running<P> {
             full: Mutex::default(),
             cut_off: Mutex::default(),
             clocks: Clocks::new(time),
-            kills,
+            kills: heard.kills,
             http: http.address(),
         });
-        actors.spawn(takeover::run(jobs, turns, Watchdog::new(Arc::clone(&context), heartbeats)));
+        actors.spawn(takeover::run(jobs, turns, Watchdog::new(&context, heartbeats, journal)));
         beside.spawn(watch_clocks(Arc::clone(&context), clocks));
-        beside.spawn(upgrade_stores(Arc::clone(&context), upgrade));
-        let chains = start_tasks(&context, &mut beside, is_led);
-        actors.spawn(audit(Arc::clone(&context), &inboxes, heard));
-        let (server, resp) = (None, node.resp);
+        let chains = start_tasks(&context, upgrade, &mut beside, is_led);
+        actors.spawn(audit(Arc::clone(&context), &inboxes, heard.audit));
+        let (server, resp, stopping) = (None, node.resp, heard.stopping);
         let loops = Loops::start(cluster.loops).map_err(NodeError::Loops)?;
         let front = NodeService::of(Arc::clone(&context), chains);
         Running { actors, inboxes, context, stopping, notifier, server, loops, beside, resp, http }
-            .open(front, server_options, peers)
+            .open(front, server_options, heard.peers)
             .await
     }
 
@@ -620,10 +599,12 @@ async fn open_stores<P: Protocol>(
 /// batches to the chains, or `None` in a ring or under a test scheduler.
 fn start_tasks<P: Operate>(
     context: &Arc<Context<P>>,
+    upgrade: Upgrade,
     beside: &mut JoinSet<()>,
     is_led: bool,
 ) -> Option<Chains> {
     context.check_removals();
+    beside.spawn(upgrade_stores(Arc::clone(context), upgrade));
     beside.spawn(links::watch(Arc::clone(context)));
     beside.spawn(Arc::clone(context).answer_kills());
     beside.spawn(watch_disks(Arc::clone(context)));
@@ -642,24 +623,6 @@ fn start_tasks<P: Operate>(
 async fn upgrade_stores<P: Operate>(context: Arc<Context<P>>, upgrade: Upgrade) {
     context.level.reached(level::STORE_FORMAT).await;
     upgrade.request();
-}
-
-/// Creates a listener that records busy messages and queues the audit's, and the queue's receiver.
-fn extension_listener(
-    activity: Arc<Activity>,
-) -> (topics::Listener, mpsc::Receiver<(Id, Extension)>) {
-    let (auditor, heard) = mpsc::channel(AUDIT_QUEUE);
-    let listener = move |src, bytes: &[u8]| {
-        if bytes.len() > AUDIT_BYTES {
-            return;
-        }
-        match codec::decode_message::<Packet<chainring_model::witness::Msg>>(bytes) {
-            Ok((Packet::Extension(Extension::Busy), _)) => activity.on_busy(src),
-            Ok((Packet::Extension(msg), _)) => _ = auditor.try_send((src, msg)),
-            Ok((Packet::Released(_), _)) | Err(_) => {}
-        }
-    };
-    (Box::new(listener), heard)
 }
 
 /// Continuously compares the replica's data with its peers'. Returns an error if another replica

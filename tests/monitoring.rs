@@ -10,13 +10,13 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
 /// A field of a node's `INFO all`.
-fn field(cluster: &Cluster, node: usize, name: &str) -> Option<String> {
+pub fn field(cluster: &Cluster, node: usize, name: &str) -> Option<String> {
     let info: String = redis::cmd("INFO").arg("all").query(&mut cluster.connect(node)).unwrap();
     info.lines().find_map(|line| Some(line.strip_prefix(name)?.strip_prefix(':')?.to_string()))
 }
 
 /// A node's HTTP port. Other clusters run beside this one, so it may not be the default one.
-fn http(cluster: &Cluster, node: usize) -> SocketAddr {
+pub fn http(cluster: &Cluster, node: usize) -> SocketAddr {
     field(cluster, node, "http_address").expect("INFO has it").parse().expect("an address")
 }
 
@@ -31,7 +31,7 @@ fn exchange(address: SocketAddr, request: &[u8]) -> (u16, String) {
     (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_string())
 }
 
-fn get(address: SocketAddr, path: &str) -> (u16, String) {
+pub fn get(address: SocketAddr, path: &str) -> (u16, String) {
     exchange(address, format!("GET {path} HTTP/1.1\r\nHost: {address}\r\n\r\n").as_bytes())
 }
 
@@ -43,7 +43,7 @@ fn metric(address: SocketAddr, series: &str) -> f64 {
 }
 
 /// Sends a line of words.
-fn send<T: redis::FromRedisValue>(
+pub fn send<T: redis::FromRedisValue>(
     connection: &mut impl redis::ConnectionLike,
     line: &str,
 ) -> redis::RedisResult<T> {

@@ -6,6 +6,7 @@
 mod backups;
 mod batches;
 mod bench;
+mod busy;
 mod causes;
 mod certificate;
 mod check;

@@ -58,10 +58,13 @@
 //! sent. A checkpoint error is fatal too, even if the journal has space left. All acknowledged
 //! writes are in the journal, and the next start recovers them.
 
+mod activity;
 mod checkpoint;
 mod direct;
 mod file;
 mod recovery;
+
+pub use activity::Activity;
 
 use std::fmt;
 use std::path::Path;
@@ -141,19 +144,6 @@ pub struct Journal<K, V> {
     activity: Activity,
     upgrade: Upgrade,
     is_upgraded: bool,
-}
-
-/// A live view of what a journal is doing.
-#[doc(hidden)]
-#[derive(Clone, Debug, Default)]
-pub struct Activity(Arc<AtomicBool>);
-
-impl Activity {
-    /// Returns whether a save that is too large for the journal is being written to its store. That
-    /// may take seconds, during which all other saves wait.
-    pub fn is_writing_large(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
-    }
 }
 
 /// A switch that raises a journal's stores to the newest [format](crate::store::FORMAT).
@@ -325,6 +315,12 @@ where
         if saves.is_empty() {
             return Ok(());
         }
+        let new = saves.iter().map(|(index, save)| save.bytes_since(self.stores[*index].at.stamp));
+        let bytes = new.sum();
+        self.activity.clone().during(bytes, || self.make_durable(saves))
+    }
+
+    fn make_durable(&mut self, saves: &mut Vec<(usize, LmdbStore<K, V>)>) -> Result<(), DiskError> {
         self.shared.throttle(self.file.share().max(self.share_of_writes()))?;
         let is_recorded = self.write(saves)?;
         // A write to a file that has been removed is not durable.
@@ -343,10 +339,7 @@ where
         if is_recorded {
             return Ok(());
         }
-        self.activity.0.store(true, Ordering::Relaxed);
-        let written = self.shared.wait_for(submitted);
-        self.activity.0.store(false, Ordering::Relaxed);
-        written
+        self.shared.wait_for(submitted)
     }
 
     /// Returns the number of writes in the active journal file, as a fraction of the maximum per

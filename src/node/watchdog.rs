@@ -1,7 +1,7 @@
 //! The thread that notices long work. It wakes the spare thread (see `takeover`), and sends
 //! [busy messages](chainring_model::busy).
 
-use super::activity::{Activity, Moment};
+use super::activity::Activity;
 use super::operate::{Context, Operate};
 use super::shaper::Heartbeats;
 use chainring_model::busy::INTERVAL;
@@ -9,8 +9,10 @@ use chainring_model::extension::Extension;
 use chainring_model::witness;
 use chainring_runtime::clock::{BootClock, Clock};
 use chainring_runtime::driver::Outbox;
-use std::sync::Arc;
+use chainring_runtime::journal;
+use chainring_runtime::transport::Transport;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// The duration from which a step counts as long.
@@ -20,22 +22,22 @@ const LONG_STEP: Duration = Duration::from_millis(5);
 /// Otherwise it looks every [`INTERVAL`], since each wake-up costs CPU time.
 const ALERT: Duration = Duration::from_millis(250);
 
-/// A test for work that goes on beside the loop.
-pub(super) type Probe = Box<dyn Fn() -> bool + Send>;
-
 pub(super) struct Watchdog {
     pub activity: Arc<Activity>,
-    /// Whether a large message is making progress to or from this node.
-    pub is_carrying: Probe,
-    /// Whether a large save is being written.
-    pub is_writing: Probe,
+    transport: Arc<OnceLock<Transport>>,
+    journal: journal::Activity,
     /// Sends a message to all other nodes.
     broadcast: Box<dyn Fn(Extension) + Send>,
 }
 
 impl Watchdog {
-    pub fn new<P: Operate>(node: Arc<Context<P>>, heartbeats: Heartbeats) -> Self {
-        let activity = Arc::clone(&node.activity);
+    pub fn new<P: Operate>(
+        node: &Arc<Context<P>>,
+        heartbeats: Heartbeats,
+        journal: journal::Activity,
+    ) -> Self {
+        let (activity, transport) = (Arc::clone(&node.activity), Arc::clone(&node.transport));
+        let node = Arc::clone(node);
         let broadcast = move |msg: Extension| {
             // A node that is leaving its chain wants to be suspected.
             let Some(transport) = node.transport.get().filter(|_| !heartbeats.is_muted()) else {
@@ -52,15 +54,14 @@ impl Watchdog {
             });
             post.flush();
         };
-        let (is_carrying, is_writing) = (Box::new(|| false), Box::new(|| false));
-        Watchdog { activity, is_carrying, is_writing, broadcast: Box::new(broadcast) }
+        Watchdog { activity, transport, journal, broadcast: Box::new(broadcast) }
     }
 
     /// Watches the node until the sender of `alive` is dropped.
     pub fn run(self, spare: &SyncSender<()>, alive: &Receiver<()>) {
         let Activity { policy, step, turn, backlog, .. } = &*self.activity;
         let (mut pause, mut alert_until, mut sent) = (INTERVAL, Duration::ZERO, Duration::ZERO);
-        let (writing, mut was_hung) = (Moment::default(), false);
+        let mut was_hung = false;
         while alive.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
             let now = BootClock.now();
             if (LONG_STEP..policy.bound).contains(&step.age(now)) {
@@ -68,10 +69,10 @@ impl Watchdog {
                 alert_until = now + ALERT;
             }
             pause = if now < alert_until { LONG_STEP } else { INTERVAL };
-            writing.track((self.is_writing)(), now);
+            let is_carrying = self.transport.get().is_some_and(Transport::is_carrying_large);
             // Work that shows its progress may go on for any time.
-            let progressing = if (self.is_carrying)() { INTERVAL } else { backlog.age(now) };
-            let stalled = step.age(now).max(turn.age(now)).max(writing.age(now));
+            let progressing = if is_carrying { INTERVAL } else { backlog.age(now) };
+            let stalled = step.age(now).max(turn.age(now)).max(self.journal.large_commit_time());
             if let Some(msg) = policy.message(stalled.max(progressing.min(INTERVAL)))
                 && now >= sent + INTERVAL
             {

@@ -12,6 +12,7 @@ use crate::resp::Lines;
 use crate::tell;
 use chainring_commands::Placement;
 use chainring_commands::limits::Limits;
+use chainring_runtime::clock::{BootClock, Clock};
 use chainring_runtime::journal::Room;
 use chainring_runtime::transport::Transport;
 use stateright::actor::Id;
@@ -62,6 +63,7 @@ impl<P: Operate> Context<P> {
             line("node", self.node.id.to_string()),
             line("ready", yes_or_no(self.minority().is_none()).to_string()),
             line("operations_under_way", under_way.to_string()),
+            line("long_step_ms", self.activity.step.age(BootClock.now()).as_millis().to_string()),
             line("log_lines_lost", tell::lost().to_string()),
             line("http_address", self.http.map(|it| it.to_string()).unwrap_or_default()),
         ];

@@ -1,0 +1,64 @@
+//! Connects each topic to the task that handles its messages.
+
+use super::activity::Activity;
+use super::http::{PeerMessages, peer_listener};
+use super::operate::{Kills, Stopping};
+use super::shaper::Heartbeats;
+use super::topics::{CLOCKS, EXTENSIONS, FIGURES, KILLS, Listener, STOPPING};
+use chainring_model::extension::{Extension, Packet};
+use chainring_model::witness;
+use chainring_runtime::codec;
+use stateright::actor::Id;
+use std::sync::Arc;
+use tokio::sync::mpsc;
+
+/// Capacity of the message queue of the auditor, the task that compares replicas' data. Each other
+/// chain member sends two messages per second.
+const AUDIT_QUEUE: usize = 32;
+
+/// Maximum size of an audit message, which holds two keys or one digest per hash bucket.
+const AUDIT_BYTES: usize = 4096;
+
+/// The receiving ends of the topics.
+pub(super) struct Receivers {
+    pub audit: mpsc::Receiver<(Id, Extension)>,
+    pub peers: PeerMessages,
+    pub stopping: Stopping,
+    pub kills: Kills,
+}
+
+/// Returns the listener of each topic, and the receivers of those that it has created.
+pub(super) fn listeners(
+    activity: &Arc<Activity>,
+    heartbeats: &Heartbeats,
+    of_clocks: Listener,
+) -> ([(u8, Listener); 5], Receivers) {
+    let (of_extensions, audit) = extension_listener(Arc::clone(activity));
+    let (of_peers, peers) = peer_listener();
+    let (of_stops, stopping) = Stopping::listener(heartbeats.clone());
+    let (of_kills, kills) = Kills::listener();
+    let topics = [
+        (EXTENSIONS, of_extensions),
+        (CLOCKS, of_clocks),
+        (FIGURES, of_peers),
+        (STOPPING, of_stops),
+        (KILLS, of_kills),
+    ];
+    (topics, Receivers { audit, peers, stopping, kills })
+}
+
+/// Creates a listener that records busy messages and queues the audit's, and the queue's receiver.
+fn extension_listener(activity: Arc<Activity>) -> (Listener, mpsc::Receiver<(Id, Extension)>) {
+    let (auditor, heard) = mpsc::channel(AUDIT_QUEUE);
+    let listener = move |src, bytes: &[u8]| {
+        if bytes.len() > AUDIT_BYTES {
+            return;
+        }
+        match codec::decode_message::<Packet<witness::Msg>>(bytes) {
+            Ok((Packet::Extension(Extension::Busy), _)) => activity.on_busy(src),
+            Ok((Packet::Extension(msg), _)) => _ = auditor.try_send((src, msg)),
+            Ok((Packet::Released(_), _)) | Err(_) => {}
+        }
+    };
+    (Box::new(listener), heard)
+}

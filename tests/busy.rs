@@ -1,0 +1,133 @@
+//! Real processes: a node in a long step stays in its cluster, and a dead or hung one does not.
+
+use crate::harness::{Cluster, Protocol, Setup, answer, eventually, run};
+use crate::monitoring::{field, get, http, send};
+use redis::{Commands, RedisResult};
+use std::path::Path;
+use std::thread::{JoinHandle, sleep, spawn};
+use std::time::Duration;
+
+/// A script that touches data, and so runs until it is killed.
+const ENDLESS: &str = "while true do redis.call('INCR', KEYS[1]) end";
+
+const LIMITS: &str = "busy = '120s'\n[limits]\ncommand-work = 1000000000\nscript-time = '60s'";
+
+/// Longer than these clusters' `suspect` and `deadline`.
+const LONG: Duration = Duration::from_secs(2);
+
+fn start(protocol: Protocol, trace: bool) -> Cluster {
+    let before_start: Option<fn(&Path)> = Some(|file| {
+        let text = std::fs::read_to_string(file).unwrap();
+        let text = text.replace("deadline = 5000", &format!("deadline = 1200\n{LIMITS}"));
+        std::fs::write(file, text).unwrap();
+    });
+    let options = &["--nodes", "3"];
+    let setup = Setup { protocol, options, trace, before_start, ..Setup::default() };
+    let cluster = Cluster::set_up(setup);
+    eventually("all nodes use the level of the busy message", || {
+        cluster.report().to_string().matches("\"feature_level\":2").count() >= 3
+    });
+    cluster
+}
+
+fn eval(cluster: &Cluster, node: usize, script: &'static str) -> JoinHandle<RedisResult<()>> {
+    let mut connection = cluster.connect(node);
+    spawn(move || redis::cmd("EVAL").arg(script).arg(1).arg("n").query(&mut connection))
+}
+
+/// Starts [`ENDLESS`] through one node, and waits until the node that executes it is busy.
+fn occupy(cluster: &Cluster, through: usize, executor: usize) -> JoinHandle<RedisResult<()>> {
+    let script = eval(cluster, through, ENDLESS);
+    eventually("the step is long", || {
+        field(cluster, executor, "long_step_ms").unwrap().parse::<u64>().unwrap() > 300
+    });
+    script
+}
+
+fn kill(cluster: &Cluster, node: usize, script: JoinHandle<RedisResult<()>>) {
+    eventually("the script is killed", || {
+        _ = send::<()>(&mut cluster.connect(node), "SCRIPT KILL");
+        script.is_finished()
+    });
+    let error = script.join().unwrap().unwrap_err().to_string();
+    assert!(error.contains("SCRIPT KILL"), "{error}");
+}
+
+fn a_long_step_fails_nothing(protocol: Protocol) {
+    let mut cluster = start(protocol, true);
+    let epoch = field(&cluster, 1, "epoch").unwrap();
+    let script = occupy(&cluster, 0, 0);
+    let queued = [0, 1].map(|node| {
+        let mut connection = cluster.connect(node);
+        spawn(move || connection.incr::<_, _, u64>(node, 1))
+    });
+    let long = spawn(|| sleep(LONG));
+    assert_eq!(send(&mut cluster.connect(0), "PING"), Ok("PONG".to_string()));
+    for probe in ["/health/live", "/health/ready"] {
+        assert_eq!(get(http(&cluster, 0), probe).0, 200, "{probe}");
+    }
+    assert!(run(&["status", "--config", cluster.file().to_str().unwrap()]).status.success());
+    long.join().unwrap();
+    assert!(!script.is_finished(), "{:?}", script.join());
+    kill(&cluster, 0, script);
+    assert_eq!(queued.map(|write| write.join().unwrap()), [Ok(1), Ok(1)]);
+    assert_eq!(answer(|| cluster.connect(0).get::<_, Option<u64>>("n")), None);
+    assert_eq!(field(&cluster, 1, "epoch"), Some(epoch));
+    cluster.stop();
+    let files = [0, 1, 2].map(|node| cluster.trace_file(node).display().to_string());
+    assert!(run(&["replay", &files[0], &files[1], &files[2]]).status.success());
+}
+
+#[test]
+fn a_long_step_of_a_chain_fails_nothing_and_replays() {
+    a_long_step_fails_nothing(Protocol::Chain);
+}
+
+#[test]
+fn a_long_step_of_a_ring_fails_nothing_and_replays() {
+    a_long_step_fails_nothing(Protocol::Ring);
+}
+
+#[test]
+fn the_coordinator_of_a_busy_node_helps_to_remove_a_dead_one() {
+    let mut cluster = start(Protocol::Chain, false);
+    let script = occupy(&cluster, 1, 0);
+    cluster.kill(2);
+    eventually("the tail is replaced", || field(&cluster, 1, "chain_role").unwrap() == "tail");
+    kill(&cluster, 1, script);
+}
+
+#[test]
+fn a_head_that_dies_in_a_long_step_is_replaced() {
+    let mut cluster = start(Protocol::Chain, false);
+    let _script = occupy(&cluster, 0, 0);
+    cluster.kill(0);
+    eventually("the head is replaced", || field(&cluster, 1, "chain_role").unwrap() == "head");
+}
+
+#[test]
+fn a_head_whose_step_exceeds_the_bound_is_replaced() {
+    let mut cluster = start(Protocol::Chain, false);
+    cluster.stop();
+    // The script has the limits of the node through which it comes.
+    cluster.give_file(0, |text| text.replace(LIMITS, "busy = 500\n[limits]\nscript-time = 250"));
+    cluster.restart_all();
+    cluster.until_role(1, 0, "head");
+    let script = eval(&cluster, 2, ENDLESS);
+    eventually("the head is replaced", || field(&cluster, 2, "chain").unwrap() == "2 3");
+    kill(&cluster, 2, script);
+    assert!(std::fs::read_to_string(cluster.log_file(0)).unwrap().contains("raise `busy`"));
+}
+
+#[test]
+fn fifty_endless_scripts_change_no_view_and_miss_no_deadline() {
+    let cluster = start(Protocol::Chain, false);
+    let epoch = field(&cluster, 1, "epoch").unwrap();
+    let script = "redis.call('INCR', KEYS[1]) while true do end";
+    let scripts: Vec<_> = (0..50).map(|client| eval(&cluster, client % 3, script)).collect();
+    for script in scripts {
+        let error = script.join().unwrap().unwrap_err();
+        assert_eq!(error.code(), Some("ERR"), "{error}");
+    }
+    assert_eq!(field(&cluster, 1, "epoch"), Some(epoch));
+}
