@@ -3,8 +3,8 @@
 //!
 //! The actors, the UDP socket and client connections share one event-loop thread (`turns`), so a
 //! request passes from its connection to the gateway, the replica and back without waking another
-//! thread. During a long step a spare thread does the rest of that work (`takeover`). Another thread
-//! syncs the stores. The cluster file can give connections their own threads (`loops`).
+//! thread. During a long step a spare thread does the rest of that work (`takeover`). Another
+//! thread syncs the stores. The cluster file can give connections their own threads (`loops`).
 //!
 //! The actors are the values that the proofs check, over a [`Store`]; here the store is LMDB, the
 //! interpreter is the [driver](chainring_runtime::driver), and a gateway's client is a

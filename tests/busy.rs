@@ -113,15 +113,17 @@ fn a_head_whose_step_exceeds_the_bound_is_replaced() {
     cluster.give_file(0, |text| text.replace(LIMITS, "busy = 500\n[limits]\nscript-time = 250"));
     cluster.restart_all();
     cluster.until_role(1, 0, "head");
-    let script = eval(&cluster, 2, ENDLESS);
+    let _script = eval(&cluster, 2, ENDLESS);
     eventually("the head is replaced", || field(&cluster, 2, "chain").unwrap() == "2 3");
-    kill(&cluster, 2, script);
     assert!(std::fs::read_to_string(cluster.log_file(0)).unwrap().contains("raise `busy`"));
 }
 
 #[test]
 fn fifty_endless_scripts_change_no_view_and_miss_no_deadline() {
-    let cluster = start(Protocol::Chain, false);
+    let mut cluster = start(Protocol::Chain, false);
+    cluster.stop();
+    (0..3).for_each(|node| cluster.give_file(node, |text| text.replace("'60s'", "100")));
+    cluster.restart_all();
     let epoch = field(&cluster, 1, "epoch").unwrap();
     let script = "redis.call('INCR', KEYS[1]) while true do end";
     let scripts: Vec<_> = (0..50).map(|client| eval(&cluster, client % 3, script)).collect();

@@ -12,6 +12,9 @@
 //! | `Resend`, `Retry` | a member is busy, and much would be sent | copies do not pile up |
 //! | `Deadline` | a member is busy | a slow command does not fail |
 //!
+//! A coordinator whose own loop was stalled has missed heartbeats and busy messages alike. A
+//! `Suspect` that fell due in that time waits until it has had time to read them.
+//!
 //! The protocols are safe however late these timers fire. A lease's timers are never postponed, so
 //! a busy replica loses its lease, and needs a new one before it answers another read.
 //!
@@ -50,6 +53,8 @@ const UNANSWERED: u32 = 2;
 pub enum Rule {
     /// A busy member is not suspected.
     Suspicion,
+    /// A coordinator that was stalled reads its messages before it suspects a member.
+    OwnStall,
     /// The removal of a suspect that turns out to be busy is not proposed.
     Proposal,
     /// A busy neighbour is not reported as silent.
@@ -82,6 +87,8 @@ pub struct Heard {
     latest: BTreeMap<Id, Duration>,
     /// Until when each replica postpones deadlines.
     grace: BTreeMap<Id, Duration>,
+    /// The latest period in which this node read no messages.
+    stall: Range<Duration>,
 }
 
 impl Heard {
@@ -91,6 +98,11 @@ impl Heard {
         self.latest.insert(replica, now);
         let grace = self.grace.entry(replica).or_default();
         *grace = (*grace + INTERVAL * 2).clamp(now + MIN_DELAY, now + MAX_GRACE);
+    }
+
+    /// Records a period in which this node read no messages.
+    pub fn on_stall(&mut self, stall: Range<Duration>) {
+        self.stall = stall;
     }
 
     /// Returns until when the selected replicas postpone deadlines.
@@ -143,8 +155,14 @@ impl Policy {
             _ => None,
         };
         // The timer starts again, so coordinators still take turns in suspecting a member.
-        let until = latest? + MIN_DELAY.max(set.end.saturating_sub(set.start));
-        Some(self.limit(until, set.end + self.bound))
+        let delay = MIN_DELAY.max(set.end.saturating_sub(set.start));
+        let until = latest.map(|latest| self.limit(latest + delay, set.end + self.bound));
+        let is_suspicion = matches!(timer, Timer::Views(coordinator::Timer::Suspect(_)));
+        let was_stalled = heard.stall.contains(&set.end.max(until.unwrap_or_default()));
+        if is_suspicion && was_stalled && self.keeps(Rule::OwnStall) {
+            return Some(heard.stall.end + INTERVAL);
+        }
+        until
     }
 
     /// Works like [`Self::postpone_in_chain`] for a ring. Only its deadlines are postponed: a busy

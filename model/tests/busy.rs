@@ -33,6 +33,8 @@ const END: Duration = Duration::from_millis(2600);
 enum Fault {
     /// Two busy messages in a row are lost.
     Loss,
+    /// The coordinator misses five busy messages in a row.
+    Outage,
     /// The coordinator is paused for 400 ms, and then fires its timers before it reads a message.
     Pause,
     /// The network repeats an old busy message for ever.
@@ -183,7 +185,8 @@ impl System {
         let is_sent = msg.clone().and_then(|msg| msg.at_level::<Msg>(level)).is_some();
         let arrives = is_sent && !world.suffers(Fault::Loss, 2) || world.had(Fault::Echo);
         for actor in 0..world.heard.len() {
-            if arrives && world.runs(actor) || actor == world.slow && msg.is_some() {
+            let is_missed = actor == COORDINATOR && world.suffers(Fault::Outage, 5);
+            if arrives && !is_missed && world.runs(actor) || actor == world.slow && msg.is_some() {
                 world.heard[actor].on_busy(world.slow.into(), world.now);
             }
         }
@@ -231,7 +234,9 @@ impl Model for System {
             actions.push(Action::Finish);
             actions.extend((!world.was_removed).then_some(Action::Kill));
             if world.fault.is_none() && world.now < BOUND {
-                actions.extend([Fault::Loss, Fault::Pause, Fault::Echo].map(Action::Begin));
+                actions.extend(
+                    [Fault::Loss, Fault::Outage, Fault::Pause, Fault::Echo].map(Action::Begin),
+                );
             }
         }
     }
@@ -244,6 +249,9 @@ impl Model for System {
             Action::Kill => world.killed = Some(world.now),
             Action::Begin(fault) => world.fault = Some((fault, world.now)),
         }
+        if let Some((Fault::Pause, since)) = world.fault.filter(|_| world.runs(COORDINATOR)) {
+            world.heard[COORDINATOR].on_stall(since..since + INTERVAL * 8);
+        }
         self.fire(&mut world);
         self.announce(&mut world);
         self.deliver(&mut world);
@@ -254,7 +262,7 @@ impl Model for System {
         let (always, sometimes) = (Property::<Self>::always, Property::<Self>::sometimes);
         vec![
             always("busy is not suspected", |_, it| {
-                !(it.is_only_busy() && it.was_suspected) || it.had(Fault::Pause)
+                !(it.is_only_busy() && it.was_suspected) || it.had(Fault::Outage)
             }),
             always("busy stays", |_, it| !(it.is_only_busy() && it.was_removed)),
             always("the write waits", |_, it| {
@@ -282,6 +290,7 @@ fn a_busy_replica_stays_and_a_dead_or_hung_one_is_removed() {
 fn each_rule_is_needed() {
     for (rule, property) in [
         (Rule::Suspicion, "busy is not suspected"),
+        (Rule::OwnStall, "busy is not suspected"),
         (Rule::Proposal, "busy stays"),
         (Rule::Silence, "busy stays"),
         (Rule::Deadline, "the write waits"),

@@ -760,8 +760,8 @@ fn paced_messages_wait_for_as_much_work_as_is_under_way_but_not_for_long() {
     });
 }
 
-/// A shaper that detaches every step, and takes `Say(n)` for a request if `n` is below 10. Its actor
-/// is ready after a write. It postpones timer 1 by a second.
+/// A shaper that detaches every step, and takes `Say(n)` for a request if `n` is below 10. Its
+/// actor is ready after a write. It postpones timer 1 by a second.
 struct Detacher;
 
 impl Shaper<Probe> for Detacher {

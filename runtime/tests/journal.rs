@@ -520,7 +520,7 @@ fn a_row_above_the_limit_of_the_codec_is_stored_and_ends_a_page() {
         node.stores[0].put(Key(key), "x".repeat(length));
     }
     node.journal.commit(&mut vec![(0, node.stores[0].clone())]).unwrap();
-    assert!(node.journal.activity().large_commit_time().is_zero());
+    assert!(node.journal.activity().is_writing_large());
     drop(node);
     let store = &load(&mut open(dir.path()).unwrap())[0];
     let page = |from, limit| {

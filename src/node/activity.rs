@@ -1,6 +1,6 @@
 //! What a node knows about long work: the progress of its own loop, and which replicas are busy.
 
-use chainring_model::busy::{Heard, Policy};
+use chainring_model::busy::{Heard, INTERVAL, Policy};
 use chainring_runtime::clock::{BootClock, Clock};
 use stateright::actor::Id;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,21 +16,31 @@ pub(crate) struct Activity {
     pub turn: Moment,
     /// Since when the loop has had a backlog.
     pub backlog: Moment,
+    /// Since when the loop has waited for the same commit.
+    pub commit: Moment,
     heard: Mutex<Heard>,
 }
 
 impl Activity {
     /// Creates the state for the node of the replica `own`, which counts as hung after `bound`.
     pub fn new(own: Id, bound: Duration) -> Arc<Self> {
-        let (step, turn, backlog, heard) = Default::default();
+        let (step, turn, backlog, commit, heard) = Default::default();
         let policy = Policy { own, bound, without: None };
-        Arc::new(Activity { policy, step, turn, backlog, heard })
+        Arc::new(Activity { policy, step, turn, backlog, commit, heard })
     }
 
     /// Locks the record of busy messages.
     pub fn heard(&self) -> MutexGuard<'_, Heard> {
         // No code that holds this lock can panic half way through a change.
         self.heard.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records that a turn of the loop begins, and whether it is late.
+    pub fn begin_turn(&self, now: Duration) {
+        if let Some(due) = self.turn.get().filter(|due| now > *due + INTERVAL * 2) {
+            self.heard().on_stall(due..now);
+        }
+        self.turn.set(Some(now));
     }
 
     /// Records a busy message.

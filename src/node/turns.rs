@@ -25,6 +25,8 @@ pub(super) struct Turns<A: Actor + 'static, O> {
     activity: Arc<Activity>,
     /// Whether the socket may still hold datagrams.
     more: bool,
+    /// The commit for which the last turn waited.
+    awaited: Option<u64>,
     waits: ShortWaits,
 }
 
@@ -40,7 +42,7 @@ impl<A: Actor<Msg: DeserializeOwned> + 'static, O: Outbox<A::Msg>> Turns<A, O> {
     ) -> Result<Self, DriverError> {
         let socket = socket(&receiver).map_err(DriverError::Socket)?;
         let (alarm, waits) = (Alarm::new().map_err(DriverError::Socket)?, ShortWaits::default());
-        Ok(Turns { actors, receiver, socket, alarm, activity, more: false, waits })
+        Ok(Turns { actors, receiver, socket, alarm, activity, more: false, awaited: None, waits })
     }
 
     /// Receives datagrams and runs the actors, up to a step that may take long. Returns `None` once
@@ -52,21 +54,24 @@ impl<A: Actor<Msg: DeserializeOwned> + 'static, O: Outbox<A::Msg>> Turns<A, O> {
     /// # Errors
     /// When an actor, the socket or the timer fails.
     pub async fn run(&mut self, mut is_resumed: bool) -> Result<Option<Detached<A>>, DriverError> {
-        let Turns { actors, receiver, socket, alarm, activity, more, waits } = self;
+        let Turns { actors, receiver, socket, alarm, activity, more, awaited, waits } = self;
         let mut arrived = true;
         loop {
             let next = if std::mem::take(&mut is_resumed) {
                 actors.end_turn()?
             } else {
-                let now = BootClock.now();
-                activity.turn.set(Some(now));
-                activity.backlog.track(actors.is_behind(), now);
                 *more = arrived && receiver.turn();
+                let now = BootClock.now();
+                activity.begin_turn(now);
+                activity.backlog.track(actors.is_behind(), now);
                 match actors.begin_turn()? {
                     Turn::Paused(step) => return Ok(Some(step)),
                     Turn::Done(next) => next,
                 }
             };
+            if std::mem::replace(awaited, actors.awaited_commit()) != *awaited {
+                activity.commit.set(awaited.map(|_| BootClock.now()));
+            }
             let pause = match next {
                 Next::Ended => return Ok(None),
                 Next::Now => None,
@@ -87,8 +92,8 @@ impl<A: Actor<Msg: DeserializeOwned> + 'static, O: Outbox<A::Msg>> Turns<A, O> {
             activity.turn.set(Some(began + pause));
             activity.backlog.track(actors.is_behind(), began);
             let mut woken = poll_fn(|cx| {
-                // Clearing readiness loses nothing: the receiver drains the socket, and later datagrams
-                // wake the next wait.
+                // Clearing readiness loses nothing: the receiver drains the socket, and later
+                // datagrams wake the next wait.
                 let readable = socket.poll_read_ready(cx);
                 let arrived = readable.is_ready();
                 if let Poll::Ready(Ok(mut readable)) = readable {

@@ -22,6 +22,9 @@ const LONG_STEP: Duration = Duration::from_millis(5);
 /// Otherwise it looks every [`INTERVAL`], since each wake-up costs CPU time.
 const ALERT: Duration = Duration::from_millis(250);
 
+/// A node that postpones deadlines by more than this has sent several busy messages in a row.
+const LONG_GRACE: Duration = Duration::from_millis(250);
+
 pub(super) struct Watchdog {
     pub activity: Arc<Activity>,
     transport: Arc<OnceLock<Transport>>,
@@ -59,9 +62,9 @@ impl Watchdog {
 
     /// Watches the node until the sender of `alive` is dropped.
     pub fn run(self, spare: &SyncSender<()>, alive: &Receiver<()>) {
-        let Activity { policy, step, turn, backlog, .. } = &*self.activity;
+        let Activity { policy, step, turn, backlog, commit, .. } = &*self.activity;
         let (mut pause, mut alert_until, mut sent) = (INTERVAL, Duration::ZERO, Duration::ZERO);
-        let mut was_hung = false;
+        let (mut was_hung, mut explained) = (false, None);
         while alive.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
             let now = BootClock.now();
             if (LONG_STEP..policy.bound).contains(&step.age(now)) {
@@ -72,7 +75,15 @@ impl Watchdog {
             let is_carrying = self.transport.get().is_some_and(Transport::is_carrying_large);
             // Work that shows its progress may go on for any time.
             let progressing = if is_carrying { INTERVAL } else { backlog.age(now) };
-            let stalled = step.age(now).max(turn.age(now)).max(self.journal.large_commit_time());
+            // A slow commit shows a failing disk, unless large work explains it. Other nodes count
+            // too, since they may share the disk.
+            if self.journal.is_writing_large()
+                || self.activity.grace(&|id| id != policy.own) > Some(LONG_GRACE)
+            {
+                explained = commit.get();
+            }
+            let syncing = if explained == commit.get() { commit.age(now) } else { Duration::ZERO };
+            let stalled = step.age(now).max(turn.age(now)).max(syncing);
             if let Some(msg) = policy.message(stalled.max(progressing.min(INTERVAL)))
                 && now >= sent + INTERVAL
             {

@@ -4,7 +4,7 @@ use crate::chain::{ChainActor, Entry, Gateway, Key, Msg, Nested, Reads, Replica,
 use crate::coordinator::Coordinator;
 use crate::coordinator::Timer::{Drive, Expire, Suspect};
 use crate::kv::{Op, OpId};
-use crate::store::MapStore;
+use crate::store::{MapStore, Store};
 use crate::tests::Solo;
 
 type Disk = MapStore<Key, Row>;
@@ -66,6 +66,22 @@ fn a_timer_starts_again_up_to_the_bound() {
 }
 
 #[test]
+fn only_a_suspicion_that_falls_due_in_a_stall_waits_for_its_end() {
+    let (state, mut heard) = (coordinator().state, heard(0, 400));
+    heard.on_stall(ms(500)..ms(900));
+    for (timer, due, until) in [
+        (Suspect(0.into()), 300, Some(950)),
+        (Suspect(1.into()), 300, None),
+        (Suspect(1.into()), 600, Some(950)),
+        (Expire(1.into()), 600, None),
+    ] {
+        let set = ms(0)..ms(due);
+        let postponed = policy(0).postpone_in_chain(&heard, &state, Timer::Views(timer), set);
+        assert_eq!(postponed, until.map(ms), "{timer:?}");
+    }
+}
+
+#[test]
 fn a_coordinator_waits_for_busy_members_only_and_finishes_its_ballot() {
     let (mut this, drive) = (coordinator(), Timer::Views(Drive));
     let suspect = |member: usize| Timer::Views(Suspect(member.into()));
@@ -96,11 +112,11 @@ fn a_replica_waits_for_a_silent_neighbour_and_before_it_resends_much() {
     ] {
         let mut store = Disk::default();
         Replica::init(&mut store, view());
+        store.put(Key::Log(1), Row::Entry(write(bytes)));
         let replica = ChainActor::Replica(Replica::new(Timeouts::default()));
         let mut state = Solo::start(replica, own, store).state;
         let ChainState::Replica(replica) = &mut state else { panic!("it has a store") };
         replica.unheard = unheard;
-        replica.window.push(1, write(bytes));
         assert_eq!(postponed_by(own, &state, timer), expected, "{timer:?} of {own}");
     }
     assert!(!may_postpone_in_chain(Timer::Lapse(0)));

@@ -13,8 +13,9 @@ use super::inbox::Waiting;
 use super::shaper::{RequestId, is_repeated};
 use super::{DriverConfig, Shaper};
 
-/// After a turn of at least `LONG_TURN`, requests wait until the actor is ready, for at most
-/// `MAX_HOLD`. A lease that ended during one long step can thus be renewed before the next.
+/// After a turn of at least `LONG_TURN`, requests wait until the actor is ready and has no work
+/// in flight, for at most `MAX_HOLD`. So before the next long step it can renew its lease, and
+/// answer the last one.
 const LONG_TURN: Duration = Duration::from_millis(50);
 const MAX_HOLD: Duration = Duration::from_millis(250);
 
@@ -28,7 +29,7 @@ pub(super) struct Backlog<Msg> {
     requests: VecDeque<(RequestId, Waiting<Msg>)>,
     /// The ids in `requests`.
     ids: HashSet<RequestId>,
-    /// Until when requests wait if the actor is not ready.
+    /// Until when requests wait if the actor is not idle.
     hold_until: Duration,
     /// Whether the last call of `pop` held the requests back.
     is_holding: bool,
@@ -82,7 +83,7 @@ impl<Msg> Backlog<Msg> {
     pub fn pop<A: Actor<Msg = Msg>>(
         &mut self,
         shaper: &dyn Shaper<A>,
-        is_ready: bool,
+        is_idle: impl FnOnce() -> bool,
         now: Duration,
     ) -> Option<Waiting<Msg>> {
         while let Some(waiting) = self.urgent.pop_front() {
@@ -91,10 +92,11 @@ impl<Msg> Backlog<Msg> {
                 return Some(waiting);
             }
         }
-        self.is_holding = !is_ready && now < self.hold_until;
+        self.is_holding = now < self.hold_until && !is_idle();
         if self.is_holding {
             return None;
         }
+        self.hold_until = Duration::ZERO;
         self.is_open = !self.requests.is_empty();
         let (id, waiting) = self.requests.pop_front()?;
         self.ids.remove(&id);

@@ -2,7 +2,7 @@
 //!
 //! The owner of a loop calls [`Loop::begin_turn`]. If that returns a step, it runs the step and
 //! passes it to [`Loop::resume`] until no step is left, and then calls [`Loop::end_turn`]. While a
-//! step runs, another thread may call `begin_turn`, which then runs whole turns of the other actors.
+//! step runs, another thread may call `begin_turn`, which runs whole turns of the other actors.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -94,6 +94,11 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
     /// Returns whether an actor has yet to catch up after a turn that ran out of time.
     pub fn is_behind(&self) -> bool {
         self.backlog.is_open
+    }
+
+    /// Returns the number of the oldest commit that was not durable in the last turn, if any.
+    pub fn awaited_commit(&self) -> Option<u64> {
+        Some(self.iteration.durable + 1).filter(|next| *next < self.iteration.commit)
     }
 
     /// Returns whether to handle a message in a detached step.

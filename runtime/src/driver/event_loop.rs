@@ -19,7 +19,7 @@ use super::inbox::{Shared, Waiting};
 use super::iteration::{Held, Iteration, Outgoing};
 use super::observe::{Event, Observer, Step};
 use super::scheduler::{POLL_INTERVAL, Scheduler};
-use super::shaper::{is_ready, is_repeated};
+use super::shaper::is_repeated;
 use super::slot::{ActorSlot, Alarm, Slots};
 use super::{AtomicCounters, Counters, DriverError, Outbox, message_of};
 use crate::clock::Clock;
@@ -340,7 +340,10 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
             }
         }
         let slot = &self.slots[behind.filter(|_| !self.current.is_beside_step)?];
-        self.backlog.pop(shaper, is_ready(shaper, (slot.id, slot.state.as_deref())), now)
+        let is_idle = |state: &A::State| {
+            shaper.is_ready(slot.id, state) && shaper.under_way(slot.id, state) == 0
+        };
+        self.backlog.pop(shaper, || slot.state.as_deref().is_none_or(is_idle), now)
     }
 
     /// Handles a message. Returns `false` if its actor has stopped.

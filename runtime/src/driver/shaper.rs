@@ -173,7 +173,7 @@ impl<Msg> DelayQueue<Msg> {
     }
 }
 
-pub(super) fn is_ready<A: Actor>(shaper: &dyn Shaper<A>, (id, state): Subject<'_, A>) -> bool {
+fn is_ready<A: Actor>(shaper: &dyn Shaper<A>, (id, state): Subject<'_, A>) -> bool {
     state.is_none_or(|state| shaper.is_ready(id, state))
 }
 

@@ -95,7 +95,8 @@ fn top(cluster: &Cluster) -> Table {
 
 fn timeouts(cluster: &Cluster) -> Table {
     let views = cluster.timeouts.views();
-    let about = "All but `deadline` and `busy` apply to chains; a ring detects failures by gossip, within a few\n\
+    let about = "All but `deadline` and `busy` apply to chains; a ring detects failures by \
+        gossip, within a few\n\
         seconds. Unsafe combinations are refused.";
     let keys = vec![
         key(

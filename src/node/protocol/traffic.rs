@@ -36,8 +36,8 @@ pub(crate) trait Traffic: Protocol {
     /// and a small reply. `epoch` is the epoch of the sender's view.
     fn probe(node: &NodeConfig, epoch: u64) -> Option<(Id, Self::Msg)>;
 
-    /// Returns whether handling a message may take long. That holds only for the actor that executes
-    /// commands.
+    /// Returns whether handling a message may take long. That holds only for the actor that
+    /// executes commands.
     fn may_take_long(state: &Self::State, msg: &Self::Msg) -> bool;
 
     /// Returns the time until which busy messages postpone a timer.

@@ -51,8 +51,11 @@ pub(super) async fn run(node: &Context<ChainProtocol>) {
     let mut warnings = Warnings::default();
     loop {
         ticks.tick().await;
-        warnings.leases(node);
         warnings.copies(node, copies);
+        if node.activity.grace(&|_| true).is_some() {
+            continue; // a long command holds up leases and commits
+        }
+        warnings.leases(node);
         // Coordinators also suspect live members when the chain is stalled, so suspicions during a
         // stall do not mean that the timeouts are too short.
         if !warnings.stalls(node) {
