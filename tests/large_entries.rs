@@ -9,32 +9,37 @@ fn value(seed: u8, mebibytes: usize) -> Vec<u8> {
     pattern.repeat((mebibytes << 20).div_ceil(pattern.len()))[..mebibytes << 20].to_vec()
 }
 
-/// Writes a value while a node is down, and checks that the node gets it from the others.
-fn write_behind_a_node(cluster: &mut Cluster, mebibytes: usize) {
-    await_limits(cluster);
+/// Writes a value while the third node is down, and restarts that node. Once `await_copy` returns,
+/// checks that the value survives a kill of all nodes.
+fn write_behind_a_node(protocol: Protocol, mebibytes: usize, await_copy: fn(&Cluster)) {
+    let (mut cluster, value) = (Cluster::of(protocol, 3), value(1, mebibytes));
+    await_limits(&cluster);
     let () = answer(|| cluster.connect(0).set("key", "short"));
     cluster.kill(2);
     let () = answer(|| cluster.connect(0).set("key", "without the third node"));
-    let value = value(1, mebibytes);
     let () = answer(|| cluster.connect(1).set("key", &value));
     cluster.restart(2);
-    assert!(answer(|| cluster.connect(2).get::<_, Vec<u8>>("key")) == value);
-    let file = cluster.file();
-    let passes = |command| run(&[command, "--config", file.to_str().unwrap()]).status.success();
-    eventually("the copies agree", || passes("status") && passes("verify"));
+    await_copy(&cluster);
     (0..3).for_each(|node| cluster.kill(node));
+    assert!(run(&["verify", cluster.dir.path().join("node-3").to_str().unwrap()]).status.success());
     cluster.restart_all();
     assert!(answer(|| cluster.connect(2).get::<_, Vec<u8>>("key")) == value);
 }
 
 #[test]
 fn a_returning_member_catches_up_with_a_large_entry() {
-    write_behind_a_node(&mut Cluster::start(3), 34);
+    write_behind_a_node(Protocol::Chain, 34, |cluster| drop(cluster.until_role(1, 2, "tail")));
 }
 
 #[test]
-fn a_ring_repairs_a_large_value() {
-    write_behind_a_node(&mut Cluster::of(Protocol::Ring, 3), 16);
+fn a_returning_replica_of_a_ring_gets_a_large_value() {
+    write_behind_a_node(Protocol::Ring, 16, |cluster| {
+        eventually("the value has arrived", || {
+            let info: String = redis::cmd("INFO").query(&mut cluster.connect(2)).unwrap();
+            let count = info.lines().find_map(|line| line.split_once("large_received:"));
+            count.unwrap().1 != "0"
+        });
+    });
 }
 
 #[test]

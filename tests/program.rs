@@ -26,6 +26,7 @@ mod handover;
 mod harness;
 mod hash_tags;
 mod interface;
+mod large_entries;
 mod limits;
 mod links;
 mod listings;
