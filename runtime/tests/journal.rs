@@ -525,6 +525,7 @@ fn a_row_above_the_limit_of_the_codec_is_stored_and_ends_a_page() {
     node.journal.commit(&mut vec![(0, node.stores[0].clone())]).unwrap();
     assert!(node.journal.activity().large_commit_time().is_zero());
     drop(node);
+    stores(dir.path()).unwrap()[0].scrub().unwrap();
     let store = &load(&mut open(dir.path()).unwrap())[0];
     let page = |from, limit| {
         let (rows, is_end) = store.scan_page(Included(&Key(from)), Unbounded, limit);

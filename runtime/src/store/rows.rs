@@ -135,8 +135,18 @@ pub(super) fn open<'a>(key: &[u8], value: &'a [u8]) -> Result<&'a [u8], String> 
     let (row, found) = value
         .split_last_chunk()
         .ok_or_else(|| format!("the row at {} has no checksum", hex(key)))?;
-    if u32::from_le_bytes(*found) == row_crc(key, Some(row)) {
-        Ok(row)
+    check(key, *found, row_crc(key, Some(row))).map(|()| row)
+}
+
+/// Starts the checksum of a put, for a row that is read in pieces.
+pub(super) fn put_hasher(key: &[u8]) -> crc32fast::Hasher {
+    crc32fast::Hasher::new_with_initial(row_crc(key, Some(&[])))
+}
+
+/// Compares a row's stored checksum with the computed one.
+pub(super) fn check(key: &[u8], stored: [u8; 4], computed: u32) -> Result<(), String> {
+    if u32::from_le_bytes(stored) == computed {
+        Ok(())
     } else {
         Err(format!("the row at {} does not match its checksum", hex(key)))
     }

@@ -8,9 +8,10 @@ use std::os::unix::fs::FileExt;
 use std::time::{Duration, Instant};
 
 use super::map::Nodes;
+use super::page::Node;
 use super::read::Commit;
 use super::{Fault, LEAF, MAX_ROW_LEN, OVERFLOW_VALUE, PAGE_HEADER, bad_page, u64_at};
-use crate::store::rows::open;
+use crate::store::rows::{check, open, put_hasher};
 
 /// Default read rate of the scrub, in bytes per second.
 const RATE: u64 = 1 << 20;
@@ -20,6 +21,9 @@ const PAUSE: Duration = Duration::from_secs(5);
 const BETWEEN: Duration = Duration::from_millis(250);
 /// Maximum duration of one scrub step. It is short because commits wait for the step to finish.
 const LONGEST_STEP: Duration = Duration::from_millis(10);
+
+/// Maximum bytes of a large value to read at a time.
+const PIECE: usize = 1 << 20;
 
 /// Progress of a store's background verification.
 pub(in crate::store) struct Scrub {
@@ -91,20 +95,17 @@ fn verify(
             let node = nodes.node(at)?;
             let is_large = node.flags & OVERFLOW_VALUE != 0;
             if is_large {
-                if node.length > MAX_ROW_LEN {
+                if !(size_of::<u32>()..=MAX_ROW_LEN).contains(&node.length) {
                     return bad_page(
                         leaf.page,
                         format_args!("has a value of {} bytes", node.length),
                     );
                 }
-                let first = u64_at(node.data, 0);
-                run.resize(PAGE_HEADER + node.length, 0);
-                file.read_exact_at(&mut run, first.saturating_mul(size as u64))?;
-                read += run.len() as u64;
-                commit.verify_run(first, &run, node.length)?;
+                verify_large(commit, &node, &mut run)?;
+                read += (PAGE_HEADER + node.length) as u64;
+            } else {
+                open(node.key, node.data).map_err(Fault::Damaged)?;
             }
-            let value = if is_large { &run[PAGE_HEADER..] } else { node.data };
-            open(node.key, value).map_err(Fault::Damaged)?;
             if (is_large || at + 1 == nodes.count) && is_enough(read) {
                 *after = node.key.to_vec();
                 return Ok(read);
@@ -112,4 +113,21 @@ fn verify(
         }
     }
     Ok(read)
+}
+
+/// Verifies a value in overflow pages, reading it piece by piece into `buffer`.
+fn verify_large(commit: &Commit, node: &Node<'_>, buffer: &mut Vec<u8>) -> Result<(), Fault> {
+    let (file, first) = (&commit.map.file, u64_at(node.data, 0));
+    let start = first.saturating_mul(commit.map.page_size as u64);
+    let (mut head, mut stored, mut crc) = ([0; PAGE_HEADER], [0; 4], put_hasher(node.key));
+    file.read_exact_at(&mut head, start)?;
+    commit.verify_run(first, &head, node.length)?;
+    let end = PAGE_HEADER + node.length - stored.len();
+    for at in (PAGE_HEADER..end).step_by(PIECE) {
+        buffer.resize(PIECE.min(end - at), 0);
+        file.read_exact_at(buffer, start + at as u64)?;
+        crc.update(buffer);
+    }
+    file.read_exact_at(&mut stored, start + end as u64)?;
+    check(node.key, stored, crc.finalize()).map_err(Fault::Damaged)
 }
