@@ -77,7 +77,7 @@ pub use crate::compat::{Post, Trouble, Troubled};
 use self::book::Reader;
 use self::counters::add;
 use self::fragmenter::{Fragmenter, Limits};
-use self::large::{Event, INBOX_WEIGHT, OnLarge, PATIENCE_FACTOR, Transfers};
+use self::large::{Event, INBOX_WEIGHT, OnLarge, PATIENCE_FACTOR, Transfers, WINDOW_FACTOR};
 use self::outbox::SharedSocket;
 use self::peer_errors::normalize;
 use self::probe::Probe;
@@ -303,7 +303,10 @@ impl Endpoint {
             new_greeting: Default::default(),
             listener: Default::default(),
             fragmenter: Mutex::new(Fragmenter::new(limits, fastrand::u64(..))),
-            transfers: Transfers::new(limits),
+            transfers: Transfers::new(
+                limits,
+                config.window.saturating_mul(WINDOW_FACTOR).min(buffer / 8),
+            ),
         });
         let has_greeting = (1..=LONGEST_GREETING).contains(&config.greeting.len());
         let mut receiver = Receiver {
@@ -927,6 +930,9 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         for path in shared.paths.all() {
             let peer = self.peers.binary_search(&normalize(path.to));
             let is_heard = peer.is_ok_and(|peer| std::mem::take(&mut self.heard[peer]));
+            if shared.transfers.fragmenter().queued(path.to) > 0 {
+                path.keep_probing(now);
+            }
             shared.is_pacing.fetch_or(path.tick(is_heard, shared, now), Ordering::Relaxed);
         }
         shared.fragmenter().tick(now, &shared.counters, &mut send);

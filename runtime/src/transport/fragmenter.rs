@@ -154,14 +154,13 @@ impl Fragmenter {
         let before = self.peer_limits.insert(to, Limits { fragment, window, ..self.limits });
         let has_changed = before.unwrap_or(self.limits).fragment != fragment;
         let Some(peer) = self.peers.get_mut(&to).filter(|_| has_changed) else { return };
-        for message in &mut peer.messages {
-            if message.whole.size > fragment || message.next == 0 {
-                peer.in_flight -= message.flying_bytes();
-                message.restart();
-                (message.whole.size, message.whole.number) = (fragment, self.started);
-                self.started += 1;
-            }
-        }
+        // A long transfer starts again only for much larger fragments, and only early on. If its
+        // fragments no longer pass, `tick` finds it stalled.
+        let restarts = |Message { whole, next, .. }: &Message| match self.is_patient {
+            true => whole.size < fragment / 2 && *next < whole.count() / 8,
+            false => whole.size > fragment,
+        };
+        peer.refragment(fragment, &mut self.started, |it| it.next == 0 || restarts(it));
     }
 
     /// Drops the limits of addresses that `is_known` rejects.
@@ -362,6 +361,10 @@ impl Fragmenter {
                 peer.detect_losses(now);
             }
             let limits = self.peer_limits.get(to).unwrap_or(&self.limits);
+            if self.is_patient && peer.is_backing_off && peer.rto >= MAX_RTO {
+                let size = limits.fragment;
+                peer.refragment(size, &mut self.started, |message| message.whole.size > size);
+            }
             peer.pump(*to, limits, &mut self.datagram, now, counters, send);
         }
         // Keep idle peers for a while, to reuse their round-trip estimates.
@@ -387,6 +390,16 @@ impl Fragmenter {
 }
 
 impl Peer {
+    /// Starts the chosen messages again under new numbers, in fragments of `size` bytes.
+    fn refragment(&mut self, size: u16, number: &mut u64, is_chosen: impl Fn(&Message) -> bool) {
+        for message in self.messages.iter_mut().filter(|message| is_chosen(message)) {
+            self.in_flight -= message.flying_bytes();
+            message.restart();
+            (message.whole.size, message.whole.number) = (size, *number);
+            *number += 1;
+        }
+    }
+
     /// Sends as many fragments as the window allows, retransmissions first.
     fn pump(
         &mut self,
@@ -705,5 +718,19 @@ mod tests {
             large.tick(now, &counters, &mut |_, _| ());
         }
         assert!(!large.is_busy());
+    }
+
+    #[test]
+    fn a_patient_transfer_takes_smaller_fragments_only_when_it_stalls() {
+        let mut large = Fragmenter::new(limits(), 7).patient();
+        let (now, to) = (Instant::now(), "127.0.0.1:1".parse().unwrap());
+        let (counters, ids) = (AtomicCounters::default(), (Id::from(1), Id::from(2)));
+        large.start(to, ids, vec![0; 10 * FRAGMENT], now, &counters, &mut |_, _| ());
+        large.set_limits(to, FRAGMENT_HEADER + 500, limits().window);
+        let sizes = [1, 2, 3, 4, 5].map(|timeouts| {
+            large.tick(now + MAX_RTO * timeouts, &counters, &mut |_, _| ());
+            large.peers[&to].messages[0].whole.size
+        });
+        assert_eq!(sizes, [1000, 1000, 1000, 1000, 500]);
     }
 }

@@ -6,7 +6,7 @@
 //! - They have their own window and buffers, and a thread encodes and decodes them. All other
 //!   messages pass them.
 //! - A transfer is abandoned only when it stops making progress.
-//! - Both ends keep a message for a few seconds. If the protocol sends it again during the
+//! - Both ends keep a message for a while. If the protocol sends it again during the
 //!   transfer, nothing happens. Afterwards one datagram makes the receiver deliver its copy again.
 //! - While a large message arrives, its recipient's retries to the sender are dropped. Each would
 //!   make the sender build the answer again.
@@ -38,6 +38,9 @@ pub(super) const BUFFERED_BYTES: usize = MAX_LARGE_BYTES + (512 << 20);
 
 /// A transfer is abandoned after this multiple of the transport's `patience` without progress.
 pub(super) const PATIENCE_FACTOR: u32 = 4;
+
+/// The window for large messages is at most this multiple of the usual one.
+pub(super) const WINDOW_FACTOR: usize = 4;
 
 /// The most that one message counts towards an inbox's size. A node's inbox of 2 GiB then
 /// takes three large messages, and still has space for small ones.
@@ -129,7 +132,7 @@ pub(super) struct Transfers {
     /// Whether the thread is encoding or decoding.
     is_working: AtomicBool,
     progressed: Mutex<Option<Instant>>,
-    /// How long an unused copy of a message is kept.
+    /// How long an unused copy of a message is kept at least.
     retention: Duration,
     /// Bytes that may wait for one peer, or be kept as copies, besides one message of any size.
     allowance: usize,
@@ -137,8 +140,9 @@ pub(super) struct Transfers {
 
 impl Transfers {
     /// Creates the state from the limits for other fragmented messages.
-    pub fn new(usual: Limits) -> Self {
+    pub fn new(usual: Limits, window: usize) -> Self {
         let limits = Limits {
+            window,
             kept: BUFFERED_BYTES,
             timeout: usual.timeout.saturating_mul(PATIENCE_FACTOR),
             ..usual
@@ -188,6 +192,7 @@ pub(super) struct Reservation {
     arrivals: Arc<Arrivals>,
     ids: (Id, Id),
     bytes: usize,
+    since: Instant,
 }
 
 impl Arrivals {
@@ -202,7 +207,7 @@ impl Arrivals {
         }
         self.bytes.fetch_add(bytes, Relaxed);
         messages.push(Arrival { ids, requests: HashSet::new() });
-        Some(Reservation { arrivals: Arc::clone(self), ids, bytes })
+        Some(Reservation { arrivals: Arc::clone(self), ids, bytes, since: Instant::now() })
     }
 
     pub fn is_empty(&self) -> bool {

@@ -74,7 +74,7 @@ impl Sender for SharedSocket {
     fn set_limits(&self, to: SocketAddr, size: usize, window: usize) {
         self.fragmenter().set_limits(to, size, window);
         // Both windows together must leave space in the peer's buffer for short messages.
-        self.transfers.fragmenter().set_limits(to, size, window / 2);
+        self.transfers.fragmenter().set_limits(to, size, window / 4 * 3);
     }
 }
 

@@ -184,6 +184,11 @@ impl Path {
         (state.ids, state.wanted) = (ids, Some(now));
     }
 
+    /// Keeps MTU discovery active during a long transfer.
+    pub fn keep_probing(&self, now: Instant) {
+        self.lock().wanted = Some(now);
+    }
+
     /// Sends the queued datagrams that flow control allows, and any due probes.
     pub fn pump(&self, shared: &impl Sender) {
         self.lock().pump(self.to, shared, Instant::now());

@@ -128,6 +128,7 @@ impl Reassembly {
         }
         let (mut head, mut reservation, total) = (Vec::new(), None, fragment.total as usize);
         if let Some(arrivals) = self.arrivals.as_ref().filter(|_| known.is_none()) {
+            self.held -= peer.drop_earlier_attempt(fragment);
             reservation = arrivals.reserve((fragment.src, fragment.dst), total);
             if reservation.is_none() || head.try_reserve_exact(total).is_err() {
                 return FragmentOutcome::Refused;
@@ -238,6 +239,17 @@ impl Partial {
 }
 
 impl Peer {
+    /// Drops the part of a message that its sender has started again, and returns its memory use.
+    fn drop_earlier_attempt(&mut self, new: &Fragment) -> usize {
+        let message = |it: &Fragment| (it.nonce, it.src, it.dst, it.total, it.checksum);
+        let is_earlier = |it: &Fragment| message(it) == message(new) && it.number < new.number;
+        let earlier = self.partial.extract_if(|_, it| is_earlier(&it.fragment)).next();
+        let Some((name, Partial { held, .. })) = earlier else { return 0 };
+        self.held -= held;
+        self.remember(name);
+        held
+    }
+
     fn remember(&mut self, name: Name) {
         if self.in_order.len() == REMEMBERED
             && let Some(oldest) = self.in_order.pop_front()
@@ -342,5 +354,22 @@ mod tests {
             reassembly.take(from, &pieces[1].0, &pieces[1].1, now),
             FragmentOutcome::Damaged
         ));
+    }
+
+    #[test]
+    fn a_large_message_that_starts_again_replaces_its_earlier_part() {
+        let (arrivals, from) = (Arc::<Arrivals>::default(), "127.0.0.1:1".parse().unwrap());
+        let mut reassembly = Reassembly::of_large(Arc::clone(&arrivals), Duration::from_secs(1));
+        let (src, dst, checksum) = (Id::from(1), Id::from(2), crc32fast::hash(&[0; 600]));
+        let completes =
+            [(0, 200, 0), (1, 300, 0), (0, 200, 1), (1, 300, 1)].map(|(number, size, index)| {
+                let fragment =
+                    Fragment { src, dst, nonce: 7, number, total: 600, checksum, size, index };
+                let outcome =
+                    reassembly.take(from, &fragment, &vec![0; size.into()], Instant::now());
+                matches!(outcome, FragmentOutcome::CompleteLarge(..))
+            });
+        assert_eq!(completes, [false, false, false, true]);
+        assert!(arrivals.is_empty() && !reassembly.is_waiting());
     }
 }

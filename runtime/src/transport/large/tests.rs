@@ -30,7 +30,7 @@ impl Node {
     fn start(id: usize, book: &AddressBook, address: SocketAddr, drop: f64) -> Node {
         let config = TransportConfig {
             largest: LARGEST,
-            window: 32 << 10,
+            window: 8 << 10,
             patience: Duration::from_secs(600),
             faults: Some(Faults { drop, ..Faults::default() }),
             ..TransportConfig::default()

@@ -1,6 +1,7 @@
 //! The thread that encodes and decodes large messages, and keeps them for a protocol's retries.
 
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::Weak;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -22,6 +23,10 @@ use crate::transport::wire::{self, Kind};
 /// Interval at which kept messages are checked for expiry.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(250);
 
+/// An unused copy is kept longer by this multiple of the time that its transfer took. A retry may
+/// come only after the message has passed several more links and disks.
+const RETENTION_FACTOR: u32 = 8;
+
 pub(super) enum Job<Msg> {
     /// A message for a peer, with its source and destination.
     Send(SocketAddr, (Id, Id), Msg),
@@ -36,6 +41,8 @@ struct Kept<Msg> {
     msg: Option<Msg>,
     bytes: usize,
     used: Instant,
+    /// The start and the end of the transfer.
+    transfer: Range<Instant>,
 }
 
 /// The thread's state. Its references are weak, so that it keeps no socket open.
@@ -96,7 +103,14 @@ impl<Msg: Clone + PartialEq + Serialize + DeserializeOwned> Worker<Msg> {
         let (name, bytes, now) = ((src, dst, checksum), encoded.len(), Instant::now());
         let mut send = |datagram: &mut [u8], to| shared.send(datagram, to);
         transfers.fragmenter().start_named(to, name, encoded, now, counters, &mut send);
-        self.sent.push(Kept { peer: to, name, msg: (!is_page).then_some(msg), bytes, used: now });
+        self.sent.push(Kept {
+            peer: to,
+            name,
+            msg: (!is_page).then_some(msg),
+            bytes,
+            used: now,
+            transfer: now..now,
+        });
     }
 
     fn receive(&mut self, shared: &SharedSocket, peer: SocketAddr, event: Event) {
@@ -110,7 +124,7 @@ impl<Msg: Clone + PartialEq + Serialize + DeserializeOwned> Worker<Msg> {
         match event {
             Event::Arrived(name, encoded, reservation) => {
                 let decoded = working(transfers, || codec::decode_large_message::<Msg>(&encoded));
-                let bytes = encoded.len();
+                let (bytes, since) = (encoded.len(), reservation.since);
                 drop((encoded, reservation));
                 let Ok((msg, weight)) = decoded else {
                     shared.troubles.note(peer, PeerErrorKind::Undecodable, peer);
@@ -118,7 +132,14 @@ impl<Msg: Clone + PartialEq + Serialize + DeserializeOwned> Worker<Msg> {
                 };
                 if (self.purpose)(&msg) != Purpose::Page {
                     let (msg, used) = (Some(msg.clone()), Instant::now());
-                    self.received.push(Kept { peer, name, msg, bytes, used });
+                    self.received.push(Kept {
+                        peer,
+                        name,
+                        msg,
+                        bytes,
+                        used,
+                        transfer: since..used,
+                    });
                 }
                 deliver(name, msg, weight);
             }
@@ -150,10 +171,12 @@ fn expire<Msg>(kept: &mut Vec<Kept<Msg>>, transfers: &Transfers) {
     kept.retain_mut(|it| {
         newer -= it.bytes;
         if it.is_in_transit(transfers) {
-            it.used = now;
+            (it.used, it.transfer.end) = (now, now);
             return true;
         }
-        newer <= transfers.allowance && now.duration_since(it.used) < transfers.retention
+        let extension = (it.transfer.end - it.transfer.start) * RETENTION_FACTOR;
+        newer <= transfers.allowance
+            && now.duration_since(it.used + extension) < transfers.retention
     });
 }
 
