@@ -2,6 +2,9 @@
 
 use crate::harness::{Cluster, Protocol, answer, eventually, run};
 use crate::limits::await_limits;
+use chainring_model::chain::{Key, Msg, Row, msg::Changes};
+use chainring_model::kv::LARGE_WRITES;
+use chainring_runtime::codec;
 use redis::Commands;
 
 fn value(seed: u8, mebibytes: usize) -> Vec<u8> {
@@ -50,4 +53,14 @@ fn a_trace_with_a_large_entry_replays() {
     cluster.stop();
     let [first, second] = [0, 1].map(|node| cluster.trace_file(node));
     assert!(run(&["replay", first.to_str().unwrap(), second.to_str().unwrap()]).status.success());
+}
+
+/// A node accepts 96 bytes of weight for each byte of a large message, and 16 GiB in all.
+#[test]
+fn the_shortest_rows_of_a_transfer_are_light_enough() {
+    let row = (Key::Tombstone("abc".into()), Row::Tombstone { index: 1 });
+    let changes = Changes { since: 1, from: 1, changes: vec![vec![row; 1000]] };
+    let bytes = codec::encode(&Msg::Changes(changes)).unwrap();
+    let (_, weight) = codec::decode_message::<Msg>(&bytes).unwrap();
+    assert!(weight < 96 * bytes.len() && weight / 1000 * LARGE_WRITES < 12 << 30, "{weight}");
 }

@@ -64,7 +64,7 @@ pub const MAX_MESSAGE_WEIGHT: usize = 64 << 20;
 pub(crate) const MAX_LARGE_BYTES: usize = 2 << 30;
 
 /// Estimated memory that such a value may take for each of its bytes, if that is more than the
-/// usual limit. A state transfer of deleted rows with short keys needs about half of this.
+/// usual limit. A state transfer of deleted rows with short keys is the heaviest message.
 const WEIGHT_PER_BYTE: usize = 96;
 
 /// Maximum estimated memory of such a value. Estimates are about three times too high for lists of

@@ -4,10 +4,11 @@
 use super::ChainProtocol;
 use crate::config::NodeConfig;
 use crate::node::protocol::{StoreOf, Traffic};
+use chainring_commands::long_string_len;
 use chainring_model::busy::{Heard, Policy};
 use chainring_model::chain::{self, ChainState, Reads, ReplicaState, Report};
 use chainring_model::coordinator::{self, msg::Ask};
-use chainring_model::kv::{Key, OpId, Table};
+use chainring_model::kv::{OpId, Table};
 use chainring_runtime::driver::RequestId;
 use chainring_runtime::transport::Purpose;
 use stateright::actor::Id;
@@ -22,7 +23,7 @@ impl Traffic for ChainProtocol {
     const MOVES_OLD_VALUE: bool = false;
     const SERVES_BY_QUORUM: bool = false;
 
-    fn values(msg: &chain::Msg, mut each: impl FnMut(&Key, usize)) {
+    fn values(msg: &chain::Msg, mut each: impl FnMut(&[u8], usize)) {
         let mut rows = |rows: &[(chain::Key, chain::Row)]| {
             for (key, bytes) in rows.iter().filter_map(|(key, row)| Self::value(key, row)) {
                 each(key, bytes);
@@ -50,13 +51,13 @@ impl Traffic for ChainProtocol {
         Some(&replica.store)
     }
 
-    fn value<'a>(key: &'a chain::Key, row: &chain::Row) -> Option<(&'a Key, usize)> {
-        match (key, row) {
-            (chain::Key::Data(key), chain::Row::Data { value, .. })
-                if key.table() == Table::Plain =>
-            {
-                Some((key, value.len()))
-            }
+    fn value<'a>(key: &'a chain::Key, row: &chain::Row) -> Option<(&'a [u8], usize)> {
+        let (chain::Key::Data(key), chain::Row::Data { value, .. }) = (key, row) else {
+            return None;
+        };
+        match (key.table(), &key[..]) {
+            (Table::Plain, name) => Some((name, value.len())),
+            (Table::Keys, [_db, name @ ..]) => Some((name, long_string_len(value)?)),
             _ => None,
         }
     }

@@ -70,7 +70,7 @@ impl<P: Traffic> Drop for SizeScanner<P> {
 
 /// Records a value's size if it is large. A small size does not show that the stored value is
 /// small: a read request carries no value, and a scanned row may be out of date.
-fn note(sizes: &Sizes, key: &chainring_model::kv::Key, bytes: usize) {
+fn note(sizes: &Sizes, key: &[u8], bytes: usize) {
     if bytes > LARGE {
         sizes.note(key, bytes);
     }
@@ -81,7 +81,7 @@ fn note(sizes: &Sizes, key: &chainring_model::kv::Key, bytes: usize) {
 fn read<P: Traffic>(store: &StoreOf<P>, mut from: Bound<P::Key>, sizes: &Sizes) -> Option<P::Key> {
     let end = Instant::now() + SLICE;
     loop {
-        let mut rows = store.scan(from.as_ref(), Bound::Unbounded, ROWS);
+        let (mut rows, _) = store.scan_page(from.as_ref(), Bound::Unbounded, ROWS);
         for (key, bytes) in rows.iter().filter_map(|(key, row)| P::value(key, row)) {
             note(sizes, key, bytes);
         }

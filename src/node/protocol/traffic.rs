@@ -4,7 +4,6 @@
 use super::{Protocol, StoreOf};
 use crate::config::NodeConfig;
 use chainring_model::busy::{Heard, Policy};
-use chainring_model::kv::Key;
 use chainring_runtime::driver::RequestId;
 use chainring_runtime::transport::Purpose;
 use stateright::actor::Id;
@@ -21,7 +20,7 @@ pub(crate) trait Traffic: Protocol {
     const SERVES_BY_QUORUM: bool;
 
     /// Calls `each` with the key and length of every value that a message carries to a replica.
-    fn values(msg: &Self::Msg, each: impl FnMut(&Key, usize));
+    fn values(msg: &Self::Msg, each: impl FnMut(&[u8], usize));
 
     /// Tells the transport how a message is retried, in case that it or its answer is large.
     fn purpose(msg: &Self::Msg) -> Purpose;
@@ -30,7 +29,7 @@ pub(crate) trait Traffic: Protocol {
     fn replica_store(state: &Self::State) -> Option<&StoreOf<Self>>;
 
     /// Returns the key and the length of the value in a row, if it has one.
-    fn value<'a>(key: &'a Self::Key, row: &Self::Row) -> Option<(&'a Key, usize)>;
+    fn value<'a>(key: &'a Self::Key, row: &Self::Row) -> Option<(&'a [u8], usize)>;
 
     /// Returns an actor of `node` and a liveness probe to send to it. The probe has no side effects
     /// and a small reply. `epoch` is the epoch of the sender's view.

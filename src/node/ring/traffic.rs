@@ -5,7 +5,6 @@ use super::RingProtocol;
 use crate::config::NodeConfig;
 use crate::node::protocol::{StoreOf, Traffic};
 use chainring_model::busy::{Heard, Policy};
-use chainring_model::kv::Key;
 use chainring_model::ring::encoding::Message;
 use chainring_model::ring::{self, RingState};
 use chainring_runtime::transport::Purpose;
@@ -17,7 +16,7 @@ impl Traffic for RingProtocol {
     const MOVES_OLD_VALUE: bool = true;
     const SERVES_BY_QUORUM: bool = true;
 
-    fn values(msg: &ring::Msg, mut each: impl FnMut(&Key, usize)) {
+    fn values(msg: &ring::Msg, mut each: impl FnMut(&[u8], usize)) {
         let copies = match msg {
             ring::Msg::Accept(accept) => return each(&accept.key, length(&accept.content)),
             ring::Msg::Rows(fetched) => &fetched.rows,
@@ -43,7 +42,7 @@ impl Traffic for RingProtocol {
         Some(&node.store)
     }
 
-    fn value<'a>(key: &'a ring::Key, row: &ring::Row) -> Option<(&'a Key, usize)> {
+    fn value<'a>(key: &'a ring::Key, row: &ring::Row) -> Option<(&'a [u8], usize)> {
         match (key, row) {
             (ring::Key::Register(_, key), ring::Row::Register(register)) => {
                 Some((key, length(&register.content)))
