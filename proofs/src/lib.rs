@@ -34,6 +34,8 @@ pub mod machine;
 pub mod mutants;
 pub mod picture;
 pub mod record;
+#[doc(hidden)]
+pub mod refinement;
 pub mod rules;
 pub mod runs;
 pub mod simulate;

@@ -1,0 +1,43 @@
+//! Counts of the handler calls that were checked.
+
+use super::Steps;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::fmt::{self, Display, Formatter};
+
+/// Numbers of checked handler calls.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct Tally {
+    /// Calls that map to at least one step of a specification.
+    pub mapped: u64,
+    /// Calls that map to no step, and change nothing that a specification describes.
+    pub stuttering: u64,
+    /// Calls that leave the specification on purpose, by the name of their exemption.
+    pub exempt: BTreeMap<&'static str, u64>,
+}
+
+impl Tally {
+    /// Creates a tally of no calls.
+    pub const fn new() -> Self {
+        Tally { mapped: 0, stuttering: 0, exempt: BTreeMap::new() }
+    }
+
+    /// Counts one call.
+    pub fn count(&mut self, steps: &Steps) {
+        match steps.exemption {
+            Some(exemption) => *self.exempt.entry(exemption.name).or_default() += 1,
+            None if steps.taken.is_empty() => self.stuttering += 1,
+            None => self.mapped += 1,
+        }
+    }
+}
+
+impl Display for Tally {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let Tally { mapped, stuttering, exempt } = self;
+        let count: u64 = exempt.values().sum();
+        write!(f, "{mapped} steps mapped to a specification's steps, {stuttering} to none, ")?;
+        write!(f, "{count} exempt")?;
+        exempt.iter().try_for_each(|(name, count)| write!(f, "\n  {count} exempt: {name}"))
+    }
+}
