@@ -34,8 +34,13 @@ pub(crate) mod of_batches {
     ];
 }
 
-/// Returns the description of a [`Claim`] or of a property in `of_batches`, by name.
+/// Returns the description of a property, by name.
 pub fn sentence(property: &str) -> Option<&'static str> {
+    if property == crate::refinement::REFINES {
+        return Some(
+            "Each step of an actor maps to allowed steps of its specification, or to none.",
+        );
+    }
     let of_batches = of_batches::ALL.iter().find(|(name, _)| *name == property);
     Claim::named(property).map(Claim::sentence).or(of_batches.map(|(_, sentence)| *sentence))
 }

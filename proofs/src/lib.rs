@@ -65,6 +65,7 @@ pub mod checker {
     pub(crate) mod memo;
     pub mod model;
     pub mod reduce;
+    mod refine;
     pub mod run;
     pub mod schedule;
     pub mod state;

@@ -12,11 +12,14 @@
 //!
 //! The mappings change with the protocols, so this module is not a stable API.
 
+pub mod chain;
+pub mod mutants;
 mod ranks;
 mod tally;
 
 pub use ranks::Ranks;
-pub use tally::Tally;
+pub(crate) use tally::count;
+pub use tally::{Tally, total};
 
 use stateright::actor::{Actor, Command, Id};
 use std::fmt::{self, Debug, Display, Formatter};
@@ -159,6 +162,11 @@ impl Steps {
     /// Builds a failure in the current specification.
     pub fn broken(&self, what: String) -> Broken {
         Broken { specification: self.specification, what }
+    }
+
+    /// Builds the failure for a message that the actor has sent and the specification has not.
+    pub fn unsent(&self, msg: &dyn Debug) -> Broken {
+        self.broken(format!("no step sends {}", brief(msg)))
     }
 
     fn differs(&self, field: &str, specified: &dyn Debug, actual: &dyn Debug) -> Broken {

@@ -45,7 +45,7 @@ impl Lack {
         H: Recorder<A::Msg>,
     {
         match self.rule {
-            Some(rule) => break_in(model, rule),
+            Some(rule) => break_in(model, rule).checking_refinement(false),
             None => model,
         }
     }

@@ -12,6 +12,8 @@ use crate::checker::run::{Options, Report, run};
 use crate::checker::state::Saves;
 use crate::claim::{Claim, without};
 use crate::history::{Decisions, History};
+use crate::machine::INTACT;
+use crate::refinement;
 use chainring_model::chain::{self, Timer};
 use chainring_model::{Mechanism, Mechanisms, Without};
 use stateright::actor::{ActorModelAction, Id};
@@ -102,6 +104,8 @@ impl Setup {
         let claimed = without(of_chain().into_iter().chain(leases).collect(), not_claimed);
         let claimed = self.with_claims_of_batches(self.adjust_claims_for_faults(claimed));
         let model = claimed.into_iter().fold(model, Checked::property);
+        let model =
+            model.refining(|call, steps| refinement::chain::map(call, INTACT, steps), mechanisms);
         reached.fold(model.persisting_before_sending(may_leave_early), Checked::property)
     }
 

@@ -8,6 +8,7 @@ use super::memo::Memo;
 use super::state::{Arrival, EnvelopeOf, Internable, System, Timing};
 use crate::claim::Claim;
 use crate::history::Recorder;
+use crate::refinement::Mapping;
 use chainring_model::prune::Prune;
 use smallvec::SmallVec;
 use stateright::Property;
@@ -61,6 +62,9 @@ where
     pub(super) persistent: Option<Persistent<A, H>>,
     pub(super) assumption: Option<Assumption<A, H>>,
     pub(super) witness: Option<Witness<A, H>>,
+    pub(super) mapping: Option<Mapping<A>>,
+    /// Whether each handler call is checked with `mapping`.
+    pub(super) checks_refinement: bool,
     pub(super) properties: Vec<Property<Self>>,
     pub(super) known: Box<Known<A, H>>,
 }
@@ -261,6 +265,8 @@ where
             persistent: None,
             assumption: None,
             witness: None,
+            mapping: None,
+            checks_refinement: false,
             properties: Vec::new(),
             known: Box::default(),
         }
@@ -476,7 +482,7 @@ where
     }
 
     /// Clears the memoized transitions, after a change to a setting that they depend on.
-    fn anew(mut self) -> Self {
+    pub(super) fn anew(mut self) -> Self {
         *self.known = Known::default();
         self
     }

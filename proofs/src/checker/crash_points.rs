@@ -15,9 +15,10 @@ use super::intern::Interned;
 use super::state::{CheckedState, Effect, EffectOf, Internable, System, effects, opened};
 use super::step_log::{StepEvent, log_event};
 use crate::history::Recorder;
+use crate::refinement::Event;
 use crate::sorted::insertion_sort;
 use chainring_model::prune::Prune;
-use stateright::actor::{ActorModelAction, Envelope, Id, Out};
+use stateright::actor::{ActorModelAction, Envelope, Id, Out, is_no_op};
 use std::borrow::Cow;
 
 pub use super::checked::Order;
@@ -104,6 +105,11 @@ where
                 let mut out = Out::new();
                 let content = Interned::get(*msg).clone();
                 self.inner.actors[index].on_msg(*dst, &mut state, *src, content, &mut out);
+                if !is_no_op(&state, &out) {
+                    let states = [&*last.system.actor_states[index], &state];
+                    let failure = self.refine(*dst, Event::Deliver(*src, &**msg), states, &out);
+                    self.mark(&mut next.system, failure);
+                }
                 if let Cow::Owned(state) = state {
                     // The history records a delivery only if it changed the receiver.
                     let envelope = Envelope { src: *src, dst: *dst, msg: *msg };
@@ -122,6 +128,8 @@ where
                 next.system.cancel(*id, timer);
                 self.stop(&mut next.system, *id, timer);
                 self.inner.actors[index].on_timeout(*id, &mut state, timer, &mut out);
+                let states = [&*last.system.actor_states[index], &state];
+                self.mark(&mut next.system, self.refine(*id, Event::Timeout(timer), states, &out));
                 if let Cow::Owned(state) = state {
                     self.believe(&mut next.system, *id, state);
                 }
@@ -159,6 +167,8 @@ where
         let mut out = Out::new();
         let storage = state.system.actor_storages[index].map(|saved| Interned::get(saved).clone());
         let started = self.inner.actors[index].on_start(id, &storage, &mut out);
+        let failure = self.refine(id, Event::Start(storage.as_ref()), [&started; 2], &out);
+        self.mark(&mut state.system, failure);
         self.believe(&mut state.system, id, started);
         self.set_crashed(&mut state.system, id, false);
         self.decide(state, id, out, order);

@@ -27,6 +27,9 @@ pub struct Disks<Msg: 'static, Storage: 'static> {
     doomed: BTreeSet<Id>,
     /// Each actor's unsynced saves, oldest first.
     queues: VecMap<Id, Vec<Unsynced<Msg, Storage>>>,
+    /// The run's first failure of the refinement check. It is kept here, because this part of a
+    /// system is interned and can gain a field.
+    pub(super) broken: Option<&'static str>,
 }
 
 /// An unsynced save, and the outgoing messages that are held back until it is synced.
@@ -52,6 +55,8 @@ pub(super) enum Change<Saved, Sent> {
     Lose(Id),
     /// The crash budget is used up, so no actor can crash any more.
     SpareAll,
+    /// A handler call fails the refinement check, with this description.
+    Break(&'static str),
 }
 
 /// A [`Change`] to the disks of actors `A`.
@@ -61,7 +66,7 @@ pub(super) type ChangeOf<A> =
 impl<Msg: Ord, Storage> Disks<Msg, Storage> {
     /// Creates fully synced disks. Only the actors in `doomed` may crash.
     pub(super) fn new(doomed: BTreeSet<Id>) -> Self {
-        Disks { doomed, queues: VecMap::new() }
+        Disks { doomed, queues: VecMap::new(), broken: None }
     }
 
     /// Returns whether an actor may still crash.
@@ -140,6 +145,7 @@ impl<Msg: Ord, Storage> Disks<Msg, Storage> {
             }
             Change::Lose(id) => drop(self.queues.remove(&id)),
             Change::SpareAll => self.doomed.clear(),
+            Change::Break(failure) => self.broken = self.broken.or(Some(failure)),
         }
     }
 }

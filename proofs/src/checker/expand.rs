@@ -49,7 +49,12 @@ where
             return self.expand(steps).picture(Calls::All);
         }
         // Client calls without any effect do not explain the violation, so they are omitted.
-        let ending = Some(Ending::violated(&violated));
+        let mut ending = Some(Ending::violated(&violated));
+        if let Some(Ending::Falls(_, text)) = &mut ending
+            && let Some(failure) = steps.last().and_then(|(last, _)| last.system.disks.broken)
+        {
+            *text += &format!("\n{failure}");
+        }
         Picture { ending, ..self.expand(steps).picture(Calls::Needed) }
     }
 

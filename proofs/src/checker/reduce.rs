@@ -582,7 +582,8 @@ where
         let is_recorded = |sent: &Sent<A>| {
             sent.is_heeded && self.record(&system.history, &sent.envelope, false).is_some()
         };
-        step.keeps(system.actor_states[index])
+        step.broken.is_none()
+            && step.keeps(system.actor_states[index])
             && step.sent.iter().all(|sent| !sent.is_near && !is_recorded(sent))
             && step.effects.iter().all(|effect| match effect {
                 Effect::Send(_) => true,

@@ -108,6 +108,8 @@ pub(super) struct Step<A: Internable> {
     pub(super) sent: Vec<Sent<A>>,
     /// The step's timer changes, if any, including removal of the timer that fired.
     pub(super) timing: Option<Timing<A>>,
+    /// The description of the call, if it fails the refinement check.
+    pub(super) broken: Option<&'static str>,
 }
 
 /// A sent message, with precomputed attributes that are the same in every system state.

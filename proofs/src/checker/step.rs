@@ -6,6 +6,7 @@ use super::intern::{Interned, Mix};
 use super::state::{Arrival, Effect, EffectOf, EnvelopeOf, Internable, System, effects, opened};
 use super::step_log::{StepEvent, log_event};
 use crate::history::Recorder;
+use crate::refinement::Event;
 use chainring_model::prune::Prune;
 use stateright::actor::{ActorModelAction, Envelope, Id, Out, is_no_op, is_no_op_with_timer};
 use std::borrow::Cow;
@@ -43,15 +44,17 @@ where
         self.inner.actors[usize::from(id)].on_start(id, &None, &mut Out::new())
     }
 
-    /// Builds a [`Step`] from a handler's next state and commands, and the timer that `fired`, if
-    /// any.
+    /// Builds a [`Step`] from a handler's event, states and commands. A start has no `before`.
     pub(super) fn step_of(
         &self,
         id: Id,
-        fired: Option<&A::Timer>,
+        event: Event<'_, A>,
+        before: Option<&A::State>,
         state: Cow<'_, A::State>,
         out: Out<A>,
     ) -> &'static Step<A> {
+        let fired = if let Event::Timeout(timer) = event { Some(timer) } else { None };
+        let broken = self.refine(id, event, [before.unwrap_or(&state), &state], &out);
         let state = match state {
             Cow::Borrowed(_) => None,
             Cow::Owned(state) => Some(Interned::new(state)),
@@ -67,7 +70,7 @@ where
         let over = fired.cloned().map(Effect::Cancel);
         let timing: Vec<_> = over.into_iter().chain(timed.cloned()).collect();
         let timing = (!timing.is_empty()).then(|| Interned::new(timing));
-        Box::leak(Box::new(Step { state, effects, sent, timing }))
+        Box::leak(Box::new(Step { state, effects, sent, timing, broken }))
     }
 
     /// Computes the state-independent attributes of a sent message.
@@ -130,7 +133,8 @@ where
                 actor.on_msg(id, &mut next, src, Interned::get(envelope.msg).clone(), &mut out);
                 let is_obsolete = actor.is_obsolete(id, &state, src, &envelope.msg);
                 let is_step = !is_no_op(&next, &out);
-                (is_obsolete, is_step.then(|| self.step_of(id, None, next, out)))
+                let event = Event::Deliver(src, &*envelope.msg);
+                (is_obsolete, is_step.then(|| self.step_of(id, event, Some(&state), next, out)))
             };
             let (is_obsolete, step) = receive(envelope.src);
             for other in self.senders(envelope) {
@@ -152,7 +156,7 @@ where
             let storage = storage.map(|saved| Interned::get(saved).clone());
             let (actor, mut out) = (&self.inner.actors[usize::from(id)], Out::new());
             let state = actor.on_start(id, &storage, &mut out);
-            self.step_of(id, None, Cow::Owned(state), out)
+            self.step_of(id, Event::Start(storage.as_ref()), None, Cow::Owned(state), out)
         })
     }
 
@@ -179,7 +183,7 @@ where
             let (actor, mut out) = (&self.inner.actors[index], Out::new());
             actor.on_timeout(id, &mut next, timer, &mut out);
             let is_step = !is_no_op_with_timer(&next, &out, timer);
-            is_step.then(|| self.step_of(id, Some(timer), next, out))
+            is_step.then(|| self.step_of(id, Event::Timeout(timer), Some(&state), next, out))
         })
     }
 
@@ -226,6 +230,7 @@ where
         touched: &mut Touched,
     ) {
         let index = usize::from(id);
+        self.mark(system, step.broken);
         if let Some(state) = step.state {
             log_event::<A>(|| StepEvent::Becomes(id, state));
             system.actor_states[index] = state;

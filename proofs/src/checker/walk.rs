@@ -20,6 +20,7 @@ use super::checked::Checked;
 use super::run::Trace;
 use super::state::Internable;
 use crate::history::{Decisions, History, Recorder};
+use crate::refinement::REFINES;
 use crate::simulate::dice::SeededRng;
 use crate::simulate::workload::KEYS;
 use chainring_model::prune::Prune;
@@ -112,6 +113,7 @@ where
         let (mut moves, mut run) = (Vec::new(), Run::default());
         let mut left = length;
         let mut quiet = 0;
+        let refines: Invariant<A> = (REFINES, Box::new(|live| live.broken.is_none()));
         while left > 0 && quiet <= QUIET {
             left -= 1;
             let Some(next) = chance.next(self, &mut live) else { break };
@@ -119,9 +121,12 @@ where
             chance.settle(&mut live, &next, is_taken);
             quiet = if live.is_progress { 0 } else { quiet + 1 };
             moves.extend(is_taken.then_some(next));
-            let violated = self.invariants.iter().find(|(_, holds)| live.is_news && !holds(&live));
+            let mut invariants = self.invariants.iter().chain([&refines]);
+            let violated = invariants.find(|(_, holds)| live.is_news && !holds(&live));
             if let Some(invariant) = violated {
-                let (trace, end) = self.replay(&self.shorten(moves.clone(), invariant));
+                let (mut trace, end) = self.replay(&self.shorten(moves.clone(), invariant));
+                let failure = end.system.disks.broken.or(live.broken).unwrap_or_default();
+                trace.steps.extend(failure.lines().map(|line| format!("// {line}")));
                 run.violation = Some((invariant.0, trace, self.confirms(invariant.0, &end)));
                 break;
             }

@@ -30,7 +30,12 @@ impl<T: Ord> Ranks<T> {
 
     /// Returns the element that stands for a value. Panics if the value was not numbered.
     pub fn of<S: Sort>(&self, value: &T) -> S {
-        S::from_rank(self.0.binary_search(value).expect("the value was numbered") as u8)
+        self.find(value).expect("the value was numbered")
+    }
+
+    /// Returns the element that stands for a value, if it was numbered.
+    pub fn find<S: Sort>(&self, value: &T) -> Option<S> {
+        Some(S::from_rank(self.0.binary_search(value).ok()? as u8))
     }
 
     /// Returns the value that an element stands for.

@@ -1,9 +1,24 @@
 //! Counts of the handler calls that were checked.
 
 use super::Steps;
+use crate::checker::run::grouped;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
+use std::sync::{Mutex, PoisonError};
+
+static TOTAL: Mutex<Tally> = Mutex::new(Tally::new());
+
+/// Returns the calls that all searches and walks of this process have checked. A search checks
+/// each distinct call once, in however many states it occurs.
+pub fn total() -> Tally {
+    TOTAL.lock().unwrap_or_else(PoisonError::into_inner).clone()
+}
+
+/// Adds a call to the [`total`].
+pub(crate) fn count(steps: &Steps) {
+    TOTAL.lock().unwrap_or_else(PoisonError::into_inner).count(steps);
+}
 
 /// Numbers of checked handler calls.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -35,9 +50,10 @@ impl Tally {
 impl Display for Tally {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let Tally { mapped, stuttering, exempt } = self;
-        let count: u64 = exempt.values().sum();
-        write!(f, "{mapped} steps mapped to a specification's steps, {stuttering} to none, ")?;
+        let [mapped, stuttering, count] =
+            [*mapped, *stuttering, exempt.values().sum()].map(grouped);
+        write!(f, "refinement: {mapped} steps mapped to specified steps, {stuttering} to none, ")?;
         write!(f, "{count} exempt")?;
-        exempt.iter().try_for_each(|(name, count)| write!(f, "\n  {count} exempt: {name}"))
+        exempt.iter().try_for_each(|(name, count)| write!(f, "\n  {name}: {}", grouped(*count)))
     }
 }

@@ -8,6 +8,7 @@ use super::Walked;
 use crate::checker::clock::Clock;
 use crate::checker::state::Internable;
 use crate::history::{History, Recorder};
+use crate::refinement::Event;
 use chainring_model::prune::Prune;
 use chainring_model::release::uncovered;
 use stateright::actor::{Actor, Command, Envelope, Id, Out, is_no_op, is_no_op_with_timer};
@@ -58,6 +59,8 @@ pub(crate) struct Live<A: Internable> {
     pub(super) is_news: bool,
     /// Whether the last move changed a disk or the history.
     pub(super) is_progress: bool,
+    /// The walk's first failure of the refinement check.
+    pub(super) broken: Option<&'static str>,
     /// The in-process messages, which are delivered before the current move ends.
     local: Vec<Envelope<A::Msg>>,
 }
@@ -112,6 +115,7 @@ where
             clock: Clock::default(),
             is_news: true,
             is_progress: true,
+            broken: None,
             local: Vec::new(),
         };
         ids().rev().for_each(|id| self.start_actor(&mut live, id));
@@ -135,6 +139,7 @@ where
             Move::Recover(_) => false,
         };
         self.deliver_local(live);
+        live.is_news |= live.broken.is_some();
         is_taken
     }
 
@@ -155,6 +160,9 @@ where
         if is_no_op(&state, &out) {
             return false;
         }
+        let event = Event::Deliver(envelope.src, &envelope.msg);
+        live.broken =
+            live.broken.or(self.model.refine(id, event, [&live.states[index], &state], &out));
         let state = changed(state);
         live.record(live.history.received(borrowed(envelope)));
         let is_barrier = actor.is_barrier(&envelope.msg);
@@ -174,6 +182,8 @@ where
         if is_no_op_with_timer(&state, &out, timer) {
             return false;
         }
+        let states = [&live.states[index], &state];
+        live.broken = live.broken.or(self.model.refine(id, Event::Timeout(timer), states, &out));
         let state = changed(state);
         self.cancel(live, id, timer);
         self.step(live, id, state, out, false);
@@ -204,6 +214,8 @@ where
         let (index, mut out) = (usize::from(id), Out::new());
         let actor = &self.model.actors()[index];
         let state = actor.on_start(id, &live.disks[index], &mut out);
+        let event = Event::Start(live.disks[index].as_ref());
+        live.broken = live.broken.or(self.model.refine(id, event, [&state; 2], &out));
         (live.down[index], live.is_news) = (false, true);
         self.step(live, id, Some(state), out, actor.starts_durably());
     }
