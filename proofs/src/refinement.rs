@@ -13,7 +13,6 @@
 //! The mappings change with the protocols, so this module is not a stable API.
 
 pub mod chain;
-pub mod mutants;
 mod ranks;
 mod tally;
 

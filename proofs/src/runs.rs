@@ -4,6 +4,8 @@
 //! `chainring explore` show each step separately.
 
 mod mutant;
+#[doc(hidden)]
+pub mod refinement;
 mod variant;
 
 pub use mutant::AnyMutant;

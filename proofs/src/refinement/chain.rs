@@ -12,8 +12,6 @@ mod answers;
 mod fields;
 mod numbering;
 mod replica;
-#[cfg(test)]
-mod tests;
 mod views;
 
 use super::{Call, Event, Exemption, Steps, Verdict};

@@ -1,7 +1,6 @@
 //! Counts of the handler calls that were checked.
 
 use super::Steps;
-use crate::checker::run::grouped;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
@@ -50,10 +49,9 @@ impl Tally {
 impl Display for Tally {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let Tally { mapped, stuttering, exempt } = self;
-        let [mapped, stuttering, count] =
-            [*mapped, *stuttering, exempt.values().sum()].map(grouped);
+        let count: u64 = exempt.values().sum();
         write!(f, "refinement: {mapped} steps mapped to specified steps, {stuttering} to none, ")?;
         write!(f, "{count} exempt")?;
-        exempt.iter().try_for_each(|(name, count)| write!(f, "\n  {name}: {}", grouped(*count)))
+        exempt.iter().try_for_each(|(name, count)| write!(f, "\n  {name}: {count}"))
     }
 }

@@ -90,7 +90,7 @@ impl AnyMutant {
     }
 
     /// Returns the scripted counterexample, for a mutant whose search would take too long.
-    pub(crate) fn schedule(&self) -> Option<&'static str> {
+    pub(super) fn schedule(&self) -> Option<&'static str> {
         match &self.0 {
             Kind::Mechanism(Mutant { schedule, .. }) | Kind::Rule(Breach { schedule, .. }) => {
                 *schedule

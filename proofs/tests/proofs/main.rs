@@ -9,6 +9,7 @@ mod liveness;
 mod membership;
 mod mutants;
 mod reductions;
+mod refinement;
 mod ring;
 mod simulate;
 mod views;

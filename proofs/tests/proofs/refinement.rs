@@ -1,11 +1,20 @@
-use super::*;
-use crate::chain::world::{ProofActor, ProofStore};
-use crate::machine::INTACT;
+//! Tests of the check that the actors follow their specifications.
+
 use chainring_model::Without;
 use chainring_model::chain::msg::{Ack, Durable, Request, Update};
-use chainring_model::chain::{Entry, Reads, Replica, Term, Timeouts, Timer, View};
+use chainring_model::chain::{
+    ChainActor, ChainState, Entry, Key, Msg, Reads, Replica, Row, Term, Timeouts, Timer, View,
+};
 use chainring_model::kv::{Op, OpId};
-use stateright::actor::{Actor, Out};
+use chainring_model::store::Store;
+use chainring_proofs::catalogue::{self, Subject};
+use chainring_proofs::chain::world::{ProofActor, ProofStore};
+use chainring_proofs::machine::INTACT;
+use chainring_proofs::refinement::chain::map;
+use chainring_proofs::refinement::{Call, Event, REFINES};
+use chainring_proofs::runs::AnyMutant;
+use chainring_proofs::runs::refinement::{all_unspecified, hunt, unspecified};
+use stateright::actor::{Actor, Id, Out};
 use std::borrow::Cow;
 
 /// The commit index at the start.
@@ -90,4 +99,30 @@ fn a_commit_needs_its_message_and_its_save() {
     assert!(one_more.ends_with("`take_ack` breaks the rule \"acknowledged\""), "{one_more}");
     let unsaved = head(Some(ack(BASE + 500)), |_, out| *out = Out::new());
     assert!(unsaved.contains("`disk_committed`"), "{unsaved}");
+}
+
+#[test]
+fn each_mutant_of_a_specified_rule_fails_refinement_alone() {
+    let mut missed = AnyMutant::all();
+    missed.retain(|mutant| unspecified(mutant).is_none() && hunt(mutant).is_none());
+    let missed: Vec<_> = missed.iter().map(AnyMutant::name).collect();
+    assert!(missed.is_empty(), "mend the mapping, or add to unspecified.txt: {missed:?}");
+}
+
+#[test]
+fn only_mutants_are_listed() {
+    for (name, _) in all_unspecified() {
+        assert!(AnyMutant::names().any(|mutant| mutant == name), "{name}");
+    }
+}
+
+#[test]
+fn every_model_of_a_specified_protocol_has_the_property() {
+    for entry in catalogue::all() {
+        let is_specified = matches!(
+            entry.subject,
+            Subject::Chain(_) | Subject::Ring(_) | Subject::Coordinators(_)
+        );
+        assert_eq!(entry.claims().contains(&REFINES), is_specified, "{}", entry.name);
+    }
 }

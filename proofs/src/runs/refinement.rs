@@ -2,7 +2,7 @@
 //!
 //! Each mutant must fail, unless `unspecified.txt` says why no specification has its rule.
 
-use super::REFINES;
+use super::AnyMutant;
 use crate::catalogue::{Entry, Lack, Question};
 use crate::checker::explore::Erased;
 use crate::checker::model::Checked;
@@ -10,7 +10,7 @@ use crate::checker::reduce::Pruning;
 use crate::checker::state::{CheckedState, Internable};
 use crate::history::Recorder;
 use crate::picture::Ending;
-use crate::runs::AnyMutant;
+use crate::refinement::REFINES;
 use chainring_model::prune::Prune;
 use stateright::{Checker, Model};
 
@@ -18,7 +18,7 @@ use stateright::{Checker, Model};
 const MAX_STATES: usize = 5_000_000;
 
 /// Lists the mutants whose rules no specification has, each with the reason.
-fn all_unspecified() -> impl Iterator<Item = (&'static str, &'static str)> {
+pub fn all_unspecified() -> impl Iterator<Item = (&'static str, &'static str)> {
     include_str!("unspecified.txt").split("\n\n").flat_map(|paragraph| {
         let (reason, names) = paragraph.split_once('\n').unwrap_or_default();
         names.lines().map(move |name| (name.trim(), reason))
@@ -73,37 +73,5 @@ impl Question for Alone {
         H: Recorder<A::Msg> + Send + Sync + 'static,
     {
         Erased::new(model().refinement_alone(), finished)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::catalogue::{self, Subject};
-
-    #[test]
-    fn each_mutant_of_a_specified_rule_fails_refinement_alone() {
-        let mut missed = AnyMutant::all();
-        missed.retain(|mutant| unspecified(mutant).is_none() && hunt(mutant).is_none());
-        let missed: Vec<_> = missed.iter().map(AnyMutant::name).collect();
-        assert!(missed.is_empty(), "mend the mapping, or add to unspecified.txt: {missed:?}");
-    }
-
-    #[test]
-    fn only_mutants_are_listed() {
-        for (name, _) in all_unspecified() {
-            assert!(AnyMutant::names().any(|mutant| mutant == name), "{name}");
-        }
-    }
-
-    #[test]
-    fn every_model_of_a_specified_protocol_has_the_property() {
-        for entry in catalogue::all() {
-            let is_specified = matches!(
-                entry.subject,
-                Subject::Chain(_) | Subject::Ring(_) | Subject::Coordinators(_)
-            );
-            assert_eq!(entry.claims().contains(&REFINES), is_specified, "{}", entry.name);
-        }
     }
 }
