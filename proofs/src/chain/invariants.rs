@@ -28,6 +28,7 @@
 //! | a whole learner holds one moment | a complete learner's rows match its commit index | a learner's rows are inconsistent; they become consistent again |
 //! | a change is no larger than its entry | a learner gets no more values for a batch than the batch wrote | a change leaves a row to a later entry |
 //! | persist, then send | only the messages that `persist_then_send.rs` lists leave before a sync | |
+//! | follows its specification | each handler call maps to allowed steps, or to none | |
 //! | [`finish`] | every client has finished in each terminal state (no dead end) | |
 //!
 //! "Members" are those of the newest decided view, whichever view each has installed. Invariants

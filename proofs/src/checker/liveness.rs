@@ -80,8 +80,7 @@ use crate::picture::AGAIN;
 use chainring_model::prune::Prune;
 use cycles::{Edge, Mark, Net, Part};
 use stateright::Model;
-use stateright::actor::{ActorModelAction, Envelope, Id, Out};
-use std::borrow::Cow;
+use stateright::actor::{ActorModelAction, Envelope, Id};
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::hash::Hash;
@@ -270,11 +269,7 @@ where
             }
             ActorModelAction::Timeout(id, timer) => commands(self.expire(system, *id, timer)),
             ActorModelAction::Recover(id) => {
-                let saved = system.actor_storages[usize::from(*id)];
-                let saved = saved.map(|saved| super::intern::Interned::get(saved).clone());
-                let (actor, mut out) = (&self.inner.actors[usize::from(*id)], Out::new());
-                let state = actor.on_start(*id, &saved, &mut out);
-                commands(Some(self.step_of(*id, None, Cow::Owned(state), out)))
+                commands(Some(self.started(*id, system.actor_storages[usize::from(*id)])))
             }
             ActorModelAction::Drop(_)
             | ActorModelAction::Crash(_)

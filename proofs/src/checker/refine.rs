@@ -55,7 +55,7 @@ where
         let actor = &self.actors()[usize::from(id)];
         let checked = Call { actor, id, event, before, after, out }.check(mapping);
         let failure = checked.map(|steps| refinement::count(&steps)).err()?;
-        Some(Interned::get(Interned::new(failure)))
+        Some(Interned::get(Interned::new(failure)).as_str())
     }
 
     /// Marks a system as reached by a call that has failed the check, if there is a `failure`.

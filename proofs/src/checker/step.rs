@@ -45,7 +45,7 @@ where
     }
 
     /// Builds a [`Step`] from a handler's event, states and commands. A start has no `before`.
-    pub(super) fn step_of(
+    fn step_of(
         &self,
         id: Id,
         event: Event<'_, A>,
@@ -151,7 +151,11 @@ where
     }
 
     /// Returns the step of an actor that starts from `storage`.
-    fn started(&self, id: Id, storage: Option<Interned<A::Storage>>) -> &'static Step<A> {
+    pub(super) fn started(
+        &self,
+        id: Id,
+        storage: Option<Interned<A::Storage>>,
+    ) -> &'static Step<A> {
         self.known.starts.get((storage.map(Interned::address), id), || {
             let storage = storage.map(|saved| Interned::get(saved).clone());
             let (actor, mut out) = (&self.inner.actors[usize::from(id)], Out::new());

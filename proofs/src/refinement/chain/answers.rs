@@ -114,6 +114,15 @@ impl Watched<'_> {
     fn note(&self, is_read: &dyn Fn(&Key) -> bool) {
         self.is_dirty.set(self.is_dirty.get() || is_written(self.call, is_read));
     }
+
+    /// Notes a scan. If it has stopped at the key `end`, it does not depend on later keys.
+    fn note_range(&self, (table, from, to): Range<'_>, order: Order, end: Option<&Key>) {
+        self.note(&|key| {
+            let is_reached = |end| if order == Order::Ascending { key <= end } else { key >= end };
+            let is_within = RangeBounds::<[u8]>::contains(&(from, to), &key[..]);
+            key.table() == table && is_within && end.is_none_or(is_reached)
+        });
+    }
 }
 
 impl Rows for Watched<'_> {
@@ -123,13 +132,9 @@ impl Rows for Watched<'_> {
     }
 
     fn scan(&self, range: Range<'_>, order: Order, limit: usize) -> Vec<(Key, u64, Value)> {
-        let (found, (table, from, to)) = (self.call.rows.scan(range, order, limit), range);
+        let found = self.call.rows.scan(range, order, limit);
         let end = found.last().filter(|_| found.len() == limit).map(|(key, ..)| key);
-        self.note(&|key| {
-            let is_reached = |end| if order == Order::Ascending { key <= end } else { key >= end };
-            let is_within = RangeBounds::<[u8]>::contains(&(from, to), &key[..]);
-            key.table() == table && is_within && end.is_none_or(is_reached)
-        });
+        self.note_range(range, order, end);
         found
     }
 

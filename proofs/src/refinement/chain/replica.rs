@@ -148,7 +148,7 @@ impl Check<'_> {
     /// Takes the steps that sync within themselves.
     fn change_role(&mut self) -> Verdict {
         let Check { call, numbering, state, steps, .. } = self;
-        let (ReplicaCall { before, after, .. }, node) = (call, self.node);
+        let (ReplicaCall { before, after, .. }, node) = (*call, self.node);
         let term: Term = numbering.terms.of(&after.term);
         let taken = steps.taken.len();
         if call.is_start {
