@@ -24,7 +24,17 @@ fn generate(name: &str) -> Result<()> {
         std::fs::read_to_string(path).map_err(|error| error.to_string())
     };
     let proof = read(format!("src/{name}/proof.rs"))?;
-    let source = Source::parse(&read(format!("src/{name}.rs"))?, &proof)?;
+    // A private module is a part of the specification, and is translated where it is declared.
+    let mut specification = String::new();
+    for line in read(format!("src/{name}.rs"))?.split_inclusive('\n') {
+        match line.trim_end().strip_prefix("mod ").and_then(|it| it.strip_suffix(';')) {
+            Some(part) => {
+                specification += &read(format!("src/{name}/{part}.rs"))?.replace("//!", "//")
+            }
+            None => specification += line,
+        }
+    }
+    let source = Source::parse(&specification, &proof)?;
     let translation = translate::translate(&source)?;
     let code = schema(&source, &translation) + &machine(&source, &translation);
     let folder = std::env::var("OUT_DIR").map_err(|error| error.to_string())?;

@@ -15,6 +15,9 @@
 //!
 //! This specification assumes the properties proved for the [coordinators](crate::coordinators).
 //! Rows and clients are left out. [`logic`](crate::logic) explains the notation.
+//!
+//! This file has all that a write, a read and a failure need. The specification continues in
+//! `chain/`, with `join.rs`, `axioms.rs`, and `history.rs` for the functions named `note_…`.
 
 pub(crate) mod proof;
 
@@ -358,75 +361,8 @@ impl State {
     }
 }
 
-/// # Steps of a join
-impl State {
-    /// Sends the tail's committed data to the learner. Updates are forwarded only after the tail
-    /// has handed over committing, when it can no longer commit other entries in their place.
-    pub fn send_rows(&mut self, node: Node) -> Step {
-        let transfer = self.transfer_of(node);
-        let term = self.term[node];
-        self.need("tail sends rows", self.is_tail(self.epoch[node], node))?;
-        self.rows[transfer] = max(self.rows[transfer], self.committed[node]);
-        let forwards = self.rule("forward after handover", self.handed_over[node]);
-        self.forwarded[term] |= forwards && term != Term::ZERO;
-        Ok(())
-    }
-
-    /// Gives the learner the result of the entries up to `index`, which its tail has committed.
-    pub fn take_rows(&mut self, node: Node, index: Index) -> Step {
-        let is_sent = index <= self.rows[self.transfer_of(node)];
-        self.need("copy what was sent", self.learner[(self.epoch[node], node)] && is_sent)?;
-        self.advance(node, index);
-        Ok(())
-    }
-
-    /// Reports the learner's progress, after a sync, so that a crash cannot undo it.
-    pub fn send_caught(&mut self, node: Node) -> Step {
-        let transfer = self.transfer_of(node);
-        self.need("learner reports", self.learner[(self.epoch[node], node)])?;
-        if self.has_rule("caught waits for the disk") {
-            self.flush(node);
-        }
-        self.reported[transfer] = true;
-        self.caught[transfer] = max(self.caught[transfer], self.matched[node]);
-        Ok(())
-    }
-
-    /// Hands committing over from the tail to its learner. The tail syncs, so that it does not
-    /// resume committing after a crash.
-    pub fn hand_over(&mut self, node: Node) -> Step {
-        let epoch = self.epoch[node];
-        self.need("tail hands over", self.is_tail(epoch, node))?;
-        self.handed_over[node] = true;
-        self.flush(node);
-        Ok(())
-    }
-
-    /// Begins a *final* term, in which the tail sends its own log while the head is down. Only the
-    /// tail begins such a term, so it has one entry for each index, like any other term.
-    pub fn give_up_on_head(&mut self, node: Node, term: Term) -> Step {
-        let epoch = self.epoch[node];
-        let is_final = self.is_final[term] && self.epoch_of[term] == epoch;
-        self.need("tail gives up", self.is_tail(epoch, node) && !self.is_head(epoch, node))?;
-        self.need("final term", is_final && term >= self.term[node])?;
-        self.begin_term(node, term);
-        self.flush(node);
-        Ok(())
-    }
-
-    /// Proposes the learner as a member. The learner has every entry that is or may be committed,
-    /// and since the tail has handed over, nothing more is committed without the learner.
-    pub fn send_ready(&mut self, node: Node) -> Step {
-        let transfer = self.transfer_of(node);
-        let has_log = self.doubt[node] <= self.caught[transfer];
-        self.need("ready after handover", self.handed_over[node])?;
-        self.need("learner has reported", self.reported[transfer])?;
-        self.need("learner has caught up", self.committed[node] <= self.caught[transfer])?;
-        self.need("learner has the log", has_log)?;
-        self.ready[transfer] = true;
-        Ok(())
-    }
-}
+// The steps by which a learner becomes ready.
+mod join;
 
 /// # Definitions
 impl State {
@@ -527,74 +463,5 @@ impl State {
     }
 }
 
-/// # Axioms
-impl State {
-    /// Members have different positions. A view has at most one learner, which is not a member.
-    pub fn views(&self) -> bool {
-        self.all(|epoch: Epoch, node: Node, other: Node| {
-            let collide = self.position[(epoch, node)] == self.position[(epoch, other)];
-            let learns = self.learner[(epoch, node)];
-            implies(self.is_member(epoch, node) && collide, node == other)
-                && implies(learns && self.learner[(epoch, other)], node == other)
-                && !(learns && self.is_member(epoch, node))
-        })
-    }
-
-    /// All views of one state transfer have the same tail and the same learner.
-    pub fn transfers(&self) -> bool {
-        self.all(|old: Epoch, new: Epoch, node: Node| {
-            let same_tail = self.is_tail(old, node) == self.is_tail(new, node);
-            let continues = self.transfer[old] == self.transfer[new]
-                && self.rule("one tail a transfer", same_tail)
-                && self.learner[(old, node)] == self.learner[(new, node)];
-            implies(old <= new, self.transfer[old] < self.transfer[new] || continues)
-        })
-    }
-
-    /// Terms are ordered by epoch first. Term zero is not final, and the `watched` index is not
-    /// zero.
-    pub fn terms(&self) -> bool {
-        let are_ordered = self.all(|old: Term, new: Term| {
-            implies(old <= new, self.epoch_of[old] <= self.epoch_of[new])
-        });
-        self.watched > Index::ZERO && !self.is_final[Term::ZERO] && are_ordered
-    }
-}
-
-/// # Definitions
-///
-/// These functions only record the ghost state that the safety properties refer to.
-impl State {
-    fn note_applied(&mut self, node: Node, index: Index) {
-        let entry = self.log[(node, self.watched)];
-        self.applied[entry] |= self.committed[node] < self.watched && self.watched <= index;
-        let applies_later = self.committed[node] < self.later && self.later <= index;
-        self.applied_depends |= applies_later && self.depends[node];
-    }
-
-    fn note_executed(&mut self, node: Node, index: Index) {
-        if index == self.later {
-            let is_assumed = self.log[(node, self.watched)] == self.assumed;
-            self.depends[node] = self.is_pending(node, self.watched) && is_assumed;
-            self.update_depends[self.term[node]] |= self.depends[node];
-        }
-    }
-
-    fn note_logged(&mut self, node: Node, index: Index) {
-        if index == self.later {
-            self.depends[node] = self.update_depends[self.term[node]];
-        }
-    }
-
-    fn note_resent(&mut self, node: Node, term: Term) {
-        self.update_depends[term] |= self.is_pending(node, self.later) && self.depends[node];
-    }
-
-    fn note_flush(&mut self, node: Node) {
-        self.disk_depends[node] = self.depends[node];
-    }
-
-    fn note_restart(&mut self, node: Node) {
-        self.depends[node] = self.disk_depends[node];
-    }
-}
+mod axioms;
+mod history;
