@@ -7,6 +7,7 @@ mod endings;
 mod from;
 mod lines;
 mod mutants;
+mod refinement;
 mod screen;
 mod walk;
 
@@ -60,6 +61,11 @@ pub struct CheckArgs {
     /// with one deliberate bug; the exit code is 0 if all are caught.
     #[arg(long)]
     mutants: bool,
+    /// With --mutants: check only that each step follows its specification, and list the mutants
+    /// whose rules no specification has. -v prints each failing step.
+    #[arg(long, requires = "mutants", conflicts_with_all = ["list", "simulate", "files"])]
+    #[arg(conflicts_with_all = ["mutant", "walk", "bounds", "certificate", "engine"])]
+    refinement: bool,
     /// Check liveness, on the `ends-*` models: that operations, transfers, suspicions and view
     /// changes finish. A counterexample is a path to a cycle, which is confirmed by simulation.
     #[arg(long, conflicts_with = "simulate")]
@@ -170,6 +176,9 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
         }
         return Ok(ExitCode::SUCCESS);
     }
+    if args.refinement {
+        return Ok(refinement::check(&mutants::of(named)?, args.verbose, args.json));
+    }
     if args.mutants {
         return Ok(mutants::check_all(&mutants::of(named)?, screen, args.json));
     }
@@ -221,6 +230,7 @@ fn check_models(
         if reports.len() > 1 {
             say!("\n{}", lines::matrix(&reports));
         }
+        refinement::say_total();
         summarize(&reports, failed);
         written.iter().for_each(|written| say!("{written}"));
     }

@@ -105,6 +105,10 @@ pub fn say_steps(picture: &Picture) {
         }
         say!("  {:>3}. {step}", number + 1);
     }
+    // A failure of the refinement check follows the property's description.
+    if let Some(chainring_proofs::picture::Ending::Falls(_, text)) = &picture.ending {
+        text.lines().skip(1).for_each(|line| say!("       {line}"));
+    }
 }
 
 /// Writes a picture where it is wanted.

@@ -72,6 +72,9 @@ pub fn walk(
     if is_terminal {
         show!("\r\x1b[K");
     }
+    if !json && report.failure.is_none() {
+        super::refinement::say_total();
+    }
     match &report.failure {
         _ if json => print_json(&report),
         Some(failure) => {
