@@ -11,6 +11,7 @@ pub mod faulty;
 mod mutant;
 mod page;
 pub mod prove;
+pub mod replay;
 mod script;
 mod simulate;
 mod spec;

@@ -59,8 +59,8 @@ enum Command {
     Check(check::CheckArgs),
     /// Prove the protocols' specifications at any size.
     ///
-    /// Needs the SMT solver z3 or cvc5. The proofs are about the specifications: the actors are
-    /// not yet checked against them.
+    /// Needs the SMT solver z3 or cvc5. The proofs are about the specifications. `check` and
+    /// `replay` compare the actors' steps with them.
     Prove(prove::ProveArgs),
     /// Verify a certificate from `check` without searching again.
     VerifyCertificate(check::VerifyArgs),
@@ -228,7 +228,7 @@ fn main() -> ExitCode {
         Command::Export(args) => export::run(&args.apply()),
         Command::Import(args) => import::run(&args.apply()),
         Command::Status(args) => status::run(&args.apply()),
-        Command::Replay(args) => node::replay(&args),
+        Command::Replay(args) => node::replay(&args, lab::replay::replay),
         Command::Bench(args) => bench::run(&args),
         Command::Demo => demo::run(),
         Command::Torture(args) => torture::run(&args),

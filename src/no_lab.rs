@@ -46,3 +46,12 @@ pub mod demo {
         super::missing()
     }
 }
+
+pub mod replay {
+    use chainring::node::trace::{self, Replayed};
+
+    /// Replays traces without the refinement check, which needs the specifications.
+    pub fn replay(files: &[std::path::PathBuf]) -> Result<(Replayed, Option<String>), String> {
+        Ok((trace::replay(files).map_err(|error| error.to_string())?, None))
+    }
+}

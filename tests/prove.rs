@@ -19,7 +19,7 @@ fn a_proof_passes_and_fails_without_a_rule() {
         return;
     }
     let proved = text(run(&["prove", "purge"]), 0);
-    assert!(proved.contains("gone_for_good") && proved.contains("not yet checked"), "{proved}");
+    assert!(proved.contains("gone_for_good") && proved.contains("not proved"), "{proved}");
     let failed = text(run(&["prove", "purge", "--without", "all hold it"]), 1);
     assert!(failed.contains("`purge` keeps `purged_is_held`"), "{failed}");
     assert!(text(run(&["prove", "purge", "--without", "x"]), 1).contains("Its rules are: "));

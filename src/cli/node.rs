@@ -284,14 +284,21 @@ impl Signals {
     }
 }
 
-/// Executes traces again.
-pub fn replay(args: &ReplayArgs) -> Result<ExitCode, String> {
-    let replayed = trace::replay(&args.files).map_err(|error| error.to_string())?;
+/// Executes traces again with `run`, which also returns the counts of the refinement check if this
+/// build has it.
+pub fn replay<T: std::fmt::Display + serde::Serialize>(
+    args: &ReplayArgs,
+    run: impl Fn(&[PathBuf]) -> Result<(trace::Replayed, Option<T>), String>,
+) -> Result<ExitCode, String> {
+    let (replayed, refinement) = run(&args.files)?;
     if args.json {
-        // Numbers only, which always have a JSON form.
-        say!("{}", serde_json::to_string_pretty(&replayed).unwrap_or_default());
+        let mut report = serde_json::json!(replayed);
+        report["refinement"] = serde_json::json!(refinement);
+        say!("{report:#}");
+    } else if let Some(refinement) = refinement {
+        say!("{replayed}\n{refinement}");
     } else {
-        say!("{replayed}");
+        say!("{replayed}\nrefinement: not checked, because this build lacks the feature `lab`");
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -67,7 +67,7 @@ fn run_proofs(
     }
     if passed {
         say!("These claims hold of the specifications at any size, under their axioms.");
-        say!("The actors are not yet checked against the specifications: see docs/proofs.md.");
+        say!("The code is not proved: `check` and `replay` compare its steps with these.");
     }
     Ok(passed)
 }

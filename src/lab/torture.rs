@@ -24,6 +24,7 @@ use chainring::config::Protocol;
 use chainring::local::processes::How;
 use chainring::node::trace::Replayed;
 use chainring_proofs::checker::run::grouped;
+use chainring_proofs::refinement::Tally;
 use chainring_proofs::simulate::dice::Dice;
 use clap::Args;
 use clients::{Clients, Seen};
@@ -106,7 +107,7 @@ struct Run {
     /// How long it took to heal; or how the cluster was when it had not.
     healed: Result<Duration, String>,
     /// What a replay of the nodes' traces has seen, if they have some and all of it agrees.
-    replayed: Option<Replayed>,
+    replayed: Option<(Replayed, Option<Tally>)>,
     /// What else went wrong.
     complaints: Vec<String>,
 }

@@ -25,6 +25,10 @@ pub type ChainNode = ChainActor<LmdbStore<chain::Key, chain::Row>, Has>;
 /// An actor of a ring, as it runs on nodes.
 pub type RingNode = RingActor<LmdbStore<ring::Key, ring::Row>, Has>;
 
+/// The machine that executes a chain's batches on nodes.
+#[doc(hidden)]
+pub static CHAIN_MACHINE: &dyn chainring_model::machine::Machine = &super::chain::machine::Redis;
+
 /// Replays the steps recorded in the trace files at `paths`.
 ///
 /// # Errors

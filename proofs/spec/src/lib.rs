@@ -2,7 +2,7 @@
 //!
 //! Read `chain.rs`, `coordinators.rs`, `ring.rs` or `purge.rs`. rustc compiles each file,
 //! and the build script translates the same file to SMT-LIB. A [`Specification`] proves it, or
-//! makes it a stateright model. **The actors are not yet checked against the specifications.**
+//! makes it a stateright model. `chainring-proofs` checks the actors' steps against it.
 //!
 //! A step is a plain method, and each state carries the sizes of its sorts:
 //!

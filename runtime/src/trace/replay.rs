@@ -403,6 +403,7 @@ impl<P: Traced> FileReplay<'_, P> {
         };
         let mut out = Out::new();
         let before = watcher.as_ref().map(|_| state.clone());
+        let inputs = watcher.as_ref().map(|_| INPUTS.with_borrow(Clone::clone));
         let happened = match event {
             Cause::Start { position } => {
                 let rows = std::mem::take(rows);
@@ -427,7 +428,10 @@ impl<P: Traced> FileReplay<'_, P> {
             }
         };
         if let (Some(watcher), Some(before), Some(event)) = (watcher, before, &happened) {
+            // The watcher may repeat a part of the step, and then reads the same inputs.
+            let unused = INPUTS.replace(inputs.unwrap_or_default());
             watcher.sees(&Step { id, now, event, state, out: &out }, &before);
+            INPUTS.set(unused);
         }
         let replayed: Vec<_> = out.iter().filter_map(output::<P>).collect();
         *steps += 1;

@@ -9,7 +9,8 @@ use crate::cli::{join, status};
 use chainring::config::{self, Cluster, NodeConfig, Protocol, TimeoutsConfig};
 use chainring::local::links::Links;
 use chainring::local::processes::{How, Processes};
-use chainring::node::trace::{self, Replayed};
+use chainring::node::trace::Replayed;
+use chainring_proofs::refinement::Tally;
 use rustix::io::Errno;
 use rustix::process::{Resource, Signal, getrlimit};
 use std::collections::{BTreeMap, BTreeSet};
@@ -367,11 +368,11 @@ impl Nodes {
     }
 
     /// Replays the traces of all nodes, newcomers too. The nodes have to be stopped.
-    pub fn replay(&self) -> Result<Replayed, String> {
+    pub fn replay(&self) -> Result<(Replayed, Option<Tally>), String> {
         let ids =
             self.cluster.nodes.iter().map(|node| node.id).chain(self.replaced.iter().copied());
         let traces = ids.map(|id| self.processes.trace(id));
-        trace::replay(&traces.collect::<Vec<_>>()).map_err(|error| {
+        crate::lab::replay::replay(&traces.collect::<Vec<_>>()).map_err(|error| {
             format!(
                 "the traces of the nodes do not replay: {error}\nthe same again: {} replay {}/trace-*",
                 crate::cli::me(),

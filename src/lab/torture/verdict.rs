@@ -7,6 +7,7 @@ use crate::lab::table::count;
 use chainring::node::trace::Replayed;
 use chainring_proofs::checker::run::grouped;
 use chainring_proofs::history::search::{self, Call, judge};
+use chainring_proofs::refinement::Tally;
 use chainring_proofs::threads::side_by_side;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
@@ -28,7 +29,7 @@ pub struct Verdict {
     has_registers: bool,
     findings: Vec<(Workload, Finding)>,
     healed: Result<Duration, String>,
-    replayed: Option<Replayed>,
+    replayed: Option<(Replayed, Option<Tally>)>,
     complaints: Vec<String>,
 }
 
@@ -82,12 +83,13 @@ impl Display for Verdict {
     /// The last line says it in short.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let (keys, operations) = (self.keys, grouped(self.operations));
-        if let Some(Replayed { steps, fired, .. }) = &self.replayed {
+        if let Some((Replayed { steps, fired, .. }, refinement)) = &self.replayed {
             let (steps, fired) = (grouped(*steps), grouped(*fired));
             writeln!(
                 f,
                 "{steps} steps of the nodes were executed again, and all agree; {fired} timers fired, each in its time"
             )?;
+            refinement.iter().try_for_each(|tally| writeln!(f, "{tally}"))?;
         }
         for complaint in &self.complaints {
             writeln!(f, "{complaint}")?;

@@ -1,0 +1,85 @@
+//! Replays nodes' traces, and checks each step against the specifications.
+
+use chainring::node::trace::{self, ChainNode, Replayed, RingNode, Watcher};
+use chainring_proofs::refinement::{self, Call, Event, Mapping, Tally};
+use chainring_runtime::driver::{self, Step};
+use stateright::actor::{Actor, Id};
+use std::collections::HashMap;
+use std::path::PathBuf;
+
+/// Replays traces. Returns their statistics, and those of the refinement check.
+pub fn replay(files: &[PathBuf]) -> Result<(Replayed, Option<Tally>), String> {
+    let mut check = Check::default();
+    let replayed = trace::watch(files, &mut check).map_err(|error| error.to_string())?;
+    check.found.failure.map_or(Ok((replayed, Some(check.found.tally))), Err)
+}
+
+/// The actors of the traces, each with the id of its node.
+#[derive(Default)]
+struct Check {
+    chain: HashMap<Id, (u32, ChainNode)>,
+    ring: HashMap<Id, (u32, RingNode)>,
+    found: Found,
+}
+
+#[derive(Default)]
+struct Found {
+    tally: Tally,
+    /// The number of steps of each node.
+    steps: HashMap<u32, u64>,
+    /// The first step that has left its specification.
+    failure: Option<String>,
+}
+
+impl Found {
+    fn check<A: Actor>(
+        &mut self,
+        (node, actor): &(u32, A),
+        step: &Step<'_, A>,
+        before: &A::State,
+        mapping: Mapping<A>,
+    ) {
+        let event = match step.event {
+            _ if self.failure.is_some() => return,
+            driver::Event::Start { storage } => Event::Start(storage.as_ref()),
+            driver::Event::Deliver { src, msg } => Event::Deliver(*src, msg),
+            driver::Event::Timeout { timer } => Event::Timeout(timer),
+            driver::Event::Random { .. } => return, // a trace has none
+        };
+        let number = self.steps.entry(*node).or_default();
+        *number += 1;
+        let call = Call { actor, id: step.id, event, before, after: step.state, out: step.out };
+        match call.check(mapping) {
+            Ok(steps) => self.tally.count(&steps),
+            Err(why) => {
+                let why = why.replace('\n', "\n  ");
+                self.failure = Some(format!(
+                    "step {number} of node {node} does not follow its specification. Keep the \
+                     traces, and report this as a bug.\n  {why}"
+                ));
+            }
+        }
+    }
+}
+
+impl Watcher<ChainNode> for Check {
+    fn starts(&mut self, node: u32, id: Id, actor: &ChainNode) {
+        self.chain.insert(id, (node, actor.clone()));
+    }
+
+    fn sees(&mut self, step: &Step<'_, ChainNode>, before: &<ChainNode as Actor>::State) {
+        self.found.check(&self.chain[&step.id], step, before, |call, steps| {
+            refinement::chain::map(call, trace::CHAIN_MACHINE, steps)
+        });
+    }
+}
+
+impl Watcher<RingNode> for Check {
+    fn starts(&mut self, node: u32, id: Id, actor: &RingNode) {
+        self.ring.insert(id, (node, actor.clone()));
+    }
+
+    fn sees(&mut self, step: &Step<'_, RingNode>, before: &<RingNode as Actor>::State) {
+        self.found.check(&self.ring[&step.id], step, before, refinement::ring::map);
+    }
+}
