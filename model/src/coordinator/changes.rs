@@ -39,6 +39,12 @@ impl<V: View, S: Store<Key, Row<V>>, M: Mechanisms> Coordinator<V, S, M> {
         self
     }
 
+    /// Returns whether the set of coordinators may change.
+    #[doc(hidden)]
+    pub fn is_reconfigurable(&self) -> bool {
+        self.is_reconfigurable
+    }
+
     /// Returns the mutant of this coordinator that breaks `rule`.
     pub fn breaking(mut self, rule: Rule) -> Self {
         self.rules = Rules::without(rule);

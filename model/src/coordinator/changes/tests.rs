@@ -34,6 +34,14 @@ fn proposed(this: &mut One) -> Option<Chain> {
 }
 
 #[test]
+fn a_coordinator_is_reconfigurable_only_on_request() {
+    type Disk = crate::store::MapStore<Key, Row<Chain>>;
+    let fixed = Coordinator::<Chain, Disk>::new(Vec::new(), Timeouts::default());
+    assert!(!fixed.is_reconfigurable());
+    assert!(fixed.reconfigurable().is_reconfigurable());
+}
+
+#[test]
 fn a_change_adds_removes_or_replaces_one_coordinator() {
     for (wanted, next) in [
         (&[0, 1, 2, 8][..], Some(&[0, 1, 2, 8][..])),
