@@ -1,4 +1,4 @@
-//! One key of the ring: CASPaxos through joint views, with fetched and repaired copies.
+//! One key of the ring: CASPaxos through joint views, with copied values and purged tombstones.
 //!
 //! A gateway collects promises from a quorum, computes a value from the accepted value with the
 //! highest ballot, and proposes it. The value is *chosen* when a quorum votes for it in one view. A
@@ -6,8 +6,11 @@
 //!
 //! The key moves through a *joint view*, in which a quorum needs a majority of the old replicas and
 //! a majority of the new replicas. A node syncs its disk before it sends any message, so a crash
-//! changes nothing here. Deletes are in [`purge`](crate::purge). [`logic`](crate::logic) explains
-//! the notation.
+//! changes nothing here.
+//!
+//! A delete writes a *tombstone*. Once all replicas of a stable view hold it, a node may *purge*
+//! it, and so forget the key's register. What remains is the node's *floor*, one ballot that counts
+//! as promised for all keys without a register. [`logic`](crate::logic) explains the notation.
 
 pub(crate) mod proof;
 
@@ -19,14 +22,15 @@ use crate::logic::*;
 /// ballot.
 impl State {
     /// If a ballot is chosen, no higher ballot computes its value from a ballot below the chosen
-    /// one. So every later value descends from the chosen value.
+    /// one. So every later value descends from the chosen value. A ballot may start from the absent
+    /// key only if a tombstone between the two was purged.
     pub fn one_lineage(&self, epoch: Epoch, voters: Set) -> bool {
         implies(self.is_chosen(self.watched, epoch, voters), !self.is_skipped)
     }
 
     /// If a ballot is chosen, each quorum of `any_epoch` has a node that stores that ballot or a
     /// higher ballot, or that no longer answers in that epoch. So no operation that begins now can
-    /// miss the chosen value.
+    /// miss the chosen value, unless that was deleted.
     pub fn no_quorum_misses(
         &self,
         epoch: Epoch,
@@ -36,10 +40,38 @@ impl State {
     ) -> bool {
         let is_quorum = any_epoch <= self.newest && self.is_quorum(any_epoch, asked);
         let notices = self.any(|node: Node| {
-            let is_ahead = self.epoch[node] > any_epoch || self.accepted[node] >= self.watched;
+            let is_ahead = self.epoch[node] > any_epoch || !self.is_behind(node);
             self.contains[(asked, node)] && is_ahead
         });
         implies(self.is_chosen(self.watched, epoch, voters) && is_quorum, notices)
+    }
+
+    /// From the epoch of a purge on, no replica has a value that is older than the tombstone.
+    pub fn gone_for_good(&self, node: Node) -> bool {
+        let epoch = self.epoch[node];
+        let is_stale = self.is_older_value(self.accepted[node]);
+        !(self.is_deleted(epoch) && self.is_replica(epoch, node) && is_stale)
+    }
+
+    /// No ballot that follows a purged tombstone can be computed from such a value. This holds even
+    /// if no quorum has voted for the tombstone.
+    pub fn nothing_is_revived(&self, ballot: Ballot, base: Ballot) -> bool {
+        !(self.follows_purge(ballot) && self.shown[(ballot, base)] && self.is_older_value(base))
+    }
+
+    /// If all replicas hold a tombstone in `any_epoch`, a higher ballot of an earlier epoch has
+    /// failed: it is never chosen, and no ballot from `any_epoch` on can be computed from it.
+    pub fn no_purge_misses(&self, epoch: Epoch, voters: Set, any_epoch: Epoch, asked: Set) -> bool {
+        let is_later = self.epoch_of[self.watched] < any_epoch && any_epoch <= self.newest;
+        let is_missed = self.any(|tombstone: Ballot| {
+            tombstone < self.watched && self.all_hold(any_epoch, tombstone)
+        });
+        let is_shown = self.any(|ballot: Ballot| {
+            any_epoch <= self.epoch_of[ballot] && self.shown[(ballot, self.watched)]
+        });
+        let counts = is_shown || self.is_chosen(self.watched, epoch, voters);
+        let is_usable = is_later && self.is_quorum(any_epoch, asked);
+        implies(is_usable && is_missed && counts, self.is_deleted(any_epoch))
     }
 }
 
@@ -75,10 +107,12 @@ pub struct State {
     pub majority: Given<Map<(Group, Set), bool>>,
     /// The epoch of each ballot.
     pub epoch_of: Given<Map<Ballot, Epoch>>,
+    /// The ballots that delete the key.
+    pub is_tombstone: Given<Map<Ballot, bool>>,
 
     /// The epoch of each node's installed view.
     pub epoch: Local<Map<Node, Epoch>>,
-    /// The highest promised ballot.
+    /// The highest promised ballot, or zero while the register is missing.
     pub promised: Local<Map<Node, Ballot>>,
     /// The ballot of the stored value.
     pub accepted: Local<Map<Node, Ballot>>,
@@ -88,23 +122,32 @@ pub struct State {
     pub fetching: Local<Map<Node, bool>>,
     /// The replicas from which each node has fetched the key in its current view.
     pub source: Local<Map<(Node, Node), bool>>,
+    /// A ballot at or above every tombstone that the node has purged, of any key.
+    pub floor: Local<Map<Node, Ballot>>,
 
     /// `Install` messages: the epoch of the newest decided view.
     pub newest: Sent<Epoch>,
     /// `Stabilized` messages: whether the node has finished fetching the key in that epoch.
     pub stabilized: Sent<Map<(Epoch, Node), bool>>,
-    /// The `Promise` messages sent: the ballot, the replica, and the ballot of its stored value.
+    /// The `Promise` messages sent: the ballot, the replica, and any upper bound on the ballot of
+    /// its stored value. A gateway remembers only such a bound.
     pub promise: Sent<Map<(Ballot, Node, Ballot), bool>>,
+    /// The values that the `Promise` messages of each ballot carry.
+    pub shown: Sent<Map<(Ballot, Ballot), bool>>,
     /// The `Accept` messages sent (Paxos phase 2a).
     pub proposed: Sent<Map<Ballot, bool>>,
     /// The votes sent, in `Accepted` or in any other message that reports a value as accepted.
     pub vote: Sent<Map<(Epoch, Node, Ballot), bool>>,
-    /// The `Rows` messages sent, which carry an old replica's value to a new replica.
+    /// The `Rows`, `Copies` and `Sweep` messages sent, which carry a value to another replica.
     pub rows: Sent<Map<(Epoch, Node, Ballot), bool>>,
+    /// The `Held` messages sent, by which a replica agrees that a tombstone may be purged.
+    pub held: Sent<Map<(Epoch, Node, Ballot), bool>>,
 
     /// The arbitrary ballot for which the safety properties are stated.
     pub watched: Arbitrary<Ballot>,
     is_skipped: Ghost<bool>, // a ballot above `watched` was built on a ballot below it
+    deleted_in: Ghost<Epoch>, // the lowest epoch with a purge at or above `watched`
+    deleted_by: Ghost<Ballot>, // the tombstone of the first such purge in that epoch, or zero
     low: Auxiliary<Map<(Epoch, Node), bool>>,
     scope: Scope,
 }
@@ -117,8 +160,12 @@ impl State {
     pub fn prepare(&mut self, node: Node, ballot: Ballot) -> Step {
         self.need("promise in the epoch", self.epoch_of[ballot] == self.epoch[node])?;
         self.need("fetch, then promise", self.serves(node))?;
+        self.need("promise above the floor", self.clears_floor(node, ballot))?;
         self.promised[node] = max(self.promised[node], ballot);
-        self.promise[(ballot, node, self.accepted[node])] = true;
+        for bound in self.each::<Ballot>() {
+            self.promise[(ballot, node, bound)] |= self.accepted[node] <= bound;
+        }
+        self.shown[(ballot, self.accepted[node])] = true;
         self.note_promise(node, ballot);
         Ok(())
     }
@@ -127,14 +174,13 @@ impl State {
     /// the quorum reports a higher ballot, so no ballot between `base` and `ballot` can be chosen.
     pub fn propose(&mut self, epoch: Epoch, ballot: Ballot, base: Ballot, quorum: Set) -> Step {
         let is_quorum = epoch == self.epoch_of[ballot] && self.is_quorum(epoch, quorum);
+        let bound = if self.has_rule("highest ballot") { base } else { ballot };
         let all_promised = self.all(|node: Node| {
-            let has_promised = self.any(|shown: Ballot| {
-                self.promise[(ballot, node, shown)] && self.rule("highest ballot", shown <= base)
-            });
-            implies(self.contains[(quorum, node)], has_promised)
+            implies(self.contains[(quorum, node)], self.promise[(ballot, node, bound)])
         });
         self.need("quorum of promises", base < ballot && is_quorum)?;
         self.need("promised", all_promised)?;
+        self.need("build on a shown value", self.shown[(ballot, base)])?;
         self.proposed[ballot] = true;
         self.note_base(ballot, base);
         Ok(())
@@ -146,6 +192,7 @@ impl State {
         let is_current = self.epoch_of[ballot] == self.epoch[node];
         self.need("accept in the epoch", self.proposed[ballot] && is_current)?;
         self.need("promise kept", self.promised[node] <= ballot)?;
+        self.need("accept above the floor", self.clears_floor(node, ballot))?;
         self.store(node, ballot, false);
         Ok(())
     }
@@ -159,10 +206,11 @@ impl State {
     }
 
     /// Copies a newer value from another replica; an older one could replace what is chosen. This
-    /// ignores the node's promise, so the copy must not count as a vote.
-    pub fn repair(&mut self, node: Node, ballot: Ballot) -> Step {
-        let is_known = self.epoch_of[ballot] <= self.epoch[node];
-        self.need("copy a proposal", self.proposed[ballot] && is_known)?;
+    /// ignores the node's promise, so the copy must not count as a vote. A value that was sent in
+    /// an older epoch may have been deleted since.
+    pub fn repair(&mut self, node: Node, from: Node, ballot: Ballot) -> Step {
+        self.need("copy of this epoch", self.rows[(self.epoch[node], from, ballot)])?;
+        self.need("copy above the floor", self.clears_floor(node, ballot))?;
         self.need("copy what is newer", self.accepted[node] < ballot)?;
         self.store(node, ballot, self.has_rule("a repair is no vote"));
         Ok(())
@@ -188,10 +236,14 @@ impl State {
 
     /// Installs any later decided view, which ends the node's participation in older views.
     /// Fetching the key starts over, since values may have been chosen without this node in
-    /// between.
-    pub fn install(&mut self, node: Node, epoch: Epoch) -> Step {
-        self.need("newer view", self.epoch[node] < epoch)?;
+    /// between. A node that is no old replica forgets its value, whose tombstone may have been
+    /// purged. It `keeps` a fetched value only if no stable view can have come in between.
+    pub fn install(&mut self, node: Node, epoch: Epoch, keeps: bool) -> Step {
+        let last = self.epoch[node];
+        let fetches_again = self.must_fetch(last, node) && self.must_fetch(epoch, node);
+        self.need("newer view", last < epoch)?;
         self.need("decided view", epoch <= self.newest)?;
+        self.need("keep within one move", implies(keeps, is_next(last, epoch) && fetches_again))?;
         self.epoch[node] = epoch;
         self.fetching[node] = self.must_fetch(epoch, node);
         for from in self.each::<Node>() {
@@ -200,14 +252,13 @@ impl State {
         if self.fetching[node] && self.is_old(epoch, node) {
             self.source[(node, node)] = true;
             self.show_rows(node);
-        } else if self.fetching[node] && self.has_rule("newcomer forgets") {
-            self.promised[node] = Ballot::ZERO;
-            self.store(node, Ballot::ZERO, false);
+        } else if !self.is_old(epoch, node) && !keeps && self.has_rule("newcomer forgets") {
+            self.forget(node);
         }
         Ok(())
     }
 
-    /// Sends the stored value to new replicas. Only old replicas count towards a fetch.
+    /// Sends the stored value to other replicas. Only old replicas count towards a fetch.
     pub fn send_rows(&mut self, node: Node) -> Step {
         self.need("old replica sends rows", self.is_old(self.epoch[node], node))?;
         self.show_rows(node);
@@ -245,6 +296,44 @@ impl State {
     }
 }
 
+/// # Steps of a purge
+impl State {
+    /// Reports that the node will hold no value older than `ballot`: it stores that ballot, or has
+    /// no register and a floor at least as high. A copy does not count if the node has promised a
+    /// higher ballot, since that promise may have shown the older value.
+    pub fn send_held(&mut self, node: Node, ballot: Ballot) -> Step {
+        let counts = !self.is_copy[node] || self.promised[node] == ballot;
+        let has_it = self.accepted[node] == ballot && self.rule("no copy below a promise", counts);
+        let is_covered = self.rule("missing under a floor", ballot <= self.floor[node]);
+        self.need("purge a tombstone", self.is_tombstone[ballot])?;
+        self.need("held", has_it || self.is_missing(node) && is_covered)?;
+        self.held[(self.epoch[node], node, ballot)] = true;
+        self.note_held(node);
+        Ok(())
+    }
+
+    /// Forgets a tombstone that all replicas hold, so that none can bring an older value back. The
+    /// floor replaces the register's promise, which therefore must not be above the tombstone.
+    pub fn purge(&mut self, node: Node) -> Step {
+        let ballot = self.accepted[node];
+        self.need("purge a tombstone", self.is_tombstone[ballot])?;
+        self.need("all hold it", self.all_hold(self.epoch[node], ballot))?;
+        self.need("nothing higher promised", self.promised[node] == ballot)?;
+        self.forget(node);
+        if self.has_rule("purge raises the floor") {
+            self.floor[node] = max(self.floor[node], ballot);
+        }
+        self.note_purge(self.epoch[node], ballot);
+        Ok(())
+    }
+
+    /// Raises the floor, because the node purges another key or fetches another node's floor.
+    pub fn raise_floor(&mut self, node: Node, ballot: Ballot) -> Step {
+        self.floor[node] = max(self.floor[node], ballot);
+        Ok(())
+    }
+}
+
 /// # Definitions
 impl State {
     /// Tells whether a gateway may answer a write or a read with the value of `ballot`.
@@ -266,9 +355,31 @@ impl State {
     /// Returns whether a node has to fetch the key. If the old and new replica sets differ in size,
     /// nodes in both sets fetch too: they could be a majority of the new set but not of the old
     /// set.
-    fn must_fetch(&self, epoch: Epoch, node: Node) -> bool {
+    pub fn must_fetch(&self, epoch: Epoch, node: Node) -> bool {
         let is_exempt = self.rule("unequal sets fetch", self.keeps_size(epoch));
         self.includes[(self.new[epoch], node)] && !(self.is_old(epoch, node) && is_exempt)
+    }
+
+    /// Returns whether all replicas of a stable view hold a tombstone. In a joint view, a new
+    /// replica may still receive rows with an older value.
+    fn all_hold(&self, epoch: Epoch, ballot: Ballot) -> bool {
+        self.rule("purge in a stable view", self.old[epoch] == self.new[epoch])
+            && self.all(|node: Node| !self.is_old(epoch, node) || self.held[(epoch, node, ballot)])
+    }
+
+    /// Returns whether `ballot` cannot predate a tombstone of this key that the node has purged.
+    fn clears_floor(&self, node: Node, ballot: Ballot) -> bool {
+        let keeps_promise = !self.is_missing(node) && self.promised[node] <= ballot;
+        self.accepted[node] != Ballot::ZERO || self.floor[node] < ballot || keeps_promise
+    }
+
+    fn is_missing(&self, node: Node) -> bool {
+        self.promised[node] == Ballot::ZERO
+    }
+
+    fn forget(&mut self, node: Node) {
+        self.promised[node] = Ballot::ZERO;
+        self.store(node, Ballot::ZERO, false);
     }
 
     fn store(&mut self, node: Node, ballot: Ballot, is_copy: bool) {
@@ -289,7 +400,32 @@ impl State {
     }
 
     fn note_base(&mut self, ballot: Ballot, base: Ballot) {
-        self.is_skipped |= base < self.watched && self.watched < ballot;
+        let starts_anew = base == Ballot::ZERO && self.follows_purge(ballot);
+        self.is_skipped |= base < self.watched && self.watched < ballot && !starts_anew;
+    }
+
+    fn note_purge(&mut self, epoch: Epoch, ballot: Ballot) {
+        if self.is_tombstone[ballot] && self.watched <= ballot && !self.is_deleted(epoch) {
+            self.deleted_in = epoch;
+            self.deleted_by = ballot;
+        }
+    }
+
+    /// Returns whether a tombstone at or above `watched` was purged in `epoch` or an earlier one.
+    fn is_deleted(&self, epoch: Epoch) -> bool {
+        self.deleted_by != Ballot::ZERO && self.deleted_in <= epoch
+    }
+
+    fn follows_purge(&self, ballot: Ballot) -> bool {
+        self.is_deleted(self.epoch_of[ballot]) && self.deleted_by < ballot
+    }
+
+    fn is_behind(&self, node: Node) -> bool {
+        self.accepted[node] < self.watched && !self.is_deleted(self.epoch[node])
+    }
+
+    fn is_older_value(&self, ballot: Ballot) -> bool {
+        ballot != Ballot::ZERO && ballot < self.watched
     }
 
     fn serves(&self, node: Node) -> bool {

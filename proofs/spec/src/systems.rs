@@ -114,6 +114,9 @@ pub fn ring(description: &str) -> Snapshot {
     for n in 0..max_ballot {
         state.epoch_of[Ballot(n + 1)] = Epoch(n / ballots);
     }
+    for ballot in numbers(sizes, "tombstones") {
+        state.is_tombstone[Ballot(ballot)] = true;
+    }
     for (n, view) in (0..).zip(views) {
         state.old[Epoch(n)] = Group(mask(view, "old"));
         state.new[Epoch(n)] = Group(mask(view, "new"));

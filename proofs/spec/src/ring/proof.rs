@@ -5,7 +5,11 @@
 //! could no longer vote for `watched`. No quorum of one epoch can vote for `watched` while a quorum
 //! of any other epoch is low.
 //!
-//! `n` and `m` are nodes, `a` and `b` ballots, `e`, `f` and `g` epochs, and `q` and `r` sets.
+//! A purge below `watched` changes nothing in that argument. From the epoch of any other purge on,
+//! no node becomes low, and other invariants show that no older value is left: within that epoch
+//! because of the floors, and in later ones because every value came through that epoch's replicas.
+//!
+//! `n` and `m` are nodes, `a`, `b` and `t` ballots, `e`, `f` and `g` epochs, and `q` and `r` sets.
 
 use super::*;
 
@@ -15,12 +19,22 @@ include!(concat!(env!("OUT_DIR"), "/ring.rs"));
 impl State {
     pub(super) fn note_promise(&mut self, n: Node, b: Ballot) {
         let e = self.epoch[n];
-        self.low[(e, n)] |= self.accepted[n] < self.watched && self.watched < b;
+        self.low[(e, n)] |= self.is_behind(n) && self.watched < b;
     }
 
     pub(super) fn note_rows(&mut self, n: Node) {
         let e = self.epoch[n];
-        self.low[(e, n)] |= self.accepted[n] < self.watched && self.origin() < e;
+        self.low[(e, n)] |= self.is_behind(n) && self.origin() < e;
+    }
+
+    pub(super) fn note_held(&mut self, n: Node) {
+        if self.is_stable(self.epoch[n]) {
+            self.note_rows(n);
+        }
+    }
+
+    fn is_stable(&self, e: Epoch) -> bool {
+        self.old[e] == self.new[e]
     }
 
     fn origin(&self) -> Epoch {
@@ -36,14 +50,15 @@ impl State {
     }
 
     fn can_vote(&self, e: Epoch, n: Node) -> bool {
+        let refuses = self.is_missing(n) && self.watched <= self.floor[n];
         let is_free = self.epoch[n] == self.origin()
-            && (self.fetching[n] || self.promised[n] <= self.watched);
+            && (self.fetching[n] || self.promised[n] <= self.watched && !refuses);
         self.vote[(e, n, self.watched)]
             || self.epoch[n] <= e && (self.holds(n) || self.epoch[n] < self.origin() || is_free)
     }
 
     fn can_be_low(&self, e: Epoch, n: Node) -> bool {
-        self.low[(e, n)] || self.epoch[n] <= e && self.accepted[n] < self.watched
+        self.low[(e, n)] || self.epoch[n] <= e && self.is_behind(n)
     }
 
     /// Returns whether the proof counts `n` towards quorums of epoch `e`. New replicas count only
@@ -94,7 +109,7 @@ impl State {
             ) && implies(self.rows[(e, n, a)], self.is_old(e, n))
                 && implies(
                     self.rows[(e, n, a)] && a < self.watched && self.origin() < e,
-                    self.low[(e, n)],
+                    self.low[(e, n)] || self.is_deleted(e),
                 )
         }) && self.all(|e: Epoch, n: Node| implies(self.low[(e, n)], e <= self.epoch[n]))
             && self.all(|e: Epoch, n: Node| {
@@ -109,7 +124,7 @@ impl State {
         self.all(|b: Ballot, n: Node, a: Ballot| {
             implies(
                 self.promise[(b, n, a)] && a < self.watched && self.watched < b,
-                self.low[(self.epoch_of[b], n)],
+                self.low[(self.epoch_of[b], n)] || self.follows_purge(b),
             )
         })
     }
@@ -128,10 +143,7 @@ impl State {
                 || self.is_old(e, m)
                     && e <= self.epoch[m]
                     && implies(self.origin() < e && self.holds(n), self.vote[(e, m, self.watched)])
-                    && implies(
-                        self.origin() < e && self.accepted[n] < self.watched,
-                        self.low[(e, m)],
-                    )
+                    && implies(self.origin() < e && self.is_behind(n), self.low[(e, m)])
         })
     }
 
@@ -148,8 +160,7 @@ impl State {
 
     fn fetched_less(&self) -> bool {
         let e = self.newest;
-        !(self.origin() < e
-            && self.any(|n: Node| self.has_fetched(n) && self.accepted[n] < self.watched))
+        !(self.origin() < e && self.any(|n: Node| self.has_fetched(n) && self.is_behind(n)))
             || self.any(|lows: Set| {
                 self.is_old_majority(e, lows)
                     && self.all(|m: Node| !self.contains[(lows, m)] || self.low[(e, m)])
@@ -199,6 +210,79 @@ impl State {
             })
     }
 
+    fn only_joint_views_fetch(&self) -> bool {
+        self.all(|n: Node| !(self.fetching[n] && self.is_stable(self.epoch[n])))
+    }
+
+    fn old_replicas_were_replicas(&self) -> bool {
+        self.all(|n: Node, f: Epoch| {
+            let e = self.epoch[n];
+            implies(e < f && f <= self.newest && self.is_old(f, n), self.is_replica(e, n))
+        })
+    }
+
+    fn purged_is_held(&self) -> bool {
+        let e = self.deleted_in;
+        let t = self.deleted_by;
+        t == Ballot::ZERO
+            || self.watched <= t && self.epoch_of[t] <= e && e <= self.newest && self.all_hold(e, t)
+    }
+
+    fn held_stays(&self) -> bool {
+        self.all(|e: Epoch, n: Node, t: Ballot| {
+            let refuses = t <= self.floor[n] && (self.is_missing(n) || t < self.promised[n]);
+            let stays = t <= self.accepted[n] || self.accepted[n] == Ballot::ZERO && refuses;
+            let is_low = self.low[(e, n)] || self.is_deleted(e);
+            !(self.held[(e, n, t)] && self.is_stable(e))
+                || (e < self.epoch[n] || e == self.epoch[n] && stays)
+                    && implies(t < self.watched && self.origin() < e, is_low)
+        })
+    }
+
+    /// If each replica holds `t` before it leaves the stable epoch `e`, no older value gets past.
+    fn older_values_stay_behind(&self, e: Epoch, t: Ballot) -> bool {
+        let have_held = self
+            .all(|n: Node| implies(self.is_old(e, n) && e < self.epoch[n], self.held[(e, n, t)]));
+        let gets_past = self
+            .any(|n: Node| e < self.epoch[n] && self.is_older_value(self.accepted[n]))
+            || self.any(|f: Epoch, n: Node, a: Ballot| {
+                e < f && self.rows[(f, n, a)] && self.is_older_value(a)
+            })
+            || self.any(|b: Ballot, a: Ballot| {
+                e < self.epoch_of[b] && self.shown[(b, a)] && self.is_older_value(a)
+            });
+        !(self.is_stable(e) && self.origin() <= e && self.watched <= t && have_held && gets_past)
+    }
+
+    /// `watched` reaches a later stable epoch, or gets past it, only if a replica brings it along.
+    fn a_replica_brings_it(&self, e: Epoch) -> bool {
+        let w = self.watched;
+        let arrives = self.any(|n: Node| e <= self.epoch[n] && self.accepted[n] == w)
+            || self.any(|f: Epoch, n: Node| e <= f && self.rows[(f, n, w)])
+            || self.any(|b: Ballot| e <= self.epoch_of[b] && self.shown[(b, w)]);
+        !(self.is_stable(e) && self.origin() < e && arrives)
+            || self.any(|n: Node| self.is_old(e, n) && e <= self.epoch[n] && !self.can_be_low(e, n))
+    }
+
+    /// A replica that has shown an older value to ballot `b` holds no tombstone in between.
+    fn a_promise_blocks_purges(&self, b: Ballot, a: Ballot) -> bool {
+        let e = self.epoch_of[b];
+        let is_shown = self.shown[(b, a)] && self.is_older_value(a) && self.watched < b;
+        !(is_shown && self.is_stable(e) && !self.is_deleted(e))
+            || self.any(|n: Node| {
+                let is_between = self.watched <= self.accepted[n] && self.accepted[n] < b;
+                let blocks = b <= self.promised[n] && implies(is_between, self.is_copy[n]);
+                self.is_old(e, n)
+                    && (e < self.epoch[n] || e == self.epoch[n] && blocks)
+                    && !self.any(|t: Ballot| self.watched <= t && t < b && self.held[(e, n, t)])
+            })
+    }
+
+    fn no_revival_in_the_epoch(&self, b: Ballot, a: Ballot) -> bool {
+        let follows = self.follows_purge(b) && self.epoch_of[b] == self.deleted_in;
+        !(follows && self.shown[(b, a)] && self.is_older_value(a))
+    }
+
     fn witness_of_a_skip(&self) -> bool {
         !self.is_skipped
             || self.any(|f: Epoch, r: Set| {
@@ -221,23 +305,33 @@ impl State {
             && self.all(|n: Node| !(self.contains[(q, n)] && self.is_replica(self.origin(), n)))
     }
 
+    fn purged_after_the_key_has_moved(&self, n: Node) -> bool {
+        self.is_deleted(self.newest) && !self.is_replica(self.deleted_in, n) && self.holds(n)
+    }
+
+    fn written_again_at_new_replicas(&self, b: Ballot, q: Set) -> bool {
+        self.follows_purge(b)
+            && self.shown[(b, Ballot::ZERO)]
+            && self.is_chosen(b, self.newest, q)
+            && self.all(|n: Node| !(self.contains[(q, n)] && self.is_replica(self.deleted_in, n)))
+    }
+
     fn a_vote_is_skipped(&self, n: Node) -> bool {
         self.is_skipped && self.holds(n)
     }
 }
 
 const HINTS: &[schema::Hint] = &[
-    ("*", "*", "beginning registers"),
+    ("*", "*", "registers"),
+    ("prepare propose accept repair install take_rows purge", "*", "beginning"),
+    ("claim", "gone_for_good nothing_is_revived", "beginning"),
     (
         "claim",
-        "*",
-        "messages +outsiders_do_not_count(epoch,voters) one_or_the_other(epoch,f|any_epoch)",
+        "one_lineage no_quorum_misses no_purge_misses",
+        "messages +outsiders_do_not_count(epoch,voters) one_or_the_other(epoch,f|any_epoch) \
+         quorums_conflict(epoch,f|any_epoch,voters|subset,r|asked|subset) \
+         majorities_meet(epoch,voters,voters)",
     ),
-    ("claim", "*", "quorums_conflict(epoch,f|any_epoch,voters,r|asked)"),
-    ("claim", "*", "quorums_conflict(epoch,f|any_epoch,voters,subset)"),
-    ("claim", "*", "quorums_conflict(epoch,f|any_epoch,subset,r|asked)"),
-    ("claim", "*", "quorums_conflict(epoch,f|any_epoch,subset,subset)"),
-    ("claim", "*", "majorities_meet(epoch,voters,voters)"),
     ("claim", "one_lineage", "+witness_of_a_skip"),
     (
         "claim",
@@ -266,4 +360,28 @@ const HINTS: &[schema::Hint] = &[
     ("decide", "older_views_end", "older_views_end(newest,f) fetched_at_all"),
     ("propose", "witness_of_a_skip", "promises messages outsiders_do_not_count(epoch,quorum)"),
     ("propose", "witness_of_a_skip", "majorities_meet(epoch,quorum,quorum)"),
+    ("claim", "no_purge_misses", "held_stays a_replica_brings_it(any_epoch)"),
+    (
+        "claim prepare",
+        "gone_for_good promises no_revival_in_the_epoch",
+        "purged_is_held held_stays",
+    ),
+    ("purge", "promises", "purged_is_held"),
+    (
+        "claim propose",
+        "gone_for_good nothing_is_revived witness_of_a_skip",
+        "purged_is_held older_values_stay_behind(deleted_in,deleted_by) \
+         no_revival_in_the_epoch(ballot,base)",
+    ),
+    ("purge", "no_revival_in_the_epoch", "a_promise_blocks_purges(b,a)"),
+    ("prepare", "a_promise_blocks_purges", "held_stays"),
+    ("take_rows", "held_stays a_promise_blocks_purges", "only_joint_views_fetch"),
+    ("decide", "old_replicas_were_replicas", "messages"),
+    (
+        "install",
+        "old_replicas_were_replicas older_values_stay_behind a_replica_brings_it",
+        "old_replicas_have_fetched",
+    ),
+    ("install", "older_values_stay_behind", "old_replicas_were_replicas held_stays"),
+    ("install", "a_replica_brings_it", "messages"),
 ];
