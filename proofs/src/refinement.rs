@@ -13,7 +13,9 @@
 //! The mappings change with the protocols, so this module is not a stable API.
 
 pub mod chain;
+pub mod coordinators;
 mod ranks;
+pub mod ring;
 mod tally;
 
 pub use ranks::Ranks;

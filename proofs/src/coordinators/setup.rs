@@ -10,6 +10,7 @@ use super::world::{
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
 use crate::history::Decisions;
+use crate::refinement;
 use chainring_model::Without;
 use chainring_model::chain::View;
 use chainring_model::coordinator::msg::Accept;
@@ -72,10 +73,10 @@ impl Setup {
             let mut store = ProofStore::default();
             Coordinator::<View, _>::init(&mut store, self.known_to(place));
             let timeouts = Timeouts { pause: self.returns.into(), ..Timeouts::default() };
-            let coordinator = Coordinator::with(Vec::new(), timeouts, mechanisms);
+            let coordinator = Coordinator::with(Vec::new(), timeouts, mechanisms).reconfigurable();
             model = model.actor(coordinator.beside(self.suspect(1)), Some(store));
         }
-        let model = model.witness(witness);
+        let model = model.witness(witness).refining(refinement::coordinators::map, mechanisms);
         if self.returns {
             return self.returning(model);
         }

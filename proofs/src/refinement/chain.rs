@@ -71,6 +71,7 @@ pub fn map<S: Store<Key, Row>, M: Mechanisms>(
     machine: &dyn Machine,
     steps: &mut Steps,
 ) -> Verdict {
+    super::coordinators::map_chain(call, steps)?;
     let steps = steps.of("chain");
     let (id, actor) = (call.id, call.actor);
     let on_disk = |store: &S| Fields::on_disk(id, &|key| store.get(key));

@@ -14,6 +14,7 @@ use crate::checker::run::{Options, Report, run};
 use crate::checker::state::Saves;
 use crate::claim::{Claim, without};
 use crate::history::{Decisions, History};
+use crate::refinement;
 use chainring_model::ring::RingState;
 use chainring_model::{Mechanism, Without};
 use stateright::Property;
@@ -84,6 +85,7 @@ impl Setup {
             model = model.property(invariants::listings_current());
         }
         let model = claimed.into_iter().fold(model, Checked::property);
+        let model = model.refining(refinement::ring::map, mechanisms);
         reached.fold(model.persisting_before_sending(|_, _| false), Checked::property)
     }
 

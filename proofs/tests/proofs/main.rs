@@ -11,6 +11,7 @@ mod mutants;
 mod reductions;
 mod refinement;
 mod ring;
+mod ring_refinement;
 mod simulate;
 mod views;
 mod walk;

@@ -1,0 +1,134 @@
+//! Maps a ring's actors to the specification `ring`, which describes one key. A call is checked
+//! once for each key that it concerns.
+//!
+//! | handler | steps |
+//! |---|---|
+//! | a node gets a `Read`; a `Prepare` | `answer`; `prepare`, `answer` |
+//! | it gets an `Accept` | `accept`, `answer`, and `prepare` for a piggybacked ballot |
+//! | it gets an `Install`; `Rows` | `install`; `take_rows`; after either, `finish_fetch` |
+//! | it sends `Rows`, `Copies` or a `Sweep` | `send_rows` |
+//! | it gets `Copies`; a `Sweep` | `repair`; `repair`, `send_held` |
+//! | it gets the last `Held` | `send_held` for itself, `purge` |
+//! | a gateway gets the last `Promise` | `propose` |
+//! | it gets the last `Accepted` | `propose` for the piggybacked ballot |
+//! | it returns a certain outcome | none, but `is_chosen` holds |
+//! | a coordinator proposes a view of its own choice | `decide` |
+
+mod facts;
+mod gateway;
+mod keys;
+mod node;
+mod views;
+
+use super::coordinators::Embedding;
+use super::{Call, Event, Exemption, Steps, Verdict};
+use chainring_model::Mechanisms;
+use chainring_model::coordinator::{self, RECOVERY_GAP};
+use chainring_model::ring::{Key, Msg, Nested, RingActor, RingState, Row, Timer, View};
+use chainring_model::store::Store;
+use gateway::Gateway;
+use node::{Replica, Rows};
+use stateright::actor::Id;
+
+/// The kinds of calls that leave this specification.
+pub const EXEMPTIONS: &[&Exemption] = &[&FORCED, &RECOVERED, &LISTING];
+
+const FORCED: Exemption = Exemption {
+    name: "forced removal from a ring",
+    reason: "A view that gives up old replicas has quorums without them, and can lose writes.",
+};
+
+const RECOVERED: Exemption = Exemption {
+    name: "recovery of a moving ring",
+    reason: "A node keeps its fetched rows across the epochs that `recover` skips.",
+};
+
+const LISTING: Exemption = Exemption {
+    name: "listing of a ring",
+    reason: "A client merges the nodes' pages of keys, and the specification has only one key.",
+};
+
+/// The input and the output of a call.
+struct Exchange<'a> {
+    id: Id,
+    is_start: bool,
+    received: Option<(Id, &'a Msg)>,
+    timer: Option<&'a Timer>,
+    sent: Vec<&'a Msg>,
+    saved: Option<&'a dyn Rows>,
+}
+
+/// Checks a call of any actor of a ring.
+pub fn map<S: Store<Key, Row>, M: Mechanisms>(
+    call: &Call<'_, RingActor<S, M>>,
+    steps: &mut Steps,
+) -> Verdict {
+    let Some(view) = call.after.view() else { return Ok(()) };
+    let (disk, received, timer) = match call.event {
+        Event::Start(store) => (store, None, None),
+        Event::Deliver(src, msg) => (None, Some((src, msg)), None),
+        Event::Timeout(timer) => (None, None, Some(timer)),
+    };
+    let is_start = matches!(call.event, Event::Start(_));
+    let sent = call.sent().map(|(_, msg)| msg).collect();
+    let saved = call.saved().map(|store| store as &dyn Rows);
+    let io = Exchange { id: call.id, is_start, received, timer, sent, saved };
+    let mut proposed = None;
+    if let RingActor::Coordinator(coordinator) = call.actor {
+        let embedding: Embedding<RingActor<S, M>, View, Nested<S>> = Embedding {
+            state: |it| if let RingState::Coordinator(it) = it { Some(it) } else { None },
+            msg: |it| if let Msg::Views(it) = it { Some(it) } else { None },
+            timer: |it| if let Timer::Views(it) = it { Some(it) } else { None },
+            store: |it| Nested(it.clone()),
+        };
+        proposed = embedding.map(call, coordinator.is_reconfigurable(), steps)?;
+    }
+    steps.of("ring");
+    match (Some(call.before).filter(|_| !is_start), call.after) {
+        (None, RingState::Node(after)) => match disk.and_then(|disk| Replica::read(disk)) {
+            Some(before) => node::map(&io, &before, &Replica::of(after), steps),
+            None => steps.need("a node starts from its store", false),
+        },
+        (Some(RingState::Node(before)), RingState::Node(after)) => {
+            node::map(&io, &Replica::of(before), &Replica::of(after), steps)
+        }
+        (None, RingState::Gateway(after)) => {
+            gateway::start(&io, disk.map(|disk| disk as &dyn Rows), &Gateway::of(after), steps)
+        }
+        (Some(RingState::Gateway(before)), RingState::Gateway(after)) => {
+            gateway::map(&io, &Gateway::of(before), &Gateway::of(after), steps)
+        }
+        (Some(RingState::Coordinator(before)), RingState::Coordinator(after)) => {
+            let reports = [&before.reports, &after.reports].map(views::of_coordinator);
+            views::map(&io, &before.decided, proposed.as_ref(), reports, steps)
+        }
+        (Some(RingState::Oracle(before)), RingState::Oracle(after)) => {
+            let next = Some(view).filter(|view| **view != before.view);
+            views::map(&io, &before.view, next, [before, after].map(views::of_oracle), steps)
+        }
+        _ => Ok(()),
+    }
+}
+
+impl Exchange<'_> {
+    /// Checks that a node or a gateway installs and passes on only views that it was sent.
+    fn follows_views(&self, before: &View, after: &View, steps: &Steps) -> Verdict {
+        fn announced(msg: &Msg) -> Option<&View> {
+            let Msg::Views(coordinator::Msg::Install(install)) = msg else { return None };
+            Some(&install.view)
+        }
+        let received = self.received.and_then(|(_, msg)| announced(msg));
+        let mut used = self.sent.iter().filter_map(|msg| announced(msg)).chain([after]);
+        steps.need("decided view", used.all(|view| view == before || Some(view) == received))
+    }
+}
+
+/// Returns the exemption of a call that begins and ends in these views.
+fn exemption(before: &View, after: &View) -> Option<&'static Exemption> {
+    if !before.lost.is_empty() || !after.lost.is_empty() {
+        return Some(&FORCED);
+    }
+    let is_recovered =
+        after.epoch >= before.epoch + RECOVERY_GAP && after.coordinators != before.coordinators;
+    (is_recovered && !before.is_stable()).then_some(&RECOVERED)
+}

@@ -1,0 +1,288 @@
+//! The steps that a node's call maps to.
+//!
+//! In the specification a node forgets a key when it installs a view. A real node deletes the
+//! register only when it begins to fetch the key again. Until then the register counts as missing,
+//! so the check fails if the node uses it.
+
+use super::facts::{Abstract, Evidence, Fact};
+use super::gateway::operation;
+use super::keys::{self, At};
+use super::{Exchange, LISTING, exemption, views};
+use crate::refinement::{Steps, Verdict};
+use chainring_model::kv;
+use chainring_model::ring::{Ballot, Key, Msg, NodeState, Register, Row, Transfer, View};
+use chainring_model::store::Store;
+use chainring_spec::ring::Node;
+use stateright::actor::Id;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{self, Included};
+
+/// Read access to a store of any type.
+pub trait Rows {
+    fn row(&self, key: &Key) -> Option<Row>;
+
+    fn row_keys(&self, from: Bound<&Key>, to: Bound<&Key>, limit: usize) -> Vec<Key>;
+}
+
+impl<S: Store<Key, Row>> Rows for S {
+    fn row(&self, key: &Key) -> Option<Row> {
+        self.get(key)
+    }
+
+    fn row_keys(&self, from: Bound<&Key>, to: Bound<&Key>, limit: usize) -> Vec<Key> {
+        self.keys(from, to, limit)
+    }
+}
+
+impl dyn Rows + '_ {
+    pub fn register(&self, (at, key): &At) -> Option<Register> {
+        let Row::Register(it) = self.row(&Key::Register(*at, key.clone()))? else { return None };
+        Some(it)
+    }
+
+    /// Lists the keys of the registers or tombstones between two bounds.
+    pub fn keys_in(&self, from: Bound<&Key>, to: Bound<&Key>, limit: usize) -> Vec<At> {
+        let keys = self.row_keys(from, to, limit).into_iter().filter_map(|key| match key {
+            Key::Register(at, key) | Key::Tombstone(at, key) => Some((at, key)),
+            _ => None,
+        });
+        keys.collect()
+    }
+}
+
+/// A node's state, without the type of its store.
+pub struct Replica<'a> {
+    pub store: &'a dyn Rows,
+    pub view: Cow<'a, View>,
+    pub floor: Ballot,
+    pub transfers: Cow<'a, BTreeMap<u64, Transfer>>,
+    pub unswept: Option<&'a Key>,
+    sweeping: Option<&'a BTreeMap<kv::Key, (Ballot, BTreeSet<Id>)>>,
+}
+
+/// A node's fields in the specification, for one key.
+struct Fields {
+    promised: Ballot,
+    accepted: Ballot,
+    is_copy: bool,
+    floor: Ballot,
+    /// The sources so far, while the node is fetching. No step reads them at another time.
+    sources: Option<Vec<Id>>,
+}
+
+impl<'a> Replica<'a> {
+    pub fn of<S: Store<Key, Row>>(state: &'a NodeState<S>) -> Self {
+        Replica {
+            store: &state.store,
+            view: Cow::Borrowed(&state.view),
+            floor: state.floors.ballot,
+            transfers: Cow::Borrowed(&state.transfers),
+            unswept: state.unswept.as_ref(),
+            sweeping: Some(&state.sweeping),
+        }
+    }
+
+    /// Returns what is left of a node after a crash.
+    pub fn read(store: &'a dyn Rows) -> Option<Self> {
+        let Row::View(view) = store.row(&Key::View)? else { return None };
+        let Row::Floors(floors) = store.row(&Key::Floors)? else { return None };
+        let (first, last) = (Key::Transfer(0), Key::Transfer(u64::MAX));
+        let mut transfers = BTreeMap::new();
+        for key in store.row_keys(Included(&first), Included(&last), usize::MAX) {
+            if let (Row::Transfer(transfer), Key::Transfer(upto)) = (store.row(&key)?, key) {
+                transfers.insert(upto, transfer);
+            }
+        }
+        let (view, transfers) = (Cow::Owned(view), Cow::Owned(transfers));
+        Some(Replica {
+            store,
+            view,
+            floor: floors.ballot,
+            transfers,
+            unswept: None,
+            sweeping: None,
+        })
+    }
+
+    /// Tells whether two states agree in what is durable, apart from the registers.
+    fn mirrors(&self, other: &Replica) -> bool {
+        self.view == other.view && self.floor == other.floor && self.transfers == other.transfers
+    }
+
+    fn transfer(&self, at: u64) -> Option<&Transfer> {
+        self.transfers.range(at..).next().map(|it| it.1).filter(|it| it.from <= at)
+    }
+
+    fn register(&self, id: Id, at: &At) -> Option<Register> {
+        let has_begun = self.transfer(at.0).is_none_or(|it| it.begun);
+        self.store.register(at).filter(|_| has_begun && self.view.is_replica(at.0, id))
+    }
+
+    fn fields(&self, at: &At, register: Option<&Register>) -> Fields {
+        let sources = self.transfer(at.0).map(|transfer| {
+            let mut sources = transfer.done.clone();
+            sources.extend(transfer.partly.iter().filter(|it| at <= it.1).map(|it| *it.0));
+            Vec::from_iter(sources)
+        });
+        let (promised, accepted, is_copy) =
+            register.map(|it| (it.promised, it.accepted, !it.voted)).unwrap_or_default();
+        Fields { promised, accepted, is_copy, floor: self.floor, sources }
+    }
+
+    /// Adds the `Held` messages that the node remembers for a key.
+    fn held(&self, at: &At, facts: &mut Vec<Fact>) {
+        if let Some((ballot, held)) = self.sweeping.and_then(|it| it.get(&at.1)) {
+            facts.extend(held.iter().map(|src| Fact::Held(self.view.epoch, *src, *ballot)));
+        }
+    }
+}
+
+pub fn map(io: &Exchange, before: &Replica, after: &Replica, steps: &mut Steps) -> Verdict {
+    io.follows_views(&before.view, &after.view, steps)?;
+    if let Some(exemption) = exemption(&before.view, &after.view) {
+        return steps.exempt(exemption);
+    }
+    let is_saved = || io.saved.and_then(Replica::read).is_some_and(|it| it.mirrors(after));
+    steps.need("views, floors and fetches are saved", before.mirrors(after) || is_saved())?;
+    let asked = io.received.and_then(|(_, msg)| operation(msg));
+    for msg in &io.sent {
+        let answers = operation(msg).is_none_or(|id| Some(id) == asked);
+        steps.need("an answer names the operation that asked", answers)?;
+        if matches!(msg, Msg::Scanned(page) if !page.rows.is_empty()) {
+            steps.exempt(&LISTING)?;
+        }
+    }
+    let reported = io.sent.iter().find_map(|msg| views::stabilized(msg));
+    steps.need("report in the epoch", reported.is_none_or(|epoch| epoch == after.view.epoch))?;
+    let call = NodeCall { io, before, after, reports: reported.is_some() };
+    for (at, evidence) in keys::concerned(io, before, after) {
+        call.map(&at, evidence, steps)?;
+    }
+    Ok(())
+}
+
+struct NodeCall<'a> {
+    io: &'a Exchange<'a>,
+    before: &'a Replica<'a>,
+    after: &'a Replica<'a>,
+    /// Whether the node reports that it has fetched all keys.
+    reports: bool,
+}
+
+impl NodeCall<'_> {
+    /// Checks the call for one key.
+    fn map(&self, at: &At, evidence: [Evidence; 2], steps: &mut Steps) -> Verdict {
+        let NodeCall { io, before, after, .. } = *self;
+        let registers = [before, after].map(|node| node.register(io.id, at));
+        if registers[1].is_some() && registers[0] != registers[1] {
+            let saved = io.saved.and_then(|store| store.register(at));
+            steps.need("a register is saved", saved == registers[1])?;
+        }
+        let old = before.fields(at, registers[0].as_ref());
+        let new = after.fields(at, registers[1].as_ref());
+        let [mut known, mut claimed] = evidence;
+        let sent = claimed.facts.len();
+        before.held(at, &mut known.facts);
+        after.held(at, &mut claimed.facts);
+        for (evidence, register) in [&mut known, &mut claimed].into_iter().zip(&registers) {
+            register.iter().for_each(|it| evidence.content(it.accepted, &it.content));
+        }
+        let mut it = self.state(at, [&old, &new], [&known.facts, &claimed.facts]);
+        for (ballot, content) in known.contents.iter().filter(|it| it.0 != Ballot::default()) {
+            it.state.is_tombstone[it.ballots.of(ballot)] = content.value.is_none();
+        }
+        self.change(&mut it, at, [&old, &new], &known.facts, steps)?;
+        let node: Node = it.nodes.of(&io.id);
+        for fact in &claimed.facts[..sent] {
+            let (step, result) = match fact {
+                _ if *it.cell(*fact) => continue,
+                Fact::Promise(of, ..) => ("prepare", it.state.prepare(node, it.ballots.of(of))),
+                Fact::Vote(..) => ("answer", it.state.answer(node)),
+                Fact::Rows(..) => ("send_rows", it.state.send_rows(node)),
+                Fact::Held(.., of) => ("send_held", it.state.send_held(node, it.ballots.of(of))),
+                Fact::Stabilized(..) | Fact::Shown(..) | Fact::Proposed(_) => continue,
+            };
+            steps.take(step, result)?;
+        }
+        if it.state.floor[node] < it.ballots.of(&new.floor) {
+            steps.take("raise_floor", it.state.raise_floor(node, it.ballots.of(&new.floor)))?;
+        }
+        if self.reports && it.state.must_fetch(it.state.epoch[node], node) {
+            claimed.facts.push(Fact::Stabilized(after.view.epoch, io.id));
+        }
+        let Abstract { state, ballots, .. } = &it;
+        steps.same("promised", *ballots.value(state.promised[node]), new.promised)?;
+        steps.same("accepted", *ballots.value(state.accepted[node]), new.accepted)?;
+        steps.same("is_copy", state.is_copy[node], new.is_copy)?;
+        steps.same("floor", *ballots.value(state.floor[node]), new.floor)?;
+        let sources = || it.nodes_with(&|state, from| state.source[(node, from)]);
+        steps.same("source", state.fetching[node].then(sources), new.sources)?;
+        it.confirm(&known, &claimed, steps)
+    }
+
+    /// Builds the state before the call.
+    fn state(&self, at: &At, [old, new]: [&Fields; 2], facts: [&[Fact]; 2]) -> Abstract {
+        let mut nodes = old.sources.clone().unwrap_or_default();
+        nodes.push(self.io.id);
+        let ballots = [old, new].map(|it| [it.promised, it.accepted, it.floor]).concat();
+        let views = [&*self.before.view, &*self.after.view];
+        let mut it = Abstract::new(at.0, views, facts, nodes, ballots);
+        let Abstract { state, nodes, epochs, ballots, .. } = &mut it;
+        let (node, epoch): (Node, _) = (nodes.of(&self.io.id), epochs.of(&views[0].epoch));
+        state.newest = epochs.of(&views[1].epoch); // see `follows_views`
+        state.epoch[node] = epoch;
+        state.promised[node] = ballots.of(&old.promised);
+        state.accepted[node] = ballots.of(&old.accepted);
+        state.is_copy[node] = old.is_copy;
+        state.floor[node] = ballots.of(&old.floor);
+        state.fetching[node] = old.sources.is_some();
+        old.sources.iter().flatten().for_each(|id| state.source[(node, nodes.of(id))] = true);
+        // Only `finish_fetch` ends a fetch within an epoch.
+        state.stabilized[(epoch, node)] = state.must_fetch(epoch, node) && old.sources.is_none();
+        it
+    }
+
+    /// Takes the steps that change the view, the stored value or the progress of a fetch.
+    fn change(
+        &self,
+        it: &mut Abstract,
+        at: &At,
+        [old, new]: [&Fields; 2],
+        known: &[Fact],
+        steps: &mut Steps,
+    ) -> Verdict {
+        let NodeCall { io, before, after, .. } = *self;
+        let node: Node = it.nodes.of(&io.id);
+        let is_changed = (old.accepted, old.is_copy) != (new.accepted, new.is_copy);
+        let is_missing = new.promised == Ballot::default();
+        let Abstract { state, nodes, epochs, ballots, .. } = it;
+        match (io.received, known.first()) {
+            _ if before.view != after.view => {
+                let epoch = epochs.of(&after.view.epoch);
+                let keeps = !is_missing && !state.includes[(state.old[epoch], node)];
+                steps.take("install", state.install(node, epoch, keeps))?;
+            }
+            (Some((_, Msg::Rows(_))), Some(Fact::Rows(_, from, ballot)))
+                if before.transfer(at.0) != after.transfer(at.0) =>
+            {
+                let (from, ballot) = (nodes.of(from), ballots.of(ballot));
+                steps.take("take_rows", state.take_rows(node, from, ballot, !new.is_copy))?;
+            }
+            _ if !is_changed => {}
+            _ if is_missing => {
+                steps.take("send_held", state.send_held(node, ballots.of(&old.accepted)))?;
+                steps.take("purge", state.purge(node))?;
+            }
+            (_, Some(Fact::Rows(_, from, ballot))) => {
+                steps.take("repair", state.repair(node, nodes.of(from), ballots.of(ballot)))?;
+            }
+            _ => steps.take("accept", state.accept(node, ballots.of(&new.accepted)))?,
+        }
+        if state.fetching[node] && new.sources.is_none() {
+            let sources = it.set(&|state, from| state.source[(node, from)]);
+            steps.take("finish_fetch", it.state.finish_fetch(node, sources))?;
+        }
+        Ok(())
+    }
+}
