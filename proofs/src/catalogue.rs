@@ -118,16 +118,30 @@ impl Entry {
     /// Lists the node features that this model disables. Returns `None` unless it models a chain or
     /// a ring.
     pub fn switched_off(&self) -> Option<Vec<&'static str>> {
-        let (coordinators, off) = match &self.subject {
-            Subject::Chain(setup) => (setup.coordinators, setup.switched_off()),
-            Subject::Ring(setup) => (setup.coordinators, setup.switched_off()),
+        let (coordinators, has_batches, is_reconfigurable, off) = match &self.subject {
+            Subject::Chain(setup) => (
+                setup.coordinators,
+                setup.has_batches(),
+                setup.is_reconfigurable(),
+                setup.switched_off(),
+            ),
+            Subject::Ring(setup) => (
+                setup.coordinators,
+                setup.has_batches(),
+                setup.is_reconfigurable(),
+                setup.switched_off(),
+            ),
             Subject::Coordinators(_)
             | Subject::Membership(_)
             | Subject::Witnesses(_)
             | Subject::Front(_) => return None,
         };
-        let absent = (coordinators == 0).then_some("coordinators");
-        Some(absent.into_iter().chain(off.into_iter().map(Feature::name)).collect())
+        let absent = [
+            (!has_batches).then_some("batches"),
+            (coordinators == 0).then_some("coordinators"),
+            (coordinators > 0 && !is_reconfigurable).then_some("changeable coordinators"),
+        ];
+        Some(absent.into_iter().flatten().chain(off.into_iter().map(Feature::name)).collect())
     }
 
     /// Checks the liveness properties of the model, or of its mutant without the mechanism `lacks`.

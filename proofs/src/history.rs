@@ -16,7 +16,7 @@
 //! is dropped.
 //!
 //! Linearizability is local (Herlihy & Wing, TOPLAS 1990), so every key has a history of its own.
-//! If clients send batches, all keys are one object with one history.
+//! If batches have several commands, all keys are one object with one history.
 //!
 //! A history is part of a state, so everything that it stores multiplies the states. It keeps only
 //! what can affect later verdicts: each key's possible values ([`Linearizations`]) without the
@@ -26,6 +26,7 @@ pub(crate) mod batches;
 pub mod linearizable;
 pub mod search;
 
+use crate::machine::single;
 use batches::Deliveries;
 use chainring_model::chain::msg::{Invoke, Opened, Request, Return, Scan, Scanned, Update};
 use chainring_model::chain::{Msg, Report, View};
@@ -236,6 +237,9 @@ impl History {
     /// first message.
     pub fn call(&self, client: Id, id: OpId, key: &Key, op: &Op) -> History {
         self.with(|seen| {
+            // A batch on a chain names its key only in its command.
+            let named = single::operation(op).filter(|_| key.is_empty()).map(|(key, _)| key);
+            let key = named.as_ref().unwrap_or(key);
             let is_one_object = seen.keys.contains_key(&batches::object());
             let of_object = is_one_object.then(|| (batches::object(), batches::as_batch(key, op)));
             let (key, op) = of_object.as_ref().map_or((key, op), |(key, op)| (key, op));
@@ -651,7 +655,7 @@ impl Recorder<ring::Msg> for History {
             | ring::Msg::Accept(ring::msg::Accept { id, .. }) => self.begin(*id),
             ring::Msg::Return(ring::msg::Return { id, outcome }) => {
                 let ended = self.end(dst, *id, outcome);
-                let is_refused = matches!(outcome, Outcome::Refused(_));
+                let is_refused = matches!(single::decoded(outcome), Outcome::Refused(_));
                 Some(if is_refused { ended.refused(*id) } else { ended })
             }
             ring::Msg::Scan(ring::msg::Scan { ticket, .. }) => self.list(src, *ticket),
@@ -706,6 +710,9 @@ impl Debug for History {
 
 /// Formats an operation compactly, as in `put x=1`.
 pub fn spell(key: &Key, op: &Op) -> String {
+    if let Some((key, op)) = single::operation(op) {
+        return spell(&key, &op);
+    }
     if let Some(batch) = batches::spell(op) {
         return batch;
     }

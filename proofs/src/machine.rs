@@ -1,8 +1,9 @@
 //! The toy state machine that models execute in place of Redis's commands.
 //!
-//! It has two numeric keys: `x` is stored in `Table::Plain`, and `y` in `Table::Keys`. A *run* (the
-//! commands that one connection sends together) is a string of commands separated by `, `. Its
-//! reply has one word for each executed command.
+//! Most models send batches of a [`single`] command. The others use three numeric keys: `x` is
+//! stored in `Table::Plain`, and `y` and `z` in `Table::Keys`. A *run* (the commands that one
+//! connection sends together) is a string of commands separated by `, `. Its reply has one word for
+//! each executed command.
 //!
 //! | command | does | replies |
 //! |---|---|---|
@@ -10,8 +11,9 @@
 //! | `set K N` | writes, and removes any expiry time | `ok` |
 //! | `incr K` | adds 1 | the sum |
 //! | `pop K` | reads and deletes | the value, or `nil` |
-//! | `swap` | a transaction that exchanges the two keys | `ok` |
-//! | `list` | reads the range that contains `y` | `y`, or `none` |
+//! | `swap` | a transaction that exchanges `x` and `y` | `ok` |
+//! | `list`; `first` | scans the range of `y` and `z` | its last key; its first; or `none` |
+//! | `count` | reads the number of keys, expired ones included | the number |
 //! | `expire y` | gives `y` an expiry time, if it exists | `ok` |
 //! | `sweep` | deletes `y` if it has expired | `ok` |
 //! | `watch x` | notes the version of `x` | `ok` |
@@ -24,6 +26,8 @@
 //! stored in a row.
 //!
 //! `history::batches` specifies the same commands independently, without stored rows.
+
+pub mod single;
 
 use chainring_model::Rule;
 use chainring_model::chain::Entry;
@@ -75,12 +79,12 @@ pub fn parse(run: &Value) -> (bool, Vec<Vec<&str>>) {
     (text.starts_with("late "), commands.map(|command| command.split(' ').collect()).collect())
 }
 
-/// Returns the storage key for `name`, which is a client's key (`x` or `y`) or an internal
+/// Returns the storage key for `name`, which is a client's key (`x`, `y` or `z`) or an internal
 /// bookkeeping row.
 fn row(name: &str) -> Key {
     let table = match name {
         "x" => Table::Plain,
-        "y" => Table::Keys,
+        "y" | "z" => Table::Keys,
         _ => Table::Parts,
     };
     Key::of(table, name.as_bytes().into())
@@ -101,18 +105,21 @@ struct Execution<'a> {
 
 impl Machine for Small {
     fn execute(&self, batch: &Batch, index: u64, rows: &dyn Rows) -> Effects {
+        if let Some((key, op)) = single::parse(&batch.runs) {
+            return single::execute(key, &op, rows);
+        }
         let mut execution = Execution { index, ..self.begin(rows, false) };
         let replies = batch.runs.iter().map(|run| execution.run(run)).collect();
-        let counted = execution.writes.iter().filter(|(key, _)| key.table() != Table::Parts);
-        let keys = counted.fold(rows.keys(), |keys, (key, value)| {
-            (keys + u64::from(value.is_some())).saturating_sub(rows.get(key).is_some().into())
-        });
+        let keys = execution.count();
         let mut effects = Effects::new(execution.writes.into_iter().collect(), keys, replies);
         effects.messages = execution.messages;
         effects
     }
 
     fn read(&self, run: &Value, _: usize, rows: &dyn Rows) -> Value {
+        if let Some((key, op)) = single::parse(std::slice::from_ref(run)) {
+            return single::apply(&op, rows.get(&key).map(|(_, value)| value).as_ref()).1;
+        }
         self.begin(rows, true).run(run)
     }
 }
@@ -149,10 +156,9 @@ impl Execution<'_> {
         };
         match *words {
             ["get", key] => return shown(self.live(key)?),
-            ["list"] => {
-                let is_listed = self.has_y() && (!self.is_late || self.live("y")?.is_some());
-                return Some(if is_listed { "y" } else { "none" }.to_string());
-            }
+            ["list"] => return self.end_of_range(Order::Descending),
+            ["first"] => return self.end_of_range(Order::Ascending),
+            ["count"] => return Some(self.count().to_string()),
             _ if self.is_read => return None,
             ["incr", key] => return shown(self.increment(key)),
             ["pop", key] => {
@@ -239,10 +245,27 @@ impl Execution<'_> {
         Some(sum)
     }
 
-    fn has_y(&self) -> bool {
-        let range = (Table::Keys, Unbounded, Unbounded);
-        let written = self.writes.get(&row("y")).map(Option::is_some);
-        written.unwrap_or_else(|| !self.rows.scan(range, Order::Descending, 1).is_empty())
+    /// Returns the key of `Table::Keys` that comes first in `order`. Scans as few rows as it can,
+    /// so that pages are full.
+    fn end_of_range(&mut self, order: Order) -> Option<String> {
+        if self.is_late {
+            self.live("y")?;
+        }
+        let written = || self.writes.iter().filter(|(key, _)| key.table() == Table::Keys);
+        let page =
+            self.rows.scan((Table::Keys, Unbounded, Unbounded), order, 1 + written().count());
+        let kept = page.iter().map(|(key, ..)| key).filter(|key| !self.writes.contains_key(key));
+        let keys = kept.chain(written().filter_map(|(key, value)| value.as_ref().and(Some(key))));
+        let end = if order == Order::Ascending { keys.min() } else { keys.max() };
+        Some(end.map_or("none".to_string(), |key| key.escape_ascii().to_string()))
+    }
+
+    /// Returns the number of keys after the writes so far.
+    fn count(&self) -> u64 {
+        let counted = self.writes.iter().filter(|(key, _)| key.table() != Table::Parts);
+        counted.fold(self.rows.keys(), |keys, (key, value)| {
+            (keys + u64::from(value.is_some())).saturating_sub(self.rows.get(key).is_some().into())
+        })
     }
 
     fn sweep(&mut self) {

@@ -162,9 +162,9 @@ controls! {
     SentRemembered => "copies-gateway", RefusedIsRefused;
     IncarnationGrows => "chain-count", IncarnationsGrow;
     FifoCheck => "chain-crash", InProcessRequests;
-    TailReplies => "chain-crash", Held;
+    TailReplies => "chain-keys", Held;
     DirtyForwarded => "chain-reads", Linearizable;
-    DirtyToAll => "chain-crash", Linearizable;
+    DirtyToAll => "chain-keys", Linearizable;
     StretchClean => "chain-list", Linearizable;
     ApplyThenAcknowledge => "chain-reads", Held;
     OwnAcknowledgement => "chain-reads", Held;

@@ -231,7 +231,7 @@ fn has_stale_view(system: &System) -> bool {
 }
 
 fn entry(name: &'static str, about: &'static str, setup: Setup) -> Entry<Setup> {
-    Entry { steps: Steps::Fair, ..Entry::new(name, about, setup) }
+    Entry { steps: Steps::Fair, ..Entry::new(name, about, setup.in_batches()) }
 }
 
 fn put(value: &str) -> Op {

@@ -58,7 +58,7 @@ impl Setup {
         if self.late {
             model = model.in_flight(self.late_update());
         }
-        model = model.in_flight(self.finding());
+        model = model.in_flight(self.finding().into_iter().chain(self.leave_requests()));
         let this = self.clone();
         model = model.local(move |envelope| this.is_local(envelope));
         if self.coordinators > 0 {

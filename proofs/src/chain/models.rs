@@ -15,6 +15,20 @@ use chainring_model::kv::{Op, Value};
 /// A model of the chain.
 type Named = Entry<Setup>;
 
+/// The models whose single operations are sent as they are, as programs of earlier releases send
+/// them. All other models send each as a batch, as nodes do.
+const OF_OPERATIONS: &[&str] = &[
+    "chain-keys",
+    "chain-list",
+    "chain-list-size",
+    "chain-list-page",
+    "chain-list-lease",
+    "sync-list",
+    "grow-list",
+    "grow-one",
+    "batch-mixed",
+];
+
 /// Returns every model of the chain.
 pub fn all() -> Vec<Named> {
     // Use function pointers, because inlining all these functions here makes compilation slow.
@@ -46,14 +60,20 @@ pub fn all() -> Vec<Named> {
         removed,
         returns_lossy,
         changes::models,
+        changes::leases,
         disks::models,
         shipped::models,
         batches::failures,
         batches::transfers,
         batches::commands,
+        batches::ranges,
         large,
     ];
-    families.iter().flat_map(|family| family()).collect()
+    let sent = |entry: Named| match OF_OPERATIONS.contains(&entry.name) {
+        true => entry,
+        false => entry.map(Setup::in_batches),
+    };
+    families.iter().flat_map(|family| family()).map(sent).collect()
 }
 
 fn entry(name: &'static str, about: &'static str, setup: Setup) -> Named {
@@ -226,7 +246,8 @@ fn syncs() -> Vec<Named> {
             "sync-three-twice",
             "the head of three crashes twice, and others have what it has lost",
             of(3).crashes(2, Mortal::Replica(0)).reached([RecoveredAndServed]),
-        ),
+        )
+        .deep(),
         Entry {
             steps: Steps::Graph,
             ..entry(
@@ -517,7 +538,8 @@ fn views() -> Vec<Named> {
             .views(1, 1)
             .crashes(1, Mortal::Whole)
             .reached([ReadFound, HeadLost, TailLost, RecoveredAndServed, GivenUp]),
-        ),
+        )
+        .deep(),
         entry(
             "chain-views-four",
             "two who put and get, and a view change",
@@ -974,6 +996,15 @@ fn waits() -> Vec<Named> {
                 .views(1, 3)
                 .suspects([0])
                 .reached([ReadFound, HeadLost, Returned]),
+        ),
+        entry(
+            "chain-leave",
+            "an operator tells a tail to leave and to join, again and again",
+            Setup::new(2, [Client::new([Op::Increment(1), Op::Get])])
+                .views(1, 3)
+                .suspects([1])
+                .leaving(1)
+                .reached([ReadFound, TailLost, Returned]),
         ),
         entry(
             "chain-silent",

@@ -5,6 +5,7 @@ use crate::chain::world::{
     Member, SystemAccess, World, chain, coordinators, finished, members, messages, newest,
     replicas, teachings,
 };
+use crate::machine::single;
 use chainring_model::chain::msg::{Changes, Reply, Request, Resumed, Scanned};
 use chainring_model::chain::{ChainActor, ChainState, Msg, View};
 use chainring_model::kv::Outcome;
@@ -216,7 +217,8 @@ fn all_returned<W: World>(world: &W, state: &W::State) -> bool {
 
 fn read_found<W: World>(_: &W, state: &W::State) -> bool {
     messages(W::system(state)).any(|envelope| {
-        matches!(envelope.msg, Msg::Reply(Reply { outcome: Outcome::Value(_), .. }))
+        let Msg::Reply(reply) = envelope.msg else { return false };
+        matches!(single::decoded(&reply.outcome), Outcome::Value(_))
     })
 }
 
@@ -254,7 +256,7 @@ fn duplicate_answered<W: World>(_: &W, state: &W::State) -> bool {
     messages(system).any(|envelope| match envelope.msg {
         Msg::Reply(Reply { outcome, .. }) => {
             heads.contains(&envelope.src)
-                && !matches!(outcome, Outcome::Value(_) | Outcome::Refused(_))
+                && !matches!(single::decoded(outcome), Outcome::Value(_) | Outcome::Refused(_))
         }
         _ => false,
     })

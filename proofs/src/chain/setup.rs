@@ -13,6 +13,7 @@ pub(super) use faults::Fault;
 
 use super::reached::Reached;
 use super::world::FIRST_EPOCH;
+use crate::checker::schedule::OUTSIDE;
 use chainring_model::chain::msg::{Durable, Update};
 use chainring_model::chain::{self, Entry, Msg, Reads, Term, View};
 use chainring_model::coordinator::{self, Ballot};
@@ -115,8 +116,8 @@ pub struct Setup {
     pub granted: bool,
     /// Whether a `Prepare` from the dead second coordinator is in flight; see [`Setup::overtaken`].
     pub overtaken: bool,
-    /// The members that an operator force-removes at any time in the first view. A number of 65,536
-    /// or more instead selects a predefined scenario for changing the coordinators.
+    /// The members that an operator force-removes at any time in the first view. A number of 32,768
+    /// or more instead selects other requests of an operator.
     pub given_up: Vec<usize>,
     /// Whether an operator, at any time, declares the only member lost and re-bootstraps the chain
     /// from the joiner.
@@ -542,6 +543,14 @@ impl Setup {
         let msg = Msg::Views(coordinator::Msg::Report(report));
         let coordinators = self.view().coordinators.into_iter();
         coordinators.map(move |dst| Envelope { src, dst, msg: msg.clone() })
+    }
+
+    /// Returns the operator's requests that a replica leave its chain, and that it join again.
+    pub(super) fn leave_requests(&self) -> impl Iterator<Item = Envelope<Msg>> {
+        let (src, leaver) = (Id::from(OUTSIDE), self.decoded().leaver.map(Id::from));
+        let requests =
+            move |dst| [false, true].map(chain::belong).map(|msg| Envelope { src, dst, msg });
+        leaver.into_iter().flat_map(requests)
     }
 
     /// Sets the initial contents of the stores.

@@ -7,6 +7,7 @@ use crate::chain::world::{
 };
 use crate::claim::{Claim, without};
 use crate::history::History;
+use crate::machine::{self, single};
 use crate::never_explored;
 use crate::simulate::clients::{OperationMix, uncontended_key};
 use crate::simulate::dice::SeededRng;
@@ -61,7 +62,8 @@ impl Simulated {
         let retained = rng.pick(&[0, 200, 1000, 100_000]);
         // Either a cluster file's defaults, or `min-copies = 1` without retention.
         let copies = if retained > 0 { 2 } else { 1 };
-        let builder = ChainActors::new(timeouts, copies, retained, mechanisms);
+        let builder =
+            ChainActors::new(timeouts, copies, retained, mechanisms).executing(machine::INTACT);
         let gateway = |number: usize| Id::from(REPLICAS + number);
         let script = |number: usize| Id::from(REPLICAS + GATEWAYS + number);
         let mut cast: Vec<(ProofActor, Option<ProofStore>)> = Vec::new();
@@ -90,7 +92,7 @@ impl Simulated {
             Coordinator::init(&mut store, view.clone());
             let followers = (0..GATEWAYS).map(gateway).collect();
             let coordinator = builder.coordinator(followers, Some(number.into()), copies);
-            cast.push((ProofActor::Coordinator(coordinator), Some(store.0)));
+            cast.push((ProofActor::Coordinator(coordinator.reconfigurable()), Some(store.0)));
         }
         let (actors, stores) = cast.into_iter().unzip();
         let shares_processes = rng.below(3) == 0;
@@ -221,6 +223,7 @@ impl Subject for Simulated {
     fn reconsider(&self, scene: &ChainSimState, mut msg: Msg) -> Msg {
         if let Msg::Invoke(Invoke { key, op, .. }) = &mut msg {
             *key = uncontended_key(&scene.history, key.clone(), op);
+            single::convert_for_chain(key, op);
         }
         msg
     }
@@ -269,7 +272,9 @@ impl Subject for Simulated {
                 1,
             ),
             Msg::Request(_) if is_replica(envelope.src) => figures.add("reads forwarded", 1),
-            Msg::Reply(Reply { outcome: Outcome::Value(_), .. }) => {
+            Msg::Reply(Reply { outcome, .. })
+                if matches!(single::decoded(outcome), Outcome::Value(_)) =>
+            {
                 let view = match &scene.states[usize::from(envelope.src)] {
                     ChainState::Replica(replica) => &replica.view,
                     _ => return,

@@ -216,8 +216,8 @@ fn a_dead_head_is_replaced_though_the_tail_cannot_ask_it() {
 #[test]
 fn parts_of_messages_tell_them_apart() {
     let schedule = |part: &str| format!("g0 > r0: Request op: {part} & x");
-    assert!(driven(&schedule("Put"), None).stuck.is_none());
-    assert!(driven(&schedule("Get"), None).stuck.is_some());
+    assert!(driven(&schedule("Put & SET"), None).stuck.is_none());
+    assert!(driven(&schedule("Put & GET"), None).stuck.is_some());
     assert!(driven("g0 > r0: Req", None).stuck.is_some(), "names are whole");
 }
 

@@ -50,32 +50,50 @@ pub fn draw(rng: &mut SeededRng) -> Setup {
         reached: Vec::new(),
         ..setup.slow_leases(0).unbounded(rng.pick(&[CrashTargets::Whole, CrashTargets::All]))
     };
-    let setup = if rng.below(3) == 0 { with_batches(setup, rng) } else { setup };
+    let has_runs = rng.below(3) == 0;
+    let setup = if has_runs { with_runs(setup, rng) } else { setup };
     let changes = coordinators == 3 && given_up.is_none() && rng.below(2) == 0;
-    if changes { setup.changing(Change::Walk) } else { setup }
+    let setup = if changes { setup.changing(Change::Walk) } else { setup };
+    let leaves = setup.given_up.is_empty() && rng.below(4) == 0;
+    let setup =
+        if leaves { setup.leaving(rng.below((replicas + joiners) as u64) as usize) } else { setup };
+    if has_runs { setup } else { in_batches(setup, rng) }
 }
 
-/// Replaces each client operation with a random batch.
-fn with_batches(mut setup: Setup, rng: &mut SeededRng) -> Setup {
-    for client in &mut setup.clients {
+/// Sends each operation as a batch. Now and then the second client is a program of an earlier
+/// release, and keeps its single operations.
+fn in_batches(setup: Setup, rng: &mut SeededRng) -> Setup {
+    let earlier = setup.clients[1].clone();
+    let mut setup = setup.in_batches();
+    if rng.below(6) == 0 {
+        setup.clients[1] = earlier;
+    }
+    setup
+}
+
+/// Replaces each client operation with a random batch of several commands.
+fn with_runs(mut setup: Setup, rng: &mut SeededRng) -> Setup {
+    for (number, client) in setup.clients.iter_mut().enumerate() {
         client.lists = None;
         for (key, op) in client.lanes.iter_mut().flatten() {
-            (*key, *op) = draw_batch(rng);
+            (*key, *op) = draw_batch(rng, number > 0);
         }
     }
     setup
 }
 
-/// Draws a random batch or, occasionally, a single operation.
-fn draw_batch(rng: &mut SeededRng) -> (Key, Op) {
-    const READS: [&str; 4] = ["get x", "get y", "list", "get x, get y"];
-    const WRITES: [&str; 12] = [
+/// Draws a random batch or, occasionally and if `is_mixed`, a single operation.
+fn draw_batch(rng: &mut SeededRng, is_mixed: bool) -> (Key, Op) {
+    const READS: [&str; 6] = ["get x", "get y", "list", "first", "count", "get x, get y"];
+    const WRITES: [&str; 14] = [
         "incr x",
         "incr y",
         "incr x, incr y",
         "set y 70",
         "pop x",
         "pop y",
+        "incr z",
+        "pop z",
         "swap",
         "expire y",
         "sweep",
@@ -84,7 +102,7 @@ fn draw_batch(rng: &mut SeededRng) -> (Key, Op) {
         "publish",
     ];
     let is_read = rng.below(3) == 0;
-    if !is_read && rng.below(12) == 0 {
+    if is_mixed && !is_read && rng.below(12) == 0 {
         // Give each put a distinct value, since a watch does not detect a put that leaves the value
         // unchanged.
         return ("x".into(), Op::Put((100 * rng.within(1..1_000_000)).to_string().as_str().into()));

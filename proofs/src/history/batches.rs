@@ -1,12 +1,12 @@
 //! The sequential specification and the text form of the command batches that the models' [toy
 //! state machine](crate::machine) executes.
 //!
-//! The two keys, `x` and `y`, form one object, and a batch takes effect at one instant, command
+//! The keys `x`, `y` and `z` form one object, and a batch takes effect at one instant, command
 //! after command. A history that is linearizable in that sense is strictly serializable (Herlihy &
 //! Wing, TOPLAS 1990, section 3.3). This specification is independent of stored rows, log indexes
 //! and log entries.
 
-use crate::machine::{parse, writing};
+use crate::machine::{parse, single, writing};
 use chainring_model::chain::Entry;
 use chainring_model::kv::{Batch, Key, Op, Outcome, Table, Value};
 use stateright::actor::Id;
@@ -15,11 +15,12 @@ use std::collections::BTreeMap;
 /// Maximum number of bytes to print of a command list, a reply, a key or a value.
 const MAX_SHOWN_BYTES: usize = 40;
 
-/// The abstract state of the keys `x` and `y`.
+/// The abstract state of the keys `x`, `y` and `z`.
 #[derive(Clone, Copy, Default)]
 struct Object {
     x: Option<u32>,
     y: Option<u32>,
+    z: Option<u32>,
     /// Whether the key `y` has an expiry time.
     expires: bool,
     /// Whether the key `x` is watched and has not been written since the `watch` command.
@@ -53,7 +54,7 @@ pub fn object() -> Key {
     Key::of(Table::Parts, b"all keys".as_slice().into())
 }
 
-/// Encodes the initial `Object`, in which the key `x` has the given value and `y` is absent.
+/// Encodes the initial `Object`, in which the key `x` has the given value and no other exists.
 pub fn holding(x: Option<&Value>) -> Value {
     let x = x.and_then(|x| str::from_utf8(x).ok()?.parse().ok());
     Object { x, ..Object::default() }.encode()
@@ -66,8 +67,13 @@ pub fn as_batch(key: &Key, op: &Op) -> Op {
     writing(&format!("set {} {}", key.escape_ascii(), value.escape_ascii())).1
 }
 
-/// Returns each possible state and outcome after a batch.
+/// Returns each possible state and outcome after a batch. The state is one key's value for a
+/// [`single`] command, and otherwise that of all keys.
 pub fn apply(batch: &Batch, current: Option<&Value>) -> Vec<(Option<Value>, Outcome)> {
+    if let Some((_, op)) = single::parse(&batch.runs) {
+        let (write, reply) = single::apply(&op, current);
+        return vec![(write.unwrap_or(current.cloned()), Outcome::of_runs(vec![Some(reply)]))];
+    }
     let object = current.map_or_else(Object::default, Object::decode);
     let mut executions = vec![Execution { object, replies: Vec::new(), has_ended: false }];
     for run in &batch.runs {
@@ -97,7 +103,7 @@ pub fn fits(outcome: &Outcome, told: &Outcome) -> bool {
                 && replies.iter().zip(told).all(|(reply, told)| told.is_none() || reply == told)
         }
         // The client sent a put, which the history treats as a batch.
-        (Some(_), None) => *told == Outcome::Done,
+        (Some(replies), None) => *told == Outcome::Done && *replies == [Some("ok".into())],
         (None, _) => outcome == told,
     }
 }
@@ -129,17 +135,25 @@ impl Execution {
 
 impl Object {
     fn apply(&mut self, words: &[&str], is_late: bool) -> String {
-        let meets_y = words.contains(&"y") || matches!(words, ["swap" | "sweep" | "list"]);
+        let meets_y =
+            words.contains(&"y") || matches!(words, ["swap" | "sweep" | "list" | "first"]);
         if meets_y && is_late && self.expires {
             self.set("y", None);
         }
         let shown = |value: Option<u32>| value.map_or("nil".to_string(), |it| it.to_string());
-        let Object { x, y, expires, is_watched } = *self;
-        let of = |key| if key == "x" { x } else { y };
+        let Object { x, y, z, expires, is_watched } = *self;
+        let of = |key| match key {
+            "x" => x,
+            "y" => y,
+            _ => z,
+        };
+        let mut range = y.and(Some("y")).into_iter().chain(z.and(Some("z")));
         let sum = |key| Some(of(key).unwrap_or(0) + 1);
         match *words {
             ["get", key] => return shown(of(key)),
-            ["list"] => return if y.is_some() { "y" } else { "none" }.to_string(),
+            ["list"] => return range.next_back().unwrap_or("none").to_string(),
+            ["first"] => return range.next().unwrap_or("none").to_string(),
+            ["count"] => return [x, y, z].iter().flatten().count().to_string(),
             ["incr", key] => {
                 self.set(key, sum(key));
                 self.expires = expires;
@@ -167,23 +181,27 @@ impl Object {
         if key == "x" {
             self.is_watched &= self.x.or(value).is_none();
             self.x = value;
+        } else if key == "z" {
+            self.z = value;
         } else {
             (self.y, self.expires) = (value, false);
         }
     }
 
     fn encode(self) -> Value {
-        let [x, y] = [self.x, self.y].map(|it| it.map(|it| it.to_string()).unwrap_or_default());
-        format!("x={x} y={y} expires={} watched={}", self.expires, self.is_watched).as_str().into()
+        let Object { x, y, z, expires, is_watched } = self;
+        let [x, y, z] = [x, y, z].map(|it| it.map(|it| it.to_string()).unwrap_or_default());
+        format!("x={x} y={y} z={z} expires={expires} watched={is_watched}").as_str().into()
     }
 
     fn decode(value: &Value) -> Self {
         let text = String::from_utf8_lossy(value);
         let field = |name| text.split(' ').find_map(|it| it.strip_prefix(name)).unwrap_or_default();
-        let (x, y) = (field("x=").parse().ok(), field("y=").parse().ok());
+        let [x, y, z] = ["x=", "y=", "z="].map(|name| field(name).parse().ok());
         Object {
             x,
             y,
+            z,
             expires: field("expires=") == "true",
             is_watched: field("watched=") == "true",
         }

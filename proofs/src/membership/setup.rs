@@ -5,6 +5,7 @@ use super::reached::Reached;
 use super::world::{MembershipModel, ProofStore, TableHistory, witness};
 use crate::checker::model::Checked;
 use crate::checker::reduce::Pruning;
+use crate::checker::schedule::OUTSIDE;
 use chainring_model::Without;
 use chainring_model::membership::{Member, Msg, Timeouts, Timer};
 use stateright::actor::{ActorModelAction, Envelope, Id};
@@ -113,7 +114,8 @@ impl Setup {
             Member::<_>::init(&mut store);
             let (node, seeds) = (Self::node(id), self.seeds(id));
             let timeouts = self.timeouts();
-            let member = Member::with(node, seeds, None, timeouts, mechanisms);
+            // Reports go to a coordinator outside the model.
+            let member = Member::with(node, seeds, Some(OUTSIDE.into()), timeouts, mechanisms);
             model = model.actor(member, Some(store));
         }
         if let Some(leaver) = self.leaver.map(Id::from) {

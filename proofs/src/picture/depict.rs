@@ -1,6 +1,7 @@
 //! The names, labels and annotations of each kind of actor in diagrams.
 
 use crate::history::batches;
+use crate::machine::single;
 use chainring_model::chain::encoding::{self, Message};
 use chainring_model::chain::msg::{Ack, Durable, Invoke, Reply, Request, Return, Update};
 use chainring_model::chain::{self, ChainActor, ChainState};
@@ -117,6 +118,9 @@ impl Call {
 
 /// Describes an operation for a diagram.
 pub(crate) fn spelled(key: &Key, op: &Op) -> String {
+    if let Some((key, op)) = single::operation(op) {
+        return spelled(&key, &op);
+    }
     if let Some(batch) = batches::spell(op) {
         return batch;
     }
@@ -136,6 +140,7 @@ pub(crate) fn spelled(key: &Key, op: &Op) -> String {
 
 /// Describes an outcome for a diagram.
 pub(crate) fn told(outcome: &Outcome) -> String {
+    let outcome = &single::decoded(outcome);
     if let Some(replies) = batches::spell_replies(outcome) {
         return replies;
     }
@@ -246,7 +251,8 @@ where
 
     fn operation(msg: &chain::Msg) -> Option<OperationEvent> {
         if let chain::Msg::Invoke(Invoke { id, key, op, .. }) = msg {
-            return Some(OperationEvent::Begins(*id, key.clone(), op.clone()));
+            let (key, op) = single::operation(op).unwrap_or((key.clone(), op.clone()));
+            return Some(OperationEvent::Begins(*id, key, op));
         }
         if let chain::Msg::Return(returned) = msg {
             Some(OperationEvent::ends(returned))
@@ -374,7 +380,8 @@ where
 
     fn operation(msg: &ring::Msg) -> Option<OperationEvent> {
         if let ring::Msg::Invoke(ring::msg::Invoke { id, key, op }) = msg {
-            return Some(OperationEvent::Begins(*id, key.clone(), op.clone()));
+            let (key, op) = single::operation(op).unwrap_or((key.clone(), op.clone()));
+            return Some(OperationEvent::Begins(*id, key, op));
         }
         if let ring::Msg::Return(returned) = msg {
             Some(OperationEvent::ends(returned))

@@ -7,6 +7,7 @@
 //! | one lineage | once a value is chosen, the values of all higher ballots derive from it |
 //! | held | reading any quorum of the newest stable view finds every acknowledged write |
 //! | at most once | no register records an operation twice |
+//! | annotations are kept | a value keeps its expiry time, name and write time wherever it goes |
 //! | nothing given up | no node is force-removed against a majority of the coordinators |
 //! | gone for good | with repairs on, no node holds a value older than a purged tombstone |
 //! | purged is chosen | in walks of one key, every ballot above a purged tombstone builds on the delete |
@@ -25,6 +26,7 @@
 //! other forever: models bound their attempts, and random backoff makes such a livelock unlikely in
 //! real clusters.
 
+mod annotations_kept;
 mod at_most_once;
 mod durable;
 mod epochs_advance;
@@ -43,6 +45,7 @@ mod one_view;
 mod purged_is_chosen;
 mod refused_for_good;
 
+pub use annotations_kept::{ANNOTATIONS_KEPT, annotations_kept, are_annotations_kept};
 pub use at_most_once::{at_most_once, is_at_most_once};
 pub use durable::{durable, is_durable};
 pub use epochs_advance::epochs_advance;

@@ -173,7 +173,7 @@ fn has_unknown_request(system: &System) -> bool {
 }
 
 fn entry(name: &'static str, about: &'static str, setup: Setup) -> Entry<Setup> {
-    Entry { steps: Steps::Fair, ..Entry::new(name, about, setup) }
+    Entry { steps: Steps::Fair, ..Entry::new(name, about, setup.in_batches()) }
 }
 
 /// Returns the ring's liveness models.

@@ -77,6 +77,9 @@ impl Setup {
         if self.is_unbounded() {
             model = model.property(invariants::listed_is_chosen());
         }
+        if self.is_annotated() {
+            model = model.property(invariants::annotations_kept());
+        }
         if self.are_outcomes_known() {
             model = model.property(invariants::known());
         }
@@ -103,8 +106,8 @@ impl Setup {
         if self.reached.contains(&Reached::WriteLost) {
             not_claimed.extend([Claim::Linearizable, Claim::OneLineage, Claim::Held]);
         }
-        // The history does not record which acknowledged batches wrote anything.
-        if self.has_batches() {
+        // The history does not record which batches of several commands wrote anything.
+        if self.has_runs() {
             not_claimed.push(Claim::Held);
         }
         // A gateway that reaches the model's limit on ballot rounds would look like a deadlock.

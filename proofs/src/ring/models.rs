@@ -21,6 +21,30 @@ fn swap(expected: &str, new: &str) -> Op {
     Op::CompareAndSwap { expected: expected.into(), new: Value::from(new) }
 }
 
+/// The models whose values carry an expiry time, a name and a write time. They cover each way in
+/// which a value travels: proposals, reads, fetches, repairs, listings and restarts.
+const ANNOTATED: &[&str] = &[
+    "ring-list",
+    "ring-rider-swap",
+    "ring-rider-delete",
+    "ring-rider-move",
+    "ring-crash",
+    "ring-purge-alone",
+    "ring-repair-told",
+    "ring-repair-write",
+    "ring-repair-move",
+    "ring-move-shrinks",
+    "ring-move-newest",
+    "ring-pair-writers",
+    "ring-pair-crash",
+    "ring-shipped-join",
+];
+
+/// The models whose single operations are sent as they are, as a node does to rewrite, list and
+/// flush keys. All other models send each as a batch, as a node does with its clients' commands.
+const OF_OPERATIONS: &[&str] =
+    &["ring-once", "ring-compete", "ring-purge-rewrite", "ring-list-copy", "ring-batch-mixed"];
+
 /// Returns every model of the ring. `chainring check --list` marks those that are explored only in
 /// part.
 pub fn all() -> Vec<Named> {
@@ -51,10 +75,17 @@ pub fn all() -> Vec<Named> {
         coordinated,
         reforms,
         batches::models,
+        batches::retries,
+        batches::expiring,
         disks::models,
         shipped::models,
     ];
-    families.iter().flat_map(|family| family()).collect()
+    let sent = |entry: Named| match entry.name {
+        name if OF_OPERATIONS.contains(&name) => entry,
+        name if ANNOTATED.contains(&name) => entry.map(Setup::annotated),
+        _ => entry.map(Setup::in_batches),
+    };
+    families.iter().flat_map(|family| family()).map(sent).collect()
 }
 
 fn entry(name: &'static str, about: &'static str, setup: Setup) -> Named {
@@ -135,7 +166,8 @@ fn reads() -> Vec<Named> {
             "ring-rounds-read",
             "two gateways that write and then read, with ballots of up to three rounds",
             write_and_read().attempts(3).rounds(3).reached([ReadFound, ContendedTwice]),
-        ),
+        )
+        .deep(),
     ]
 }
 
@@ -1116,7 +1148,8 @@ fn pairs() -> Vec<Named> {
             "ring-pair-writers-again",
             "the same, in up to two attempts each",
             writers().attempts(2).reached([Contended, Fetched, NewRingServes]),
-        ),
+        )
+        .deep(),
         entry(
             "ring-pair-back",
             "a ring of two begins to move to two others, and goes back",
@@ -1192,6 +1225,15 @@ fn pairs_coordinated() -> Vec<Named> {
                 .views(1, 2)
                 .attempts(2)
                 .reached([ReadFound, NewRingServes]),
+        ),
+        entry(
+            "ring-change",
+            "the only coordinator is replaced at any moment, while a node joins and a client writes",
+            Setup { ring: vec![0], ..Setup::new([Client::new(0, [Op::Increment(1)])]).of_two() }
+                .planted([0], value)
+                .views(1, 3)
+                .with_standby()
+                .reached([Fetched, NewRingServes]),
         ),
         entry(
             "ring-pair-gone",

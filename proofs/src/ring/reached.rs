@@ -3,6 +3,7 @@
 use super::invariants::newest_view;
 use super::world::{RingModel, State};
 use super::world::{finished, found, installed, messages, nodes, pending};
+use crate::machine::single;
 use chainring_model::kv::Outcome;
 use chainring_model::ring::msg::Vote;
 use chainring_model::ring::place::position;
@@ -193,7 +194,7 @@ fn found_built_upon(_: &RingModel, state: &State) -> bool {
 fn refusal_proposed(_: &RingModel, state: &State) -> bool {
     pending(&state.system).any(|(_, pending)| match &pending.phase {
         Phase::Accepting { outcome, .. } => {
-            !pending.op.is_read() && matches!(outcome, Outcome::Refused(_))
+            !pending.op.is_read() && matches!(single::decoded(outcome), Outcome::Refused(_))
         }
         Phase::Reading { .. } | Phase::Preparing { .. } | Phase::Waiting => false,
     })

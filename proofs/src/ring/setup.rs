@@ -1,9 +1,11 @@
 //! The configuration of a ring model: nodes, gateways, clients and view changes.
 
 mod actors;
+mod batches;
 mod display;
 mod encoding;
 
+use super::machine::stored;
 use super::reached::Reached;
 use super::world::{DEFAULT_RECENT, EPOCH};
 use crate::checker::schedule::OUTSIDE;
@@ -460,11 +462,6 @@ impl Setup {
         self
     }
 
-    /// Returns whether any client sends a batch.
-    pub(super) fn has_batches(&self) -> bool {
-        self.clients.iter().flat_map(|client| &client.ops).any(|(_, op)| op.batch().is_some())
-    }
-
     /// Returns whether this is the unbounded configuration of a random walk.
     pub(crate) fn is_unbounded(&self) -> bool {
         self.decoded().is_walk
@@ -522,9 +519,11 @@ impl Setup {
                 let epoch = EPOCH + u64::from(self.decoded().removes_during_move);
                 report(outside(self.gone.len()), Report::Reform { epoch, lost });
             }
-            for number in (0..4).filter(|_| self.decoded().has_standby) {
+            let is_asked = self.is_unbounded() || dst == self.deciders()[0];
+            let epochs = if self.is_unbounded() { 4 } else { self.views as usize };
+            for number in (0..epochs).filter(|_| self.decoded().has_standby && is_asked) {
                 let mut wanted = self.deciders();
-                wanted.remove(number);
+                wanted.remove(if self.is_unbounded() { number } else { 0 });
                 let epoch = EPOCH + number as u64;
                 if let Some(request) = View::request(epoch, wanted.into_iter().collect()) {
                     report(outside(self.gone.len() + 2 + number), request);
@@ -611,14 +610,19 @@ impl Setup {
 
     /// Converts an initial register to its stored form.
     fn register(&self, planted: InitialRegister) -> Register {
-        planted.register(self.chosen().map_or(0, |chosen| chosen.n))
+        let mut register = planted.register(self.chosen().map_or(0, |chosen| chosen.n));
+        let Content { version, value, .. } = &mut register.content;
+        if self.is_annotated() {
+            *value = value.take().map(|value| stored(&self.key.into(), value, *version));
+        }
+        register
     }
 
     /// Returns the initial history: the chosen values, and half-done writes that never return.
     pub(super) fn history(&self) -> History {
         let newest = self.chosen().and_then(|planted| planted.value);
         let history = History::default();
-        let history = if self.has_batches() { history.of_one_object() } else { history };
+        let history = if self.has_runs() { history.of_one_object() } else { history };
         let history = newest.map_or(history.clone(), |value| history.holding(self.key, value));
         let last = self.crowd().pop();
         let history = last.map_or(history.clone(), |last| history.holding(last, "0"));

@@ -9,8 +9,10 @@
 //! No node loses its disk. Such a node would return under a new id, which equals one failure and
 //! one join.
 
+use super::machine::OfRegister;
 use crate::claim::Claim;
 use crate::history::{History, Recorder};
+use crate::machine::single;
 use crate::never_explored;
 use crate::ring::invariants::{
     is_at_most_once, is_durable, is_one_lineage, is_one_value_per_ballot, is_one_view,
@@ -122,7 +124,8 @@ impl Simulated {
             Gateway::init(&mut store, view.clone());
             let clients = (first..first + lanes).map(Id::from).collect();
             first += lanes;
-            cast.push((RingActor::Gateway(builder.gateway(clients)), Some(store)));
+            let gateway = builder.gateway(clients).executing(&OfRegister);
+            cast.push((RingActor::Gateway(gateway), Some(store)));
         }
         let mut value = 0;
         for (gateway, lanes) in gateways.clone().map(Id::from).zip(lanes) {
@@ -136,7 +139,7 @@ impl Simulated {
             Coordinator::init(&mut store, view.clone());
             let followers = gateways.clone().map(Id::from).collect();
             let coordinator = builder.coordinator(followers, None);
-            cast.push((RingActor::Coordinator(coordinator), Some(store.0)));
+            cast.push((RingActor::Coordinator(coordinator.reconfigurable()), Some(store.0)));
         }
         for gateway in watchers.clone().map(Id::from) {
             // A failure detector is a client with no operations; `say` injects its reports.
@@ -332,8 +335,12 @@ impl Subject for Simulated {
     }
 
     fn reconsider(&self, scene: &RingSimState, mut msg: Msg) -> Msg {
-        if let Msg::Invoke(Invoke { key, op, .. }) = &mut msg {
+        if let Msg::Invoke(Invoke { id, key, op }) = &mut msg {
             *key = uncontended_key(scene.history(), key.clone(), op);
+            // The first slot sends single operations, as a node does to rewrite and flush keys.
+            if id.lane > 0 {
+                single::convert_for_ring(key, op);
+            }
         }
         msg
     }

@@ -1,10 +1,11 @@
 //! Generates ring configurations for random walks, with every production feature enabled.
 
 use super::invariants::{
-    LISTED_IS_CHOSEN, PURGED_IS_CHOSEN, is_at_most_once, is_durable, is_gone_for_good, is_held,
-    is_listed_chosen, is_one_lineage, is_one_value_per_ballot, is_one_view, is_purged_chosen,
-    is_refused_for_good,
+    ANNOTATIONS_KEPT, LISTED_IS_CHOSEN, PURGED_IS_CHOSEN, are_annotations_kept, is_at_most_once,
+    is_durable, is_gone_for_good, is_held, is_listed_chosen, is_one_lineage,
+    is_one_value_per_ballot, is_one_view, is_purged_chosen, is_refused_for_good,
 };
+use super::machine::ANNOTATED_KEY;
 use super::model::{note_listing, note_views};
 use super::setup::{Client, CrashTargets, InitialRegister, Setup};
 use super::world::{DEFAULT_RECENT, ProofActor, ProofStore, RingModel, StoredNode, SystemAccess};
@@ -12,8 +13,10 @@ use crate::checker::intern::QuickMap;
 use crate::checker::walk::{Invariant, Live, Walked};
 use crate::claim::Claim;
 use crate::history::History;
+use crate::machine::{reading, writing};
 use crate::simulate::dice::SeededRng;
 use crate::simulate::workload::Workload;
+use chainring_model::kv::Op;
 use chainring_model::ring::{Msg, RingState};
 use stateright::actor::{Envelope, Id};
 use std::cell::RefCell;
@@ -52,7 +55,47 @@ pub fn draw(rng: &mut SeededRng) -> Setup {
     let setup = setup.planted(holders, InitialRegister::value(0, "1")).shipped(nodes);
     let mortal = rng.pick(&[CrashTargets::Whole, CrashTargets::All]);
     let has_standby = setup.plan.is_empty() && setup.coordinators == 3 && rng.below(2) == 0;
-    Setup { reached: Vec::new(), ..setup.unbounded(mortal, has_standby) }
+    let setup = Setup { reached: Vec::new(), ..setup.unbounded(mortal, has_standby) };
+    match rng.below(8) {
+        0 => with_runs(setup, rng),
+        // The initial registers stay in place only if every member holds every key.
+        1..=3 if setup.ring.len() == 3 => setup.annotated(),
+        4 => mixed(setup),
+        _ => setup.in_batches(),
+    }
+}
+
+/// Sends batches, but for the second client. It sends single operations, as a node does to rewrite,
+/// list and flush keys.
+fn mixed(setup: Setup) -> Setup {
+    let operations = setup.clients[1].ops.clone();
+    let mut setup = setup.in_batches();
+    for (sent, operation) in setup.clients[1].ops.iter_mut().zip(operations) {
+        if *operation.0 != *ANNOTATED_KEY.as_bytes() {
+            *sent = operation;
+        }
+    }
+    setup
+}
+
+/// Gives each client two batches of several commands on the key `y`, which may expire.
+fn with_runs(mut setup: Setup, rng: &mut SeededRng) -> Setup {
+    for client in &mut setup.clients {
+        client.lists = false;
+        client.ops = (0..2).map(|_| ("y".into(), draw_batch(rng))).collect();
+    }
+    Setup { key: "y", planted: Vec::new(), ..setup }
+}
+
+fn draw_batch(rng: &mut SeededRng) -> Op {
+    const READS: [&str; 3] = ["get y", "late get y", "get y | late get y"];
+    const WRITES: [&str; 6] =
+        ["incr y", "set y 70", "pop y", "incr y, expire y", "late get y", "late incr y"];
+    if rng.below(3) == 0 {
+        return reading(rng.pick(&READS)).1;
+    }
+    let runs: Vec<_> = (0..rng.within(1..3)).map(|_| rng.pick(&WRITES)).collect();
+    writing(&runs.join(" | ")).1
 }
 
 /// Adds an oracle (a scripted stand-in for the coordinators) that replaces a node once or twice.
@@ -93,6 +136,12 @@ pub fn walked(setup: &Setup, model: RingModel) -> Walked<ProofActor> {
         claim(Claim::IncarnationsGrow, |it| it.history.starts_grow()),
         claim(Claim::Durable, |it| is_durable(it, |id| it.is_ahead_of_disk(id))),
     ];
+    if setup.has_runs() {
+        invariants.retain(|(name, _)| *name != Claim::Held.name());
+    }
+    if setup.is_annotated() {
+        invariants.push((ANNOTATIONS_KEPT, Box::new(are_annotations_kept)));
+    }
     let actors = model.actors().to_vec();
     let is_listed = move |it: &System| is_listed_chosen(&actors, it, |id| it.is_ahead_of_disk(id));
     invariants.push((LISTED_IS_CHOSEN, Box::new(is_listed)));

@@ -7,6 +7,7 @@
 
 use super::Protocol;
 use crate::catalogue::{self, Effort, Subject};
+use crate::machine::single;
 use crate::{chain, ring};
 use chainring_model::kv::{Key, Op};
 use chainring_model::shipped::Feature;
@@ -24,7 +25,8 @@ fn longest<'a>(ops: impl Iterator<Item = &'a (Key, Op)>) -> usize {
 }
 
 fn keys<'a>(ops: impl Iterator<Item = &'a (Key, Op)>) -> usize {
-    ops.map(|(key, _)| key).collect::<BTreeSet<_>>().len()
+    let key = |(key, op): &(Key, Op)| single::operation(op).map_or(key.clone(), |(key, _)| key);
+    ops.map(key).collect::<BTreeSet<_>>().len()
 }
 
 /// Lists all features of a protocol, so that a new feature gets a row in the coverage table
@@ -44,6 +46,8 @@ fn of_chain(setup: &chain::Setup) -> Vec<Topic> {
     ];
     let mut topics = features(Feature::OF_CHAIN, &setup.switched_off(), &signs);
     topics.extend([
+        ("batches", setup.has_batches(), None),
+        ("changeable set", setup.coordinators > 0 && setup.is_reconfigurable(), None),
         ("three coordinators", setup.coordinators >= 3, Some("Accepted")),
         ("three replicas", setup.replicas >= 3, None),
         ("view change", setup.views > 0, Some("Install")),
@@ -68,6 +72,8 @@ fn of_ring(setup: &ring::Setup) -> Vec<Topic> {
     let moves = !setup.plan.is_empty() || setup.coordinators > 0;
     let mut topics = features(Feature::OF_RING, &setup.switched_off(), &signs);
     topics.extend([
+        ("batches", setup.has_batches(), None),
+        ("changeable set", setup.coordinators > 0 && setup.is_reconfigurable(), None),
         ("three coordinators", setup.coordinators >= 3, Some("Drive")),
         ("view change", moves, Some("Install")),
         ("crash", setup.crashes > 0, Some("crash")),

@@ -1,8 +1,8 @@
-//! Tests of selecting models by name. (As unit tests of the library, they would compile all models
+//! Tests of the catalogue of models. (As unit tests of the library, they would compile all models
 //! a second time.)
 
-use chainring_proofs::catalogue::{Effort, select};
-use chainring_proofs::mutants;
+use chainring_proofs::catalogue::{self, Effort, Entry, Subject, select};
+use chainring_proofs::{mutants, record};
 
 fn names(pattern: &str, effort: Effort) -> Vec<&'static str> {
     let chosen = select(&[pattern.to_string()], effort).expect("it names models");
@@ -40,4 +40,43 @@ fn every_mutant_names_a_model_that_makes_its_claim() {
         let (model, falls) = (mutant.entry.name, mutant.falls);
         assert!(mutant.entry.claims().contains(&falls.name()), "{model} does not claim {falls}");
     }
+}
+
+fn lacks(entry: &Entry, feature: &str) -> bool {
+    entry.switched_off().is_some_and(|off| off.contains(&feature))
+}
+
+#[test]
+fn three_quarters_of_the_default_states_of_each_protocol_are_of_models_with_batches() {
+    let is_chain = |entry: &Entry| matches!(entry.subject, Subject::Chain(_));
+    let is_ring = |entry: &Entry| matches!(entry.subject, Subject::Ring(_));
+    let states = |entry: &Entry| record::of(entry.name).expect("it is pinned").unique_states;
+    for is_of_protocol in [is_chain, is_ring] {
+        let mut models = select(&[], Effort::Default).expect("models");
+        models.retain(is_of_protocol);
+        let all: usize = models.iter().map(states).sum();
+        let batched: usize = models.iter().filter(|it| !lacks(it, "batches")).map(states).sum();
+        assert!(4 * batched >= 3 * all, "{batched} of {all}");
+    }
+}
+
+#[test]
+fn walks_and_liveness_models_send_batches_and_have_changeable_coordinators() {
+    let walks = (0..200).flat_map(|seed| ["chain", "ring"].map(|it| format!("walk-{it}-{seed}")));
+    let walks = walks.map(|name| catalogue::find(&name).expect("a walk"));
+    for entry in walks.chain(catalogue::endings()) {
+        let has_clients = match &entry.subject {
+            Subject::Chain(setup) => !setup.clients.is_empty(),
+            Subject::Ring(setup) => !setup.clients.is_empty(),
+            _ => continue,
+        };
+        assert_eq!(lacks(&entry, "batches"), !has_clients, "{}", entry.name);
+        assert!(!lacks(&entry, "changeable coordinators"), "{}", entry.name);
+    }
+}
+
+#[test]
+fn a_model_of_single_operations_names_both_features_as_off() {
+    let entry = catalogue::find("grow-one").expect("a model");
+    assert!(lacks(&entry, "batches") && lacks(&entry, "changeable coordinators"));
 }

@@ -92,7 +92,7 @@ fn a_certificate_of_saves_first_is_none_of_sends_first() {
 fn a_fault_names_the_step_and_the_way() {
     let fault = certificate("chain-full").verify(Some(Mechanism::WindowBound), None);
     let fault = fault.expect_err("a window without a bound has more states");
-    assert!(fault.what.starts_with("after r0 > r0: Request"), "{fault}");
+    assert!(fault.what.starts_with("after r0 > r0: WriteBatch"), "{fault}");
     assert!(fault.what.ends_with("the certificate lacks this state"), "{fault}");
     let path = fault.path.as_ref().expect("it is somewhere");
     assert!(path.starts_with("0/") && path.split('/').all(|it| it.parse::<u8>().is_ok()), "{path}");

@@ -4,52 +4,9 @@ use chainring_model::Mechanism;
 use chainring_proofs::catalogue::{self, Effort, Entry, Steps};
 use chainring_proofs::checker::run::{Expectation, Options};
 use chainring_proofs::claim::Claim;
-use chainring_proofs::mutants;
+use chainring_proofs::{mutants, record};
 use std::io::Write;
 use std::process::{Command, Stdio};
-
-/// The name, state count and transition count of each default liveness model.
-const MODELS: &str = "\
-ends-council 51656 303700
-ends-council-crash 225896 1363036
-ends-council-return 3338 11949
-ends-members 4351 39730
-ends-members-crash 104229 1174038
-ends-disks 3759 27401
-ends-disks-again 24750 173490
-ends-disks-joined 4867 33182
-ends-front 1665 3456
-ends-chain 22995 221616
-ends-chain-three 1373 9785
-ends-chain-full 43 256
-ends-chain-full-crash 1244 9202
-ends-chain-lanes 13 52
-ends-chain-views 3403 23423
-ends-chain-gone 150400 1439492
-ends-chain-alone 7649 53302
-ends-chain-told 35004 382956
-ends-chain-back 101270 1011383
-ends-grow 118847 915860
-ends-grow-join 6813 47910
-ends-return 187294 1468627
-ends-copies-head 26692 177587
-ends-copies-tail 401 1167
-ends-older-head 28 188
-ends-older-tail 240 1468
-ends-ring 160 781
-ends-ring-three 355 2540
-ends-ring-read 600 5320
-ends-ring-lanes 225 2096
-ends-ring-rivals 17537 280152
-ends-ring-rider 3213 27327
-ends-ring-rider-rival 25134 319810
-ends-ring-rider-move 115648 1866280
-ends-ring-joint 37608 559992
-ends-ring-joint-crash 9001 66799
-ends-ring-join 88520 1540688
-ends-ring-leave 1078 11468
-ends-ring-stay 199 1056
-";
 
 /// Mechanisms whose absence causes a stall, with the liveness model and property that detect the
 /// stall. Safety models catch these mutants too.
@@ -100,20 +57,24 @@ fn find(name: &str) -> Entry {
 }
 
 /// Every liveness property holds, and none is trivial: its goal is pending in some states but not
-/// in all.
+/// in all. Each model has the size that `data/models.tsv` pins.
 #[test]
 #[ignore = "takes minutes; .ci/run runs it"]
 fn all_that_is_claimed_ends() {
-    let mut table = String::new();
+    let mut others = String::new();
     for entry in catalogue::select_endings(&[], Effort::Default).expect("models") {
         let report = entry.endings(None, &Options::default());
         assert!(report.holds(), "{report}");
         for verdict in &report.verdicts {
             assert!((1..report.states).contains(&verdict.open), "{report}");
         }
-        table += &format!("{} {} {}\n", entry.name, report.states, report.edges);
+        let found = (report.states, report.edges);
+        let pinned = record::of(entry.name).map(|record| (record.unique_states, record.states));
+        if pinned != Some(found) {
+            others += &format!("{}: {found:?}, not {pinned:?}\n", entry.name);
+        }
     }
-    assert!(table == MODELS, "what is pinned should be\n{table}");
+    assert!(others.is_empty(), "other numbers of states (`cargo xtask regen models`):\n{others}");
 }
 
 /// Each mutant stalls with a counterexample of the pinned length, which a simulation confirms.

@@ -6,6 +6,7 @@ mod agreement;
 mod catalogue;
 mod certificate;
 mod liveness;
+mod machine;
 mod membership;
 mod mutants;
 mod reductions;

@@ -116,8 +116,8 @@ fn every_mutant_of_batches_is_caught_and_its_picture_shows_why() {
     assert!(wrong.is_empty() && !all.is_empty(), "{}", wrong.join("\n\n"));
 }
 
-/// The models of command batches also catch these mutants, which are normally tested with
-/// single-key operations.
+/// Batches of several commands also catch these mutants, which are normally tested with batches of
+/// one.
 #[test]
 fn batches_need_what_operations_need() {
     for (lacks, model, property) in [

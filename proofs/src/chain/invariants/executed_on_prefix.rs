@@ -1,20 +1,43 @@
 //! van Renesse & Schneider, OSDI '04, section 3: the head computes an update once, and passes on
 //! the result. The result is valid only after the entries from which it was computed.
 
-use crate::chain::world::{Member, World, members};
+use crate::chain::world::{Member, SystemAccess, World, members};
+use crate::checker::intern::{QuickMap, fingerprint};
 use crate::claim::of_batches::ON_PREFIX;
 use crate::machine::{self, Snapshot};
 use chainring_model::chain::{ChainActor, Entry};
 use stateright::Property;
+use std::cell::RefCell;
 
 /// Checks that each batch in a member's log has the effects of executing it on the member's rows
 /// and the preceding entries. This covers committed entries, since each was first in a saved log.
 /// Learners are exempt, because their rows need not be a consistent snapshot.
 pub fn executed_on_prefix<W: World>() -> Property<W> {
     Property::always(ON_PREFIX, |world, state| {
-        let members = members(W::system(state));
+        let system = W::system(state);
+        let members = members(system);
         let mut judged = members.iter().filter(|it| it.view.chain.contains(&it.id));
-        judged.all(|member| member.log.is_empty() || is_valid(world, member))
+        judged.all(|member| member.log.is_empty() || is_valid_cached(world, system, member))
+    })
+}
+
+/// Caches [`is_valid`] by the clients' batches and the member's store, which many states share.
+fn is_valid_cached(world: &impl World, system: &impl SystemAccess, member: &Member) -> bool {
+    /// Maximum number of cache entries per thread.
+    const MAX_CACHED: usize = 1 << 16;
+    thread_local! {
+        static CACHE: RefCell<QuickMap<u64, bool>> = RefCell::default();
+    }
+    let store = system.stores().nth(member.id.into()).flatten().map_or(0, |store| store.digest());
+    let key = world.actors().iter().fold(store, |key, actor| {
+        let ChainActor::Script(script) = actor else { return key };
+        fingerprint((key, script.gateway, &script.lanes))
+    });
+    CACHE.with_borrow_mut(|known| {
+        if known.len() > MAX_CACHED {
+            known.clear();
+        }
+        *known.entry(key).or_insert_with(|| is_valid(world, member))
     })
 }
 

@@ -218,3 +218,43 @@ pub(super) fn commands() -> Vec<Entry<Setup>> {
         ),
     ]
 }
+
+/// Returns the batch models that cover scans, counts of keys, and entries with long values.
+pub(super) fn ranges() -> Vec<Entry<Setup>> {
+    use Reached::*;
+    let writes = |batches: &[&str]| Client::sending(batches.iter().map(|runs| writing(runs)));
+    let read_at_head = |runs| {
+        let reader = Client::sending([reading(runs)]).near(0);
+        Setup::new(2, [writes(&["incr y", "incr z", "pop y", "incr y, pop z"]), reader])
+    };
+    let long = format!("set x {:0>300}, incr y, incr z", 5);
+    vec![
+        Entry::new(
+            "batch-scan",
+            "keys enter and leave a range at both ends, while the head scans it and counts keys",
+            read_at_head("first | list | count | get x"),
+        ),
+        Entry::new(
+            "batch-overlay",
+            "batches scan and count behind up to three uncommitted entries that write their keys",
+            Setup::new(
+                2,
+                [writes(&[
+                    "incr y, incr z",
+                    "first, list, count, pop y, incr z",
+                    "first, list, count, incr y, pop z",
+                    "first, list, count, get y, get z",
+                ])],
+            ),
+        ),
+        Entry::new(
+            "batch-long",
+            "the log retains only the keys of a long entry, and a member returns that missed it",
+            Setup::new(2, [writes(&["incr y", &long, "pop z"])])
+                .retaining(8)
+                .views(1, 3)
+                .suspects([1])
+                .reached([TailLost, Returned, GoesOn]),
+        ),
+    ]
+}

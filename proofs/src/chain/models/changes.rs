@@ -5,8 +5,12 @@ use crate::chain::{Client, Mortal, Setup};
 use crate::checker::entry::Entry;
 use chainring_model::kv::Op;
 
+/// Returns a chain of two without clients, whose tail may be suspected.
+fn idle(change: Change) -> Setup {
+    Setup::new(2, []).suspects([1]).changing(change)
+}
+
 pub(super) fn models() -> Vec<Entry<Setup>> {
-    let idle = |change| Setup::new(2, []).suspects([1]).changing(change);
     let served = |change| {
         let clients = [Client::new([Op::Put("a".into()), Op::Get]).near(1)];
         Setup::new(2, clients).suspects([1]).changing(change)
@@ -46,6 +50,38 @@ pub(super) fn models() -> Vec<Entry<Setup>> {
             "change-recover",
             "two of three coordinators are lost, and an operator recovers with the third",
             Setup { heartbeats: 1, ..served(Change::Recovery) },
+        ),
+    ]
+}
+
+/// Returns the models of leases during changes with further ballots, a crash, or sets of different
+/// sizes.
+pub(super) fn leases() -> Vec<Entry<Setup>> {
+    vec![
+        Entry::new(
+            "change-again",
+            "a coordinator that has voted for a change begins a second ballot, and gets a heartbeat",
+            idle(Change::Again).slow_leases(1).rounds(2),
+        ),
+        Entry::new(
+            "change-overtaken",
+            "a coordinator that has voted for a change promises a rival, and gets a heartbeat",
+            idle(Change::Overtaken).slow_leases(1),
+        ),
+        Entry::new(
+            "change-crash",
+            "a coordinator that has voted for a change restarts, and gets a heartbeat",
+            idle(Change::Leases).slow_leases(1).crashes(1, Mortal::Coordinator(1)),
+        ),
+        Entry::new(
+            "change-fewer",
+            "three coordinators become one, which has granted no part of a member's lease",
+            idle(Change::Fewer).slow_leases(1),
+        ),
+        Entry::new(
+            "change-more",
+            "one coordinator becomes three, and the two new ones remove a member",
+            idle(Change::More).suspects([]),
         ),
     ]
 }

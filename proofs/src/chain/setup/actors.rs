@@ -50,7 +50,8 @@ impl Setup {
         };
         let retained = self.retained * retained_bytes(&"x".into());
         let actors = ChainActors::new(timeouts, copies, retained, mechanisms);
-        let actors = if self.has_batches() { actors.executing(machine::INTACT) } else { actors };
+        let actors =
+            if self.has_only_operations() { actors } else { actors.executing(machine::INTACT) };
         let off = Feature::OF_CHAIN.iter().copied();
         let off = off.filter(|feature| self.switches_off(*feature) && Some(*feature) != spared);
         off.fold(actors, ChainActors::without)
@@ -96,6 +97,9 @@ impl Setup {
             let copies = self.copies + usize::from(self.wary_gateways);
             let builder = self.builder(mechanisms, copies, None);
             let gateway = builder.gateway(script(number), client.nearest.map(Id::from), view);
+            // A node has request slots for blocking pops, which retry past their deadline.
+            let is_persistent = self.decoded().all_features && self.has_batches();
+            let gateway = if is_persistent { gateway.persistent_from(1) } else { gateway };
             (ProofActor::Gateway(gateway), Some(store))
         });
         let scripts = self.clients.iter().enumerate().map(|(number, client)| {
@@ -119,7 +123,7 @@ impl Setup {
                 (self.decoded().all_features && place < self.all_replicas()).then(|| place.into());
             let builder = self.builder(mechanisms, copies, None);
             let mut coordinator = builder.coordinator(followers, beside, self.copies);
-            if self.plan().is_some() {
+            if self.is_reconfigurable() {
                 coordinator = coordinator.reconfigurable();
             }
             (ProofActor::Coordinator(coordinator), (!is_lost).then_some(store.0))

@@ -1,7 +1,7 @@
-//! The invariants and reachability checks of models whose clients send batches.
+//! Chain models whose clients send batches, as nodes do, and the properties that they add.
 //!
-//! Replicas run the [simplified state machine](crate::machine) if any client sends a batch, and
-//! notify a commit listener if any batch publishes a message.
+//! Replicas run the [simplified state machine](crate::machine). They notify a commit listener if
+//! any batch publishes a message, and in random walks.
 
 use super::{Client, Setup, Stored};
 use crate::chain::invariants::{
@@ -10,7 +10,7 @@ use crate::chain::invariants::{
 };
 use crate::chain::world::{SystemAccess, World, messages, replicas};
 use crate::claim::Claim;
-use crate::machine::parse;
+use crate::machine::{parse, single};
 use chainring_model::chain::msg::{Reply, Request};
 use chainring_model::chain::{ChainState, Key as RowKey, Msg};
 use chainring_model::kv::{Batch, Key, Op, Value};
@@ -27,6 +27,16 @@ impl Client {
 }
 
 impl Setup {
+    /// Sends each operation as a [batch of a single command](single), and lets the coordinators
+    /// follow the rules for changing their set.
+    #[doc(hidden)]
+    pub fn in_batches(mut self) -> Self {
+        for (key, op) in self.clients.iter_mut().flat_map(|client| &mut client.lanes).flatten() {
+            single::convert_for_chain(key, op);
+        }
+        self
+    }
+
     fn lanes(&self) -> impl Iterator<Item = &Vec<(Key, Op)>> {
         self.clients.iter().flat_map(|client| &client.lanes)
     }
@@ -45,13 +55,29 @@ impl Setup {
         self.batches().next().is_some()
     }
 
+    /// Returns whether any client sends a batch that is more than a single command.
+    pub(super) fn has_runs(&self) -> bool {
+        self.batches().any(|batch| single::parse(&batch.runs).is_none())
+    }
+
+    /// Returns whether clients send only single operations, as programs of earlier releases do.
+    /// Replicas then have no state machine.
+    pub(super) fn has_only_operations(&self) -> bool {
+        !self.clients.is_empty() && !self.has_batches()
+    }
+
+    /// Returns whether the coordinators follow the rules for changing their set.
+    pub(crate) fn is_reconfigurable(&self) -> bool {
+        !self.has_only_operations() || self.plan().is_some()
+    }
+
     /// Returns whether replicas send commit notices to a listener.
     pub(in crate::chain) fn has_listener(&self) -> bool {
-        self.has_command("publish")
+        self.has_command("publish") || self.is_unbounded() && self.has_batches()
     }
 
     /// Adds the batch properties to `claims`, if any client sends a batch. *Strictly serializable*
-    /// then takes the place of *linearizable*.
+    /// takes the place of *linearizable* unless each batch is a single command.
     pub(in crate::chain) fn with_claims_of_batches<W: World>(
         &self,
         mut claims: Vec<Property<W>>,
@@ -59,10 +85,14 @@ impl Setup {
         if !self.has_batches() {
             return claims;
         }
+        // A faulty disk is no prefix of the log.
+        claims.extend(self.decoded().faulty_disk.is_none().then(executed_on_prefix));
+        claims.extend(self.has_listener().then(told_committed));
+        if !self.has_runs() {
+            return claims;
+        }
         claims.retain(|claim| claim.name != Claim::Linearizable.name());
         claims.insert(0, serializable());
-        claims.push(executed_on_prefix());
-        claims.extend(self.has_listener().then(told_committed));
         claims.extend(self.replays_for_learners().then(one_moment));
         claims.extend((self.joiners > 0 || self.views > 1).then(small_changes));
         if !self.reached.is_empty() {

@@ -28,6 +28,10 @@ pub(in crate::chain) enum Change {
     Back,
     Recovery,
     Walk,
+    Again,
+    Overtaken,
+    Fewer,
+    More,
 }
 
 /// A scenario that scripts how a model's set of coordinators changes. Its views are numbered from
@@ -37,6 +41,8 @@ pub(in crate::chain) struct Plan {
     sets: &'static [Indices],
     /// The coordinators that propose the successor of each view.
     proposers: &'static [Indices],
+    /// The coordinators that get no request, but start a ballot to get their first vote decided.
+    finishers: Indices,
     /// A competing set of coordinators, which the last proposer of the first change proposes
     /// instead.
     rival: Option<Indices>,
@@ -44,7 +50,7 @@ pub(in crate::chain) struct Plan {
     known: &'static [usize],
     /// The view that the members start with.
     pub known_to_members: usize,
-    /// The coordinators that receive nothing but heartbeats.
+    /// The coordinators that receive nothing but heartbeats and an operator's requests.
     cut_off: Indices,
     /// The coordinators that receive no heartbeat from the tail.
     miss_heartbeats: Indices,
@@ -60,6 +66,7 @@ pub(in crate::chain) struct Plan {
 const PLAIN: Plan = Plan {
     sets: &[],
     proposers: &[],
+    finishers: &[],
     rival: None,
     known: &[],
     known_to_members: 0,
@@ -70,24 +77,26 @@ const PLAIN: Plan = Plan {
     description: "",
 };
 
-const PLANS: [Plan; 8] = [
+const LEASES: Plan = Plan {
+    sets: &[&[0, 1, 2], &[0, 1, 3]],
+    proposers: &[&[0], &[0]],
+    cut_off: &[2],
+    miss_heartbeats: &[0],
+    informed: &[],
+    description: "coordinator 2 of three receives only heartbeats and is replaced, then 0, \
+                  which misses the tail's heartbeats, removes the tail; one ballot each, \
+                  members receive no view, only the tail's second heartbeat arrives",
+    ..PLAIN
+};
+
+const PLANS: [Plan; 12] = [
     Plan {
         sets: &[&[0], &[1]],
         proposers: &[&[0], &[1]],
         description: "the only coordinator is replaced, and the new one removes the tail",
         ..PLAIN
     },
-    Plan {
-        sets: &[&[0, 1, 2], &[0, 1, 3]],
-        proposers: &[&[0], &[0]],
-        cut_off: &[2],
-        miss_heartbeats: &[0],
-        informed: &[],
-        description: "coordinator 2 of three receives only heartbeats and is replaced, then 0, \
-                      which misses the tail's heartbeats, removes the tail; one ballot each, \
-                      members receive no view, only the tail's second heartbeat arrives",
-        ..PLAIN
-    },
+    LEASES,
     Plan {
         sets: &[&[0, 1, 2], &[0, 1, 3]],
         proposers: &[&[0, 2], &[3]],
@@ -140,6 +149,36 @@ const PLANS: [Plan; 8] = [
         informed: &[0, 1, 2, 3],
         description: "3 coordinators and a standby, a request to change them in each of 6 epochs, \
                       any number of view changes",
+        ..PLAIN
+    },
+    Plan {
+        finishers: &[1],
+        description: "coordinator 2 of three receives only heartbeats and is replaced, 1 may begin \
+                      a second ballot, then 0, which misses the tail's heartbeats, removes the \
+                      tail; members receive no view, only the tail's second heartbeat arrives",
+        ..LEASES
+    },
+    Plan {
+        proposers: &[&[0, 2], &[0]],
+        description: "coordinator 2 of three begins a ballot, hears no answer and is replaced, \
+                      then 0, which misses the tail's heartbeats, removes the tail; members \
+                      receive no view, only the tail's second heartbeat arrives",
+        ..LEASES
+    },
+    Plan {
+        sets: &[&[0, 1, 2], &[0, 1], &[0]],
+        informed: &[1],
+        description: "coordinator 2 of three receives only heartbeats and is removed, then 1 is, \
+                      then 0, which misses the tail's heartbeats, removes the tail; one ballot \
+                      each, the head receives no view, the tail's first heartbeat is lost",
+        ..LEASES
+    },
+    Plan {
+        sets: &[&[0], &[0, 1], &[0, 1, 2]],
+        proposers: &[&[0], &[0], &[2]],
+        informed: &[],
+        description: "two coordinators are added to one in turn, then the last one removes any \
+                      member; one ballot each, members receive no view",
         ..PLAIN
     },
 ];
@@ -271,7 +310,9 @@ impl Setup {
             let is_unheard = matches!(msg, coordinator::Msg::Install(_))
                 && usize::from(*dst) < self.replicas
                 && !self.is_informed(*dst);
-            return !is_unheard && !is_among(plan.cut_off, *dst);
+            let is_request =
+                matches!(msg, coordinator::Msg::Report(it) if View::requested(it).is_some());
+            return is_request || !is_unheard && !is_among(plan.cut_off, *dst);
         }
         if let ActorModelAction::Timeout(id, Timer::Heartbeat) = action {
             return usize::from(*id) + 1 == self.replicas; // only the tail's lease is at stake
@@ -282,7 +323,7 @@ impl Setup {
         let proposes = is_among(plan.proposers_of(number), *id);
         match timer {
             coordinator::Timer::Suspect(_) => proposes && number + 1 >= plan.sets.len(),
-            coordinator::Timer::Drive => proposes,
+            coordinator::Timer::Drive => proposes || number == 0 && is_among(plan.finishers, *id),
             coordinator::Timer::Expire(_) | coordinator::Timer::GiveUp => true,
         }
     }

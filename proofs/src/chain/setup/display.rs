@@ -9,6 +9,9 @@ impl Display for Setup {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "{} replica{}", self.replicas, plural(self.replicas))?;
         self.fmt_clients(f)?;
+        if self.has_batches() && !self.has_runs() {
+            f.write_str(", sent as batches")?;
+        }
         match (self.joiners, self.taught) {
             (0, _) => {}
             (_, true) => f.write_str(", a learner")?,
@@ -83,6 +86,9 @@ impl Display for Setup {
         }
         if let removed @ [_, ..] = self.decoded().force_removed {
             write!(f, ", {removed:?} force-removed by an operator at any time")?;
+        }
+        if let Some(leaver) = self.decoded().leaver {
+            write!(f, ", {leaver} told to leave and to join at any time")?;
         }
         if self.complaints {
             f.write_str(", silent neighbours are reported")?;

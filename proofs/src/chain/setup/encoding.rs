@@ -12,6 +12,9 @@ const UNBOUNDED: u8 = u8::MAX;
 /// coordinator-change scenario `n`.
 const FIRST_PLAN: usize = 1 << 16;
 
+/// `FIRST_LEAVER + n` in `Setup::given_up` names replica `n` as one that is told to leave.
+const FIRST_LEAVER: usize = 1 << 15;
+
 /// The sole entry of `suspects` if no member may be suspected. An empty list means any member.
 const NO_MEMBER: usize = 9;
 
@@ -23,6 +26,8 @@ pub(in crate::chain) struct Decoded<'a> {
     pub coordinator_plan: Option<usize>,
     /// The members that an operator force-removes.
     pub force_removed: &'a [usize],
+    /// The replica that an operator tells to leave and to join, at any time and repeatedly.
+    pub leaver: Option<usize>,
     /// The member that starts with a faulty disk.
     pub faulty_disk: Option<(usize, Fault)>,
     /// The members that may be suspected, or `None` for all.
@@ -42,6 +47,7 @@ impl Setup {
     pub(in crate::chain) fn decoded(&self) -> Decoded<'_> {
         let is_walk = self.crashes == UNBOUNDED;
         let coordinator_plan = self.given_up.first().and_then(|it| it.checked_sub(FIRST_PLAN));
+        let encoded = self.given_up.first().and_then(|it| it.checked_sub(FIRST_LEAVER));
         let fault = if self.stored == Stored::Value { Fault::WentBack } else { Fault::Differs };
         let coordinators_crash_alone = matches!(
             self.mortal,
@@ -54,7 +60,8 @@ impl Setup {
         Decoded {
             is_walk,
             coordinator_plan,
-            force_removed: if coordinator_plan.is_some() { &[] } else { &self.given_up },
+            force_removed: if encoded.is_some() { &[] } else { &self.given_up },
+            leaver: encoded.filter(|_| coordinator_plan.is_none()),
             faulty_disk: match (self.mortal, self.disks_lost, self.crashes) {
                 (CrashTargets::Replica(member), true, 0) => Some((member, fault)),
                 _ => None,
@@ -83,6 +90,11 @@ impl Setup {
 
     pub(super) fn with_coordinator_plan(self, number: usize) -> Self {
         self.giving_up([FIRST_PLAN + number])
+    }
+
+    /// Lets an operator tell a replica to leave and to join.
+    pub(in crate::chain) fn leaving(self, replica: usize) -> Self {
+        self.giving_up([FIRST_LEAVER + replica])
     }
 
     /// Starts a member with a faulty disk.

@@ -24,7 +24,7 @@ impl Setup {
                 history.holding("x", "1").holding("y", "2")
             }
         };
-        if self.has_batches() { history.of_one_object() } else { history }
+        if self.has_runs() { history.of_one_object() } else { history }
     }
 
     /// Returns whether the joiner starts with a store from an earlier view.

@@ -43,7 +43,8 @@ pub fn is_listed_chosen(
         actor.on_msg(id, &mut Cow::Borrowed(state), id, scan, &mut out);
         for command in out {
             if let Command::Send(_, Msg::Scanned(page)) = command {
-                listed.extend(page.rows.into_iter().map(|row| (id, row)));
+                let registers = page.rows.into_iter().filter(|row| row.deadline().is_none());
+                listed.extend(registers.map(|row| (id, row)));
             }
         }
     }

@@ -2,8 +2,8 @@
 //! machine](crate::machine).
 
 use crate::checker::entry::Entry;
-use crate::machine::{reading, writing};
-use crate::ring::{Client, Mortal, Reached, Setup};
+use crate::machine::{reading, single, writing};
+use crate::ring::{Client, Mortal, Planted, Reached, Setup};
 use chainring_model::kv::Op;
 
 /// Builds a setup with one client, on its own gateway, for each list of batches in `clients`.
@@ -73,6 +73,77 @@ pub(super) fn models() -> Vec<Entry<Setup>> {
                 .of_two()
                 .sweeps()
                 .reached([Purged]),
+        ),
+    ]
+}
+
+/// Shrinks a ring to one node, which leaves room for more attempts and views.
+fn of_one(setup: Setup) -> Setup {
+    Setup { nodes: 1, ring: vec![0], ..setup }
+}
+
+/// The views in which a second node replaces the only one.
+const REPLACED: &[(&[usize], &[usize])] = &[(&[0], &[1]), (&[1], &[1])];
+
+/// Returns the models in which a batch is proposed more than once, or meets a single operation.
+pub(super) fn retries() -> Vec<Entry<Setup>> {
+    use Reached::*;
+    let twice = || write("incr y | incr y");
+    let put = single::batch(&"x".into(), &Op::Put("1".into()));
+    vec![
+        Entry::new(
+            "ring-batch-move",
+            "a batch is executed again in each view, with other replies if a rival has written",
+            of_one(setup(&[&[twice()], &[write("incr y")]]))
+                .plan(REPLACED)
+                .attempts(3)
+                .rounds(3)
+                .reached([ContendedTwice, FoundBuiltUpon, NewRingServes]),
+        ),
+        Entry::new(
+            "ring-batch-rider-again",
+            "a batch in one round is refused, executed again, and found by a later attempt",
+            of_one(setup(&[&[write("incr y"), twice()], &[write("pop y")]]))
+                .riders()
+                .attempts(3)
+                .reached([OneRound, ContendedTwice]),
+        ),
+        Entry::new(
+            "ring-batch-withdrawn",
+            "a batch writes in one attempt and nothing in the next, and deadlines pass",
+            Setup { deadlines: true, ..Setup::new([0, 1].map(|it| Client::new(it, [Op::Delete]))) }
+                .of_two()
+                .planted([0, 1], Planted::value(0, "1"))
+                .reached([Contended, RefusalProposed, UnknownTookEffect]),
+        ),
+        Entry::new(
+            "ring-batch-mixed",
+            "a batch writes the value that a key has, and a single operation deletes the key",
+            Setup::new([Client::new(0, put), Client::new(1, [Op::Delete])])
+                .of_two()
+                .planted([0, 1], Planted::value(0, "1"))
+                .reached([Contended, FoundBuiltUpon]),
+        ),
+    ]
+}
+
+/// Returns the models in which a key expires beside view changes, repairs and purges.
+pub(super) fn expiring() -> Vec<Entry<Setup>> {
+    use Reached::*;
+    let expires = || {
+        let reads = read("get y | late get y");
+        setup(&[&[write("set y 1, expire y"), reads, write("get y | late get y")]])
+    };
+    vec![
+        Entry::new(
+            "ring-batch-expiry-move",
+            "a key with a deadline moves to another node, expires and is purged",
+            of_one(expires()).plan(REPLACED).riders().sweeps().reached([NewRingServes, Purged]),
+        ),
+        Entry::new(
+            "ring-batch-expiry-repair",
+            "a key with a deadline is repaired, expires and is purged",
+            expires().of_two().attempts(1).sweeps().repairs([1]).reached([CopyHeld, Purged]),
         ),
     ]
 }

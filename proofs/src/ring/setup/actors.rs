@@ -121,7 +121,7 @@ impl Setup {
             let followers = (0..self.gateways()).map(gateway).collect();
             let give_up = self.gives_up.contains(&number).then_some(Duration::ZERO);
             let mut coordinator = builder.coordinator(followers, give_up);
-            if self.decoded().has_standby {
+            if self.is_reconfigurable() {
                 coordinator = coordinator.reconfigurable();
             }
             actors.push((RingActor::Coordinator(coordinator), Some(store.0)));

@@ -42,7 +42,7 @@ impl Display for Setup {
             let stays = if self.stays { " and may be told to stay" } else { "" };
             write!(f, ", {leaver} leaves at any time{stays}")?;
         }
-        if !self.gives_up.is_empty() {
+        if self.gives_up.iter().any(|place| *place < self.coordinators) {
             write!(f, ", coordinators {:?} may force-remove nodes", self.gives_up)?;
         }
         if self.decoded().has_standby {
@@ -62,6 +62,12 @@ impl Display for Setup {
             if client.lists {
                 f.write_str(" whose gets are listings")?;
             }
+        }
+        if self.has_batches() && !self.has_runs() {
+            f.write_str(", sent as batches")?;
+        }
+        if self.is_annotated() {
+            f.write_str(", values with expiry times")?;
         }
         self.fmt_planted(f)?;
         let s = if self.attempts == 1 { "" } else { "s" };

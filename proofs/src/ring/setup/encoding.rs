@@ -11,6 +11,9 @@ const UNBOUNDED: u8 = u8::MAX;
 /// standby.
 const WITH_STANDBY: usize = 4;
 
+/// The sole entry of `Setup::gives_up` in a bounded model whose last coordinator is a standby.
+const STANDBY: usize = usize::MAX;
+
 /// The options that a [`Setup`] encodes.
 pub(in crate::ring) struct Decoded {
     /// Whether the setup is for random walks, with no bound on crashes or timers.
@@ -18,7 +21,8 @@ pub(in crate::ring) struct Decoded {
     /// Whether every actor's disk syncs may be delayed, throughout the execution.
     pub all_disks_slow: bool,
     /// Whether the last coordinator starts as a standby. If so, an operator asks to replace one
-    /// coordinator in each of the first four epochs.
+    /// coordinator in each of the first four epochs of a walk, or the first one in any epoch of a
+    /// bounded model.
     pub has_standby: bool,
     /// The view in which clients list keys: 0 for the initial view, or `n` for the `n`th view in
     /// `Setup::plan`.
@@ -35,10 +39,16 @@ impl Setup {
         Decoded {
             is_walk,
             all_disks_slow: is_walk || self.syncs && all_crash,
-            has_standby: is_walk && self.plan.is_empty() && self.coordinators == WITH_STANDBY,
+            has_standby: is_walk && self.plan.is_empty() && self.coordinators == WITH_STANDBY
+                || self.gives_up == [STANDBY],
             listed_view: if self.plan.is_empty() { 0 } else { self.views },
             removes_during_move: self.reform && self.reached.contains(&Reached::Fetched),
         }
+    }
+
+    /// Adds a standby to a bounded model, which an operator asks to replace the first coordinator.
+    pub(in crate::ring) fn with_standby(self) -> Self {
+        Setup { coordinators: self.coordinators + 1, ..self.gives_up([STANDBY]) }
     }
 
     /// Makes this a system for random walks, in which these actors crash any number of times.

@@ -1,0 +1,31 @@
+//! A value's expiry time, name and write time are replicated with its bytes. `WATCH` relies on the
+//! version that a gateway gives its state machine.
+
+use super::contents;
+use crate::ring::machine::{ANNOTATED_KEY, DEADLINE, stored};
+use crate::ring::world::{RingModel, State, SystemAccess};
+use chainring_model::ring::{Listed, Msg};
+use stateright::Property;
+
+/// The property's name.
+pub const ANNOTATIONS_KEPT: &str = "annotations are kept";
+
+/// Checks that each stored or proposed value has the annotations with which it was written, that
+/// its batch was executed on the preceding version, and that listings report its expiry time.
+pub fn annotations_kept() -> Property<RingModel> {
+    Property::always(ANNOTATIONS_KEPT, |_, state: &State| are_annotations_kept(&state.system))
+}
+
+/// Evaluates [`annotations_kept`] on any system.
+pub fn are_annotations_kept(system: &impl SystemAccess) -> bool {
+    let are_listed = system.messages().all(|envelope| {
+        let Msg::Scanned(page) = envelope.msg else { return true };
+        let is_annotated = |row: &&Listed| *row.key == *ANNOTATED_KEY.as_bytes() && row.is_live;
+        let deadlines = page.rows.iter().filter(is_annotated).map(Listed::deadline);
+        matches!(deadlines.collect::<Vec<_>>()[..], [] | [None, Some(DEADLINE)])
+    });
+    are_listed
+        && contents(system, &system.nodes(), |key, _, content| {
+            content.value.iter().all(|value| *value == stored(key, value.clone(), content.version))
+        })
+}
