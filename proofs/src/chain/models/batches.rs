@@ -236,12 +236,13 @@ pub(super) fn ranges() -> Vec<Entry<Setup>> {
         ),
         Entry::new(
             "batch-overlay",
-            "batches scan and count behind up to three uncommitted entries that write their keys",
+            "batches scan and count behind up to four uncommitted entries that write their keys",
             Setup::new(
                 2,
                 [writes(&[
                     "incr y, incr z",
-                    "first, list, count, pop y, incr z",
+                    "first, list, count, pop y",
+                    "first, list, count, incr z",
                     "first, list, count, incr y, pop z",
                     "first, list, count, get y, get z",
                 ])],
@@ -250,7 +251,7 @@ pub(super) fn ranges() -> Vec<Entry<Setup>> {
         Entry::new(
             "batch-long",
             "the log retains only the keys of a long entry, and a member returns that missed it",
-            Setup::new(2, [writes(&["incr y", &long, "pop z"])])
+            Setup::new(2, [writes(&["incr y", &long, "pop z, pop z"])])
                 .retaining(8)
                 .views(1, 3)
                 .suspects([1])

@@ -81,7 +81,7 @@ pub(super) fn leases() -> Vec<Entry<Setup>> {
         Entry::new(
             "change-more",
             "one coordinator becomes three, and the two new ones remove a member",
-            idle(Change::More).suspects([]),
+            idle(Change::More).suspects([0]),
         ),
     ]
 }

@@ -176,9 +176,8 @@ const PLANS: [Plan; 12] = [
     Plan {
         sets: &[&[0], &[0, 1], &[0, 1, 2]],
         proposers: &[&[0], &[0], &[2]],
-        informed: &[],
-        description: "two coordinators are added to one in turn, then the last one removes any \
-                      member; one ballot each, members receive no view",
+        description: "two coordinators are added to one in turn, then the last one removes the \
+                      head; one ballot each",
         ..PLAIN
     },
 ];

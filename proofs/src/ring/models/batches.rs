@@ -101,6 +101,11 @@ pub(super) fn retries() -> Vec<Entry<Setup>> {
                 .reached([ContendedTwice, FoundBuiltUpon, NewRingServes]),
         ),
         Entry::new(
+            "ring-batch-often",
+            "a batch is proposed up to three times before its fourth attempt finds it",
+            of_one(setup(&[&[twice()], &[write("incr y")]])).attempts(4).reached([FoundBuiltUpon]),
+        ),
+        Entry::new(
             "ring-batch-rider-again",
             "a batch in one round is refused, executed again, and found by a later attempt",
             of_one(setup(&[&[write("incr y"), twice()], &[write("pop y")]]))
