@@ -34,6 +34,8 @@ pub mod machine;
 pub mod mutants;
 pub mod picture;
 pub mod record;
+#[doc(hidden)]
+pub mod refinement;
 pub mod rules;
 pub mod runs;
 pub mod simulate;
@@ -63,6 +65,7 @@ pub mod checker {
     pub(crate) mod memo;
     pub mod model;
     pub mod reduce;
+    mod refine;
     pub mod run;
     pub mod schedule;
     pub mod state;
