@@ -15,6 +15,9 @@ use chainring_model::coordinator;
 use chainring_spec::chain::{Entry, Epoch, Index, Node, State, Term};
 use stateright::actor::Id;
 
+/// A receiver, a message, and whether that message waits for the disk.
+type Sent<'a> = (Id, &'a Msg, bool);
+
 /// A call, and the state of the specification that follows it.
 struct Check<'a> {
     call: &'a ReplicaCall<'a>,
@@ -42,17 +45,24 @@ pub(super) fn check(call: &ReplicaCall<'_>, steps: &mut Steps) -> Verdict {
     };
     let mut indexes = [before.indexes(), after.indexes()].concat();
     indexes.extend(offered.map(|(index, _)| index));
+    let early = call.early.iter().map(|(dst, msg)| (*dst, *msg, call.is_barrier));
+    let mut sent: Vec<_> =
+        early.chain(call.late.iter().map(|(dst, msg)| (*dst, *msg, true))).collect();
+    for (_, msg, _) in &sent {
+        if let Msg::Durable(durable) = msg {
+            indexes.push(durable.index);
+        }
+    }
     let (views, terms) = ([&before.view, &after.view], [before.term, after.term]);
     let (numbering, state) = Numbering::new(views, terms, indexes, steps)?;
     let mut check = Check { call, node: numbering.node(*id), numbering, state, offered, steps };
     check.load();
     check.receive();
-    check.change_role()?;
+    check.change_role(&mut sent)?;
     check.change_log()?;
     check.compare()?;
     after.check_saved(*id, call.saved.as_ref().unwrap_or(before), check.steps)?;
-    call.early.iter().try_for_each(|(dst, msg)| check.send(*dst, msg, call.is_barrier))?;
-    call.late.iter().try_for_each(|(dst, msg)| check.send(*dst, msg, true))?;
+    sent.into_iter().try_for_each(|sent| check.send(sent))?;
     answers::check(call, &mut check.state, check.node, check.steps)
 }
 
@@ -145,8 +155,9 @@ impl Check<'_> {
         Some(element)
     }
 
-    /// Takes the steps that sync within themselves.
-    fn change_role(&mut self) -> Verdict {
+    /// Takes the steps that sync within themselves. Removes from `sent` the messages that it has
+    /// checked between those steps.
+    fn change_role(&mut self, sent: &mut Vec<Sent<'_>>) -> Verdict {
         let Check { call, numbering, state, steps, .. } = self;
         let (ReplicaCall { before, after, .. }, node) = (*call, self.node);
         let term: Term = numbering.terms.of(&after.term);
@@ -163,11 +174,19 @@ impl Check<'_> {
                 steps.take("hand_over", state.hand_over(node))?;
             }
             if (after.term, after.matched) != (before.term, before.matched) {
-                steps.take("give_up_on_head", state.give_up_on_head(node, term))?;
+                // A tail that has just handed over first resends its log in the old term.
+                let is_old = |(_, msg, _): &mut Sent<'_>| match msg {
+                    Msg::Update(Update { term, .. }) | Msg::Durable(Durable { term, .. }) => {
+                        Some(*term) < after.term
+                    }
+                    _ => false,
+                };
+                sent.extract_if(.., is_old).try_for_each(|sent| self.send(sent))?;
+                self.steps.take("give_up_on_head", self.state.give_up_on_head(node, term))?;
             }
         }
-        let is_synced = call.is_barrier || steps.taken.len() == taken;
-        steps.need("a change of role is synced within its step", is_synced)
+        let is_synced = self.call.is_barrier || self.steps.taken.len() == taken;
+        self.steps.need("a change of role is synced within its step", is_synced)
     }
 
     /// Takes the steps that log and commit entries.
@@ -234,11 +253,12 @@ impl Check<'_> {
     }
 
     /// Takes the step that sends a message, and checks that the message says no more than that
-    /// step. `is_synced` tells whether the message waits for the disk.
-    fn send(&mut self, dst: Id, msg: &Msg, is_synced: bool) -> Verdict {
+    /// step.
+    fn send(&mut self, (dst, msg, is_synced): Sent<'_>) -> Verdict {
         let (ReplicaCall { id, after, received, .. }, node) = (self.call, self.node);
         let (epoch, term) = (self.state.epoch[node], self.state.term[node]);
         let (to, own) = (self.numbering.node(dst), transfer_of(&after.view));
+        let own_term = *self.numbering.terms.value(term);
         let is_specified = match msg {
             // An `Update` to the replica's own node is a commit notice.
             Msg::Update(Update { term, index, entry }) if !is_in(&after.view, dst) => {
@@ -251,21 +271,19 @@ impl Check<'_> {
                     self.steps.need("forward after handover", self.state.forwarded[term])?;
                 }
                 let update = (term, self.index(*index), self.entry(*index, entry));
-                Some(*of) == after.term && self.state.update[update]
+                Some(*of) == own_term && self.state.update[update]
             }
             Msg::Durable(Durable { term: of, index }) if dst == *id => {
                 self.steps.need("`Synced` waits for the disk", is_synced)?;
                 self.steps.take("sync", self.state.sync(node))?;
-                Some(*of) == after.term && self.index(*index) <= self.state.synced[(term, node)]
+                Some(*of) == own_term && self.index(*index) <= self.state.synced[(term, node)]
             }
             // The head of this epoch uses it only to detect a rolled-back disk.
             Msg::Durable(it) if after.view.head() == Some(dst) => it.term.epoch == after.view.epoch,
             Msg::Durable(Durable { term: of, index }) => {
-                // An element of a gap may stand for more than the received message has said.
-                let is_known = *index <= after.committed.max(after.synced.min(after.durable));
                 let index = self.index(*index);
                 self.steps.take("send_durable", self.state.send_durable(node, to, index))?;
-                Some(*of) == after.term && is_known
+                Some(*of) == own_term
             }
             Msg::Ack(Ack { epoch: of, index }) => {
                 self.steps.take("send_ack", self.state.send_ack(node, to))?;
