@@ -75,3 +75,20 @@ fn the_explorer_offers_the_steps_of_a_specification() {
     assert!(steps.contains("restart(node: 0, term: 1)"), "{steps}");
     assert!(text(run(&["explore", "spec-ring", "--addr", addr]), 1).contains("another --addr"));
 }
+
+#[test]
+fn the_manual_lists_each_exemption_and_counts_the_mutants() {
+    use chainring_proofs::refinement::{chain, coordinators, ring};
+    use chainring_proofs::runs::{AnyMutant, refinement::all_unspecified};
+
+    let page = include_str!("../docs/proofs.md");
+    for exemption in [chain::EXEMPTIONS, coordinators::EXEMPTIONS, ring::EXEMPTIONS].concat() {
+        let row = format!("| {} | {} |", exemption.name, exemption.reason);
+        assert!(page.contains(&row), "{row}");
+    }
+    let others = all_unspecified().count();
+    let specified = AnyMutant::names().count() - others;
+    for count in [format!("{specified} whose rule"), format!("The other {others} are")] {
+        assert!(page.contains(&count), "{count}");
+    }
+}

@@ -72,9 +72,6 @@ pub fn walk(
     if is_terminal {
         show!("\r\x1b[K");
     }
-    if !json && report.failure.is_none() {
-        super::refinement::say_total();
-    }
     match &report.failure {
         _ if json => print_json(&report),
         Some(failure) => {
@@ -82,6 +79,9 @@ pub fn walk(
             say!("{}: seed {} FAILED", figures(&report), failure.seed);
         }
         None => say!("{}: no property was violated", figures(&report)),
+    }
+    if !json && report.failure.is_none() {
+        super::refinement::say_total();
     }
     Ok(if report.failure.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
