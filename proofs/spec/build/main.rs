@@ -11,7 +11,7 @@ use source::{Kind, Result, Source};
 use translate::{Translated, Translation};
 
 fn main() {
-    for name in ["chain", "coordinators", "ring", "purge"] {
+    for name in ["chain", "coordinators", "ring", "purge", "slots", "recent"] {
         if let Err(why) = generate(name) {
             println!("cargo::error=src/{name}.rs or its proof: {why}");
         }
@@ -51,6 +51,7 @@ fn schema(source: &Source, translation: &Translation) -> String {
         translation.functions.iter().enumerate()
     {
         let (name, kind) = (&function.name, function.kind);
+        let comment = function.comment.split_whitespace().collect::<Vec<_>>().join(" ");
         let sorts: Vec<_> = params.iter().map(|param| number(param.sort())).collect();
         let params: Vec<_> = params.iter().map(|param| param.head()).collect();
         let updates: Vec<_> = updates.iter().map(|(field, new)| (field, new.to_string())).collect();
@@ -58,6 +59,7 @@ fn schema(source: &Source, translation: &Translation) -> String {
             "schema::Function {{
                 number: {n}, name: {name:?}, kind: schema::Kind::{kind:?}, params: &{params:?},
                 sorts: &{sorts:?}, formula: \"{formula}\", updates: &{updates:?},
+                comment: {comment:?},
             }},"
         );
     }

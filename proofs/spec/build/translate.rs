@@ -154,8 +154,9 @@ impl<'a> Run<'a, '_> {
             return Err("a loop must have exactly one assignment".into());
         };
         let (field, keys) = self.assign(assignment, &vars)?;
-        let reads_another = self.reads.iter().any(|(read, at)| *read == field && *at != keys);
-        let (Some(n), false) = (keys.iter().position(|key| *key == element), reads_another) else {
+        let is_apart =
+            |n: &usize| self.reads.iter().all(|(read, at)| *read != field || at[*n] == element);
+        let Some(n) = keys.iter().position(|key| *key == element).filter(is_apart) else {
             return Err("the iterations of a loop must not depend on each other".into());
         };
         self.state[field] = self.state[field].substitute(&[element], &[Term::key(n, sort)]);

@@ -37,9 +37,13 @@ mod prove;
 pub mod purge;
 mod query;
 #[doc(hidden)]
+pub mod recent;
+#[doc(hidden)]
 pub mod ring;
 mod runs;
 mod schema;
+#[doc(hidden)]
+pub mod slots;
 mod snapshot;
 mod solver;
 mod systems;
@@ -64,7 +68,7 @@ pub struct Specification {
     reached: &'static str,
 }
 
-static ALL: [Specification; 4] = [
+static ALL: [Specification; 6] = [
     Specification {
         name: "chain",
         schema: &chain::proof::SCHEMA,
@@ -97,6 +101,22 @@ static ALL: [Specification; 4] = [
         searched: "nodes=1 ballots=2 watched=1 tombstones=2",
         reached: "all_have_purged",
     },
+    Specification {
+        name: "slots",
+        schema: &slots::proof::SCHEMA,
+        runs: include_str!("slots/runs.txt"),
+        system: systems::slots,
+        searched: "nodes=1 history=1,1",
+        reached: "row_is_ahead",
+    },
+    Specification {
+        name: "recent",
+        schema: &recent::proof::SCHEMA,
+        runs: include_str!("recent/runs.txt"),
+        system: systems::recent,
+        searched: "operations=1 ballots=3 versions=2 recent=1 chosen=2",
+        reached: "base_passes_an_attempt executed_in_two_proposals",
+    },
 ];
 
 impl Specification {
@@ -123,6 +143,12 @@ impl Specification {
     /// Lists the names of the specification's rules, the conditions that a mutant can drop.
     pub fn rules(&self) -> &'static [&'static str] {
         self.schema.rules
+    }
+
+    /// Returns the comment of a step or a claim, which says what it does and why.
+    #[doc(hidden)]
+    pub fn comment(&self, name: &str) -> Option<&'static str> {
+        self.schema.functions.iter().find(|it| it.name == name).map(|it| it.comment)
     }
 
     fn rule(&self, name: &str) -> Result<&'static str, String> {

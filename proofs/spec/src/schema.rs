@@ -32,6 +32,8 @@ pub struct Field {
 }
 
 pub struct Function {
+    /// The doc comment, in one line.
+    pub comment: &'static str,
     pub number: usize,
     pub name: &'static str,
     pub kind: Kind,

@@ -140,6 +140,41 @@ pub fn purge(sizes: &str) -> Snapshot {
     Snapshot::of(&proof::SCHEMA, &mut state)
 }
 
+/// Builds the initial state of a request slot. `history` lists the request at each index.
+pub fn slots(sizes: &str) -> Snapshot {
+    use crate::slots::*;
+    let history = numbers(sizes, "history");
+    let scope = Scope::default()
+        .with::<Node>(number(sizes, "nodes"))
+        .with::<Index>(1 + history.len() as u8)
+        .with::<Request>(1 + history.iter().max().unwrap_or(&0));
+    let mut state = State::new(scope);
+    for (index, request) in (1..).zip(history) {
+        state.history[Index(index)] = Request(request);
+    }
+    Snapshot::of(&proof::SCHEMA, &mut state)
+}
+
+/// Builds the initial state of a register that lists its last `recent` operations.
+pub fn recent(sizes: &str) -> Snapshot {
+    use crate::recent::*;
+    let versions = 1 + number(sizes, "versions");
+    let scope = Scope::default()
+        .with::<Operation>(number(sizes, "operations"))
+        .with::<Ballot>(1 + number(sizes, "ballots"))
+        .with::<Version>(versions);
+    let mut state = State::new(scope);
+    for low in 0..versions {
+        for high in 0..versions {
+            state.is_near[(Version(low), Version(high))] = high <= low + number(sizes, "recent");
+        }
+    }
+    for ballot in numbers(sizes, "chosen") {
+        state.chosen[Ballot(ballot)] = true;
+    }
+    Snapshot::of(&proof::SCHEMA, &mut state)
+}
+
 fn sections(description: &str) -> (&str, Vec<&str>) {
     let mut sections = split(description, ";");
     (sections.remove(0), sections)
