@@ -8,12 +8,14 @@ pub mod enact;
 pub mod explore;
 #[cfg(feature = "mutants")]
 pub mod faulty;
+mod group;
 mod mutant;
 mod page;
 pub mod prove;
 mod script;
 mod simulate;
 mod spec;
+mod system;
 mod table;
 pub mod torture;
 mod variant;

@@ -71,11 +71,77 @@ fn both_engines_count_the_same_states() {
 
 #[test]
 fn the_list_says_what_a_model_switches_off() {
-    let text = said(&["check", "--list", "chain-shipped", "ring-rider"], 0);
-    let line = |name| text.lines().find(|line| line.starts_with(name)).expect(&text);
-    assert!(line("chain-shipped ").ends_with("[nothing off]"), "{text}");
-    let off = "[off: coordinators, deadlines, rejoin delay, purges, repairs, rewrites]";
-    assert!(line("ring-rider ").ends_with(off), "{text}");
+    let listed = |name| said(&["check", "--list", name], 0).replace("\n    ", " ");
+    assert!(listed("chain-shipped").contains("[nothing off]\n"));
+    let off = "[off: coordinators, deadlines, rejoin delay, purges, repairs, rewrites]\n";
+    assert!(listed("ring-rider").contains(off), "{}", listed("ring-rider"));
+}
+
+#[test]
+fn the_list_has_every_model_in_a_group_and_fits_a_terminal() {
+    let text = said(&["check", "--list", "-v"], 0);
+    assert_eq!(text.lines().find(|line| line.chars().count() > 80), None);
+    assert!(text.contains("| batches | changeable coordinators |"), "{text}");
+    for model in json(&["check", "--list", "--json"]).as_array().expect("a list") {
+        let [name, group] = ["name", "group"].map(|field| model[field].as_str().expect(field));
+        let group = text.split("\n\n").find(|it| it.starts_with(group)).expect(group);
+        assert!(group.contains(&format!("\n{name} ")), "{name}");
+    }
+}
+
+fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+#[test]
+fn flags_describe_a_system_that_sends_batches() {
+    for protocol in ["chain", "ring"] {
+        let small = ["check", protocol, "--json", "--replicas=2", "--ops", "set x a"];
+        let with = |flags: &[&str]| json(&[&small, flags].concat())[0].take();
+        let first = with(&[]);
+        for flag in ["--clients=2", "--crashes=1", "--views=1", "--joiners=1", "--ops=get x"] {
+            let report = with(&[flag]);
+            assert_eq!(report["exhaustive"], true, "{report}");
+            assert!(report["unique_states"].as_u64() > first["unique_states"].as_u64(), "{flag}");
+        }
+        let again = said(&["check", first["name"].as_str().expect("a name")], 0);
+        assert!(again.contains(&format!("exhaustively: {} unique", first["unique_states"])));
+        let off = with(&["--list"])["switched_off"].to_string();
+        assert!(!off.contains("batches") && !off.contains("coordinators"), "{off}");
+        assert_eq!(with(&["--list", "--all-features"])["switched_off"].to_string(), "[]");
+    }
+    let text = said(&["check", "chain", "--replicas=2", "--mutant", "no deduplication"], 0);
+    assert!(text.contains(" explore chain,replicas=2 --mutant "), "{text}");
+}
+
+#[test]
+fn a_search_that_meets_a_bound_claims_nothing() {
+    let large = "check chain --replicas 6 --clients 5 --crashes 3";
+    let text = said(&words(&format!("{large} --max-time 1")), 2);
+    assert!(text.contains("reached --max-time") && text.contains("\nINCOMPLETE"), "{text}");
+    let report = &json(&words(&format!("{large} --max-memory 1MB --json")))[0];
+    assert_eq!(report["exhaustive"], false);
+    assert_eq!(report["properties"][0]["finding"], "not judged (stopped)");
+    let text = said(&words("check chain-one chain-count --max-memory 1MB"), 2);
+    assert!(text.contains("reached --max-memory") && text.contains(" of 2 models hold"), "{text}");
+}
+
+#[test]
+fn a_system_that_cannot_be_built_gets_a_sentence() {
+    for (line, why) in [
+        ("check chain --replicas 0", "--replicas is `0`: choose 1 to 7"),
+        ("check chain --crashes 255", "choose 0 to 8"),
+        ("check ring --replicas 7 --joiners 1", "may add up to 7"),
+        ("check ring --joiners 1 --views 0", "raise --views"),
+        ("check ring --ops get_y", "`get y` in --ops is no operation"),
+        ("check chain --ops set_x_<b>", "letters or digits"),
+        ("check chain --clients 1 --ops get_x --ops get_y", "more than once a client"),
+        ("check chain ring --clients 1", "checked alone"),
+        ("check chain --clients 1 --liveness", "takes none of --liveness"),
+        ("draw chain,nodes=3", "`nodes=3` is no setting"),
+    ] {
+        assert!(said(&words(line), 1).contains(why), "{line}");
+    }
 }
 
 #[test]

@@ -16,7 +16,7 @@ use crate::checker::state::{CheckedState, Internable};
 use crate::claim::Claim;
 use crate::history::Recorder;
 use crate::simulate::dice::Dice;
-use crate::{chain, coordinators, front, membership, ring, witness};
+use crate::{chain, coordinators, custom, front, membership, ring, witness};
 use chainring_model::prune::Prune;
 use chainring_model::shipped::Feature;
 use chainring_model::{Mechanism, Rule, Without};
@@ -307,6 +307,9 @@ fn select_of(all: Vec<Entry>, patterns: &[String], effort: Effort) -> Result<Vec
 
 /// Returns the error message for an unknown model name, with suggestions.
 pub fn unknown(name: &str) -> String {
+    if let Some(Err(why)) = custom::is_custom(name).then(|| custom::entry(name)) {
+        return why;
+    }
     let rules = Rule::ALL.iter().map(|rule| rule.mutant());
     if Mechanism::ALL.iter().map(|lacks| lacks.mutant()).chain(rules).any(|it| it == name) {
         return format!(
@@ -334,8 +337,11 @@ pub fn nearest<'a>(mistyped: &str, names: impl IntoIterator<Item = &'a str>) -> 
 }
 
 /// Finds a model by name. Also accepts the unlisted models of [walks](crate::walk): `walk-ring-7`
-/// is the ring model generated from seed 7.
+/// is the ring model generated from seed 7. `chain,replicas=4` is a custom system.
 pub fn find(name: &str) -> Option<Entry> {
+    if custom::is_custom(name) {
+        return custom::entry(name).ok();
+    }
     if let Some((protocol, seed)) = name.strip_prefix("walk-").and_then(|it| it.split_once('-')) {
         let subject = drawn(protocol, seed.parse().ok()?)?;
         let name = Interned::get(Interned::new(name.to_string()));

@@ -5,7 +5,9 @@ mod certificate;
 mod connection;
 mod endings;
 mod from;
+mod limits;
 mod lines;
+mod list;
 mod mutants;
 mod screen;
 mod walk;
@@ -18,15 +20,17 @@ use crate::lab::mutant::mechanism;
 use crate::lab::script;
 use crate::lab::simulate::{SimulateArgs, simulate};
 use crate::lab::spec;
+use crate::lab::system::SystemArgs;
 use crate::lab::table::count;
 use crate::lab::variant;
 use certificate::Certificates;
 use chainring_proofs::catalogue::{self, Effort, Entry};
 use chainring_proofs::checker::run::{Options, Report, grouped};
-use chainring_proofs::record::{self, Record};
+use chainring_proofs::record;
 use chainring_proofs::runs::Variant;
 use clap::{Args, ValueEnum};
 use from::FromArgs;
+use limits::LimitArgs;
 use lines::{Colours, Numbered};
 use screen::Screen;
 use std::path::PathBuf;
@@ -40,6 +44,7 @@ pub struct CheckArgs {
     /// `chain-reads*` all that begin with `chain-reads`. A model that is explored only in part
     /// needs its full name. `spec` or `spec-NAME` searches the specifications of `chainring prove`.
     /// `connection` or `connection-NAME` searches a node's client connections.
+    /// With flags such as --replicas, `chain` or `ring` is a system of your own.
     /// [default: all but those and the ones that --deep adds]
     models: Vec<String>,
     /// List the models with their recorded states and seconds, and stop. With --mutants, list the
@@ -95,6 +100,10 @@ pub struct CheckArgs {
     from: FromArgs,
     #[command(flatten)]
     walk: WalkArgs,
+    #[command(flatten)]
+    limits: LimitArgs,
+    #[command(flatten)]
+    system: SystemArgs,
 }
 
 /// A checker. Both visit the same states.
@@ -108,6 +117,14 @@ enum Engine {
 
 /// Runs the models; success only if every one was explored whole and every property stands.
 pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
+    let custom = if args.from.files.is_empty() { args.system.entry(&args.models)? } else { None };
+    if custom.is_some()
+        && (args.liveness || args.mutants || args.deep || args.certificate.is_some())
+    {
+        return Err(
+            "a custom system takes none of --liveness, --mutants, --deep and --certificate".into(),
+        );
+    }
     if connection::is_named(args) {
         return connection::check(args);
     }
@@ -125,7 +142,8 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
     if !args.from.files.is_empty() {
         let screen = Screen::new(args.json);
         let watch = || screen.watch(Numbered { number: 1, of: 1 }, "the moment", None);
-        return from::check(&args.from, lacks()?, watch, || screen.clear());
+        let crashes = args.system.crashes.unwrap_or(0);
+        return from::check(&args.from, crashes, lacks()?, watch, || screen.clear());
     }
     if let (Some(mutant), Some(file)) = (&args.mutant, &args.script) {
         return script::write(mechanism(mutant)?, file).map(|()| ExitCode::SUCCESS);
@@ -135,6 +153,7 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
     }
     if args.models.iter().any(|model| spec::is_spec(model)) {
         let has_mode = args.bounds || args.deep || args.liveness || args.mutants;
+        let has_mode = has_mode || args.limits.are_given();
         if has_mode || mutant.is_some() || args.certificate.is_some() || args.engine.is_some() {
             return Err("a specification takes only --list, --verbose and --json. For its \
                         mutants, run `chainring prove --mutants`"
@@ -147,7 +166,9 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
         (false, true) => Effort::Deep,
         (false, false) => Effort::Default,
     };
-    let entries = if args.liveness {
+    let entries = if let Some(entry) = &custom {
+        vec![entry.clone()]
+    } else if args.liveness {
         catalogue::select_endings(&args.models, effort)?
     } else {
         catalogue::select(&args.models, effort)?
@@ -159,14 +180,15 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
         );
         return Ok(ExitCode::SUCCESS);
     }
-    let record = |entry: &Entry| record::of(entry.name);
     let named = (!args.models.is_empty() || args.liveness).then_some(&entries[..]);
-    let screen = Screen::new(args.json);
+    let screen = Screen::new(args.json).within(args.limits.start(custom.is_some()));
     if args.list {
         if args.mutants {
             mutants::list(&mutants::of(named)?, args.json);
+        } else if args.json {
+            list::json(&entries);
         } else {
-            list(args, &entries, record);
+            list::text(&entries, args.verbose);
         }
         return Ok(ExitCode::SUCCESS);
     }
@@ -179,23 +201,24 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
     if let Some(mutant) = &mutant {
         return Ok(mutants::check_one(mutant, named, screen, args.json));
     }
-    check_models(args, &entries, record)
+    if let Some(entry) = custom.filter(|_| !args.json) {
+        say!("{}", list::wrapped(&(entry.configuration() + &list::features(&entry)), ""));
+    }
+    check_models(args, &entries, screen)
 }
 
 /// Explores these models, one after the other.
-fn check_models(
-    args: &CheckArgs,
-    entries: &[Entry],
-    record: impl Fn(&Entry) -> Option<Record>,
-) -> Result<ExitCode, String> {
+fn check_models(args: &CheckArgs, entries: &[Entry], screen: Screen) -> Result<ExitCode, String> {
     let certificates = args.certificate.as_deref().map(|file| Certificates::create(file, entries));
     let mut certificates = certificates.transpose()?;
-    let screen = Screen::new(args.json);
     let width = entries.iter().map(|entry| entry.name.len()).max().unwrap_or(0);
     let mut reports = Vec::new();
     for (index, entry) in entries.iter().enumerate() {
+        if reports.last().is_some_and(|last| lines::is_partial(last) || screen.stops(0)) {
+            break;
+        }
         let place = Numbered { number: index + 1, of: entries.len() };
-        let progress = Some(screen.watch(place, entry.name, record(entry)));
+        let progress = Some(screen.watch(place, entry.name, record::of(entry.name)));
         let options = Options { progress, ..Options::default() };
         let report = match args.engine {
             Some(Engine::Stateright) => entry.run_in_stateright(&options),
@@ -213,7 +236,8 @@ fn check_models(
         }
         reports.push(report);
     }
-    let failed = reports.iter().filter(|report| !report.stands()).count();
+    let failed = reports.iter().filter(|report| has_failed(report)).count();
+    let is_whole = reports.len() == entries.len() && !reports.iter().any(lines::is_partial);
     let written = certificates.map(Certificates::finish).transpose()?;
     if args.json {
         print_json(&reports);
@@ -221,63 +245,39 @@ fn check_models(
         if reports.len() > 1 {
             say!("\n{}", lines::matrix(&reports));
         }
-        summarize(&reports, failed);
+        if is_whole || failed > 0 {
+            summarize(&reports, failed);
+        } else {
+            summarize_partial(&reports, entries.len());
+        }
         written.iter().for_each(|written| say!("{written}"));
     }
-    Ok(if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(match (failed, is_whole) {
+        (0, true) => ExitCode::SUCCESS,
+        (0, false) => ExitCode::from(limits::INCOMPLETE),
+        _ => ExitCode::FAILURE,
+    })
 }
 
-/// The models, and what is on record of them.
-fn list(args: &CheckArgs, entries: &[Entry], record: impl Fn(&Entry) -> Option<Record>) {
-    let effort = |entry: &Entry| match entry.effort {
-        Effort::Default => "default",
-        Effort::Deep => "deep",
-        Effort::Partial => "in part",
-    };
-    if args.json {
-        let entries = entries.iter().map(|entry| {
-            let known = record(entry);
-            serde_json::json!({
-                "name": entry.name,
-                "about": entry.about,
-                "configuration": entry.configuration(),
-                "effort": effort(entry),
-                "switched_off": entry.switched_off(),
-                "unique_states": known.map(|known| known.unique_states),
-                "seconds": known.map(|known| known.seconds),
-            })
-        });
-        print_json(&entries.collect::<Vec<_>>());
-        return;
+fn has_failed(report: &Report) -> bool {
+    !report.stands() && !lines::is_partial(report)
+}
+
+/// Says what a check that met a bound has shown, and what it has not.
+fn summarize_partial(reports: &[Report], models: usize) {
+    let states = count(reports.iter().map(|report| report.unique_states).sum(), "unique state");
+    let whole = reports.iter().filter(|report| report.exhaustive).count();
+    say!("INCOMPLETE: no violation so far, with {states} found.");
+    if models > 1 {
+        say!("{whole} of {models} models hold, exhaustively.");
     }
-    let width = entries.iter().map(|entry| entry.name.len()).max().unwrap_or(0);
-    say!("{:width$} {:>11} {:>8}  {:7}  what it is", "model", "states", "seconds", "run");
-    for entry in entries {
-        let known = record(entry);
-        let states = known.map_or("-".to_string(), |known| grouped(known.unique_states));
-        let seconds = known.map_or("-".to_string(), |known| format!("{:.1}", known.seconds));
-        let (name, about, effort) = (entry.name, entry.about, effort(entry));
-        let off = match entry.switched_off() {
-            Some(off) if off.is_empty() => " [nothing off]".to_string(),
-            Some(off) => format!(" [off: {}]", off.join(", ")),
-            None => String::new(),
-        };
-        say!("{name:width$} {states:>11} {seconds:>8}  {effort:7}  {about}{off}");
-        if args.verbose {
-            say!("{:width$} {}", "", entry.configuration());
-        }
-    }
-    say!("States and seconds are from the last recorded run. -v adds each model's configuration.");
-    say!("`off` names the features of a node that a model of a chain or ring switches off.");
-    say!("`deep` models run with --deep or by name. Models that run `in part` are too large to");
-    say!("search fully, and nothing is claimed about them.");
-    say!("`check connection --list` and `check spec --list` print further models.");
+    say!("Nothing is known of the rest. Raise the bound, check less, or try --walk.");
 }
 
 /// A model that was checked.
 fn print(entry: &Entry, report: &Report, verbose: bool, width: usize, colours: Colours) {
     say!("{}", lines::line(report, width, colours));
-    if !verbose && report.stands() {
+    if !verbose && !has_failed(report) {
         return;
     }
     say!("{}", report.to_string().trim_end());
@@ -289,7 +289,7 @@ fn print(entry: &Entry, report: &Report, verbose: bool, width: usize, colours: C
 
 fn summarize(reports: &[Report], failed: usize) {
     if failed > 0 {
-        let names = reports.iter().filter(|report| !report.stands());
+        let names = reports.iter().filter(|report| has_failed(report));
         let names: Vec<_> = names.map(|report| report.name.as_str()).collect();
         say!("{failed} of {} FAILED: {}", count(reports.len(), "model"), names.join(", "));
         return;

@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use std::fmt::{self, Debug, Display, Formatter};
 use std::hash::Hash;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 /// A model that [`run`] can explore. Any stateright model can implement it, since both methods have
@@ -58,7 +59,10 @@ pub struct Options {
 
 /// A callback that receives the progress of a search.
 #[derive(Clone)]
-pub struct Watcher(Arc<dyn Fn(&Progress) + Send + Sync>);
+pub struct Watcher {
+    stops: Arc<dyn Fn(&Progress) -> bool + Send + Sync>,
+    has_stopped: Arc<AtomicBool>,
+}
 
 /// The order in which a search visits states.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -180,12 +184,25 @@ impl<State> Default for Spare<State> {
 impl Watcher {
     /// Wraps a progress callback.
     pub fn new(callback: impl Fn(&Progress) + Send + Sync + 'static) -> Self {
-        Watcher(Arc::new(callback))
+        Watcher::stopping(move |progress| {
+            callback(progress);
+            false
+        })
+    }
+
+    /// Wraps a progress callback that returns `true` to stop the search, as [`Options::most`] does.
+    /// Searches that keep the state graph go on, and stateright's threads run until the process
+    /// ends.
+    #[doc(hidden)]
+    pub fn stopping(callback: impl Fn(&Progress) -> bool + Send + Sync + 'static) -> Self {
+        Watcher { stops: Arc::new(callback), has_stopped: Arc::default() }
     }
 
     /// Reports progress to the callback.
     pub(crate) fn tell(&self, progress: &Progress) {
-        (self.0)(progress);
+        if !self.has_stopped.load(Relaxed) && (self.stops)(progress) {
+            self.has_stopped.store(true, Relaxed);
+        }
     }
 }
 
@@ -196,6 +213,11 @@ impl Debug for Watcher {
 }
 
 impl Options {
+    /// Returns whether the progress callback has stopped the search.
+    fn is_stopped(&self) -> bool {
+        self.progress.as_ref().is_some_and(|watcher| watcher.has_stopped.load(Relaxed))
+    }
+
     /// Returns whether a search stops when it has found an example or a counterexample of this
     /// property.
     fn stops_at(&self, property: &str, expectation: &Expectation) -> bool {
@@ -308,7 +330,8 @@ where
         elapsed: start.elapsed(),
     };
     let mut reported = Instant::now();
-    let is_over = || options.most.is_some_and(|most| start.elapsed() >= most);
+    let is_over =
+        || options.is_stopped() || options.most.is_some_and(|most| start.elapsed() >= most);
     while handles.iter().any(|handle| !handle.is_finished()) && !is_over() {
         std::thread::sleep(Duration::from_millis(2));
         if let Some(watcher) = &options.progress
@@ -355,6 +378,7 @@ impl Explored {
         let is_all_found =
             options.search == Search::Breadth && found.clone().count() == self.found.len();
         let exhaustive = !is_all_found
+            && !options.is_stopped()
             && options.most.is_none_or(|most| elapsed < most)
             && !found.any(|(property, expectation, _)| options.stops_at(property, expectation));
         let verdicts = self.found.into_iter().map(|(property, expectation, trace)| {

@@ -9,11 +9,19 @@ use clap::{Arg, ArgMatches, Command, Parser, ValueHint};
 use std::ffi::OsString;
 use std::path::Path;
 
+/// The flags that only describe a custom system.
+const SYSTEM: &[&str] =
+    &["replicas", "clients", "ops", "views", "joiners", "coordinators", "all-features"];
+
 /// Of a command: flags, and those of which one has to be given for them to have an effect. (clap
 /// waives `requires` where the required flag conflicts with another that is given.)
 const NEEDS: &[(&str, &[&str], &[&str])] = &[
     ("check", &["seeds", "trace"], &["simulate"]),
-    ("check", &["at", "crashes", "suspicions", "most", "out"], &["from"]),
+    ("check", &["at", "suspicions", "most", "out"], &["from"]),
+    ("check", &["crashes"], &["from", "models=chain", "models=ring"]),
+    ("check", SYSTEM, &["models=chain", "models=ring"]),
+    ("explore", &["crashes"], &["model=chain", "model=ring"]),
+    ("explore", SYSTEM, &["model=chain", "model=ring"]),
     ("check", &["minutes", "seed", "runs"], &["walk"]),
     ("draw", &["rows"], &["simulate", "trace"]),
     ("draw", &["seed"], &["simulate"]),
@@ -26,6 +34,8 @@ const IGNORED_BESIDE: &[(&str, &[&str], &[&str])] = &[
     ("check", &["json"], &["from"]),
     ("check", &["trace"], &["json", "mutants"]),
     ("check", &["mutant"], &["list"]),
+    ("check", &["max-time", "max-memory"], &["list", "bounds", "liveness", "mutants", "script"]),
+    ("check", &["max-time", "max-memory"], &["certificate", "walk", "simulate", "from"]),
     ("cluster", &["trace"], &["only-init"]),
     ("bench", &["seconds", "pipeline"], &["preset=read-policies", "preset=seed"]),
 ];
@@ -70,7 +80,9 @@ fn with_home(arg: Arg) -> Arg {
 fn ignored(command: &Command, matches: &ArgMatches) -> Option<String> {
     let is_given = |flag: &&&str| {
         let (long, value) = flag.split_once('=').map_or((**flag, None), |it| (it.0, Some(it.1)));
-        let arg = command.get_arguments().find(|arg| arg.get_long() == Some(long));
+        let arg = command
+            .get_arguments()
+            .find(|arg| arg.get_long().unwrap_or(arg.get_id().as_str()) == long);
         arg.map(|arg| arg.get_id().as_str()).is_some_and(|id| {
             let mut values = matches.get_raw(id).into_iter().flatten();
             matches.value_source(id) == Some(ValueSource::CommandLine)
@@ -84,7 +96,10 @@ fn ignored(command: &Command, matches: &ArgMatches) -> Option<String> {
     if let Some((flag, needs)) =
         given(NEEDS).find(|(_, needs)| !needs.iter().any(|it| is_given(&it)))
     {
-        return Some(format!("--{flag} has no effect without --{}", needs.join(" or --")));
+        let spelled =
+            |it: &&str| it.split_once('=').map_or(format!("--{it}"), |it| format!("`{}`", it.1));
+        let needs: Vec<_> = needs.iter().map(spelled).collect();
+        return Some(format!("--{flag} has no effect without {}", needs.join(" or ")));
     }
     given(IGNORED_BESIDE).find_map(|(flag, others)| {
         let other = others.iter().find(is_given)?;

@@ -21,6 +21,7 @@ pub(super) fn check(args: &CheckArgs) -> Result<ExitCode, String> {
     let has_file = args.certificate.is_some() || args.script.is_some();
     let has_system = args.walk.walk.is_some() || args.simulate.simulate.is_some();
     let has_mode = args.bounds || args.deep || args.liveness || args.engine.is_some();
+    let has_mode = has_mode || args.limits.are_given();
     if has_file || has_system || has_mode || !args.from.files.is_empty() {
         return Err("the `connection` models take only --list, --verbose, --json, --mutants and \
                     --mutant: leave out the other options"

@@ -33,15 +33,6 @@ pub struct FromArgs {
     /// With --from: at which moment, in seconds since the first traced step. [default: the last]
     #[arg(long, value_name = "SECONDS", requires = "files", conflicts_with = "models", value_parser = draw::seconds)]
     at: Option<Duration>,
-    /// With --from: how many replicas may crash, and come back.
-    #[arg(
-        long,
-        value_name = "N",
-        requires = "files",
-        conflicts_with = "models",
-        default_value = "0"
-    )]
-    crashes: u8,
     /// With --from: how often a member may be suspected and removed from the view.
     #[arg(long, value_name = "N", requires = "files", conflicts_with = "models", default_value = "1", value_parser = clap::value_parser!(u64).range(0..=9))]
     suspicions: u64,
@@ -114,6 +105,7 @@ impl Watcher<RingNode> for Seen {}
 /// Explores it, watched until it is done; success only if nothing is found.
 pub fn check(
     args: &FromArgs,
+    crashes: u8,
     lacks: Option<Mechanism>,
     watch: impl Fn() -> Progress,
     clear: impl Fn(),
@@ -133,7 +125,7 @@ pub fn check(
     trace::watch(&args.files, &mut seen).map_err(|error| error.to_string())?;
     seen.forget_standbys();
     let moment = seen.moment()?;
-    let FromArgs { crashes, suspicions: views, most, .. } = *args;
+    let FromArgs { suspicions: views, most, .. } = *args;
     let future = Future { crashes, views, copies: cluster.copies(1), most };
     let options = Options { progress: Some(watch()), ..Options::default() };
     let explored = moment.explore(lacks, future, &options);

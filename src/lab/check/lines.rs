@@ -52,12 +52,17 @@ pub fn line(report: &Report, width: usize, colours: Colours) -> String {
     let reached = report.properties.len() - always;
     format!(
         "{}  {:width$}  {:>9} states, depth {:>2}, {always:>2} always, {reached:>2} sometimes, {:.1} s",
-        colours.mark(report.stands()),
+        if is_partial(report) { "part".to_string() } else { colours.mark(report.stands()) },
         report.name,
         grouped(report.unique_states),
         report.depth,
         report.seconds,
     )
+}
+
+/// Returns whether a search stopped before its end, and had found no violation.
+pub fn is_partial(report: &Report) -> bool {
+    !report.exhaustive && report.properties.iter().all(|it| it.finding != Finding::Falls)
 }
 
 fn is_always(verdict: &Verdict) -> bool {
@@ -157,7 +162,9 @@ mod tests {
             line(&holds, 10, Colours(false)),
             "ok    chain-one       1,234 states, depth  9,  1 always,  0 sometimes, 1.2 s"
         );
-        assert!(line(&stopped, 10, Colours(true)).starts_with("\x1b[31mFAIL\x1b[0m  ring-two"));
+        assert!(line(&stopped, 10, Colours(true)).starts_with("part  ring-two"));
+        let failed = report("ring-two", true, vec![verdict("finished", sometimes(), true)]);
+        assert!(line(&failed, 10, Colours(true)).starts_with("\x1b[31mFAIL\x1b[0m  ring-two"));
         let expected = "           ab  reached
 chain-one  +   0 of 0
 ring-two    ?  0 of 1

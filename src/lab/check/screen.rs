@@ -1,5 +1,6 @@
 //! Where a check shows its progress.
 
+use super::limits::Limits;
 use super::lines::{self, Colours, Numbered};
 use chainring_proofs::checker::run::Watcher;
 use chainring_proofs::record::Record;
@@ -10,6 +11,7 @@ use std::time::Duration;
 #[derive(Clone, Copy)]
 pub struct Screen {
     terminal: bool,
+    limits: Option<Limits>,
     /// Whether what is printed is coloured.
     pub colours: Colours,
 }
@@ -20,23 +22,40 @@ impl Screen {
         let plain = json || std::env::var_os("NO_COLOR").is_some_and(|it| !it.is_empty());
         Screen {
             terminal: std::io::stderr().is_terminal() && !json,
+            limits: None,
             colours: Colours(std::io::stdout().is_terminal() && !plain),
         }
     }
 
+    /// Makes the searches that this screen watches stop at these bounds.
+    pub fn within(self, limits: Limits) -> Self {
+        Screen { limits: Some(limits), ..self }
+    }
+
+    /// Returns whether a search with so many states has met a bound, and if so says which.
+    pub fn stops(self, states: usize) -> bool {
+        let Some(bound) = self.limits.and_then(|limits| limits.met(states)) else { return false };
+        self.clear();
+        show!("The search has reached {bound}.\n");
+        true
+    }
+
     /// Shows how far a model is.
     pub fn watch(self, place: Numbered, name: &'static str, known: Option<Record>) -> Watcher {
+        // The name of a custom system may be too long for one line.
+        let name = name.split_once(',').map_or(name, |(protocol, _)| protocol);
         if self.terminal {
             let Numbered { number, of } = place;
             show!("\r\x1b[K[{number}/{of}] {name}");
         }
-        Watcher::new(move |progress| {
+        Watcher::stopping(move |progress| {
             let said = lines::progress(place, name, known, progress);
             if self.terminal {
                 show!("\r\x1b[K{said}");
             } else if is_due(progress.elapsed) {
                 show!("{said}\n");
             }
+            self.stops(progress.unique_states)
         })
     }
 

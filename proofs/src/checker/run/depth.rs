@@ -144,11 +144,13 @@ fn run_threads(jobs: Vec<Job<'_>>, meanwhile: &dyn Fn()) {
 }
 
 impl<W: Model> Search<'_, W> {
-    /// Reports progress every second, until the search ends or times out.
+    /// Reports progress every second, until the search ends, times out or is stopped.
     fn watch(&self, start: Instant) {
         let _end = End(self);
         let most = self.options.most.unwrap_or(Duration::MAX);
-        while let Some(left) = most.checked_sub(start.elapsed()) {
+        while let Some(left) = most.checked_sub(start.elapsed())
+            && !self.options.is_stopped()
+        {
             let pause = left.min(Duration::from_secs(1));
             let woken =
                 self.changed.wait_timeout_while(lock(&self.shared), pause, |it| !it.is_over);

@@ -1,0 +1,170 @@
+//! Models whose sizes and operations come from the command line.
+//!
+//! The name of such a model spells out its settings, as in `chain,replicas=4,ops=set_x_a+get_x`. So
+//! it can stand wherever a model's name can, also in a URL.
+
+use crate::catalogue::{Entry, Subject};
+use crate::checker::intern::Interned;
+use crate::{chain, ring};
+use chainring_model::kv::{Key, Op};
+
+/// Maximum number of nodes. The ring's symmetry reduction tries every order of them.
+const MAX_NODES: usize = 7;
+
+/// Maximum number of clients.
+const MAX_CLIENTS: usize = 6;
+
+/// Maximum number of operations of a client, of crashes, and of view changes.
+const MAX_EVENTS: usize = 8;
+
+/// Maximum length of a value.
+const MAX_VALUE_BYTES: usize = 8;
+
+/// The settings of a model. Each has the name of its flag.
+struct System {
+    replicas: usize,
+    joiners: usize,
+    coordinators: usize,
+    crashes: u8,
+    views: u64,
+    all_features: bool,
+    /// The operations of each client.
+    clients: Vec<Vec<(Key, Op)>>,
+}
+
+/// Returns whether a name is meant for this module.
+pub fn is_custom(name: &str) -> bool {
+    name.starts_with("chain,") || name.starts_with("ring,")
+}
+
+/// Builds the model that a name describes.
+///
+/// # Errors
+/// When a setting is unknown or out of range. The sentence names its flag.
+pub fn entry(name: &str) -> Result<Entry, String> {
+    let subject = match name.split_once(',') {
+        Some(("chain", settings)) => Subject::Chain(System::parse(settings, &["x", "y"])?.chain()),
+        Some(("ring", settings)) => Subject::Ring(System::parse(settings, &["x"])?.ring()),
+        _ => return Err(format!("`{name}` has to begin with `chain,` or `ring,`")),
+    };
+    let name = Interned::get(Interned::new(name.to_string()));
+    Ok(Entry::new(name, "a custom system", subject))
+}
+
+impl System {
+    fn parse(settings: &str, keys: &[&str]) -> Result<Self, String> {
+        let (mut replicas, mut joiners, mut coordinators, mut crashes) = (3, 0, 1, 0);
+        let (mut clients, mut views, mut scripts, mut all_features) = (None, None, vec![], false);
+        for setting in settings.split(',') {
+            let (flag, value) = setting.split_once('=').unwrap_or((setting, ""));
+            let within = |least: usize, most: usize| {
+                let number = value.parse().ok().filter(|it| (least..=most).contains(it));
+                number.ok_or_else(|| format!("--{flag} is `{value}`: choose {least} to {most}"))
+            };
+            match flag {
+                "replicas" => replicas = within(1, MAX_NODES)?,
+                "joiners" => joiners = within(0, MAX_NODES - 1)?,
+                "coordinators" => coordinators = within(1, MAX_NODES)?,
+                "clients" => clients = Some(within(1, MAX_CLIENTS)?),
+                "crashes" => crashes = within(0, MAX_EVENTS)? as u8,
+                "views" => views = Some(within(0, MAX_EVENTS)?),
+                "ops" => scripts.push(script(value, keys)?),
+                "all-features" if value.is_empty() => all_features = true,
+                _ => {
+                    return Err(format!("`{setting}` is no setting: see `chainring check --help`"));
+                }
+            }
+        }
+        if replicas + joiners > MAX_NODES {
+            return Err(format!("--replicas and --joiners may add up to {MAX_NODES} at most"));
+        }
+        let clients = clients.unwrap_or(scripts.len().clamp(1, MAX_CLIENTS));
+        if scripts.len() > clients {
+            return Err(format!("--ops is given more than once a client: there are {clients}"));
+        }
+        let views = views.unwrap_or(2 * joiners) as u64;
+        if joiners > 0 && views == 0 {
+            return Err("a node needs two view changes to join: raise --views".into());
+        }
+        if scripts.is_empty() {
+            scripts = vec![script("incr_x+get_x", keys)?];
+        }
+        let clients = scripts.into_iter().cycle().take(clients).collect();
+        Ok(System { replicas, joiners, coordinators, crashes, views, all_features, clients })
+    }
+
+    /// Builds a chain. The first client reads at the tail, the next one at its predecessor, and so
+    /// on.
+    fn chain(self) -> chain::Setup {
+        let clients = self.clients.into_iter().zip((0..self.replicas).rev().cycle());
+        let clients = clients.map(|(ops, nearest)| chain::Client {
+            lanes: vec![ops],
+            ..chain::Client::new([]).near(nearest)
+        });
+        let setup = chain::Setup::new(self.replicas, clients);
+        let setup = match self.all_features {
+            true => setup.shipped(self.coordinators, self.views),
+            false => setup.retaining(8).views(self.coordinators, self.views),
+        };
+        let setup = chain::Setup {
+            joiners: self.joiners,
+            // A short chain keeps one copy, as in a new cluster file, so that it can lose a member.
+            copies: if self.replicas < 3 && !self.all_features { 1 } else { self.replicas.min(2) },
+            // A run may use up its views or ballots while a client still waits.
+            ends_early: self.views > 0,
+            ..setup.crashes(self.crashes, chain::CrashTargets::All)
+        };
+        setup.in_batches()
+    }
+
+    /// Builds a ring. Its first node may be reported as failed if the view can change.
+    fn ring(self) -> ring::Setup {
+        let clients = self.clients.into_iter().enumerate();
+        let clients = clients.map(|(gateway, ops)| ring::Client { gateway, ops, lists: false });
+        let nodes = self.replicas + self.joiners;
+        let mut setup = ring::Setup::new(clients).nodes(nodes).views(self.coordinators, self.views);
+        setup.ring = (0..self.replicas).collect();
+        if self.views > 0 {
+            setup = setup.gone([0]);
+        }
+        if self.all_features {
+            setup = setup.shipped(0..nodes);
+        }
+        setup.crashes(self.crashes, ring::CrashTargets::All).in_batches()
+    }
+}
+
+/// Parses one client's operations, such as `set_x_a+get_x`.
+fn script(text: &str, keys: &[&str]) -> Result<Vec<(Key, Op)>, String> {
+    if text.split('+').count() > MAX_EVENTS {
+        return Err(format!("--ops takes at most {MAX_EVENTS} operations"));
+    }
+    let parse = |text: &str| {
+        operation(text, keys).ok_or_else(|| {
+            format!(
+                "`{}` in --ops is no operation. Write `get KEY`, `set KEY VALUE`, `incr KEY` or \
+                 `del KEY`, with commas between them. KEY is {}, and VALUE has up to \
+                 {MAX_VALUE_BYTES} letters or digits",
+                text.replace('_', " "),
+                keys.join(" or ")
+            )
+        })
+    };
+    text.split('+').map(parse).collect()
+}
+
+fn operation(text: &str, keys: &[&str]) -> Option<(Key, Op)> {
+    let is_value = |it: &str| {
+        (1..=MAX_VALUE_BYTES).contains(&it.len()) && it.bytes().all(|it| it.is_ascii_alphanumeric())
+    };
+    let words: Vec<_> = text.split('_').collect();
+    let key = words.get(1).filter(|key| keys.contains(key))?;
+    let op = match (&*words[0].to_ascii_lowercase(), &words[2..]) {
+        ("get", []) => Op::Get,
+        ("set", [value]) if is_value(value) => Op::Put((*value).into()),
+        ("incr", []) => Op::Increment(1),
+        ("del", []) => Op::Delete,
+        _ => return None,
+    };
+    Some(((*key).into(), op))
+}
