@@ -2,6 +2,8 @@
 
 #[path = "explore/stateright.rs"]
 mod stateright;
+#[path = "explore/tours.rs"]
+mod tours;
 
 use crate::harness::browser::Browser;
 use crate::harness::{Process, chainring, run};

@@ -7,11 +7,14 @@
 
 mod address;
 mod index;
+mod overview;
 mod state;
 mod stateright;
+mod tour;
 mod workers;
 
 use crate::lab::page::Page;
+use crate::lab::system::SystemArgs;
 use crate::lab::{spec, variant};
 use address::Answer;
 use chainring_proofs::runs::Variant;
@@ -26,8 +29,8 @@ use workers::Workers;
 #[derive(Args, Debug)]
 pub struct ExploreArgs {
     /// The model to open, as `chainring check --list` prints it, or a specification such as
-    /// `spec-chain`. [default: an index of all, or with --mutant the model that catches that
-    /// mutant]
+    /// `spec-chain`. `chain` or `ring` is a system of your own. [default: an index of all, with
+    /// guided runs; or with --mutant the model that catches that mutant]
     model: Option<String>,
     /// Where to serve both explorers. There is no login: anyone who reaches this address can start
     /// searches.
@@ -47,6 +50,8 @@ pub struct ExploreArgs {
     /// Serve only stateright's Explorer, until standard input is closed.
     #[arg(long, hide = true)]
     worker: bool,
+    #[command(flatten)]
+    system: SystemArgs,
 }
 
 /// The model of stateright's Explorer where none is named.
@@ -80,7 +85,13 @@ pub fn explore(args: &ExploreArgs) -> Result<ExitCode, String> {
         }
         return spec::explore(name, args.addr, args.max_states);
     }
-    let named = variant::named(args.model.as_deref(), args.mutant.as_deref())?;
+    let custom = args.system.entry(args.model.as_slice())?;
+    let model = match custom.map(|entry| entry.name).or(args.model.as_deref()) {
+        Some("chain") => Some("chain,replicas=3"),
+        Some("ring") => Some("ring,replicas=3"),
+        model => model,
+    };
+    let named = variant::named(model, args.mutant.as_deref())?;
     let first = match named.clone() {
         Some(named) => named,
         None => address::variant(DEFAULT_MODEL, None)?,
@@ -100,7 +111,8 @@ pub fn explore(args: &ExploreArgs) -> Result<ExitCode, String> {
     say!("http://{addr}{}", page.as_deref().unwrap_or("/"));
     let explorer = address::stateright(&first, path.as_deref());
     say!("stateright's Explorer: http://{addr}{explorer}");
-    say!("Open either address in a browser. Ctrl-C stops the server.");
+    say!("Guided runs: http://{addr}/tour/chain and http://{addr}/tour/ring");
+    say!("Open an address in a browser. Ctrl-C stops the server.");
     let _ = std::io::stdout().flush();
     let site = Site { first, workers: Workers::new(args.max_states) };
     std::thread::scope(|scope| {
@@ -135,6 +147,9 @@ impl Site {
         }
         if url.is_empty() {
             return Ok(Answer::Page(index::page()));
+        }
+        if let Some(route) = url.strip_prefix("tour/") {
+            return tour::page(route).map(Answer::Page);
         }
         let mut parts = inner.unwrap_or(url).splitn(3, '/');
         let variant = address::variant(parts.next().unwrap_or_default(), parts.next())?;
@@ -203,6 +218,9 @@ mod tests {
             ("/.runtocompletion", "has no route `/.runtocompletion`"),
             ("/chain-one/nonsense/0", "There is no mutant `nonsense`"),
             ("/chain-one/whole/0/999", "`chain-one` has no run `0/999`"),
+            ("/tour/raft", "are /tour/chain and /tour/ring"),
+            ("/tour/ring/0", "has the pages 1 to "),
+            ("/ring,replicas=99/whole/0", "choose 1 to 7"),
             ("/chain-one/whole/x", "`chain-one` has no run `x`"),
             ("/chain-one/whole/find/nonsense", "`chain-one` has no property `nonsense`"),
             ("/chain-one/no-lease-wait/find/", "does not fail in the model `chain-one`"),

@@ -9,7 +9,7 @@ mod stepper;
 pub(crate) use erased::Erased;
 pub(crate) use served::serve;
 pub use snapshot::{ActorView, Field};
-pub(crate) use stepper::{Stepper, shortest_violation, until_violated};
+pub(crate) use stepper::{Position, Stepper, downcast, shortest_violation, until_violated};
 
 use super::checked::Checked;
 use super::state::Internable;

@@ -1,15 +1,16 @@
 //! Searching, drawing and inspecting the runs of a model, with or without a mutant's defect.
 
 use super::{AnyMutant, Follow};
-use crate::catalogue::{self, Entry, Lack, Steps};
+use crate::catalogue::{self, Entry, Lack, Steps, Subject};
 use crate::checker::explore::{
-    ActorView, Sight, Stepper, serve, shortest_violation, until_violated,
+    ActorView, Position, Sight, Stepper, downcast, serve, shortest_violation, until_violated,
 };
 use crate::checker::liveness;
 use crate::checker::reduce::Pruning;
 use crate::checker::run::{Finding, Options, Search, Verdict, Watcher};
 use crate::checker::schedule::Followed;
 use crate::mutants::Catch;
+use crate::picture::overview::{Mapped, Overview, of_chain, of_ring};
 use crate::picture::{Ending, Picture};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -34,6 +35,15 @@ pub struct Inspection {
     pub messages: Vec<String>,
     /// For each initial state of the model, the actors that may crash in its runs.
     pub starts: Vec<Vec<String>>,
+    /// Each state of the path, if the model is of a chain or a ring.
+    #[doc(hidden)]
+    pub overviews: Vec<Overview>,
+    /// The specifications' steps for each step of the path.
+    #[doc(hidden)]
+    pub taken: Vec<Mapped>,
+    /// The specifications' steps for each enabled step.
+    #[doc(hidden)]
+    pub enabled: Vec<Mapped>,
 }
 
 impl Variant {
@@ -186,17 +196,38 @@ impl Variant {
     pub fn inspect(&self, path: &str) -> Option<Inspection> {
         let stepper = self.stepper();
         let sight = stepper.sight(path)?;
+        let names = stepper.actor_names();
         let first = stepper.first();
         let starts = first.iter().map(|state| state.crash_targets()).collect();
         let mut places = path.split('/').map(|place| place.parse::<usize>().ok());
         let (mut before, mut state) = (None, first.into_iter().nth(places.next()??)?);
+        let (mut overviews, mut taken) = (vec![self.overview(&*state, &names)], Vec::new());
         for place in places {
             let next = state.after(place?)?;
+            taken.push(state.spec_steps(place?));
             before = Some(std::mem::replace(&mut state, next));
+            overviews.push(self.overview(&*state, &names));
         }
+        let overviews = overviews.into_iter().collect::<Option<_>>().unwrap_or_default();
+        let enabled = sight.next.iter().map(|next| state.spec_steps(next.place)).collect();
         let after = state.snapshot();
         let actors = after.since(&before.unwrap_or(state).snapshot());
-        Some(Inspection { sight, actors, messages: after.messages, starts })
+        Some(Inspection {
+            sight,
+            actors,
+            messages: after.messages,
+            starts,
+            overviews,
+            taken,
+            enabled,
+        })
+    }
+
+    fn overview(&self, state: &dyn Position, names: &[String]) -> Option<Overview> {
+        match &self.entry.subject {
+            Subject::Ring(setup) => of_ring(&downcast(state)?.1.system, setup.key, names),
+            _ => of_chain(&downcast(state)?.1.system, names),
+        }
     }
 
     /// Serves stateright's Explorer for this model, until the process ends. No actor steps and no

@@ -2,16 +2,20 @@
 
 use super::address::{self, slug};
 use super::state::STYLE;
+use crate::lab::group::{Group, group};
 use crate::lab::page::{Page, escaped};
-use chainring_proofs::catalogue::{self, Effort, Entry, Steps, Subject};
+use chainring_proofs::catalogue::{self, Effort};
 use chainring_proofs::runs::{AnyMutant, Variant};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 const INTRODUCTION: &str = "\
+<p class=\"tours\"><a href=\"/tour/chain\"><b>A guided run of the chain</b> A write travels from head \
+to tail, and survives the head's crash.</a> <a href=\"/tour/ring\"><b>A guided run of the ring</b> \
+Majorities agree on a key while its replicas change.</a></p>\
 <p>A model is a small system of the actors that a node runs. Open one and choose its steps: which \
 message arrives, which timer fires, who crashes. Each model also opens in stateright's Explorer.</p>\
-<p>Start with <a href=\"/chain-reads/whole/0\">a chain of three</a>, <a \
+<p>Try <a href=\"/chain-reads/whole/0\">a chain of three</a>, <a \
 href=\"/chain-lease/no-lease-wait/find/\">how a read becomes stale without one wait</a> or <a \
 href=\"/ring-write-read/quorum-of-one/find/\">why a ring needs majorities</a>.</p>\
 <p><input id=\"filter\" type=\"search\" aria-label=\"Filter\" placeholder=\"Filter, for example: \
@@ -55,30 +59,6 @@ pub fn page() -> String {
         include_str!("filter.js")
     ));
     page.finish()
-}
-
-/// The place and the title of a group.
-type Group = (usize, &'static str);
-
-fn group(entry: &Entry) -> Group {
-    if entry.steps == Steps::Fair {
-        return (11, "Liveness");
-    }
-    match (&entry.subject, entry.name.split('-').next()) {
-        (Subject::Chain(_), Some("sync")) => (1, "Chain: slow disks"),
-        (Subject::Chain(_), Some("copies")) => (2, "Chain: minimum copies"),
-        (Subject::Chain(_), Some("grow")) => (3, "Chain: a replica joins"),
-        (Subject::Chain(_), Some("return")) => (4, "Chain: a replica returns"),
-        (Subject::Chain(_), _) => (0, "Chain replication"),
-        (Subject::Ring(setup), _) if setup.plan.is_empty() && setup.coordinators == 0 => {
-            (5, "Quorum ring")
-        }
-        (Subject::Ring(_), _) => (6, "Ring: membership changes"),
-        (Subject::Coordinators(_), _) => (7, "Consensus on views"),
-        (Subject::Membership(_), _) => (8, "Failure detection"),
-        (Subject::Witnesses(_), _) => (9, "Disk rollback detection"),
-        (Subject::Front(_), _) => (10, "Client connections"),
-    }
 }
 
 /// A row of a table, with its group. `about` is HTML.

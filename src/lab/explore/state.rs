@@ -2,6 +2,7 @@
 //! what can happen next.
 
 use super::address::{self, slug};
+use super::overview;
 use crate::lab::page::{LEGEND, Page, escaped};
 use chainring_proofs::catalogue::{Effort, Steps};
 use chainring_proofs::checker::explore::{ActorView, Field, Next, Sight};
@@ -78,9 +79,14 @@ pub fn page(variant: &Variant, path: &str) -> Result<String, String> {
     if !notes.is_empty() {
         page.raw(&format!("<p class=\"note\">{}</p>", escaped(&notes.join(" "))));
     }
+    let drawn = match &state.overviews[..] {
+        [] => String::new(),
+        [only] => overview::draw(only, only, &state.sight.picture),
+        [.., before, now] => overview::draw(now, before, &state.sight.picture),
+    };
     page.raw(&format!(
-        "<div class=\"beside\"><main>{}<details><summary>Legend: how to read the diagram</summary>\
-         {LEGEND}</details>{}</main><section>{}{}</section></div>",
+        "<div class=\"beside\"><main>{drawn}{}<details><summary>Legend: how to read the diagram\
+         </summary>{LEGEND}</details>{}</main><section>{}{}</section></div>",
         figure(&state.sight.picture),
         contents(&state),
         steps(variant, path, &state),
@@ -90,9 +96,9 @@ pub fn page(variant: &Variant, path: &str) -> Result<String, String> {
 }
 
 /// The sequence diagram, scrolled to its end. The names of the actors stay in sight.
-fn figure(picture: &Picture) -> String {
+pub fn figure(picture: &Picture) -> String {
     if picture.rows.is_empty() {
-        let nothing = "<p>Nothing has happened yet. Choose a step on the right.</p>";
+        let nothing = "<p>Nothing has happened yet.</p>";
         return format!("<figure><div>{nothing}</div></figure>");
     }
     let picture = Picture { ending: None, ..picture.clone() }; // that stands beside it
@@ -170,12 +176,15 @@ fn steps(variant: &Variant, path: &str, state: &Inspection) -> String {
         ways.extend([link(before, "One step back"), link(first, "Start over")]);
     }
     ways.extend(variant.mutant().map(|_| link("find/", "Show a counterexample")));
-    let _ =
-        write!(html, "<p>{}</p><h2>What can happen next</h2><ul class=\"code\">", ways.join(" · "));
-    for Next { place, label, line } in &sight.next {
+    let _ = write!(html, "<p>{}</p>", ways.join(" · "));
+    let taken = state.taken.last().filter(|it| !it.steps.is_empty() || !state.overviews.is_empty());
+    html.extend(taken.map(|steps| overview::explain(std::slice::from_ref(steps))));
+    html += "<h2>What can happen next</h2><ul class=\"code\">";
+    for (Next { place, label, line }, steps) in sight.next.iter().zip(&state.enabled) {
         let address = escaped(&address::page(variant, &format!("{path}/{place}")));
         let (label, line) = (escaped(label), escaped(line).replace('"', "&quot;"));
         let _ = write!(html, "<li><a href=\"{address}\" title=\"{line}\">{label}</a>");
+        html += &overview::names(steps);
     }
     html += if sight.next.is_empty() { "<li>nothing: the run ends here</ul>" } else { "</ul>" };
     if state.starts.len() > 1 && !path.contains('/') {

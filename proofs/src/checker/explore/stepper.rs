@@ -10,6 +10,7 @@ use crate::checker::checked::{Action, ActionIn, Checked};
 use crate::checker::state::{CheckedState, Internable};
 use crate::history::Recorder;
 use crate::picture::Picture;
+use crate::picture::overview::Mapped;
 use chainring_model::encoding::print_decoded;
 use chainring_model::prune::Prune;
 use stateright::actor::{ActorModelAction, Envelope, Id};
@@ -47,6 +48,9 @@ pub(crate) trait Position: Any + Send + Sync {
 
     /// Returns the state after an action, if the action changes anything.
     fn after(&self, place: usize) -> Option<Arc<dyn Position>>;
+
+    /// Returns what the refinement check maps an action to.
+    fn spec_steps(&self, place: usize) -> Mapped;
 
     /// Evaluates the condition of the property with this index.
     fn satisfies(&self, property: usize) -> bool;
@@ -122,7 +126,7 @@ type ModelAndState<'a, A, H> = (&'a Checked<A, H>, &'a CheckedState<A, H>);
 
 /// Downcasts a `Position` to its concrete model and state. Returns `None` if their types are not
 /// `A` and `H`.
-pub(super) fn downcast<A, H>(state: &dyn Position) -> Option<ModelAndState<'_, A, H>>
+pub(crate) fn downcast<A, H>(state: &dyn Position) -> Option<ModelAndState<'_, A, H>>
 where
     A: Prune + Internable,
     H: Recorder<A::Msg> + 'static,
@@ -191,6 +195,10 @@ where
     fn after(&self, place: usize) -> Option<Arc<dyn Position>> {
         let next = self.model.next_state(&self.state, self.possible().get(place)?.clone())?;
         Some(Typed::erased(&self.model, next))
+    }
+
+    fn spec_steps(&self, place: usize) -> Mapped {
+        Mapped::of(self.model.spec_steps(&self.state, &self.possible()[place]), &self.model.names())
     }
 
     fn satisfies(&self, property: usize) -> bool {
