@@ -24,6 +24,7 @@ const OF_OPERATIONS: &[&str] = &[
     "chain-list-page",
     "chain-list-lease",
     "sync-list",
+    "sync-return",
     "grow-list",
     "grow-one",
     "batch-mixed",
