@@ -28,6 +28,8 @@ pub mod catalogue;
 pub mod certificate;
 pub mod claim;
 pub mod compat;
+#[doc(hidden)]
+pub mod coverage;
 pub mod history;
 #[doc(hidden)]
 pub mod machine;

@@ -95,6 +95,15 @@ impl Protocol {
         [Protocol::Chain, Protocol::Ring].into_iter().find(|protocol| protocol.name() == name)
     }
 
+    /// Returns the seeds whose walks the tests run.
+    #[doc(hidden)]
+    pub fn fixed_seeds(self) -> Range<u64> {
+        match self {
+            Protocol::Chain => 0..2_000,
+            Protocol::Ring => 0..5_000,
+        }
+    }
+
     /// Generates the configuration for a seed.
     pub(crate) fn subject(self, seed: u64) -> Subject {
         drawn(self.name(), seed).expect("both protocols have walks")

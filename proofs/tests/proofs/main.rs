@@ -5,6 +5,7 @@
 mod agreement;
 mod catalogue;
 mod certificate;
+mod coverage;
 mod liveness;
 mod machine;
 mod membership;

@@ -50,8 +50,9 @@ fn a_failure_is_a_short_run_of_a_model() {
 #[test]
 #[ignore = "takes a minute; .ci/run runs it"]
 fn further_seeds_pass() {
-    passes(Protocol::Chain, 100..2_000);
-    passes(Protocol::Ring, 100..5_000);
+    for protocol in [Protocol::Chain, Protocol::Ring] {
+        passes(protocol, 100..protocol.fixed_seeds().end);
+    }
 }
 
 /// Random walks catch two mutants that are hard to catch by exhaustive search: the first needs a

@@ -1,0 +1,105 @@
+//! The check that models take every kind of step that real nodes take.
+//!
+//! `chainring torture --replay` collects the [`Kind`]s in its nodes' traces. [`missing`] then looks
+//! for each in the fixed walks and the default models, so there is no list to keep up to date.
+//!
+//! Each output of a step counts as a kind of its own. Which outputs occur together depends on
+//! timing, so a test of whole sets would fail at random.
+
+mod kind;
+
+pub use kind::{Classified, Kind, note};
+
+use crate::catalogue::{self, Effort, Subject};
+use crate::checker::intern::fingerprint;
+use crate::checker::reduce::Pruning;
+use crate::refinement::{Call, Steps, Verdict};
+use crate::simulate::dice::SeededRng;
+use crate::walk::Protocol;
+use crate::{chain, ring};
+use chainring_model::Without;
+use stateright::Model;
+use std::cell::RefCell;
+use std::collections::{BTreeSet, HashSet};
+use std::hash::Hash;
+
+/// The number of walks that come before the models. They usually take every kind that is wanted.
+const FIRST_SEEDS: u64 = 200;
+
+/// Maximum number of states that are visited of each model.
+const MAX_STATES: usize = 1_000;
+
+const INTACT: Without = Without(None);
+
+thread_local! {
+    /// The kinds that this thread's walk or model has taken.
+    static TAKEN: RefCell<BTreeSet<Kind>> = RefCell::default();
+}
+
+/// Returns those of the `wanted` kinds that no fixed walk or default model of a protocol takes.
+pub fn missing(protocol: Protocol, mut wanted: BTreeSet<Kind>) -> BTreeSet<Kind> {
+    let mut sources = taken(protocol);
+    while !wanted.is_empty()
+        && let Some(kinds) = sources.next()
+    {
+        wanted.retain(|kind| !kinds.contains(kind));
+    }
+    wanted
+}
+
+/// Runs the fixed walks and the default models one by one, and yields the kinds that each takes.
+pub fn taken(protocol: Protocol) -> impl Iterator<Item = BTreeSet<Kind>> {
+    let models = catalogue::all().into_iter().filter(|entry| entry.effort == Effort::Default);
+    let models = models.map(move |entry| search(protocol, &entry.subject));
+    let walk = move |seed| walk(protocol, seed);
+    let later = (FIRST_SEEDS..protocol.fixed_seeds().end).map(walk);
+    (0..FIRST_SEEDS).map(walk).chain(models).chain(later)
+}
+
+/// Stands in for a model's mapping to its specification, and records the call's kinds.
+fn record<A: Classified>(call: &Call<'_, A>, _: &mut Steps) -> Verdict {
+    TAKEN.with_borrow_mut(|kinds| note(call, kinds));
+    Ok(())
+}
+
+/// Takes the moves of a seed's walk, without checking its invariants.
+fn walk(protocol: Protocol, seed: u64) -> BTreeSet<Kind> {
+    let (subject, rng) = (protocol.subject(seed), SeededRng::new(!seed));
+    if let Subject::Chain(setup) = &subject {
+        let model = setup.model(INTACT, Pruning::Off).refining(record, INTACT);
+        let mut walked = chain::walk::walked(setup, model);
+        walked.invariants.clear();
+        walked.run(rng);
+    } else if let Subject::Ring(setup) = &subject {
+        let model = setup.model(INTACT, Pruning::Off).refining(record, INTACT);
+        let mut walked = ring::walk::walked(setup, model);
+        walked.invariants.clear();
+        walked.run(rng);
+    }
+    TAKEN.take()
+}
+
+/// Visits the first states of a model, if it has actors of this protocol.
+fn search(protocol: Protocol, subject: &Subject) -> BTreeSet<Kind> {
+    match (protocol, subject) {
+        (Protocol::Chain, Subject::Chain(setup)) => {
+            visit(&setup.model(INTACT, Pruning::On).refining(record, INTACT));
+        }
+        (Protocol::Ring, Subject::Ring(setup)) => {
+            visit(&setup.model(INTACT, Pruning::On).refining(record, INTACT));
+        }
+        (Protocol::Ring, Subject::Membership(setup)) => {
+            visit(&setup.model(INTACT, Pruning::On).refining(record, INTACT));
+        }
+        _ => {}
+    }
+    TAKEN.take()
+}
+
+fn visit(model: &impl Model<State: Hash>) {
+    let (mut stack, mut seen) = (model.init_states(), HashSet::new());
+    while let Some(state) = stack.pop().filter(|_| seen.len() < MAX_STATES) {
+        let next = model.next_states(&state).into_iter();
+        stack.extend(next.filter(|next| seen.insert(fingerprint(next))));
+    }
+}

@@ -1,0 +1,115 @@
+//! Classifies handler calls, in the same way for models and for nodes.
+
+use crate::checker::walk::kind;
+use crate::membership::world::ProofActor as Detector;
+use crate::refinement::{Call, Event};
+use chainring_model::chain::encoding::{Message, route};
+use chainring_model::chain::{self, ChainActor, ChainState};
+use chainring_model::encoding::Route;
+use chainring_model::kv::Op;
+use chainring_model::ring::{self, RingActor};
+use chainring_model::store::Store;
+use chainring_model::{Mechanisms, membership};
+use stateright::actor::{Actor, Id};
+use std::collections::BTreeSet;
+use std::fmt::{self, Debug, Display, Formatter};
+
+/// A kind of actor, a kind of input, and one kind of output that the input causes.
+#[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub struct Kind {
+    actor: String,
+    input: String,
+    output: Output,
+}
+
+#[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
+enum Output {
+    /// Any effect at all, which may be only on memory or timers.
+    Any,
+    Save,
+    Send(String),
+}
+
+/// An actor whose messages have kinds.
+pub trait Classified: Actor {
+    /// Names the meaning of a message that an actor in this state sends or receives.
+    fn message(state: &Self::State, src: Id, dst: Id, msg: &Self::Msg, is_sent: bool) -> String;
+}
+
+/// Adds the kinds of a handler call to `kinds`. A call that ignores its input has none.
+pub fn note<A: Classified>(call: &Call<'_, A>, kinds: &mut BTreeSet<Kind>) {
+    let input = match call.event {
+        Event::Start(_) => "a start".to_string(),
+        Event::Deliver(src, msg) => A::message(call.before, src, call.id, msg, false),
+        Event::Timeout(timer) => format!("the timer {}", kind(timer)),
+    };
+    let mut step = Kind { actor: call.actor.name(), input, output: Output::Any };
+    if call.out.is_empty() && (kinds.contains(&step) || call.before == call.after) {
+        return;
+    }
+    let sent = call.sent().map(|(dst, msg)| A::message(call.after, call.id, dst, msg, true));
+    let saved = call.saved().map(|_| Output::Save);
+    for output in sent.map(Output::Send).chain(saved).chain([Output::Any]) {
+        step.output = output;
+        if !kinds.contains(&step) {
+            kinds.insert(step.clone());
+        }
+    }
+}
+
+impl<S: Store<chain::Key, chain::Row>, M: Mechanisms> Classified for ChainActor<S, M> {
+    fn message(state: &ChainState<S>, src: Id, dst: Id, msg: &chain::Msg, is_sent: bool) -> String {
+        let ChainState::Replica(replica) = state else { return of_chain(msg, Route::ToPeer) };
+        let view = &replica.view;
+        let is_to_client = is_sent && !view.chain.contains(&dst) && view.learner() != Some(dst);
+        let is_notice = is_to_client && matches!(msg, chain::Msg::Update(_));
+        of_chain(msg, if is_notice { Route::ToClient } else { route(src, dst, view) })
+    }
+}
+
+impl<S: Store<ring::Key, ring::Row>, M: Mechanisms> Classified for RingActor<S, M> {
+    fn message(_: &Self::State, _: Id, _: Id, msg: &ring::Msg, _: bool) -> String {
+        if let ring::Msg::Invoke(invoke) = msg { invocation(&invoke.op) } else { decoded(msg) }
+    }
+}
+
+impl Classified for Detector {
+    fn message(_: &Self::State, _: Id, _: Id, msg: &membership::Msg, _: bool) -> String {
+        // A ring wraps its failure detector's report in this variant.
+        if let membership::Msg::Report(_) = msg { "Members".to_string() } else { kind(msg) }
+    }
+}
+
+fn of_chain(msg: &chain::Msg, route: Route) -> String {
+    let name = match Message::decode(msg.clone(), route) {
+        Message::ReadBatch(_) => "ReadBatch",
+        Message::WriteBatch(_) => "WriteBatch",
+        Message::Read(_) => "Read",
+        Message::Write(_) => "Write",
+        Message::Update(update) if update.entry.op.is_plain() => "Update of an operation",
+        Message::Other(chain::Msg::Invoke(invoke)) => return invocation(&invoke.op),
+        other => return decoded(&other),
+    };
+    name.to_string()
+}
+
+fn invocation(op: &Op) -> String {
+    let access = if op.is_read() { "read" } else { "write" };
+    format!("Invoke of a {access}{}", if op.is_plain() { "" } else { " batch" })
+}
+
+/// Returns the name of the innermost variant, by its meaning.
+fn decoded(value: &dyn Debug) -> String {
+    kind(&format_args!("{value:-?}"))
+}
+
+impl Display for Kind {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        write!(f, "a {} handles {}", self.actor, self.input)?;
+        match &self.output {
+            Output::Any => Ok(()),
+            Output::Save => f.write_str(" and saves"),
+            Output::Send(msg) => write!(f, " and sends {msg}"),
+        }
+    }
+}
