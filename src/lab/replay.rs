@@ -1,17 +1,44 @@
 //! Replays nodes' traces, and checks each step against the specifications.
 
+use chainring::config;
 use chainring::node::trace::{self, ChainNode, Replayed, RingNode, Watcher};
+use chainring_proofs::coverage::{self, Classified, Kind};
 use chainring_proofs::refinement::{self, Call, Event, Mapping, Tally};
+use chainring_proofs::walk::Protocol;
 use chainring_runtime::driver::{self, Step};
 use stateright::actor::{Actor, Id};
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::path::PathBuf;
 
 /// Replays traces. Returns their statistics, and those of the refinement check.
 pub fn replay(files: &[PathBuf]) -> Result<(Replayed, Option<Tally>), String> {
+    let (replayed, found) = check(files)?;
+    Ok((replayed, Some(found.tally)))
+}
+
+/// Replays traces like [`replay`]. Also fails if a node took a kind of step that no model takes.
+pub fn replay_with_coverage(files: &[PathBuf]) -> Result<(Replayed, Option<Tally>), String> {
+    let (replayed, Found { tally, kinds, .. }) = check(files)?;
+    let protocol = match trace::cluster(files).map_err(|error| error.to_string())?.protocol {
+        config::Protocol::Chain => Protocol::Chain,
+        config::Protocol::Ring => Protocol::Ring,
+    };
+    let count = kinds.len();
+    let missing: Vec<_> = coverage::missing(protocol, kinds).iter().map(Kind::to_string).collect();
+    if !missing.is_empty() {
+        return Err(format!(
+            "no default model or fixed walk takes these kinds of step. Add one that does.\n  {}",
+            missing.join("\n  ")
+        ));
+    }
+    say!("the nodes took {count} kinds of step, and a default model or a fixed walk takes each");
+    Ok((replayed, Some(tally)))
+}
+
+fn check(files: &[PathBuf]) -> Result<(Replayed, Found), String> {
     let mut check = Check::default();
     let replayed = trace::watch(files, &mut check).map_err(|error| error.to_string())?;
-    check.found.failure.map_or(Ok((replayed, Some(check.found.tally))), Err)
+    check.found.failure.take().map_or(Ok((replayed, check.found)), Err)
 }
 
 /// The actors of the traces, each with the id of its node.
@@ -25,6 +52,7 @@ struct Check {
 #[derive(Default)]
 struct Found {
     tally: Tally,
+    kinds: BTreeSet<Kind>,
     /// The number of steps of each node.
     steps: HashMap<u32, u64>,
     /// The first step that has left its specification.
@@ -32,7 +60,7 @@ struct Found {
 }
 
 impl Found {
-    fn check<A: Actor>(
+    fn check<A: Classified>(
         &mut self,
         (node, actor): &(u32, A),
         step: &Step<'_, A>,
@@ -49,6 +77,7 @@ impl Found {
         let number = self.steps.entry(*node).or_default();
         *number += 1;
         let call = Call { actor, id: step.id, event, before, after: step.state, out: step.out };
+        coverage::note(&call, &mut self.kinds);
         match call.check(mapping) {
             Ok(steps) => self.tally.count(&steps),
             Err(why) => {

@@ -372,7 +372,7 @@ impl Nodes {
         let ids =
             self.cluster.nodes.iter().map(|node| node.id).chain(self.replaced.iter().copied());
         let traces = ids.map(|id| self.processes.trace(id));
-        crate::lab::replay::replay(&traces.collect::<Vec<_>>()).map_err(|error| {
+        crate::lab::replay::replay_with_coverage(&traces.collect::<Vec<_>>()).map_err(|error| {
             format!(
                 "the traces of the nodes do not replay: {error}\nthe same again: {} replay {}/trace-*",
                 crate::cli::me(),
