@@ -12,6 +12,7 @@ mod group;
 mod mutant;
 mod page;
 pub mod prove;
+pub mod replay;
 mod script;
 mod simulate;
 mod spec;

@@ -29,6 +29,8 @@ pub mod certificate;
 pub mod claim;
 pub mod compat;
 #[doc(hidden)]
+pub mod coverage;
+#[doc(hidden)]
 pub mod custom;
 pub mod history;
 #[doc(hidden)]

@@ -5,6 +5,7 @@
 mod agreement;
 mod catalogue;
 mod certificate;
+mod coverage;
 mod liveness;
 mod machine;
 mod membership;
@@ -12,6 +13,7 @@ mod mutants;
 mod reductions;
 mod refinement;
 mod ring;
+mod ring_refinement;
 mod simulate;
 mod views;
 mod walk;
