@@ -1,5 +1,7 @@
 //! The catalogue of named models that `chainring check` runs.
 
+#[doc(hidden)]
+pub mod custom;
 mod lack;
 mod question;
 
@@ -16,7 +18,7 @@ use crate::checker::state::{CheckedState, Internable};
 use crate::claim::Claim;
 use crate::history::Recorder;
 use crate::simulate::dice::Dice;
-use crate::{chain, coordinators, custom, front, membership, ring, witness};
+use crate::{chain, coordinators, front, membership, ring, witness};
 use chainring_model::prune::Prune;
 use chainring_model::shipped::Feature;
 use chainring_model::{Mechanism, Rule, Without};

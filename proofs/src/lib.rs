@@ -30,8 +30,6 @@ pub mod claim;
 pub mod compat;
 #[doc(hidden)]
 pub mod coverage;
-#[doc(hidden)]
-pub mod custom;
 pub mod history;
 #[doc(hidden)]
 pub mod machine;

@@ -11,8 +11,6 @@ mod depict;
 mod draw;
 mod events;
 mod label;
-#[doc(hidden)]
-pub mod overview;
 
 pub(crate) use depict::{Call, Stage, spelled, told};
 pub use depict::{Depict, OperationEvent};

@@ -5,6 +5,8 @@
 
 mod mutant;
 #[doc(hidden)]
+pub mod overview;
+#[doc(hidden)]
 pub mod refinement;
 mod variant;
 

@@ -1,7 +1,6 @@
 //! The flags that describe a custom system, for `chainring check` and `chainring explore`.
 
-use chainring_proofs::catalogue::Entry;
-use chainring_proofs::custom;
+use chainring_proofs::catalogue::{Entry, custom};
 use clap::Args;
 
 const HEADING: &str = "Your own system (after `chain` or `ring`)";

@@ -2,11 +2,14 @@
 //! steps.
 
 mod erased;
+mod mapped;
 mod served;
 mod snapshot;
 mod stepper;
 
 pub(crate) use erased::Erased;
+#[doc(hidden)]
+pub use mapped::{Mapped, SpecStep};
 pub(crate) use served::serve;
 pub use snapshot::{ActorView, Field};
 pub(crate) use stepper::{Position, Stepper, downcast, shortest_violation, until_violated};

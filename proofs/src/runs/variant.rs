@@ -1,16 +1,17 @@
 //! Searching, drawing and inspecting the runs of a model, with or without a mutant's defect.
 
+use super::overview::{Overview, of_chain, of_ring};
 use super::{AnyMutant, Follow};
 use crate::catalogue::{self, Entry, Lack, Steps, Subject};
 use crate::checker::explore::{
-    ActorView, Position, Sight, Stepper, downcast, serve, shortest_violation, until_violated,
+    ActorView, Mapped, Position, Sight, Stepper, downcast, serve, shortest_violation,
+    until_violated,
 };
 use crate::checker::liveness;
 use crate::checker::reduce::Pruning;
 use crate::checker::run::{Finding, Options, Search, Verdict, Watcher};
 use crate::checker::schedule::Followed;
 use crate::mutants::Catch;
-use crate::picture::overview::{Mapped, Overview, of_chain, of_ring};
 use crate::picture::{Ending, Picture};
 use std::net::SocketAddr;
 use std::sync::Arc;

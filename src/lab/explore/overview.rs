@@ -2,8 +2,9 @@
 
 use crate::lab::page::escaped;
 use crate::lab::spec;
-use chainring_proofs::picture::overview::{LogEntry, Mapped, Node, Overview, SpecStep};
+use chainring_proofs::checker::explore::{Mapped, SpecStep};
 use chainring_proofs::picture::{EARLIER, Picture};
+use chainring_proofs::runs::overview::{LogEntry, Node, Overview};
 use std::f64::consts::TAU;
 use std::fmt::Write as _;
 

@@ -4,13 +4,12 @@
 //! States and actions are behind `dyn`, so stateright's Explorer and its checker are compiled once,
 //! not once for each family of actors.
 
-use super::Sight;
 use super::snapshot::{Printed, Snapshot};
+use super::{Mapped, Sight};
 use crate::checker::checked::{Action, ActionIn, Checked};
 use crate::checker::state::{CheckedState, Internable};
 use crate::history::Recorder;
 use crate::picture::Picture;
-use crate::picture::overview::Mapped;
 use chainring_model::encoding::print_decoded;
 use chainring_model::prune::Prune;
 use stateright::actor::{ActorModelAction, Envelope, Id};

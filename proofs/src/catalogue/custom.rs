@@ -3,7 +3,7 @@
 //! The name of such a model spells out its settings, as in `chain,replicas=4,ops=set_x_a+get_x`. So
 //! it can stand wherever a model's name can, also in a URL.
 
-use crate::catalogue::{Entry, Subject};
+use super::{Entry, Subject};
 use crate::checker::intern::Interned;
 use crate::{chain, ring};
 use chainring_model::kv::{Key, Op};

@@ -7,7 +7,6 @@ mod ring;
 
 pub(crate) use {chain::of_chain, ring::of_ring};
 
-use crate::refinement::Steps;
 use stateright::actor::Id;
 
 /// A state of a chain or a ring.
@@ -57,53 +56,6 @@ pub struct LogEntry {
     pub text: String,
     /// `in memory`, `on disk` or `committed`.
     pub status: &'static str,
-}
-
-/// A step of a specification that an actor takes.
-#[derive(Clone, Debug, PartialEq)]
-pub struct SpecStep {
-    /// The actor's name.
-    pub actor: String,
-    /// The specification's name.
-    pub specification: &'static str,
-    /// The step's name.
-    pub step: &'static str,
-}
-
-/// What the refinement check maps one step of a model to.
-#[derive(Clone, Debug, Default)]
-pub struct Mapped {
-    /// The steps of the specifications, in order.
-    pub steps: Vec<SpecStep>,
-    /// A text for each handler call that breaks its specification, or is exempt from it.
-    pub departures: Vec<String>,
-}
-
-impl Mapped {
-    /// Collects the results of a step's handler calls.
-    pub(crate) fn of(calls: Vec<(Id, Result<Steps, String>)>, names: &[String]) -> Self {
-        let mut mapped = Mapped::default();
-        for (id, call) in calls {
-            let actor = listed([id], names);
-            match call {
-                Ok(Steps { taken, exemption, .. }) => {
-                    let step = |(specification, step)| SpecStep {
-                        actor: actor.clone(),
-                        specification,
-                        step,
-                    };
-                    mapped.steps.extend(taken.into_iter().map(step));
-                    let exempt = exemption.map(|it| format!("{actor} is exempt: {}", it.reason));
-                    mapped.departures.extend(exempt);
-                }
-                Err(why) => {
-                    let rule = why.lines().last().unwrap_or_default();
-                    mapped.departures.push(format!("{actor} may not do this: {rule}"));
-                }
-            }
-        }
-        mapped
-    }
 }
 
 /// Lists the names of actors.
