@@ -99,11 +99,13 @@ fn flags_describe_a_system_that_sends_batches() {
         let small = ["check", protocol, "--json", "--replicas=2", "--ops", "set x a"];
         let with = |flags: &[&str]| json(&[&small, flags].concat())[0].take();
         let first = with(&[]);
-        for flag in ["--clients=2", "--crashes=1", "--views=1", "--joiners=1", "--ops=get x"] {
+        for flag in ["--clients=2", "--crashes=1", "--views=1", "--ops=get x"] {
             let report = with(&[flag]);
             assert_eq!(report["exhaustive"], true, "{report}");
             assert!(report["unique_states"].as_u64() > first["unique_states"].as_u64(), "{flag}");
         }
+        let states = |flags: &[&str]| with(flags)["unique_states"].as_u64();
+        assert!(states(&["--views=1", "--joiners=1"]) > states(&["--views=1"]));
         let again = said(&["check", first["name"].as_str().expect("a name")], 0);
         assert!(again.contains(&format!("exhaustively: {} unique", first["unique_states"])));
         let off = with(&["--list"])["switched_off"].to_string();

@@ -169,7 +169,7 @@ fn a_browser_shows_what_a_run_is_about_on_its_first_screen() {
         assert!(browser.sees(text), "`{text}` is not on the screen");
     }
     let mut seen = vec![arrows(&mut browser)];
-    for step in ["g0 > r0: Request x Put a", "r0 > r1: Update", "One step back"] {
+    for step in ["g0 > r0: WriteBatch SET x a", "r0 > r1: Update", "One step back"] {
         browser.click(step);
         seen.push(arrows(&mut browser));
     }
@@ -221,7 +221,7 @@ fn a_browser_filters_the_index_and_shows_what_a_step_changes() {
     assert!(filter(&mut browser, "Chain-Reads").contains("dirty key answered locally"));
 
     browser.click("chain-reads");
-    browser.click("g0 > r0: Request");
+    browser.click("g0 > r0: WriteBatch");
     let changes = "() => [...document.querySelectorAll('article')]
         .map((it) => [it.querySelector('h3').textContent, it.querySelector('ins')?.textContent])";
     let actors = browser.look(changes, &json!([]));

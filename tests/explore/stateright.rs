@@ -48,13 +48,13 @@ fn a_click_takes_a_step_and_both_explorers_link_to_the_same_state() {
     let explorer = Explorer::start(&["chain-crash"]);
     browser.open(&explorer.stateright);
     assert!(browser.sees("Stateright Explorer") && browser.sees("chain-crash"));
-    click(&mut browser, "g1 > r0: Request");
-    shows(&mut browser, ".is-selected-state", "g1 > r0: Request");
-    shows(&mut browser, "svg", "Request: put x = b");
+    click(&mut browser, "g1 > r0: WriteBatch");
+    shows(&mut browser, ".is-selected-state", "g1 > r0: WriteBatch");
+    shows(&mut browser, "svg", "WriteBatch: put x = b");
     shows(&mut browser, ".main-flex-right", "r0 store[Log(1)]: none → ");
 
     browser.click("This state in Chainring's explorer");
-    assert!(browser.sees("Request: put x = b") && browser.sees("One step back"));
+    assert!(browser.sees("WriteBatch: put x = b") && browser.sees("One step back"));
     browser.click("r0 > r1: Update");
     browser.click("This state in stateright's Explorer");
     shows(&mut browser, ".is-selected-state", "r0 > r1: Update");

@@ -6,7 +6,8 @@ use serde_json::json;
 
 /// Describes a page in one line for each node, operation and step of the specification.
 const SHOWN: &str = "() => {
-    const parts = [...document.querySelectorAll('.node, .others span, .taken summary, .story')];
+    const parts = [...document.querySelectorAll('.node, .others span, .story')];
+    parts.push(...document.querySelectorAll('.taken > details > summary'));
     const { right } = document.querySelector('.nodes').getBoundingClientRect();
     return parts.map((part) => {
         const box = part.getBoundingClientRect();
@@ -55,8 +56,9 @@ fn a_browser_follows_the_guided_run_of_the_chain() {
     let wanted = [
         "r0 head no value 1: x = a in memory & append r0 Logs and sends an entry.",
         "r2 tail no value 1: x = a on disk & take_update r1, r2",
+        "r0 head no value 1: x = a on disk & sync r0",
         "r2 tail x = a 1: x = a committed & r1 middle no value & commit r2 & s0 put x = a → done",
-        "s1 get x → a",
+        "s1 get x → a & may_read r1 Tells whether",
         "r0 head x = a 1: x = a committed 2: x = b in memory",
         "r0 not a member & r1 head",
         "r2 tail x = b & s0 put x = b → done",

@@ -61,7 +61,6 @@ fn schema(source: &Source, translation: &Translation) -> String {
         translation.functions.iter().enumerate()
     {
         let (name, kind) = (&function.name, function.kind);
-        let comment = function.comment.split_whitespace().collect::<Vec<_>>().join(" ");
         let sorts: Vec<_> = params.iter().map(|param| number(param.sort())).collect();
         let params: Vec<_> = params.iter().map(|param| param.head()).collect();
         let updates: Vec<_> = updates.iter().map(|(field, new)| (field, new.to_string())).collect();
@@ -69,15 +68,17 @@ fn schema(source: &Source, translation: &Translation) -> String {
             "schema::Function {{
                 number: {n}, name: {name:?}, kind: schema::Kind::{kind:?}, params: &{params:?},
                 sorts: &{sorts:?}, formula: \"{formula}\", updates: &{updates:?},
-                comment: {comment:?},
             }},"
         );
     }
+    let line = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let comments: Vec<_> =
+        source.functions.iter().map(|it| (&it.name, line(&it.comment))).collect();
     format!(
         "use crate::schema;
         pub(crate) static SCHEMA: schema::Schema = schema::Schema {{
             sorts: &{:?}, rules: &{:?}, fields: &[{fields}], functions: &[{functions}],
-            hints: HINTS, new: |scope| Box::new(State::new(scope)),
+            comments: &{comments:?}, hints: HINTS, new: |scope| Box::new(State::new(scope)),
         }};",
         source.sorts, translation.rules
     )

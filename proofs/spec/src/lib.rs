@@ -145,10 +145,10 @@ impl Specification {
         self.schema.rules
     }
 
-    /// Returns the comment of a step or a claim, which says what it does and why.
+    /// Returns the comment of a step or a definition, which says what it does and why.
     #[doc(hidden)]
     pub fn comment(&self, name: &str) -> Option<&'static str> {
-        self.schema.functions.iter().find(|it| it.name == name).map(|it| it.comment)
+        self.schema.comments.iter().find(|(it, _)| *it == name).map(|(_, comment)| *comment)
     }
 
     fn rule(&self, name: &str) -> Result<&'static str, String> {

@@ -10,6 +10,8 @@ pub struct Schema {
     pub rules: &'static [&'static str],
     pub fields: &'static [Field],
     pub functions: &'static [Function],
+    /// The name and the doc comment of each function.
+    pub comments: &'static [(&'static str, &'static str)],
     pub hints: &'static [Hint],
     pub new: fn(Scope) -> Box<dyn Machine>,
 }
@@ -32,8 +34,6 @@ pub struct Field {
 }
 
 pub struct Function {
-    /// The doc comment, in one line.
-    pub comment: &'static str,
     pub number: usize,
     pub name: &'static str,
     pub kind: Kind,

@@ -4,7 +4,7 @@ use super::overview::{Overview, of_chain, of_ring};
 use super::{AnyMutant, Follow};
 use crate::catalogue::{self, Entry, Lack, Steps, Subject};
 use crate::checker::explore::{
-    ActorView, Mapped, Position, Sight, Stepper, downcast, serve, shortest_violation,
+    ActorView, Mapped, Position, Sight, SpecStep, Stepper, downcast, serve, shortest_violation,
     until_violated,
 };
 use crate::checker::liveness;
@@ -205,12 +205,13 @@ impl Variant {
         let (mut overviews, mut taken) = (vec![self.overview(&*state, &names)], Vec::new());
         for place in places {
             let next = state.after(place?)?;
-            taken.push(state.spec_steps(place?));
+            taken.push(self.mapped(&*state, place?, &names));
             before = Some(std::mem::replace(&mut state, next));
             overviews.push(self.overview(&*state, &names));
         }
         let overviews = overviews.into_iter().collect::<Option<_>>().unwrap_or_default();
-        let enabled = sight.next.iter().map(|next| state.spec_steps(next.place)).collect();
+        let enabled =
+            sight.next.iter().map(|next| self.mapped(&*state, next.place, &names)).collect();
         let after = state.snapshot();
         let actors = after.since(&before.unwrap_or(state).snapshot());
         Some(Inspection {
@@ -222,6 +223,23 @@ impl Variant {
             taken,
             enabled,
         })
+    }
+
+    /// Returns the specifications' steps for an action. The refinement check counts a chain's
+    /// `sync` when a handler saves. Here it appears when the entry reaches a slow disk.
+    fn mapped(&self, state: &dyn Position, place: usize, names: &[String]) -> Mapped {
+        let mut mapped = state.spec_steps(place);
+        let next = state.after(place).and_then(|next| self.overview(&*next, names));
+        for node in next.filter(|next| next.key.is_none()).into_iter().flat_map(|next| next.nodes) {
+            let sync = SpecStep { actor: node.name, specification: "chain", step: "sync" };
+            if node.log.iter().any(|entry| entry.status == "in memory") {
+                mapped.steps.retain(|step| *step != sync);
+            }
+            if state.action(place) == format!("{}: sync", sync.actor) {
+                mapped.steps.insert(0, sync);
+            }
+        }
+        mapped
     }
 
     fn overview(&self, state: &dyn Position, names: &[String]) -> Option<Overview> {

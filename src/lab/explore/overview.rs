@@ -5,6 +5,7 @@ use crate::lab::spec;
 use chainring_proofs::checker::explore::{Mapped, SpecStep};
 use chainring_proofs::picture::{EARLIER, Picture};
 use chainring_proofs::runs::overview::{LogEntry, Node, Overview};
+use std::collections::BTreeSet;
 use std::f64::consts::TAU;
 use std::fmt::Write as _;
 
@@ -60,7 +61,7 @@ pub fn draw(now: &Overview, before: &Overview, run: &Picture) -> String {
 
 /// Names steps in a few words, to stand beside a link.
 pub fn names(mapped: &Mapped) -> String {
-    kinds(&mapped.steps).iter().map(|it| format!(" <code>{}</code>", it.step)).collect()
+    split(&mapped.steps).0.iter().map(|it| format!(" <code>{}</code>", it.step)).collect()
 }
 
 /// Lists steps, each with the actors that took it and its comment in the specification. The first
@@ -70,26 +71,32 @@ pub fn explain(taken: &[Mapped]) -> String {
     let departures: Vec<_> = taken.iter().flat_map(|it| &it.departures).collect();
     let mut html = "<div class=\"taken\"><h2>In the specification, that was</h2>".to_string();
     if steps.is_empty() && departures.is_empty() {
-        html += "<p>no step.</p>";
+        html += "<p>no step. It has none for crashes before the restart, for most timers, or for \
+                 messages that change none of its fields.</p>";
     }
     html.extend(departures.iter().map(|it| format!("<p class=\"note\">{}</p>", prose(it))));
-    for kind in kinds(&steps) {
-        let SpecStep { specification, step, .. } = kind;
-        let mut actors: Vec<_> =
-            steps.iter().filter(|it| is_same(it, kind)).map(|it| &*it.actor).collect();
-        actors.sort_unstable();
-        actors.dedup();
-        let comment = spec::named(specification).ok().and_then(|it| it.comment(step));
-        let comment = prose(comment.unwrap_or_default());
-        let (what, why) = comment.split_at(comment.find(". ").map_or(comment.len(), |end| end + 1));
-        let _ = write!(
-            html,
-            "<details><summary><code>{step}</code> <b>{}</b> {what}</summary>{why} \
-             <small>proofs/spec/src/{specification}.rs</small></details>",
-            actors.join(", ")
-        );
+    let (main, beside) = split(&steps);
+    html.extend(main.iter().map(|kind| describe(kind, &steps)));
+    if !beside.is_empty() {
+        html += "<details><summary><small>Steps of consensus and leases</small></summary>";
+        html.extend(beside.iter().map(|kind| describe(kind, &steps)));
+        html += "</details>";
     }
     html + "</div>"
+}
+
+fn describe(kind: &SpecStep, steps: &[SpecStep]) -> String {
+    let SpecStep { specification, step, .. } = kind;
+    let actors: BTreeSet<_> =
+        steps.iter().filter(|it| is_same(it, kind)).map(|it| &*it.actor).collect();
+    let comment = spec::named(specification).ok().and_then(|it| it.comment(step));
+    let comment = prose(comment.unwrap_or_default());
+    let (what, why) = comment.split_at(comment.find(". ").map_or(comment.len(), |end| end + 1));
+    format!(
+        "<details><summary><code>{step}</code> <b>{}</b> {what}</summary>{why} \
+         <small>Specification: {specification}</small></details>",
+        Vec::from_iter(actors).join(", ")
+    )
 }
 
 /// Converts text with `code` and *emphasis* to HTML.
@@ -103,10 +110,13 @@ pub fn prose(text: &str) -> String {
     [('`', "samp"), ('*', "em")].into_iter().fold(escaped(text), tagged)
 }
 
-/// Keeps the first step of each name.
-fn kinds(steps: &[SpecStep]) -> Vec<&SpecStep> {
+/// Keeps the first step of each name. Sets the coordinators' steps apart, unless there are no
+/// others.
+fn split(steps: &[SpecStep]) -> (Vec<&SpecStep>, Vec<&SpecStep>) {
     let is_first = |n: &usize| !steps[..*n].iter().any(|it| is_same(it, &steps[*n]));
-    (0..steps.len()).filter(is_first).map(|n| &steps[n]).collect()
+    let is_main = |step: &SpecStep| step.specification != "coordinators";
+    let kinds = (0..steps.len()).filter(is_first).map(|n| &steps[n]);
+    kinds.partition(|step| is_main(step) || !steps.iter().any(is_main))
 }
 
 fn is_same(one: &SpecStep, other: &SpecStep) -> bool {
