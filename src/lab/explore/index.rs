@@ -10,8 +10,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 const INTRODUCTION: &str = "\
-<p class=\"tours\"><a href=\"/tour/chain\"><b>A guided run of the chain</b> A write travels from head \
-to tail, and survives the head's crash.</a> <a href=\"/tour/ring\"><b>A guided run of the ring</b> \
+<p class=\"tours\"><a href=\"/tour/chain\"><b>A guided run of the chain</b> A write travels \
+from head to tail, and survives the head's crash.</a> \
+<a href=\"/tour/ring\"><b>A guided run of the ring</b> \
 Majorities agree on a key while its replicas change.</a></p>\
 <p>A model is a small system of the actors that a node runs. Open one and choose its steps: which \
 message arrives, which timer fires, who crashes. Each model also opens in stateright's Explorer.</p>\

@@ -17,7 +17,8 @@ const TOURS: [(&str, &str); 2] =
 
 /// Lets the arrow keys turn the page.
 const KEYS: &str = "<script>onkeydown = (event) => event.altKey || event.metaKey || document\
-    .querySelector(`[rel=${{ArrowLeft: 'prev', ArrowRight: 'next'}[event.key]}]`)?.click()</script>";
+    .querySelector(`[rel=${{ArrowLeft: 'prev', ArrowRight: 'next'}[event.key]}]`)?.click()\
+    </script>";
 
 /// One page of a guided run.
 struct Stop {
