@@ -11,7 +11,7 @@ use source::{Kind, Result, Source};
 use translate::{Translated, Translation};
 
 fn main() {
-    for name in ["chain", "coordinators", "ring", "purge"] {
+    for name in ["chain", "coordinators", "ring", "purge", "slots", "recent"] {
         if let Err(why) = generate(name) {
             println!("cargo::error=src/{name}.rs or its proof: {why}");
         }
@@ -71,11 +71,14 @@ fn schema(source: &Source, translation: &Translation) -> String {
             }},"
         );
     }
+    let line = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let comments: Vec<_> =
+        source.functions.iter().map(|it| (&it.name, line(&it.comment))).collect();
     format!(
         "use crate::schema;
         pub(crate) static SCHEMA: schema::Schema = schema::Schema {{
             sorts: &{:?}, rules: &{:?}, fields: &[{fields}], functions: &[{functions}],
-            hints: HINTS, new: |scope| Box::new(State::new(scope)),
+            comments: &{comments:?}, hints: HINTS, new: |scope| Box::new(State::new(scope)),
         }};",
         source.sorts, translation.rules
     )

@@ -2,14 +2,17 @@
 //! steps.
 
 mod erased;
+mod mapped;
 mod served;
 mod snapshot;
 mod stepper;
 
 pub(crate) use erased::Erased;
+#[doc(hidden)]
+pub use mapped::{Mapped, SpecStep};
 pub(crate) use served::serve;
 pub use snapshot::{ActorView, Field};
-pub(crate) use stepper::{Stepper, shortest_violation, until_violated};
+pub(crate) use stepper::{Position, Stepper, downcast, shortest_violation, until_violated};
 
 use super::checked::Checked;
 use super::state::Internable;
