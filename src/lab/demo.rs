@@ -15,8 +15,8 @@ const KEYS: usize = 300;
 /// Checks the chain, starts a cluster in a temporary directory, writes, reads everywhere, kills a
 /// node, brings it back, and shows that nothing was lost.
 pub fn run() -> Result<ExitCode, String> {
-    say!("1. Checking the replica code exhaustively: a chain of 3, two clients, one crash.");
-    for name in ["chain-reads", "chain-crash", "chain-compete"] {
+    say!("1. Checking the replica code exhaustively: batches, view changes and a crash.");
+    for name in ["chain-shipped", "chain-views-crash", "change-only"] {
         let entry = catalogue::find(name).ok_or("the catalogue lacks a model of the demo")?;
         let report = entry.run(None, &Options::default());
         if !report.stands() {
