@@ -19,7 +19,7 @@ fn a_proof_passes_and_fails_without_a_rule() {
         return;
     }
     let proved = text(run(&["prove", "purge"]), 0);
-    assert!(proved.contains("gone_for_good") && proved.contains("not yet checked"), "{proved}");
+    assert!(proved.contains("gone_for_good") && proved.contains("not proved"), "{proved}");
     let failed = text(run(&["prove", "purge", "--without", "all hold it"]), 1);
     assert!(failed.contains("`purge` keeps `purged_is_held`"), "{failed}");
     assert!(text(run(&["prove", "purge", "--without", "x"]), 1).contains("Its rules are: "));
@@ -45,7 +45,7 @@ fn check_searches_a_specification() {
     let report = &serde_json::from_str::<Value>(&reports).unwrap()[0];
     assert!(report["unique_states"].as_u64() > Some(100), "{report}");
     assert_eq!(report["properties"][1]["property"], "one_lineage");
-    assert_eq!(text(run(&["check", "spec", "--list"]), 0).matches("spec-").count(), 4);
+    assert_eq!(text(run(&["check", "spec", "--list"]), 0).matches("spec-").count(), 6);
 }
 
 #[test]
@@ -74,4 +74,21 @@ fn the_explorer_offers_the_steps_of_a_specification() {
     stream.read_to_string(&mut steps).unwrap();
     assert!(steps.contains("restart(node: 0, term: 1)"), "{steps}");
     assert!(text(run(&["explore", "spec-ring", "--addr", addr]), 1).contains("another --addr"));
+}
+
+#[test]
+fn the_manual_lists_each_exemption_and_counts_the_mutants() {
+    use chainring_proofs::refinement::{chain, coordinators, ring};
+    use chainring_proofs::runs::{AnyMutant, refinement::all_unspecified};
+
+    let page = include_str!("../docs/proofs.md");
+    for exemption in [chain::EXEMPTIONS, coordinators::EXEMPTIONS, ring::EXEMPTIONS].concat() {
+        let row = format!("| {} | {} |", exemption.name, exemption.reason);
+        assert!(page.contains(&row), "{row}");
+    }
+    let others = all_unspecified().count();
+    let specified = AnyMutant::names().count() - others;
+    for count in [format!("{specified} whose rule"), format!("The other {others} are")] {
+        assert!(page.contains(&count), "{count}");
+    }
 }

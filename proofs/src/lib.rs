@@ -28,12 +28,16 @@ pub mod catalogue;
 pub mod certificate;
 pub mod claim;
 pub mod compat;
+#[doc(hidden)]
+pub mod coverage;
 pub mod history;
 #[doc(hidden)]
 pub mod machine;
 pub mod mutants;
 pub mod picture;
 pub mod record;
+#[doc(hidden)]
+pub mod refinement;
 pub mod rules;
 pub mod runs;
 pub mod simulate;
@@ -63,6 +67,7 @@ pub mod checker {
     pub(crate) mod memo;
     pub mod model;
     pub mod reduce;
+    mod refine;
     pub mod run;
     pub mod schedule;
     pub mod state;

@@ -4,6 +4,10 @@
 //! `chainring explore` show each step separately.
 
 mod mutant;
+#[doc(hidden)]
+pub mod overview;
+#[doc(hidden)]
+pub mod refinement;
 mod variant;
 
 pub use mutant::AnyMutant;

@@ -11,7 +11,7 @@ use source::{Kind, Result, Source};
 use translate::{Translated, Translation};
 
 fn main() {
-    for name in ["chain", "coordinators", "ring", "purge"] {
+    for name in ["chain", "coordinators", "ring", "purge", "slots", "recent"] {
         if let Err(why) = generate(name) {
             println!("cargo::error=src/{name}.rs or its proof: {why}");
         }
@@ -24,7 +24,17 @@ fn generate(name: &str) -> Result<()> {
         std::fs::read_to_string(path).map_err(|error| error.to_string())
     };
     let proof = read(format!("src/{name}/proof.rs"))?;
-    let source = Source::parse(&read(format!("src/{name}.rs"))?, &proof)?;
+    // A private module is a part of the specification, and is translated where it is declared.
+    let mut specification = String::new();
+    for line in read(format!("src/{name}.rs"))?.split_inclusive('\n') {
+        match line.trim_end().strip_prefix("mod ").and_then(|it| it.strip_suffix(';')) {
+            Some(part) => {
+                specification += &read(format!("src/{name}/{part}.rs"))?.replace("//!", "//")
+            }
+            None => specification += line,
+        }
+    }
+    let source = Source::parse(&specification, &proof)?;
     let translation = translate::translate(&source)?;
     let code = schema(&source, &translation) + &machine(&source, &translation);
     let folder = std::env::var("OUT_DIR").map_err(|error| error.to_string())?;
@@ -61,11 +71,14 @@ fn schema(source: &Source, translation: &Translation) -> String {
             }},"
         );
     }
+    let line = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let comments: Vec<_> =
+        source.functions.iter().map(|it| (&it.name, line(&it.comment))).collect();
     format!(
         "use crate::schema;
         pub(crate) static SCHEMA: schema::Schema = schema::Schema {{
             sorts: &{:?}, rules: &{:?}, fields: &[{fields}], functions: &[{functions}],
-            hints: HINTS, new: |scope| Box::new(State::new(scope)),
+            comments: &{comments:?}, hints: HINTS, new: |scope| Box::new(State::new(scope)),
         }};",
         source.sorts, translation.rules
     )

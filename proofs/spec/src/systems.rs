@@ -114,6 +114,9 @@ pub fn ring(description: &str) -> Snapshot {
     for n in 0..max_ballot {
         state.epoch_of[Ballot(n + 1)] = Epoch(n / ballots);
     }
+    for ballot in numbers(sizes, "tombstones") {
+        state.is_tombstone[Ballot(ballot)] = true;
+    }
     for (n, view) in (0..).zip(views) {
         state.old[Epoch(n)] = Group(mask(view, "old"));
         state.new[Epoch(n)] = Group(mask(view, "new"));
@@ -136,6 +139,41 @@ pub fn purge(sizes: &str) -> Snapshot {
     }
     for ballot in numbers(sizes, "tombstones") {
         state.is_tombstone[Ballot(ballot)] = true;
+    }
+    Snapshot::of(&proof::SCHEMA, &mut state)
+}
+
+/// Builds the initial state of a request slot. `history` lists the request at each index.
+pub fn slots(sizes: &str) -> Snapshot {
+    use crate::slots::*;
+    let history = numbers(sizes, "history");
+    let scope = Scope::default()
+        .with::<Node>(number(sizes, "nodes"))
+        .with::<Index>(1 + history.len() as u8)
+        .with::<Request>(1 + history.iter().max().unwrap_or(&0));
+    let mut state = State::new(scope);
+    for (index, request) in (1..).zip(history) {
+        state.history[Index(index)] = Request(request);
+    }
+    Snapshot::of(&proof::SCHEMA, &mut state)
+}
+
+/// Builds the initial state of a register that lists its last `recent` operations.
+pub fn recent(sizes: &str) -> Snapshot {
+    use crate::recent::*;
+    let versions = 1 + number(sizes, "versions");
+    let scope = Scope::default()
+        .with::<Operation>(number(sizes, "operations"))
+        .with::<Ballot>(1 + number(sizes, "ballots"))
+        .with::<Version>(versions);
+    let mut state = State::new(scope);
+    for low in 0..versions {
+        for high in 0..versions {
+            state.is_near[(Version(low), Version(high))] = high <= low + number(sizes, "recent");
+        }
+    }
+    for ballot in numbers(sizes, "chosen") {
+        state.chosen[Ballot(ballot)] = true;
     }
     Snapshot::of(&proof::SCHEMA, &mut state)
 }

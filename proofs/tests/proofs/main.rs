@@ -5,11 +5,15 @@
 mod agreement;
 mod catalogue;
 mod certificate;
+mod coverage;
 mod liveness;
+mod machine;
 mod membership;
 mod mutants;
 mod reductions;
+mod refinement;
 mod ring;
+mod ring_refinement;
 mod simulate;
 mod views;
 mod walk;
