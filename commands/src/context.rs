@@ -39,6 +39,8 @@ pub(crate) struct Context<'a> {
     pub expired: Vec<(u8, Vec<u8>)>,
     /// The flags of keyspace notifications, once they have been read.
     pub notifications: Option<u16>,
+    /// Whether the row of an import has been looked for, and is absent.
+    pub has_no_import: bool,
     /// Runs from the entry's first script on.
     pub stopwatch: Option<Stopwatch>,
     /// Lets `SCRIPT KILL` reach a slow transaction between its scripts.
@@ -68,6 +70,7 @@ impl<'a> Context<'a> {
             scanned: None,
             expired: Vec::new(),
             notifications: None,
+            has_no_import: false,
             stopwatch: None,
             watched: None,
             lacked_space: None,
@@ -99,6 +102,12 @@ impl<'a> Context<'a> {
     /// it at different times, so such rows may exist even if this is false.
     pub fn has_new_layout(&self) -> bool {
         self.header.limits.is_some() || self.node_clock.is_some_and(Clock::is_stored)
+    }
+
+    /// Refuses a command whose rows an earlier release would not know.
+    pub fn require_new_layout(&self) -> Result<()> {
+        let text = "TRYAGAIN this needs feature level 2: upgrade and start all nodes";
+        if self.has_new_layout() { Ok(()) } else { Err(Error::fixed(text)) }
     }
 
     /// Refuses a string, element, field or member of this many bytes if it is too long.

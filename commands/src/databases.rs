@@ -121,7 +121,7 @@ mod tests {
     #[test]
     fn a_script_is_told_why_it_cannot_call_a_command() {
         let mut store = Store::new();
-        for (name, why) in [("pfadd", "PFADD is left out"), ("client", "not allowed from script")] {
+        for (name, why) in [("save", "SAVE is left out"), ("client", "not allowed from script")] {
             let reply = store.run(&format!("EVAL 'return redis.call(ARGV[1])' 0 {name}"));
             assert!(reply.contains(why), "{reply}");
         }

@@ -152,7 +152,7 @@ impl Dictionary {
     pub fn open(context: &mut Context, key: &[u8], kind: Kind) -> Result<Option<Dictionary>> {
         let Some(collection) = context.collection(key, kind)? else { return Ok(None) };
         let mut it = Dictionary::decode(collection)?;
-        if context.is_due(it.collection.field_deadline) {
+        if context.is_due(it.collection.field_deadline)? {
             let hides = context.buffer.index.is_none() && context.header.hides_due;
             if !hides {
                 context.require_head()?;

@@ -265,7 +265,10 @@ fn perform(
             context.db = *db;
             return transaction::exec(context, watched, (steps, &run.words), out, limit);
         }
-        Item::Flush { db, after } => return slices::flush(context, *db, *after).map(&mut page),
+        Item::Flush { db, after } => {
+            context.note_client_flush()?;
+            return slices::flush(context, *db, *after).map(&mut page);
+        }
         Item::List { db, after, count, kind } => {
             context.db = *db;
             return slices::list(context, *after, *count, *kind).map(&mut page);

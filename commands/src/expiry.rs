@@ -106,13 +106,13 @@ pub(crate) fn invalid_time(command: &[u8]) -> Error {
 }
 
 /// Says whether a new deadline deletes its key or field at once.
-pub(crate) fn has_passed(context: &Context, at: i64) -> bool {
-    at <= context.clock().unwrap_or(0).max(0)
+pub(crate) fn has_passed(context: &mut Context, at: i64) -> Result<bool> {
+    Ok(at <= 0 || (Some(at) <= context.clock() && Some(at) <= context.expiry_clock()?))
 }
 
 /// Gives a key that holds `old` a deadline, or deletes it if that has passed.
 pub(crate) fn set_deadline(context: &mut Context, key: &[u8], old: &Value, at: i64) -> Result<()> {
-    if has_passed(context, at) {
+    if has_passed(context, at)? {
         context.remove(key, old)?;
         return context.notify(Class::Generic, "del", key);
     }
@@ -159,7 +159,7 @@ fn expire(context: &mut Context, words: &[&[u8]], unit: Unit) -> Result {
 fn ttl(context: &mut Context, key: &[u8], unit: Unit) -> Result {
     let Some(value) = context.find(key)? else { return Ok(Reply::Integer(-2)) };
     let Some(deadline) = value.deadline else { return Ok(Reply::Integer(-1)) };
-    let ms = deadline.saturating_sub(unit.origin(context)?);
+    let ms = deadline.saturating_sub(unit.origin(context)?).max(0);
     Ok(Reply::Integer(ms.saturating_add(unit.ms / 2) / unit.ms))
 }
 

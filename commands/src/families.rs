@@ -4,6 +4,7 @@ use crate::spec::Spec;
 use crate::{
     bits, expiry, hashes, keys, lists, memory, server, sets, sorted_sets, streams, strings,
 };
+use crate::{dump, geo, hyperloglog, sort};
 use std::sync::LazyLock;
 
 /// The size of the hash table, which is several times the number of commands.
@@ -16,6 +17,8 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Spec> {
         bits::COMMANDS,
         keys::COMMANDS,
         expiry::COMMANDS,
+        dump::COMMANDS,
+        sort::COMMANDS,
         server::COMMANDS,
         memory::COMMANDS,
         lists::COMMANDS,
@@ -24,6 +27,8 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Spec> {
         sets::COMMANDS,
         sorted_sets::COMMANDS,
         streams::COMMANDS,
+        hyperloglog::COMMANDS,
+        geo::COMMANDS,
     ];
     families.into_iter().flatten()
 }

@@ -25,7 +25,15 @@ pub(crate) fn invoke(
     context.buffer.held = 0;
     let result = undoing(context, |context| {
         words.iter().try_for_each(|word| context.check_value(word.len()))?;
-        (spec.handler)(context, words)
+        let reply = (spec.handler)(context, words)?;
+        if spec.is_write() && context.buffer.index.is_some() {
+            match spec.name() {
+                "flushall" | "flushdb" | "swapdb" => context.note_client_flush()?,
+                name if name.starts_with("import|") => {}
+                _ => context.note_client_write()?,
+            }
+        }
+        Ok(reply)
     });
     match result {
         Err(Error::Reply(text)) => Ok(Reply::Error(text)),
@@ -62,12 +70,13 @@ pub(crate) fn undoing<T>(
 /// Whether a register can execute a command.
 pub fn takes(spec: &Spec) -> bool {
     if let "keys" | "scan" | "randomkey" | "move" | "copy" | "rename" | "renamenx" | "msetnx"
-    | "lcs" | "bitop" = spec.name()
+    | "lcs" | "bitop" | "sort" | "sort_ro" = spec.name()
     {
         return false;
     }
     match spec.group() {
-        "string" | "bitmap" | "connection" | "scripting" | "generic" => true,
+        "string" | "bitmap" | "connection" | "hyperloglog" | "generic" => true,
+        "scripting" => spec.is_eval(),
         _ => spec.name() == "time",
     }
 }

@@ -23,7 +23,7 @@ impl Context<'_> {
     /// What a key holds. A due key is deleted, and is absent.
     pub fn find(&mut self, key: &[u8]) -> Result<Option<Value>> {
         let Some(Stored { value, .. }) = self.stored(key)? else { return Ok(None) };
-        if !self.is_due(value.deadline) {
+        if !self.is_due(value.deadline)? {
             return Ok(Some(value));
         }
         if self.buffer.index.is_some() || !self.header.hides_due {
@@ -118,8 +118,8 @@ impl Context<'_> {
         self.notify(Class::Expired, "expired", key)
     }
 
-    pub fn is_due(&self, deadline: Option<i64>) -> bool {
-        deadline.is_some_and(|deadline| self.clock().is_some_and(|now| now > deadline))
+    pub fn is_due(&mut self, deadline: Option<i64>) -> Result<bool> {
+        Ok(deadline.is_some() && self.clock() > deadline && self.expiry_clock()? > deadline)
     }
 
     pub fn stored(&mut self, key: &[u8]) -> Result<Option<Stored>> {

@@ -31,6 +31,8 @@
 //! | `f`, deadline (8), main row's key | empty; hashes by the earliest deadline of a field |
 //! | `g`, object number | an object whose elements or chunks remain to be deleted: see below |
 //! | `g`, object number, prefix | empty; its elements with that prefix remain to be deleted |
+//! | `L` or `F`, name | a library or a function: see `functions/rows.rs`; from feature level 2 on |
+//! | `i` | the state of an import: see `import_state.rs`; from feature level 2 on |
 //! | `h`, object number, chunk (8) | a subtree to delete: its keys' width (1), 1 for cells (1) |
 //! | `n` | the flags of keyspace notifications (2); absent if there are none |
 //! | `p`, object number, chunk (8) | a [chunk](crate::chunks) |
@@ -70,6 +72,9 @@ pub(crate) const HASH_BYTES: usize = 7;
 pub(crate) const COUNTS: u8 = b'c';
 pub(crate) const DEADLINE: u8 = b'd';
 pub(crate) const ELEMENT: u8 = b'e';
+pub(crate) const LIBRARY: u8 = b'L';
+pub(crate) const FUNCTION: u8 = b'F';
+pub(crate) const IMPORT_ROW: &[u8] = b"i";
 pub(crate) const FIELD_DEADLINE: u8 = b'f';
 pub(crate) const GARBAGE: u8 = b'g';
 pub(crate) const DETACHED: u8 = b'h';

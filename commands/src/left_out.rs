@@ -19,35 +19,9 @@ pub struct Group {
 /// All commands that are left out.
 pub const GROUPS: &[Group] = &[
     Group {
-        what: "geospatial indexes",
-        instead: "Keep coordinates in a hash, or a geohash as the score of a sorted set.",
-        names: &[
-            "GEOADD",
-            "GEODIST",
-            "GEOHASH",
-            "GEOPOS",
-            "GEORADIUS",
-            "GEORADIUSBYMEMBER",
-            "GEORADIUS_RO",
-            "GEORADIUSBYMEMBER_RO",
-            "GEOSEARCH",
-            "GEOSEARCHSTORE",
-        ],
-    },
-    Group {
-        what: "HyperLogLogs",
-        instead: "A set counts exactly, and lives on disk.",
-        names: &["PFADD", "PFCOUNT", "PFMERGE", "PFDEBUG", "PFSELFTEST"],
-    },
-    Group {
-        what: "commands that sort",
-        instead: "Use a sorted set, or sort in the client.",
-        names: &["SORT", "SORT_RO"],
-    },
-    Group {
-        what: "serialized values",
-        instead: "`chainring export` and `chainring import` move data.",
-        names: &["DUMP", "RESTORE", "RESTORE-ASKING", "MIGRATE"],
+        what: "commands that move keys to another server",
+        instead: "Use DUMP and RESTORE, or `chainring export` and `chainring import`.",
+        names: &["RESTORE-ASKING", "MIGRATE"],
     },
     Group {
         what: "monitoring and tracking of other clients",
@@ -61,17 +35,9 @@ pub const GROUPS: &[Group] = &[
         ],
     },
     Group {
-        what: "functions and modules",
-        instead: "Use scripts, with EVAL or EVALSHA.",
-        names: &[
-            "FUNCTION",
-            "FCALL",
-            "FCALL_RO",
-            "MODULE|LOAD",
-            "MODULE|LOADEX",
-            "MODULE|UNLOAD",
-            "SCRIPT|DEBUG",
-        ],
+        what: "modules and the script debugger",
+        instead: "Use scripts or functions, and keep a module's data in Redis.",
+        names: &["MODULE|LOAD", "MODULE|LOADEX", "MODULE|UNLOAD", "SCRIPT|DEBUG"],
     },
     Group {
         what: "commands that manage users",
@@ -108,6 +74,8 @@ pub const GROUPS: &[Group] = &[
             "DEBUG",
             "LATENCY",
             "LOLWUT",
+            "PFDEBUG",
+            "PFSELFTEST",
             "CONFIG|REWRITE",
             "CLUSTER|ADDSLOTS",
             "CLUSTER|ADDSLOTSRANGE",
@@ -137,22 +105,25 @@ pub const GROUPS: &[Group] = &[
     },
 ];
 
-/// The commands that only a node answers, so that scripts cannot call them.
-const OF_THE_NODE: &str = "ACL AUTH CHAINRING CLIENT CLUSTER COMMAND CONFIG DISCARD EXEC HELLO \
+/// The commands that scripts cannot call. Most are answered by a node.
+const OF_THE_NODE: &str = "ACL AUTH CHAINRING CLIENT CLUSTER COMMAND CONFIG DISCARD EXEC FCALL \
+    FCALL_RO FUNCTION HELLO IMPORT \
     INFO MODULE MULTI PSUBSCRIBE PUBSUB PUNSUBSCRIBE QUIT READONLY READWRITE RESET ROLE SCRIPT \
     SENTINEL SLOWLOG SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE UNSUBSCRIBE UNWATCH WATCH";
 
 /// The text of the error reply to a command that is left out. `name` is in any case, and that of a
 /// subcommand is like `acl|log`.
 pub fn refusal(name: &[u8]) -> Option<String> {
-    GROUPS.iter().find_map(|Group { what, names, .. }| {
+    GROUPS.iter().find_map(|Group { what, names, instead }| {
         let name = names.iter().find(|known| is(name, known))?.replace('|', " ");
         Some(format!(
-            "ERR {what} are not supported: {name} is left out on purpose, see docs/commands.md"
+            "ERR {what} are not supported: {name} is left out on purpose, see docs/commands.md. \
+             {instead}"
         ))
     })
 }
 
-pub(crate) fn is_of_the_node(name: &[u8]) -> bool {
+#[doc(hidden)]
+pub fn is_of_the_node(name: &[u8]) -> bool {
     OF_THE_NODE.split(' ').any(|known| is(name, known))
 }

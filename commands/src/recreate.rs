@@ -5,6 +5,7 @@ use crate::args::parse_integer;
 use crate::buffer::Buffer;
 use crate::context::Context;
 use crate::error::Error;
+use crate::functions::Library;
 use crate::layout::{Kind, PLAIN_KEY_BYTES};
 use crate::limits::Limits;
 use crate::reply::{Reply, format_double};
@@ -28,7 +29,8 @@ type Emit<'a> = &'a mut dyn FnMut(u8, &[u8], &[&[u8]]) -> io::Result<()>;
 
 /// Calls `emit` with a database, a key and the words of a command, for each command that recreates
 /// the keys of `rows` in an empty store or an empty Redis. A key's commands are consecutive, and
-/// the last is `PEXPIREAT` if it has a deadline. Keys that are due are included.
+/// the last is `PEXPIREAT` if it has a deadline. Keys that are due are included. Libraries of
+/// functions come first, each as one `FUNCTION LOAD` with an empty key.
 ///
 /// As in Redis's own rewriting of its log, a pending entry of a consumer group is left out if the
 /// stream's entry has been deleted.
@@ -40,6 +42,9 @@ pub fn recreate(
     mut emit: impl FnMut(u8, &[u8], &[&[u8]]) -> io::Result<()>,
 ) -> io::Result<()> {
     unbounded(rows, None, |context| {
+        for library in Library::all(context).map_err(invalid)? {
+            emit(0, b"", &[b"FUNCTION", b"LOAD", b"REPLACE", library.code()])?;
+        }
         let mut walk = KeyWalk::new(None, None);
         while let Some(found) = walk.next(context).map_err(invalid)? {
             Key { rows, found: &found, emit: &mut emit, page: PAGE }.recreate()?;

@@ -7,6 +7,7 @@
 //! | `budget`, `meter` | the budgets |
 //! | `sandbox`, `library` | what scripts can call |
 //! | `api`, `convert` | the table `redis`, and replies as Lua values and back |
+//! | `register` | how a library registers its functions |
 //! | `caller` | runs the commands that a script calls |
 //! | `session`, `json_settings` | what lasts for one script |
 //! | `native` | the frame for functions that are written in Rust |
@@ -20,13 +21,16 @@ mod json_settings;
 mod library;
 mod meter;
 mod native;
+mod register;
 mod sandbox;
 mod session;
 mod source;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use engine::Start;
 pub use source::SCRIPT_BYTES;
+pub(crate) use source::{FLAG_NAMES, is_name};
 
 use crate::args::{integer, is};
 use crate::context::Context;
@@ -50,8 +54,8 @@ const STEPS_PER_WORK: usize = 32;
 /// The work of starting a script.
 const START_WORK: usize = 10;
 
-const FLAGS: &str = "noscript stale skip_monitor no_mandatory_keys";
-const READ_ONLY_FLAGS: &str = "readonly noscript stale skip_monitor no_mandatory_keys";
+pub(crate) const FLAGS: &str = "noscript stale skip_monitor no_mandatory_keys";
+pub(crate) const READ_ONLY_FLAGS: &str = "readonly noscript stale skip_monitor no_mandatory_keys";
 
 const fn spec(name: &'static str, flags: &'static str, handler: Handler) -> Spec {
     Spec::new("scripting", name, -3, flags, handler)
@@ -87,7 +91,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
 ];
 
 /// Finds the scripting command with this name, in any case.
-pub(crate) fn lookup(name: &[u8]) -> Option<&'static Spec> {
+fn lookup(name: &[u8]) -> Option<&'static Spec> {
     COMMANDS.iter().find(|spec| is(name, spec.name()))
 }
 
@@ -114,7 +118,7 @@ fn by_body(context: &mut Context, words: &[&[u8]], read_only: bool) -> Result {
     check_may_run(context)?;
     let inputs = keys_and_arguments(words)?;
     context.spend(words[1].len() / 128)?;
-    evaluate(context, script_sha(words[1]), words[1], inputs, read_only)
+    evaluate(context, (script_sha(words[1]), words[1]), Start::Script, inputs, read_only)
 }
 
 fn by_sha(context: &mut Context, words: &[&[u8]], read_only: bool) -> Result {
@@ -123,7 +127,7 @@ fn by_sha(context: &mut Context, words: &[&[u8]], read_only: bool) -> Result {
     sha.make_ascii_lowercase();
     let inputs = keys_and_arguments(words)?;
     let body = context.script(&sha).ok_or(NO_SCRIPT)?;
-    evaluate(context, sha, body, inputs, read_only)
+    evaluate(context, (sha, body), Start::Script, inputs, read_only)
 }
 
 /// Sends a script to the log if it is being read in a run without limits, as release 0.1.8 does.
@@ -134,25 +138,29 @@ fn check_may_run(context: &Context) -> Result<()> {
 /// `KEYS` and `ARGV`.
 type Inputs<'a> = (&'a [&'a [u8]], &'a [&'a [u8]]);
 
-fn keys_and_arguments<'a>(words: &'a [&'a [u8]]) -> Result<Inputs<'a>> {
+pub(crate) fn keys_and_arguments<'a>(words: &'a [&'a [u8]]) -> Result<Inputs<'a>> {
     let count = usize::try_from(integer(words[2])?)
         .map_err(|_| Error::fixed("ERR Number of keys can't be negative"))?;
     (words[3..].split_at_checked(count))
         .ok_or(Error::fixed("ERR Number of keys can't be greater than number of args"))
 }
 
-fn evaluate(
+/// Runs Lua code within its budgets. Its own error is `Ok`, and keeps its writes.
+pub(crate) fn evaluate(
     context: &mut Context,
-    sha: [u8; 40],
-    body: &[u8],
+    (sha, body): ([u8; 40], &[u8]),
+    start: Start,
     inputs: Inputs,
     read_only: bool,
 ) -> Result {
     context.spend(START_WORK)?;
-    let (flags, _) = source::shebang(body).map_err(Error::new)?;
+    let flags = match start {
+        Start::Function { flags, .. } => Some(Flags::of_bits(flags)),
+        _ => source::shebang(body).map_err(Error::new)?.0,
+    };
     let mut caller = caller(context, flags, read_only)?;
     let budget = Budget::of(context.buffer.limits);
-    let job = Job { sha, body, inputs, seed: context.random(), budget, is_brief: false };
+    let job = Job { sha, body, start, inputs, seed: context.random(), budget, is_brief: false };
     match run(context, &mut caller, job) {
         Ok((reply, steps)) => {
             // With limits, the work only fills the entry: the script has its own budget.

@@ -81,7 +81,7 @@ impl Found {
     /// Says whether a listing shows this key of the selected database. A due key is deleted first:
     /// if it were only left out, a renewal that is under way would bring it back.
     pub fn is_live(&self, context: &mut Context) -> Result<bool> {
-        Ok(!context.is_due(self.value.deadline) || context.find(&self.key)?.is_some())
+        Ok(!context.is_due(self.value.deadline)? || context.find(&self.key)?.is_some())
     }
 
     fn position(&self) -> Vec<u8> {
@@ -201,7 +201,7 @@ pub(crate) fn sweep(context: &mut Context) -> Result {
 
 /// Deletes due keys or fields, which the rows with this tag list. Says whether more may be due.
 fn delete_due(context: &mut Context, tag: u8) -> Result<bool> {
-    let Some(now @ 0..) = context.clock() else { return Ok(false) };
+    let Some(now @ 0..) = context.expiry_clock()? else { return Ok(false) };
     let mut slice = Slice::start(context, GENTLE_WORK);
     let full = Slice::start(context, SLICE_WORK);
     let overdue = deadline_row(tag, (now - OVERDUE).max(0), &[]);
@@ -220,9 +220,9 @@ fn delete_due(context: &mut Context, tag: u8) -> Result<bool> {
         let row = MainRow::decode(&row.value)?;
         let (key, value) = (row.key(row_key), &row.value());
         context.db = row_key[0];
-        if context.is_due(value.deadline) {
+        if context.is_due(value.deadline)? {
             context.expire(key, value)?;
-        } else if context.is_due(value.field_deadline) {
+        } else if context.is_due(value.field_deadline)? {
             expire_fields(context, (key, value), &|context| slice.is_full(context))?;
             if slice.is_full(context) {
                 return Ok(true);

@@ -145,6 +145,12 @@ impl Spec {
         self.bits & WRITE == 0 && !matches!(self.group, "scripting" | "pubsub")
     }
 
+    /// Whether the command is `EVAL` or one of its variants, whose script is no stored function.
+    #[doc(hidden)]
+    pub fn is_eval(&self) -> bool {
+        self.name.starts_with("eval")
+    }
+
     /// Whether the command has the flag `write`.
     pub(crate) fn is_write(&self) -> bool {
         self.bits & WRITE != 0
@@ -181,7 +187,7 @@ impl Spec {
         self.group
     }
 
-    /// The first version of Redis with the command.
+    /// The first version of Redis with the command. It is empty for a command of Chainring's own.
     pub fn since(&self) -> &'static str {
         self.since
     }

@@ -39,6 +39,7 @@ mod info;
 mod manage;
 mod pending;
 mod read;
+mod restore;
 mod stream;
 #[cfg(test)]
 mod tests;
@@ -170,6 +171,14 @@ static XGROUP: &[Spec] = &[
     Spec::new(GROUP, "xgroup|delconsumer", 5, "write", manage::delete_consumer)
         .keys_at(2, 2, 1)
         .doc("5.0.0", "key group consumer", "Deletes a consumer with its pending entries."),
+    Spec::new(GROUP, "xgroup|restore", -7, "write denyoom", restore::consumer)
+        .keys_at(2, 2, 1)
+        .differing("Redis does not have it.")
+        .doc(
+            "",
+            "key group consumer seen-time active-time [id time deliveries ...]",
+            "Recreates a consumer and its pending entries for `chainring import`.",
+        ),
     Spec::new(GROUP, "xgroup|help", 2, "loading stale", |_, _| Ok(help("XGROUP", XGROUP)))
         .no_keys()
         .doc("5.0.0", "", "Lists the subcommands."),

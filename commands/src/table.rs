@@ -1,21 +1,25 @@
-//! The table of all commands: those of [`families`], and the scripting commands that call them.
+//! The table of all commands: those of [`families`], and the commands that call them.
 
-use crate::args::shown;
+use crate::args::{is, shown};
 use crate::context::Context;
 use crate::error::Result;
 use crate::invoke::invoke;
 use crate::reply::Reply;
 use crate::spec::Spec;
-use crate::{families, scripts};
+use crate::{families, functions, import, scripts};
 
 /// Every command, family by family.
 pub fn all() -> impl Iterator<Item = &'static Spec> {
-    families::all().chain(scripts::COMMANDS)
+    families::all().chain(callers())
+}
+
+fn callers() -> impl Iterator<Item = &'static Spec> {
+    [scripts::COMMANDS, functions::COMMANDS, import::COMMANDS].into_iter().flatten()
 }
 
 /// The command with this name, in any case.
 pub fn lookup(name: &[u8]) -> Option<&'static Spec> {
-    families::lookup(name).or_else(|| scripts::lookup(name))
+    families::lookup(name).or_else(|| callers().find(|spec| is(name, spec.name())))
 }
 
 /// Runs a client's command. An error reply is `Ok`.

@@ -152,7 +152,10 @@ struct Counting<'a>(&'a MemoryRows, Cell<usize>, Cell<usize>);
 
 impl Rows for Counting<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Row> {
-        self.1.set(self.1.get() + 1);
+        // An entry looks for that row once, whatever its commands.
+        self.1.set(
+            self.1.get() + usize::from((table, key) != (Table::Parts, crate::layout::IMPORT_ROW)),
+        );
         self.0.get(table, key).inspect(|row| self.2.set(self.2.get() + row.value.len()))
     }
 

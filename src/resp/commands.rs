@@ -15,6 +15,7 @@ mod config;
 mod dbsize;
 mod executed;
 mod flush;
+mod function;
 mod hello;
 pub(super) mod info;
 mod keys;

@@ -91,7 +91,7 @@ impl Dictionary {
         is_enough: &dyn Fn(&Context) -> bool,
     ) -> Result<()> {
         while let Some((deadline, sequence, hash)) = self.deadlines.first(context)?
-            && context.is_due(Some(deadline))
+            && context.is_due(Some(deadline))?
         {
             let mut walk = self.walk(context, hash, 1)?;
             let entry = loop {

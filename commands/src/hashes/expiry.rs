@@ -92,8 +92,8 @@ enum Change {
 }
 
 impl Change {
-    fn at(context: &Context, deadline: i64) -> Change {
-        if has_passed(context, deadline) { Change::Delete } else { Change::Expire(deadline) }
+    fn at(context: &mut Context, deadline: i64) -> Result<Change> {
+        Ok(if has_passed(context, deadline)? { Change::Delete } else { Change::Expire(deadline) })
     }
 
     fn event(self) -> &'static str {
@@ -199,7 +199,7 @@ fn hexpire(context: &mut Context, words: &[&[u8]], unit: Unit) -> Result {
     if options.len() > 1 {
         return Err(Error::fixed("ERR Multiple condition flags specified"));
     }
-    let change = Change::at(context, at);
+    let change = Change::at(context, at)?;
     each_field(context, words[1], fields, NO_FIELD, &|_, _, old| {
         Ok(match change {
             _ if !holds(old, at) => (Reply::Integer(0), None),
@@ -236,7 +236,7 @@ fn hgetdel(context: &mut Context, words: &[&[u8]]) -> Result {
 /// Parses the options that give a deadline. `flag` is the command's alternative to those, and gives
 /// `None`.
 fn timed(
-    context: &Context,
+    context: &mut Context,
     command: &[u8],
     options: &[&[u8]],
     flag: &str,
@@ -247,7 +247,7 @@ fn timed(
         (None, []) => Ok(None),
         (Some(_), []) => Err(Error::fixed("ERR missing expire time")),
         (Some(unit), [word]) => {
-            Ok(Some(Change::at(context, deadline(context, unit, word, command)?)))
+            Change::at(context, deadline(context, unit, word, command)?).map(Some)
         }
         _ => Err(Error::new(format!(
             "ERR Only one of EX, PX, EXAT, PXAT or {flag} arguments can be specified"

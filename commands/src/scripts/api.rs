@@ -45,6 +45,7 @@ pub(super) fn open(redis: &Library) -> mlua::Result<()> {
     redis.add("status_reply", |call| {
         reply_of(call, |_| convert::wrapped(call, "ok", call.arg(1).clone()))
     })?;
+    redis.add("register_function", super::register::register_function)?;
     redis.add("sha1hex", sha1hex)?;
     redis.add("setresp", set_resp)?;
     redis.add("log", log)?;
@@ -72,6 +73,9 @@ fn command(call: &Call) -> Outcome<Value> {
 
 /// Sends the arguments to the entry, and converts its reply.
 fn ask(call: &Call, action: Action, convert: &dyn Fn(&Reply) -> Outcome<Value>) -> Outcome<Value> {
+    if call.state.session.borrow().registered.is_some() {
+        return Err(raise(call, "a library can call commands only from its functions"));
+    }
     if call.args.is_empty() {
         return Err(raise(call, "Please specify at least one argument for this redis lib call"));
     }

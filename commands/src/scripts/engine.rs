@@ -17,7 +17,7 @@ use super::budget::{Budget, SMALL_MEMORY, earned_by_words};
 use super::meter::{HOOK_INTERVAL, Stop, Timer};
 use super::native::{Call, Outcome, SCRIPT, State};
 use super::sandbox::Sandbox;
-use super::session::{Journal, Request, Served};
+use super::session::{Journal, Registered, Request, Served};
 use super::{Inputs, convert, source};
 use crate::interrupts::Interrupt;
 use crate::limits::Limits;
@@ -41,10 +41,24 @@ thread_local! {
     static KEPT: Cell<Option<Box<Engine>>> = const { Cell::new(None) };
 }
 
+/// What to run of some code.
+#[derive(Clone, Copy)]
+pub(crate) enum Start<'a> {
+    Script,
+    /// The reply has the name, the description and the flags of each function that it registers.
+    Library,
+    /// The library, and then one of its functions.
+    Function {
+        name: &'a [u8],
+        flags: u8,
+    },
+}
+
 /// A script and its inputs.
 pub(super) struct Job<'a> {
     pub sha: [u8; 40],
     pub body: &'a [u8],
+    pub start: Start<'a>,
     pub inputs: Inputs<'a>,
     /// For `math.random`.
     pub seed: u64,
@@ -200,12 +214,37 @@ impl Engine {
             }
             self.sandbox.globals.raw_set(name, list)?;
         }
-        self.lua.set_memory_limit(self.state.meter.memory_limit())?;
-        let result = self.sandbox.xpcall.call::<(bool, Value)>((function, &self.sandbox.handler));
-        self.lua.set_memory_limit(0)?;
-        match result? {
-            (true, value) => convert::to_reply(call, &value),
-            (false, error) => convert::failure(call, &error, &job.sha),
-        }
+        let (name, (is_ok, value)) = match job.start {
+            Start::Script => (&job.sha[..], self.protected(function)?),
+            Start::Library | Start::Function { .. } => {
+                self.state.session.borrow_mut().registered = Some(Vec::new());
+                if let (false, error) = self.protected(function)? {
+                    return convert::failure(call, &error, b"library");
+                }
+                let all = self.state.session.borrow_mut().registered.take().unwrap_or_default();
+                let Start::Function { name, .. } = job.start else { return Ok(describe(all)) };
+                let Some(found) = all.into_iter().find(|it| it.name == name) else {
+                    return Ok(Reply::error("ERR the library no longer registers this function"));
+                };
+                let input = |name| self.sandbox.globals.raw_get::<Value>(name);
+                let bound = (found.callback, input("KEYS")?, input("ARGV")?);
+                (name, self.protected(self.sandbox.bind.call(bound)?)?)
+            }
+        };
+        if is_ok { convert::to_reply(call, &value) } else { convert::failure(call, &value, name) }
     }
+
+    /// Calls a function within the limit on memory, and catches its error.
+    fn protected(&self, function: Function) -> mlua::Result<(bool, Value)> {
+        self.lua.set_memory_limit(self.state.meter.memory_limit())?;
+        let result = self.sandbox.xpcall.call((function, &self.sandbox.handler));
+        self.lua.set_memory_limit(0).and(result)
+    }
+}
+
+fn describe(functions: Vec<Registered>) -> Reply {
+    let fields = |it: Registered| {
+        [Reply::bulk(it.name), Reply::bulk_or_nil(it.description), Reply::count(it.flags)]
+    };
+    Reply::Array(functions.into_iter().flat_map(fields).collect())
 }

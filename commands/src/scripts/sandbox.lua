@@ -105,3 +105,8 @@ function native.comparison(less)
   if less then return function(a, b) return (less(a, b)) end end
   return function(a, b) return a < b end
 end
+
+-- Lua 5.1's xpcall passes no arguments.
+function native.bind(callback, keys, arguments)
+  return function() return (callback(keys, arguments)) end
+end

@@ -59,6 +59,8 @@ pub(super) struct Sandbox {
     pub xpcall: Function,
     /// The handler for errors that a script does not catch.
     pub handler: Function,
+    /// Binds a library's function to its keys and arguments.
+    pub bind: Function,
 }
 
 impl Sandbox {
@@ -91,6 +93,8 @@ impl Sandbox {
         for (name, _) in LIBRARIES {
             globals.raw_set(name, read_only(&native, &own.raw_get(name)?)?)?;
         }
+        // Valkey's name for it.
+        globals.raw_set("server", globals.raw_get::<Table>("redis")?)?;
         let environment = read_only(&native, &globals)?;
         globals.raw_set("_G", &environment)?;
         globals.raw_set("KEYS", false)?;
@@ -108,7 +112,7 @@ impl Sandbox {
             convert::uncaught(&Call { lua, state: &state, args });
             Ok(())
         })?;
-        Ok(Sandbox { environment, globals, xpcall, handler })
+        Ok(Sandbox { environment, globals, xpcall, handler, bind: native.table.raw_get("bind")? })
     }
 }
 

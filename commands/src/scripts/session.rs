@@ -88,6 +88,16 @@ pub(super) struct Session {
     pub resp3: bool,
     /// The error that the script did not catch.
     pub failure: Option<Failure>,
+    /// While a library is loaded: its functions so far.
+    pub registered: Option<Vec<Registered>>,
+}
+
+/// The arguments of `redis.register_function`.
+pub(super) struct Registered {
+    pub name: Vec<u8>,
+    pub callback: Function,
+    pub description: Option<Vec<u8>>,
+    pub flags: u8,
 }
 
 /// An error that a script did not catch.

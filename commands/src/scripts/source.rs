@@ -27,6 +27,22 @@ pub(super) struct Flags {
     pub allow_oom: bool,
 }
 
+/// All flags. A function stores each as the bit of its place.
+pub(crate) const FLAG_NAMES: [&str; 5] =
+    ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
+
+impl Flags {
+    pub fn of_bits(bits: u8) -> Flags {
+        Flags { no_writes: bits & 1 != 0, allow_oom: bits & 2 != 0 }
+    }
+}
+
+/// Says whether a library or a function may have this name.
+pub(crate) fn is_name(name: &[u8]) -> bool {
+    (1..=256).contains(&name.len())
+        && name.iter().all(|it| it.is_ascii_alphanumeric() || *it == b'_')
+}
+
 /// The flags, if the script starts with `#!`, and its code. The error is the text of a reply.
 pub(super) fn shebang(body: &[u8]) -> Result<(Option<Flags>, &[u8]), String> {
     if !body.starts_with(b"#!") {
@@ -38,20 +54,17 @@ pub(super) fn shebang(body: &[u8]) -> Result<(Option<Flags>, &[u8]), String> {
     if let Some(engine) = words.next().filter(|engine| engine != b"#!lua") {
         return Err(format!("ERR Unexpected engine in script shebang: {}", shown(engine)));
     }
-    let mut flags = Flags::default();
+    let mut bits = 0;
     for word in words {
         let list = (word.strip_prefix(b"flags="))
             .ok_or_else(|| format!("ERR Unknown lua shebang option: {}", shown(word)))?;
         for flag in list.split(|byte| *byte == b',').filter(|_| !list.is_empty()) {
-            match flag {
-                b"no-writes" => flags.no_writes = true,
-                b"allow-oom" => flags.allow_oom = true,
-                b"allow-stale" | b"no-cluster" | b"allow-cross-slot-keys" => {}
-                _ => return Err(format!("ERR Unexpected flag in script shebang: {}", shown(flag))),
-            }
+            let unknown = || format!("ERR Unexpected flag in script shebang: {}", shown(flag));
+            bits |=
+                1 << FLAG_NAMES.iter().position(|it| it.as_bytes() == flag).ok_or_else(unknown)?;
         }
     }
-    Ok((Some(flags), code))
+    Ok((Some(Flags::of_bits(bits)), code))
 }
 
 /// The code to give to the compiler. The error is the text of a reply.

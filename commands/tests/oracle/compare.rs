@@ -31,6 +31,9 @@ pub fn normalize(name: &str, ours: &mut Value, theirs: &mut Value, slack_ms: i64
         adopt_long_scores(ours, theirs);
     }
     for value in [ours, theirs] {
+        if name.starts_with("geo") {
+            round_coordinates(value);
+        }
         if let Value::Leaf(b'-', text) = value
             && let Some(at) = text.windows(32).position(|part| part == [b'w'; 32])
         {
@@ -77,6 +80,15 @@ fn unify_scores(value: &mut Value, reprints: bool) {
         *text = (score + 0.0).to_string().into_bytes();
     }
     value.items().iter_mut().for_each(|item| unify_scores(item, reprints));
+}
+
+/// In RESP3 Redis prints a coordinate with 17 decimals, and Chainring as any other double.
+fn round_coordinates(value: &mut Value) {
+    if let Value::Leaf(b',', text) = value {
+        let degrees: f64 = String::from_utf8_lossy(text).parse().expect("a double");
+        *text = format!("{degrees:.17}").into_bytes();
+    }
+    value.items().iter_mut().for_each(round_coordinates);
 }
 
 fn sort_pairs(value: &mut Value) {

@@ -3,7 +3,7 @@
 //! No drawn command depends on the exact time: deadlines are long past or hours away, and relative
 //! ones are hours apart.
 
-use crate::large;
+use crate::{derived, large};
 use chainring_commands::{Spec, all};
 
 pub type Words = Vec<Vec<u8>>;
@@ -149,7 +149,7 @@ pub struct Draw {
 
 /// Says whether Redis 7.2 lacks a command.
 pub fn is_newer(spec: &Spec) -> bool {
-    spec.since() >= "7.4"
+    spec.since() >= "7.4" || spec.since().is_empty()
 }
 
 /// The commands and subcommands that are drawn.
@@ -175,7 +175,7 @@ impl Draw {
             let weight = if spec.group() == favored { 20 } else { 1 };
             std::iter::repeat_n(spec, weight * if adds { 5 } else { 1 })
         };
-        let specs = drawn().flat_map(copies).collect();
+        let specs = drawn().filter(|it| !derived::is_derived(it)).flat_map(copies).collect();
         Draw { state: seed, specs, group: "", deadlines: 0, ids: 0, is_large: false }
     }
 
@@ -248,7 +248,7 @@ impl Draw {
     }
 
     /// `[a b|c]` is optional, `<a b|c>` is not, and `...` at the end of either repeats it.
-    fn sequence(&mut self, syntax: &str, words: &mut Words) {
+    pub fn sequence(&mut self, syntax: &str, words: &mut Words) {
         for part in split(syntax, ' ').into_iter().filter(|part| !part.is_empty()) {
             if part.len() > 1 && part.starts_with(['[', '<']) {
                 let inner = &part[1..part.len() - 1];
@@ -292,7 +292,7 @@ impl Draw {
                 let sequence = ["-*", "-*", "-*", "-1", ""][self.below(5)];
                 word(&format!("{}{sequence}", self.ids))
             }
-            _ => self.pick(pool(name)),
+            _ => derived::placeholder(self, name).map_or_else(|| self.pick(pool(name)), Vec::from),
         }
     }
 }

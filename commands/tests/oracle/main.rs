@@ -12,6 +12,7 @@
 #![cfg(unix)]
 
 mod compare;
+mod derived;
 mod draw;
 mod large;
 mod ours;
@@ -64,6 +65,7 @@ impl Sequence<'_> {
         self.ours.enable_notifications();
         self.redis.ask(&["HELLO", if resp3 { "3" } else { "2" }]);
         self.redis.ask(&["FLUSHALL"]);
+        self.redis.ask(&["FUNCTION", "FLUSH"]);
         self.subscriber.messages();
         for script in SCRIPTS {
             let hash = self.redis.ask(&["SCRIPT", "LOAD", script]).leaves().remove(0);
@@ -92,6 +94,10 @@ impl Sequence<'_> {
                 self.command(("zadd", line("ZADD lex 0 '' 0 a 0 b 0 c 0 LONG3 0 LONG1 0 LONG2")))?;
             }
             self.step()?;
+            if self.draw.one_in(3) {
+                self.compare_messages()?;
+                self.derived_step(seed)?;
+            }
             self.compare_messages()?;
         }
         self.transaction(Vec::new())?;
@@ -99,6 +105,8 @@ impl Sequence<'_> {
         self.history.push("(recreated)".into());
         self.recreate()?;
         self.compare_contents(true)?;
+        self.command(("function", line("FUNCTION STATS")))?;
+        self.ours.ask(&["FUNCTION", "FLUSH"]);
         let left = self.ours.flush();
         if left.is_empty() { Ok(()) } else { Err(("flush", format!("rows are left: {left:?}"))) }
     }
@@ -287,6 +295,7 @@ impl Sequence<'_> {
     /// Replaces Redis's contents with those that `recreate` gives.
     fn recreate(&mut self) -> Outcome {
         self.redis.ask(&["FLUSHALL"]);
+        self.redis.ask(&["FUNCTION", "FLUSH"]);
         let result = recreate(&self.ours.rows, |db, _, words| {
             self.redis.ask(&["SELECT", &db.to_string()]);
             let reply = self.redis.ask(words);

@@ -3,7 +3,7 @@
 //! This module checks a command against the limits, and encodes it as an [`Item`] for the chain
 //! that stores its keys.
 
-use super::script;
+use super::{function, script};
 use crate::resp::chains::{Chains, OVER_MEMORY};
 use crate::resp::command::{Action, Call, Channels, Command, CommandResult, Flags};
 use crate::resp::item::{Item, Then, check_size};
@@ -39,6 +39,7 @@ pub(super) fn row(spec: &'static Spec) -> Command {
     let right = |is_needed, right| if is_needed { right } else { Rights::LOGIN };
     let needs = right(spec.needs_read(&fewest), Rights::READ)
         .and(right(spec.needs_write(), Rights::WRITE))
+        .and(right(function::is_change(spec), Rights::EVERY_KEY))
         .and(right(spec.needs_admin(), Rights::ADMIN.and(Rights::EVERY_KEY)));
     let (first, last, step) = if spec.name() == "spublish" { (1, 1, 1) } else { spec.key_range() };
     Command {
@@ -51,9 +52,18 @@ pub(super) fn row(spec: &'static Spec) -> Command {
         since: spec.since(),
         summary: spec.summary(),
         spec: Some(spec),
-        run: route,
+        run: match spec.name() {
+            "function|kill" => script::kill,
+            _ if function::is_change(spec) => change_functions,
+            _ => route,
+        },
         ..Command::NEW
     }
+}
+
+fn change_functions(call: &mut Call<'_>) -> CommandResult {
+    let routed = route(call)?;
+    if call.chains()?.node().count() == 1 { Ok(routed) } else { function::change_everywhere(call) }
 }
 
 /// Encodes a command as an [`Item`] for the replicas, or splits it by key.
@@ -115,7 +125,7 @@ fn item(
     words: &[&[u8]],
 ) -> Result<Item, Reply> {
     let (db, writes) = (call.settings.db, !spec.is_read_only());
-    if spec.group() == "scripting" {
+    if spec.is_eval() {
         let script = script::called(chains, spec, words)?;
         let words = script::by_sha(spec, &script, words);
         let reads = script::tries_read(chains, spec, &script).then_some(Reads::Any);
@@ -123,6 +133,7 @@ fn item(
         let inner = Some(Box::new((call.client.user(), vec![script])));
         return Ok(Item { inner, writes: !spec.name().ends_with("_ro"), ..item });
     }
+    let writes = writes && spec.name() != "fcall_ro";
     let reads = match (spec.may_block(), writes) {
         (true, _) => Some(Reads::Any),
         (false, false) => Some(call.settings.reads),
@@ -131,8 +142,9 @@ fn item(
     let receivers = receivers(chains, spec, words);
     let item = Item::new(chain, reads, |run| run.command(db, words, spec.may_block(), receivers));
     // A read without key arguments, such as `RANDOMKEY`, may return any key, so the replica needs
-    // the user's key patterns.
-    let filters = !writes && spec.key_range().0 == 0;
+    // the user's key patterns. So it does for the keys that a function or a sort finds by itself.
+    let filters =
+        !writes && spec.key_range().0 == 0 || matches!(spec.name(), "fcall" | "sort" | "sort_ro");
     let inner = filters.then(|| Box::new((call.client.user(), Vec::new())));
     Ok(Item { writes, inner, ..item })
 }
@@ -148,7 +160,8 @@ pub(super) fn check_limits(call: &Call<'_>, chains: &Chains, spec: &Spec) -> Res
             }
         }
     }
-    if (spec.group() == "pubsub" || spec.needs_admin()) && chains.node().count() > 1 {
+    let has_all_keys = spec.needs_admin() && spec.key_range().0 == 0;
+    if (spec.group() == "pubsub" || has_all_keys) && chains.node().count() > 1 {
         return Err(SEVERAL_CHAINS);
     }
     // Skip this check during `EXEC`, where `maxmemory` applies to the transaction as a whole.

@@ -67,7 +67,7 @@ const KILL: Command = Command {
 /// How many hex digits a SHA-1 has.
 const SHA: usize = 40;
 
-fn kill(call: &mut Call<'_>) -> CommandResult {
+pub(super) fn kill(call: &mut Call<'_>) -> CommandResult {
     const NOT_BUSY: Reply = Reply::error("NOTBUSY No scripts in execution right now.");
     let chains = call.chains()?.clone();
     if chains.limits().is_none() || call.settings.transaction.is_running {

@@ -6,7 +6,7 @@
 //! `Item`. The later commands of a long transaction are encoded as they arrive, so that `EXEC` does
 //! not hold up the node's other clients.
 
-use super::{executed, script};
+use super::{executed, function, script};
 use crate::resp::chains::Chains;
 use crate::resp::command::{ALL_KEYS, Action, Call, Command, CommandResult, Flags, LOCAL};
 use crate::resp::item::{Item, TOO_LARGE, Then, check_size};
@@ -162,7 +162,7 @@ fn encode(
     needs: &mut Needs,
 ) -> Result<(), Reply> {
     needs.writes |= !spec.is_read_only();
-    if spec.group() == "scripting" {
+    if spec.is_eval() {
         let script = script::called(chains, spec, words)?;
         run.command(0, script::by_sha(spec, &script, words), false, 0);
         needs.is_logged = needs.is_logged || !script::tries_read(chains, spec, &script);
@@ -186,7 +186,9 @@ fn check(call: &mut Call<'_>) -> Result<Option<&'static Spec>, Reply> {
     if chains.is_ring() && !register::takes(spec) {
         return Err(Reply::Error(register::refusal(spec).into()));
     }
-    if matches!(spec.name(), "keys" | "scan" | "dbsize") && chains.node().count() > 1 {
+    if (matches!(spec.name(), "keys" | "scan" | "dbsize") || function::is_change(spec))
+        && chains.node().count() > 1
+    {
         return Err(executed::SEVERAL_CHAINS);
     }
     executed::check_limits(call, chains, spec).map(|()| Some(spec))

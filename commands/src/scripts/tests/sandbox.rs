@@ -9,7 +9,7 @@ fn scripts_see_only_these_globals() {
                   table.sort(all) return table.concat(all, ' ')";
     let expected = "\"ARGV KEYS _G _VERSION assert bit cjson cmsgpack collectgarbage coroutine \
         error gcinfo getmetatable ipairs math next pairs pcall rawequal rawget rawset redis select \
-        setmetatable string struct table tonumber tostring type unpack xpcall\"";
+        server setmetatable string struct table tonumber tostring type unpack xpcall\"";
     check(&[(script, expected), ("return string.dump or ('').dump", "nil")]);
     check_errors(&[("return loadstring", "nonexistent global variable 'loadstring'")]);
 }

@@ -1,0 +1,181 @@
+//! `SORT` and `SORT_RO`.
+
+use crate::args::{integer, is, parse_float};
+use crate::context::Context;
+use crate::error::{Error, Result};
+use crate::layout::Kind;
+use crate::nested;
+use crate::notify::Class;
+use crate::reply::Reply;
+use crate::rows::Bytes;
+use crate::spec::Spec;
+
+const DIFFERS: &str = "ALPHA compares bytes, whatever the locale. The keys of BY and GET must be \
+    in the chain of the sorted key.";
+
+pub(crate) static COMMANDS: &[Spec] = &[
+    Spec::new("generic", "sort", -2, "write denyoom", sort)
+        .movable_keys(|words| [1].into_iter().chain(destination(words)).collect())
+        .also_reads()
+        .differing(DIFFERS)
+        .doc(
+            "1.0.0",
+            "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA] \
+             [STORE destination]",
+            "Sorts the elements of a list, a set or a sorted set, and returns or stores them.",
+        ),
+    Spec::new("generic", "sort_ro", -2, "readonly", sort)
+        .movable_keys(|_| vec![1])
+        .differing(DIFFERS)
+        .doc(
+            "7.0.0",
+            "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA]",
+            "Returns the elements of a list, a set or a sorted set in sorted order.",
+        ),
+];
+
+/// Finds the place of the key after the last `STORE`.
+fn destination(words: &[&[u8]]) -> Option<usize> {
+    Options::parse(words).ok()?.destination
+}
+
+#[derive(Default)]
+struct Options<'a> {
+    by: Option<&'a [u8]>,
+    /// Set by a `BY` without an asterisk.
+    keeps_order: bool,
+    gets: Vec<&'a [u8]>,
+    offset: usize,
+    count: Option<usize>,
+    is_descending: bool,
+    is_alphabetic: bool,
+    destination: Option<usize>,
+}
+
+impl<'a> Options<'a> {
+    fn parse(words: &[&'a [u8]]) -> Result<Self> {
+        let (mut options, mut rest) = (Options::default(), &words[2..]);
+        while let [word, after @ ..] = rest {
+            rest = after;
+            match (&word.to_ascii_lowercase()[..], after) {
+                (b"asc" | b"desc", _) => options.is_descending = is(word, "desc"),
+                (b"alpha", _) => options.is_alphabetic = true,
+                (b"limit", [offset, count, after @ ..]) => {
+                    options.offset = integer(offset)?.try_into().unwrap_or(0);
+                    (options.count, rest) = (integer(count)?.try_into().ok(), after);
+                }
+                (b"store", [_, after @ ..]) if is(words[0], "sort") => {
+                    (options.destination, rest) = (Some(words.len() - after.len() - 1), after);
+                }
+                (b"by", [pattern, after @ ..]) => {
+                    options.keeps_order |= !pattern.contains(&b'*');
+                    (options.by, rest) = (Some(*pattern), after);
+                }
+                (b"get", [pattern, after @ ..]) => {
+                    options.gets.push(pattern);
+                    rest = after;
+                }
+                _ => return Err(Error::SYNTAX),
+            }
+        }
+        Ok(options)
+    }
+}
+
+fn sort(context: &mut Context, words: &[&[u8]]) -> Result {
+    let mut options = Options::parse(words)?;
+    let elements = ordered(context, words[1], &mut options)?;
+    if options.gets.is_empty() {
+        options.gets.push(b"#");
+    }
+    let mut values = Vec::new();
+    for element in elements.iter().skip(options.offset).take(options.count.unwrap_or(usize::MAX)) {
+        context.hold(options.gets.len() * size_of::<Reply>())?;
+        for pattern in &options.gets {
+            values.push(look_up(context, pattern, element)?);
+        }
+    }
+    let Some(at) = options.destination else {
+        return Ok(Reply::Array(values.into_iter().map(Reply::bulk_or_nil).collect()));
+    };
+    let mut push = vec![b"RPUSH", words[at]];
+    push.extend(values.iter().map(|value| value.as_deref().unwrap_or_default()));
+    context.hold(push.iter().map(|word| word.len()).sum())?;
+    nested::store(context, &push, Class::List, "sortstore")?;
+    Ok(Reply::count(values.len()))
+}
+
+fn ordered(context: &mut Context, key: &[u8], options: &mut Options) -> Result<Vec<Bytes>> {
+    let mut elements = match context.find(key)?.map(|value| value.kind) {
+        None => Vec::new(),
+        Some(Kind::List) => nested::strings(context, &[b"LRANGE", key, b"0", b"-1"])?,
+        Some(Kind::SortedSet) => nested::strings(context, &[b"ZRANGE", key, b"0", b"-1"])?,
+        Some(Kind::Set) => {
+            // A set has no order to keep. This is the one that Redis stores, and gives to scripts.
+            if options.keeps_order {
+                (options.keeps_order, options.is_alphabetic, options.by) = (false, true, None);
+            }
+            nested::strings(context, &[b"SMEMBERS", key])?
+        }
+        Some(_) => return Err(Error::WRONG_TYPE),
+    };
+    if options.keeps_order {
+        if options.is_descending {
+            elements.reverse();
+        }
+        return Ok(elements);
+    }
+    context.spend(elements.len() * 4)?;
+    let mut weighted = Vec::new();
+    for element in elements {
+        let weight = look_up(context, options.by.unwrap_or(b"#"), &element)?;
+        weighted.push(match options.is_alphabetic {
+            true => (0.0, weight, element),
+            false => (weight.as_deref().map_or(Ok(0.0), number)?, Some(element.clone()), element),
+        });
+    }
+    weighted.sort_by(|a, b| {
+        let order = a.0.total_cmp(&b.0).then_with(|| a.1.cmp(&b.1));
+        if options.is_descending { order.reverse() } else { order }
+    });
+    Ok(weighted.into_iter().map(|(.., element)| element).collect())
+}
+
+/// Reads a weight as Redis does, for which it ends at a zero byte and may be empty.
+fn number(weight: &[u8]) -> Result<f64> {
+    let number = match weight.split(|byte| *byte == 0).next().unwrap_or_default() {
+        [] => Some(0.0),
+        text => parse_float(text.trim_ascii_start()).filter(|number| !number.is_subnormal()),
+    };
+    // The sum turns -0 into 0.
+    let number = number.map(|number| number + 0.0);
+    number.ok_or(Error::fixed("ERR One or more scores can't be converted into double"))
+}
+
+/// Reads what a pattern such as `user:*` or `user:*->name` names for an element.
+fn look_up(context: &mut Context, pattern: &[u8], element: &Bytes) -> Result<Option<Bytes>> {
+    context.spend(1 + pattern.len() / 512)?;
+    if pattern == b"#" {
+        return Ok(Some(element.clone()));
+    }
+    let Some(star) = memchr::memchr(b'*', pattern) else { return Ok(None) };
+    let rest = &pattern[star + 1..];
+    let arrow = memchr::memmem::find(rest, b"->").filter(|at| at + 2 < rest.len());
+    let key = [&pattern[..star], element, &rest[..arrow.unwrap_or(rest.len())]].concat();
+    if !context.may_access(&key) {
+        return Err(Error::fixed("NOPERM No permissions to access a key"));
+    }
+    if context.header.home.is_some_and(|(placement, chain)| placement.place(&key) != chain) {
+        return Err(Error::fixed(
+            "CROSSSLOT a key of BY or GET is in another chain: give the pattern the hash tag of \
+             the sorted key",
+        ));
+    }
+    match (context.find(&key)?.map(|value| value.kind), arrow) {
+        (Some(Kind::String), None) => context.string(&key),
+        (Some(Kind::Hash), Some(at)) => {
+            Ok(nested::bytes(nested::call(context, &[b"HGET", &key, &rest[at + 2..]])?).ok())
+        }
+        _ => Ok(None),
+    }
+}
