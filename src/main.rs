@@ -151,7 +151,7 @@ enum Command {
     /// The keys come from a running cluster, a Redis-compatible server (--from), or the disk of a
     /// stopped node (--store).
     Export(Connecting<export::ExportArgs>),
-    /// Load an exported file into a running cluster.
+    /// Load an export, the files of Redis, or a running Redis into a cluster.
     Import(Connecting<import::ImportArgs>),
     /// Show a cluster's health.
     ///

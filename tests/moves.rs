@@ -227,12 +227,12 @@ fn a_list_is_imported_once_when_the_node_dies_in_its_middle() {
 fn a_collection_with_an_element_that_is_too_long_is_named_and_left_out_whole() {
     let Some((mut redis, dir)) = filled() else { return };
     redis.ask::<()>("FLUSHALL").unwrap();
-    redis.ask::<()>(&format!("RPUSH queue first {} last", "x".repeat(2 << 20))).unwrap();
+    redis.ask::<()>(&format!("RPUSH queue first {} last", "x".repeat(65 << 20))).unwrap();
     redis.ask::<()>("RPUSH other a").unwrap();
     let (file, chain) = (dir.path().join("keys"), Cluster::start(1));
     export(&file, &["--from", &redis.address.to_string()]);
     let out = import(&file, &chain, &[]);
     let said = String::from_utf8_lossy(&out.stderr);
-    assert!(!out.status.success() && said.contains("queue: it has a value of more than"));
+    assert!(!out.status.success() && said.contains("queue: it has a value that is longer"));
     assert_eq!(ask::<Vec<String>>(&mut chain.connect(0), "KEYS *"), ["other"]);
 }

@@ -224,3 +224,46 @@ fn sidekiq_runs() {
 fn laravel_queues_its_due_jobs() {
     all_pass_at_size(&["php/large_laravel.php"], &file("php"));
 }
+
+/// Returns a server from conda-forge, such as `valkey 9.1`.
+fn server(name: &str, version: &str) -> Option<String> {
+    let finder = concat!(env!("CARGO_MANIFEST_DIR"), "/.ci/redis");
+    let found = || output(Command::new(finder).args([name, version])).stdout;
+    has_tool(finder, &[name, version]).then(|| String::from_utf8_lossy(&found()).trim().into())
+}
+
+/// Runs a script that moves data from other servers into a cluster.
+fn moves(name: &str, cluster: &Cluster, dir: &Path, arguments: &[&str]) {
+    if has_tool("python3", &["-c", "import redis"]) {
+        let mut script = script(name, dir);
+        script.env("CHAINRING", chainring().get_program()).env("CLUSTER_FILE", cluster.file());
+        script.env("CLUSTER_PORT", cluster.resp[0].port().to_string());
+        assert!(
+            script.env("PYTHONDONTWRITEBYTECODE", "1").args(arguments).status().unwrap().success()
+        );
+    }
+}
+
+#[test]
+fn the_files_of_redis_and_valkey_are_imported_whole() {
+    let servers = [("redis", "6.2"), ("redis", "8.8"), ("valkey", "9.1")];
+    let servers: Vec<_> =
+        servers.iter().filter_map(|(name, version)| server(name, version)).collect();
+    let debian = has_tool("redis-server", &["--version"]).then_some("redis-server");
+    let servers: Vec<_> = debian.into_iter().chain(servers.iter().map(String::as_str)).collect();
+    let cluster = Cluster::made(&["--nodes", "2", "--chains", "2"]);
+    moves("moving/files.py", &cluster, cluster.dir.path(), &servers);
+}
+
+/// `CHAINRING_MOVED_KEYS=1000000` gives the size of a real site.
+#[test]
+fn a_server_is_moved_while_it_is_written_to() {
+    let Some((valkey, packages)) = server("valkey", "9.1").zip(node_packages()) else { return };
+    if has_tool("openssl", &["version"]) {
+        crate::harness::keys::certificate(packages.path(), "source");
+        let keys = std::env::var("CHAINRING_MOVED_KEYS").unwrap_or("20000".into());
+        let writer = file("node/busy_bullmq.mjs").display().to_string();
+        let cluster = patient(Protocol::Chain);
+        moves("moving/follow.py", &cluster, packages.path(), &[&valkey, &keys, "node", &writer]);
+    }
+}

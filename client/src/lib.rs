@@ -84,7 +84,8 @@ impl Debug for Login {
 }
 
 /// A socket, or TLS on it.
-enum Stream {
+#[doc(hidden)]
+pub enum Stream {
     Plain(TcpStream),
     Sealed(Box<StreamOwned<ClientConnection, TcpStream>>),
 }
@@ -122,6 +123,16 @@ pub fn connect_by(
         redis::cmd("AUTH").arg(user).arg(password).exec(&mut connection)?;
     }
     Ok(connection)
+}
+
+impl Stream {
+    /// Returns the socket, to change its timeouts.
+    pub fn socket(&self) -> &TcpStream {
+        match self {
+            Stream::Plain(socket) => socket,
+            Stream::Sealed(stream) => &stream.sock,
+        }
+    }
 }
 
 impl Read for Stream {
@@ -164,6 +175,12 @@ impl<R: Read> Read for Steady<R> {
 }
 
 impl Connection {
+    /// Returns the bare stream, for a protocol other than requests and replies.
+    #[doc(hidden)]
+    pub fn into_stream(self) -> Stream {
+        self.stream
+    }
+
     /// Sends commands, and reads so many answers.
     fn ask(&mut self, packed: &[u8], count: usize) -> RedisResult<Vec<Value>> {
         if !self.is_open {

@@ -18,6 +18,7 @@ pub mod output;
 pub mod pages;
 pub mod plan;
 pub mod secret;
+pub mod source;
 pub mod way;
 
 pub use chainring_tools::{export as keys, plural};
@@ -45,9 +46,14 @@ impl Where {
         find(self.config.as_deref(), self.dir.as_deref())
     }
 
-    /// The same where there may be none yet: it belongs next to the key.
+    /// Says whether a flag names the cluster.
+    pub fn is_named(&self) -> bool {
+        self.config.is_some() || self.dir.is_some()
+    }
+
+    /// The cluster file where there may be none yet: it belongs next to the key.
     pub fn file_beside_key(&self) -> PathBuf {
-        let (file, is_named) = (self.file(), self.config.is_some() || self.dir.is_some());
+        let (file, is_named) = (self.file(), self.is_named());
         let has_key = is_named || file.with_file_name(KEY_FILE).exists();
         if has_key { file } else { PathBuf::from(CLUSTER_FILE) }
     }

@@ -3,7 +3,7 @@
 
 pub mod backup;
 mod collection;
-mod other;
+pub mod other;
 mod rescue;
 mod stored;
 mod stream;
@@ -11,6 +11,7 @@ mod walk;
 
 use crate::cli::common::keys::{self, Counted, Writer};
 use crate::cli::common::plural::count;
+use crate::cli::common::source::{Source, SourceTls};
 use crate::cli::common::{Where, identity, output, pages, way};
 use chainring::config::Protocol;
 use chainring::files::Access;
@@ -18,9 +19,10 @@ use chainring_client::Connection;
 use clap::Args;
 use other::Server;
 use pages::PATIENCE;
-use redis::RedisError;
-use std::collections::BTreeSet;
-use std::io::{self, IsTerminal, Write};
+use redis::{InfoDict, RedisError, Value};
+use std::collections::{BTreeSet, HashMap};
+use std::fs::File;
+use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -32,10 +34,12 @@ pub struct ExportArgs {
     file: PathBuf,
     #[command(flatten)]
     cluster: Where,
-    /// Export from a Redis-compatible server instead (all shards of a Redis Cluster). The password
-    /// is read from REDISCLI_AUTH.
+    /// Export from a Redis-compatible server instead (all shards of a Redis Cluster): HOST:PORT, or
+    /// a URL such as `rediss://user@host:6379`. The password is read from REDISCLI_AUTH.
     #[arg(long, value_name = "HOST:PORT", conflicts_with_all = ["config", "dir"])]
     from: Option<String>,
+    #[command(flatten)]
+    source_tls: SourceTls,
     /// With --from: export only this database, as database 0. [default: all, under their numbers]
     #[arg(long, value_name = "NUMBER", requires = "from")]
     #[arg(conflicts_with_all = ["config", "dir", "store"])]
@@ -62,7 +66,10 @@ pub fn run(args: &ExportArgs) -> Result<ExitCode, String> {
         return Ok(ExitCode::SUCCESS);
     }
     match &args.from {
-        Some(address) => export.other_store(address, args.db)?,
+        Some(address) => {
+            identity::refuse_flags("--from takes --from-ca, --from-cert and --from-key")?;
+            export.other_store(&Source::parse(address, &args.source_tls)?, args.db)?;
+        }
         None => {
             let cluster = args.cluster.read()?;
             let mut connection = way::connect_to_any(&cluster, PATIENCE)?;
@@ -77,6 +84,17 @@ pub fn run(args: &ExportArgs) -> Result<ExitCode, String> {
     }
     Err("the export can be imported, but lacks what is listed above: pass --partial to accept that"
         .into())
+}
+
+/// Exports another server to a temporary file. Returns it, and a sentence for each thing it lacks.
+pub fn copy(source: &Source) -> Result<(File, Vec<String>), String> {
+    let failed = |error| format!("cannot keep the copy in $TMPDIR: {error}");
+    let file = tempfile::tempfile().map_err(failed)?;
+    let mut export = Export::new(BufWriter::new(file.try_clone().map_err(failed)?));
+    export.other_store(source, None)?;
+    let left_out = export.take_left_out();
+    export.to.finish().map_err(failed)?;
+    Ok((file, left_out))
 }
 
 /// Explains an error of the cluster. A listing has to delete the expired keys that it finds, so it
@@ -95,6 +113,8 @@ struct Export<W> {
     /// When a person at a terminal was last told how many keys there are.
     shown: Instant,
     deleted: u64,
+    /// Whether fields of the server's hashes may have deadlines.
+    fields_expire: bool,
     other_types: Counted,
     /// Lists that changed between two pages.
     changed: Counted,
@@ -129,6 +149,7 @@ impl<W: Write> Export<W> {
             to: Writer::new(file),
             shown: Instant::now(),
             deleted: 0,
+            fields_expire: true,
             other_types: Counted::default(),
             changed: Counted::default(),
             left_out: Vec::new(),
@@ -138,7 +159,31 @@ impl<W: Write> Export<W> {
     /// Writes the keys of a Chainring cluster, in all its databases.
     fn cluster(&mut self, connection: &mut Connection) -> Result<(), Failure> {
         self.note_patterns(connection);
+        self.functions(connection)?;
         self.databases(connection, None)
+    }
+
+    /// Writes the libraries of functions, if the server has such a thing.
+    fn functions(&mut self, connection: &mut Connection) -> Result<(), Failure> {
+        let ask = redis::cmd("FUNCTION").arg("LIST").arg("WITHCODE").take();
+        let libraries: Vec<HashMap<String, Value>> = match pages::all(connection, [ask])?.remove(0)
+        {
+            Value::ServerError(error) if error.code() == "NOPERM" => {
+                let info = redis::cmd("INFO").arg("memory").query::<InfoDict>(connection);
+                if info.is_ok_and(|info| info.get("number_of_libraries").unwrap_or(0) > 0) {
+                    self.left_out.push("functions are left out: allow FUNCTION LIST".into());
+                }
+                return Ok(());
+            }
+            Value::ServerError(error) if error.code() == "ERR" => return Ok(()),
+            reply => redis::from_redis_value(reply.extract_error()?).map_err(RedisError::from)?,
+        };
+        for library in libraries {
+            if let Some(Value::BulkString(code)) = library.get("library_code") {
+                self.write(&[&b"FUNCTION"[..], b"LOAD", b"REPLACE", code])?;
+            }
+        }
+        Ok(())
     }
 
     fn note_patterns(&mut self, connection: &mut Connection) {
@@ -170,17 +215,19 @@ impl<W: Write> Export<W> {
     }
 
     /// Writes the keys of another store.
-    fn other_store(&mut self, address: &str, database: Option<u32>) -> Result<(), String> {
-        identity::refuse_flags("--from connects without TLS")?;
-        let mut first = Server::connect(address)?;
-        let shards = first.shards().map_err(|error| other::explain(address, &error))?;
+    fn other_store(&mut self, source: &Source, database: Option<u32>) -> Result<(), String> {
+        let address = &source.address;
+        let mut first = Server::connect(source.clone())?;
+        let shards = first.shards().map_err(|error| source.explain(&error))?;
         let Some((masters, missing)) = shards else { return self.server(first, database) };
         show!("{address} is in a Redis Cluster of {} shards.\n", masters.len());
         if missing > 0 {
             self.left_out
                 .push(format!("{missing} slots of the cluster are not assigned to any server"));
         }
-        masters.iter().try_for_each(|master| self.server(Server::connect(master)?, database))
+        masters
+            .iter()
+            .try_for_each(|master| self.server(Server::connect(source.at(master))?, database))
     }
 
     fn server(&mut self, mut server: Server, only: Option<u32>) -> Result<(), String> {
@@ -188,16 +235,29 @@ impl<W: Write> Export<W> {
             server.select(database)?;
         }
         self.left_out.extend(server.doubt());
-        self.left_out.extend(server.expiring_fields(only));
         if server.is_chainring() {
             self.note_patterns(&mut server.connection);
         }
+        self.fields_expire = server.may_expire_fields();
         let known = server.databases();
-        let done = match only {
+        let done = self.functions(&mut server.connection).and_then(|()| match only {
             Some(_) => walk::database(&mut server.connection, self),
             None => self.databases(&mut server.connection, known),
-        };
-        done.map_err(|failure| failure.explain(|error| other::explain(&server.address, error)))
+        });
+        done.map_err(|failure| failure.explain(|error| server.source.explain(error)))
+    }
+
+    /// Returns a sentence for each thing that the file lacks.
+    fn take_left_out(&mut self) -> Vec<String> {
+        self.left_out.extend(self.other_types.said(
+            "key has a type that Chainring lacks, and is left out",
+            "keys have types that Chainring lacks, and are left out",
+        ));
+        self.left_out.extend(self.changed.said(
+            "long list changed while it was read, and may lack or repeat elements",
+            "long lists changed while they were read, and may lack or repeat elements",
+        ));
+        std::mem::take(&mut self.left_out)
     }
 
     fn write(&mut self, words: &[impl AsRef<[u8]>]) -> Result<(), Failure> {
@@ -218,22 +278,14 @@ impl<W: Write> Export<W> {
 impl Export<output::File> {
     /// Puts the file in its place, and says so; what it lacks.
     fn finish(mut self, file: &Path) -> Result<Vec<String>, String> {
-        let keys = self.to.keys();
+        let (keys, left_out) = (self.to.keys(), self.take_left_out());
         self.to.finish().map_err(|error| error.to_string())?.finish()?;
         show!("{} in {}.", count(keys, "key is", "keys are"), file.display());
         if self.deleted > 0 {
             show!(" {} more were deleted meanwhile.", self.deleted);
         }
         show!("\n");
-        self.left_out.extend(self.other_types.said(
-            "key has a type that Chainring lacks, and is left out",
-            "keys have types that Chainring lacks, and are left out",
-        ));
-        self.left_out.extend(self.changed.said(
-            "long list changed while it was read, and may lack or repeat elements",
-            "long lists changed while they were read, and may lack or repeat elements",
-        ));
-        Ok(self.left_out)
+        Ok(left_out)
     }
 }
 

@@ -1,36 +1,67 @@
-//! `chainring import`: writes the keys of a file into a running cluster.
+//! `chainring import`: writes the keys of a file or of another server into a running cluster.
 
 mod backup;
+mod check;
 mod fit;
+mod follow;
+mod lag;
+mod progress;
+mod redis_files;
+mod replica;
 pub mod restore;
+mod spool;
 mod staging;
+mod target;
 mod writes;
 
+use crate::cli::common::keys::DATABASES;
 use crate::cli::common::pages::{PATIENCE, explain, page};
 use crate::cli::common::plural::count;
-use crate::cli::common::{Where, way};
+use crate::cli::common::source::{Source, SourceTls};
+use crate::cli::common::{Where, file, way};
+use crate::cli::export::{self, other::Server};
 use backup::Backup;
+use chainring::config::{Cluster, Protocol, Tuning};
 use chainring_client::Connection;
+use chainring_commands::limits::Limits;
 use clap::Args;
 use fit::Contents;
+use follow::Follower;
+use progress::Progress;
 use redis::RedisResult;
+use redis_files::Item;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use target::Target;
 use writes::{Name, Writes};
 
 /// What to import, and where.
 #[derive(Args, Debug)]
 pub struct ImportArgs {
-    /// A file written by `chainring export`, plain or gzipped; `-` is standard input.
-    file: PathBuf,
+    /// A file written by `chainring export`, or an RDB file, *.aof file or appendonlydir of Redis or
+    /// Valkey. It may be gzipped; `-` is standard input.
+    #[arg(required_unless_present = "from")]
+    file: Option<PathBuf>,
+    /// Copy a running server instead: HOST:PORT, or a URL such as `rediss://user@host:6379`. The
+    /// password is read from REDISCLI_AUTH.
+    #[arg(long, value_name = "URL", conflicts_with = "file")]
+    from: Option<String>,
+    /// Attach to that server as a replica, and apply its writes until Ctrl-C.
+    #[arg(long, requires = "from", conflicts_with = "file")]
+    follow: bool,
+    /// Write nothing, and report what would not come along.
+    #[arg(long)]
+    check: bool,
+    #[command(flatten)]
+    source_tls: SourceTls,
     #[command(flatten)]
     cluster: Where,
     /// Import even if the cluster is not empty, overwriting keys with the same names.
     #[arg(long)]
     replace: bool,
     /// Import even if the cluster cannot hold all of the file. It then gets databases 0 to 15, and
-    /// a ring only their strings.
+    /// a ring only their strings. Keys of modules, and logged commands that fail, are left out.
     #[arg(long)]
     partial: bool,
 }
@@ -38,28 +69,134 @@ pub struct ImportArgs {
 /// How often a collection is begun at the most.
 const PASSES: usize = 10;
 
-/// Looks at the whole file first, and then writes each of its keys.
+/// Looks at all of the input first, and then writes it.
 pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
-    let cluster = args.cluster.read()?;
-    let mut contents = Contents::new(cluster.protocol);
-    let mut backup = Backup::check(&args.file, |command| contents.add(command))?;
-    if let Some(misfits) = contents.misfits() {
-        if !args.partial {
-            return Err(format!("nothing was imported: {misfits}. {}", contents.remedy()));
+    let source = args.from.as_ref().map(|it| Source::parse(it, &args.source_tls)).transpose()?;
+    let path = args.cluster.file();
+    // A check may come before there is a cluster.
+    let (protocol, longest, hash_tags) = if args.check && !args.cluster.is_named() && !path.exists()
+    {
+        (Protocol::Chain, Limits::CHAIN.value_bytes, false)
+    } else {
+        let (text, cluster) = file::read_text(&path)?;
+        let tuning = Tuning::parse(&text).map_err(|error| file::explain(&error, &path))?;
+        (cluster.protocol, tuning.value_bytes(&cluster), tuning.hash_tags() == Some(true))
+    };
+    if let Some(source) = source.as_ref().filter(|_| args.follow) {
+        check_can_follow(source, protocol)?;
+        if !args.check {
+            let cluster = args.cluster.read()?;
+            let has_keys = &|| {
+                let mut connection = way::connect_to_any(&cluster, PATIENCE)?;
+                has_keys(&mut connection, &(0..DATABASES).collect()).map_err(|it| explain(&it))
+            };
+            let (target, &ImportArgs { partial, replace, .. }) =
+                (Target::connect(cluster.clone(), hash_tags)?, args);
+            Follower { source, target, longest, partial, replace, has_keys }.run()?;
+            return Ok(ExitCode::SUCCESS);
         }
-        show!("Not all is imported: {misfits}.\n");
     }
+    let (mut contents, mut lacking) = (Contents::new(protocol), Vec::new());
+    let mut backup = match &source {
+        None => Backup::check(&args.file.clone().unwrap_or_default(), longest, &mut contents)?,
+        Some(source) => {
+            if args.check {
+                lacking = check::usage(source, protocol)?;
+            }
+            let (copy, left_out) = export::copy(source)?;
+            lacking.extend(left_out);
+            Backup::of_file(source.address.clone(), copy, longest, &mut contents)?
+        }
+    };
+    if contents.logged > 0 && protocol == Protocol::Ring {
+        return Err("a ring cannot apply a log exactly once: import a snapshot (BGSAVE)".into());
+    }
+    if args.check {
+        return report(&backup, &contents, lacking);
+    }
+    lacking.iter().for_each(|what| show!("  {what}\n"));
+    if !lacking.is_empty() && !args.partial {
+        return Err("nothing was imported: pass --partial to accept what is listed above".into());
+    }
+    contents.accept(args.partial)?;
+    import(args, (args.cluster.read()?, hash_tags), &mut backup, &contents)
+}
+
+fn check_can_follow(source: &Source, protocol: Protocol) -> Result<(), String> {
+    let mut server = Server::connect(source.clone())?;
+    let why = match redis::cmd("REPLCONF").arg("capa").arg("eof").exec(&mut server.connection) {
+        Err(error) => return Err(replica::forbidden(&source.address, &error.to_string())),
+        _ if protocol == Protocol::Ring => "a cluster of chains",
+        _ if server.field("cluster_enabled").as_deref() == Some("1") => {
+            "a source that is no Redis Cluster"
+        }
+        _ if server.field("master_repl_offset").is_none() => {
+            "a user of the source with +info, to measure the lag"
+        }
+        _ => return Ok(()),
+    };
+    Err(format!("--follow needs {why}. Otherwise stop the writers, and import without --follow"))
+}
+
+fn report(
+    backup: &Backup,
+    contents: &Contents,
+    mut lacking: Vec<String>,
+) -> Result<ExitCode, String> {
+    lacking.extend(contents.misfits());
+    let long = contents.too_long.said("key is too large", "keys are too large");
+    lacking.extend(
+        long.map(|it| it + ": a name may have 64 KiB, and a value `value-size` in [limits]"),
+    );
+    say!("{} has {}. Nothing was written.", backup.name, size(contents));
+    lacking.iter().for_each(|what| say!("  {what}"));
+    if !lacking.is_empty() {
+        return Err("what is listed above would not come along".into());
+    }
+    say!("All of it would come along.");
+    Ok(ExitCode::SUCCESS)
+}
+
+fn size(contents: &Contents) -> String {
+    match (count(contents.keys, "key", "keys"), contents.logged) {
+        (keys, 0) => keys,
+        (keys, logged) => {
+            format!("{keys} and {}", count(logged, "later command", "later commands"))
+        }
+    }
+}
+
+fn import(
+    args: &ImportArgs,
+    (cluster, hash_tags): (Cluster, bool),
+    backup: &mut Backup,
+    contents: &Contents,
+) -> Result<ExitCode, String> {
     let mut connection = way::connect_to_any(&cluster, PATIENCE)?;
-    let mut has_keys = || has_keys(&mut connection, &contents.databases);
-    if !args.replace && has_keys().map_err(|error| explain(&error))? {
+    if !args.replace
+        && has_keys(&mut connection, &contents.databases).map_err(|error| explain(&error))?
+    {
         return Err(
             "the cluster has keys, and those with the same names would be overwritten: pass \
              --replace to allow that"
                 .to_string(),
         );
     }
+    if contents.logged > 0 {
+        let keeps =
+            has_keys(&mut connection, &(0..DATABASES).collect()).map_err(|it| explain(&it))?;
+        let mut target = Target::connect(cluster, hash_tags)?;
+        target.begin(keeps)?;
+        if keeps {
+            delete_logged_keys(backup, &mut target)?;
+        }
+        target.load(backup, contents, &|| Ok(()))?;
+        target.end(args.partial)?;
+        say!("{} of {} are in the cluster.", size(contents), backup.name);
+        return Ok(ExitCode::SUCCESS);
+    }
     let mut writes = Writes::new(cluster, connection);
-    write(&mut backup, &contents, &mut writes)?;
+    write(backup, contents, &mut writes)?;
     let (refused, of) = (writes.refused(), &backup.name);
     let written = contents.keys.saturating_sub(refused);
     say!(
@@ -72,11 +209,27 @@ pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Deletes the keys that a log names, since a command such as `INCR` would build on their values.
+fn delete_logged_keys(backup: &mut Backup, target: &mut Target) -> Result<(), String> {
+    backup.read(&mut |item| {
+        if let Item::Logged(command) = item
+            && command.db < DATABASES
+        {
+            target::keys(&command).iter().for_each(|key| target.delete(command.db, key));
+        }
+        if target.batches() > 0 { target.send("", 0) } else { Ok(()) }
+    })
+}
+
 /// Writes all keys, and then again those that a failure in the cluster has interrupted.
 fn write(backup: &mut Backup, contents: &Contents, writes: &mut Writes) -> Result<(), String> {
     let mut only: Option<BTreeSet<Name>> = None;
     for _ in 0..PASSES {
-        backup.read(|command| {
+        let mut progress = Progress::new();
+        backup.read(&mut |item| {
+            let Item::Key(command) = item else { return Ok(()) };
+            let done = command.number.min(contents.keys);
+            progress.show(|| format!("{done} of {} keys written", contents.keys));
             let is_wanted = only.as_ref().is_none_or(|only| only.contains(&command.name()));
             contents.fitted(command).filter(|_| is_wanted).map_or(Ok(()), |it| writes.take(it))
         })?;

@@ -118,6 +118,12 @@ impl Tuning {
         self
     }
 
+    /// Returns the most bytes of a string, element or field.
+    #[doc(hidden)]
+    pub fn value_bytes(&self, cluster: &Cluster) -> usize {
+        self.limits.unwrap_or_default().of(cluster).value_bytes
+    }
+
     /// Whether several chains place a key by its [hash tag](crate::node::shard):
     /// `hash-tags`, if the file says it. Stores record this when they are
     /// [created](crate::node::stores::init_with), and without it they have no hash tags.

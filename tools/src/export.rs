@@ -3,7 +3,8 @@
 //!
 //! `redis-cli --pipe` reads such a file, too, so no other program is needed to take the keys
 //! somewhere else. A string is one `SET`. A collection begins with `DEL`, and its elements and its
-//! deadline follow. The end is in database 0, and is an `ECHO`, which changes nothing:
+//! deadline follow. A library of functions is one `FUNCTION LOAD REPLACE`.
+//! The end is in database 0, and is an `ECHO`, which changes nothing:
 //!
 //! ```text
 //! SET greeting hello
@@ -19,7 +20,6 @@
 //! Its number is a checksum of all words before it, but for the name of a `SET` without options.
 
 use crate::plural::count;
-use chainring_model::kv::MAX_VALUE_BYTES;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use xxhash_rust::xxh3::Xxh3;
 
@@ -33,11 +33,21 @@ pub const DATABASES: u32 = 16;
 const LONGEST_WORD: u64 = 4 << 30;
 
 /// How much memory a command that is read may take. No cluster takes a longer one.
-const LONGEST_COMMAND: usize = 16 << 20;
+const LONGEST_COMMAND: usize = 256 << 20;
 
 /// The commands that go on with the key that `DEL` has begun.
-const FOLLOWING: [&str; 9] =
-    ["RPUSH", "HSET", "SADD", "ZADD", "XADD", "XSETID", "XGROUP", "XCLAIM", "PEXPIREAT"];
+const FOLLOWING: [&str; 10] = [
+    "RPUSH",
+    "HSET",
+    "SADD",
+    "ZADD",
+    "XADD",
+    "XSETID",
+    "XGROUP",
+    "XCLAIM",
+    "PEXPIREAT",
+    "HPEXPIREAT",
+];
 
 /// How many keys there are of a kind, and the first of them.
 #[derive(Default)]
@@ -159,17 +169,37 @@ impl<W: Write> Writer<W> {
 /// A command of an export that writes a key.
 #[derive(Debug)]
 pub struct Command {
-    /// Which key of the file that is, from 1.
+    /// Which key or library of the file that is, from 1.
     pub number: u64,
     pub db: u32,
     /// Its name and its key, at least.
     pub words: Vec<Word>,
-    /// Whether it is too long for any cluster, so that not all of it was kept.
+    /// Whether it is too long for the cluster, so that not all of it was kept.
     pub is_cut: bool,
 }
 
 impl Command {
+    /// Makes a command without a number, of words that may have `longest` bytes.
+    pub fn new(db: u32, words: &[&[u8]], longest: usize) -> Self {
+        let is_cut = words.iter().any(|word| word.len() > longest);
+        Command { number: 0, db, words: words.iter().map(|word| word.to_vec()).collect(), is_cut }
+    }
+
+    /// Whether it loads a library of functions.
+    pub fn is_library(&self) -> bool {
+        self.words[0] == b"FUNCTION"
+    }
+
+    /// Whether it is the only command of its key or library, and may be sent twice.
+    pub fn is_whole(&self) -> bool {
+        self.is_string() || self.is_library()
+    }
+
+    /// Its key, or the first line of its library.
     pub fn key(&self) -> &[u8] {
+        if let (true, Some(code)) = (self.is_library(), self.words.last()) {
+            return code.split(|byte| *byte == b'\n').next().unwrap_or_default();
+        }
         let place = if self.words[0] == b"XGROUP" { 2 } else { 1 };
         self.words.get(place).map_or(&[], Vec::as_slice)
     }
@@ -181,7 +211,7 @@ impl Command {
 
     /// Whether it is the first command of its key.
     pub fn is_first(&self) -> bool {
-        is_first(&self.words[0])
+        is_first(&self.words[0]) || self.is_library()
     }
 
     /// Whether it is a string, and so the only command of its key.
@@ -201,7 +231,7 @@ impl Command {
 }
 
 /// Reads an export to its end, or several that were joined, and hands on each command that writes
-/// a key; how many keys there were.
+/// a key; how many keys there were. A word of more than `longest` bytes is cut.
 ///
 /// # Errors
 /// When it cannot be read, when it is not whole, or when a command is refused. What came before was
@@ -209,20 +239,25 @@ impl Command {
 pub fn read(
     name: &str,
     from: &mut dyn Read,
+    longest: usize,
     take: &mut dyn FnMut(Command) -> Result<(), String>,
 ) -> Result<u64, String> {
     let mut from = BufReader::with_capacity(64 << 10, from);
-    let (mut sum, mut keys, mut db) = (Sum::default(), 0, 0);
+    let (mut sum, mut keys, mut libraries, mut db) = (Sum::default(), 0, 0, 0);
     // The collection that the last `DEL` has begun.
     let mut begun = None;
     let failed = |error| unreadable(name, &error);
-    while let Some((words, is_cut)) = words(&mut from, &mut sum).map_err(failed)? {
-        let command = Command { number: keys, db, words, is_cut };
+    while let Some((words, is_cut)) = words(&mut from, &mut sum, longest).map_err(failed)? {
+        let command = Command { number: keys + libraries, db, words, is_cut };
         match (str::from_utf8(&command.words[0]).unwrap_or_default(), &command.words[1..]) {
             ("SET", [_, _] | [_, _, _, _]) | ("DEL", [_]) => {
                 keys += 1;
                 begun = (!command.is_string()).then(|| command.name());
-                take(Command { number: keys, ..command })?;
+                take(Command { number: keys + libraries, ..command })?;
+            }
+            ("FUNCTION", [load, _, _]) if load == b"LOAD" => {
+                (libraries, begun) = (libraries + 1, None);
+                take(Command { number: keys + libraries, ..command })?;
             }
             ("SELECT", [number]) => match String::from_utf8_lossy(number).parse() {
                 Ok(number) => db = number,
@@ -258,20 +293,34 @@ pub fn unreadable(name: &str, error: &io::Error) -> String {
     }
 }
 
-/// The words of the next command, of which there are two or more, and whether some are cut off;
+/// Reads a command as [`words`] does, outside an export.
+pub(crate) fn command(
+    from: &mut impl BufRead,
+    longest: usize,
+) -> io::Result<Option<(Vec<Word>, bool)>> {
+    words(from, &mut Sum::default(), longest)
+}
+
+/// The words of the next command, of which there is at least one, and whether some are cut off;
 /// `None` if something else comes. (The parser of the `redis` crate would keep as many bytes as a
 /// length says.)
-fn words(from: &mut impl BufRead, sum: &mut Sum) -> io::Result<Option<(Vec<Word>, bool)>> {
-    let count = length(from, '*')?.filter(|count| *count >= 2);
-    let Some((count, name)) = count.zip(word(from, &mut Xxh3::new())?) else { return Ok(None) };
+fn words(
+    from: &mut impl BufRead,
+    sum: &mut Sum,
+    longest: usize,
+) -> io::Result<Option<(Vec<Word>, bool)>> {
+    let count = length(from, '*')?.filter(|count| *count >= 1);
+    let Some((count, name)) = count.zip(word(from, &mut Xxh3::new(), longest)?) else {
+        return Ok(None);
+    };
     let mut outside = Sum::default();
     let sum = if name == b"ECHO" { &mut outside } else { sum };
     sum.begin(&name, count);
     let (mut words, mut bytes, mut is_cut) = (vec![name], 0_usize, false);
     for _ in 1..count {
-        let Some(word) = word(from, &mut sum.hash)? else { return Ok(None) };
+        let Some(word) = word(from, &mut sum.hash, longest)? else { return Ok(None) };
         bytes = bytes.saturating_add(size_of::<Word>() + word.len());
-        is_cut |= word.len() > MAX_VALUE_BYTES || bytes > LONGEST_COMMAND;
+        is_cut |= word.len() > longest || bytes > LONGEST_COMMAND;
         words.extend((bytes <= LONGEST_COMMAND).then_some(word));
     }
     Ok(Some((words, is_cut)))
@@ -286,7 +335,7 @@ fn length(from: &mut impl BufRead, sign: char) -> io::Result<Option<u64>> {
 }
 
 /// The next word, as far as it is kept. All of it goes into the hash.
-fn word(from: &mut impl BufRead, hash: &mut Xxh3) -> io::Result<Option<Vec<u8>>> {
+fn word(from: &mut impl BufRead, hash: &mut Xxh3, longest: usize) -> io::Result<Option<Vec<u8>>> {
     let length = length(from, '$')?.filter(|length| *length <= LONGEST_WORD);
     let Some(length) = length else { return Ok(None) };
     hash.update(&length.to_le_bytes());
@@ -294,7 +343,7 @@ fn word(from: &mut impl BufRead, hash: &mut Xxh3) -> io::Result<Option<Vec<u8>>>
     while let bytes @ [_, ..] = rest.fill_buf()? {
         hash.update(bytes);
         let read = bytes.len();
-        kept.extend_from_slice(&bytes[..read.min(MAX_VALUE_BYTES + 1 - kept.len())]);
+        kept.extend_from_slice(&bytes[..read.min(longest + 1 - kept.len())]);
         rest.consume(read);
     }
     let mut end = Vec::new();
@@ -317,6 +366,8 @@ fn is_over(from: &mut impl BufRead) -> io::Result<bool> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const MAX_VALUE_BYTES: usize = 100;
 
     type Commands = Vec<(u32, Vec<Word>)>;
 
@@ -346,7 +397,7 @@ mod tests {
 
     fn read_back(bytes: &[u8]) -> Result<Commands, String> {
         let mut commands = Vec::new();
-        read("it", &mut &*bytes, &mut |command| {
+        read("it", &mut &*bytes, MAX_VALUE_BYTES, &mut |command| {
             assert_eq!(command.is_cut, command.words.iter().any(|it| it.len() > MAX_VALUE_BYTES));
             commands.push((command.db, command.words));
             Ok(())

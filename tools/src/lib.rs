@@ -10,6 +10,8 @@ pub mod export;
 #[doc(hidden)]
 pub mod load;
 #[doc(hidden)]
+pub mod log;
+#[doc(hidden)]
 pub mod plural;
 #[cfg(feature = "load")]
 #[doc(hidden)]

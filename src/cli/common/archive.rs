@@ -11,6 +11,7 @@
 
 use super::keys;
 use super::plural::count;
+use chainring_commands::limits::KEY_BYTES;
 use flate2::Compression;
 use flate2::bufread::MultiGzDecoder;
 use flate2::write::GzEncoder;
@@ -152,7 +153,10 @@ impl Archive {
         let failed = |error| format!("cannot read {name}: {error}");
         let (mut file, mut copy) = (File::open(path).map_err(failed)?, None);
         if file.is_terminal() || path.is_dir() {
-            return Err(format!("{name} is no file: name one that `backup` has written"));
+            return Err(format!(
+                "{name} is no file: name one that `backup` has written. Redis's \
+                 appendonlydir is for `import`"
+            ));
         }
         if !path.is_file() {
             let no_copy = |error| format!("cannot copy {name} to $TMPDIR to check it: {error}");
@@ -170,7 +174,7 @@ impl Archive {
         let file = File::open(&self.path).map_err(|error| keys::unreadable(&self.name, &error))?;
         let mut export = MultiGzDecoder::new(BufReader::new(file));
         let (keys, named) =
-            (keys::read(&self.name, &mut export, &mut |_| Ok(()))?, self.manifest.keys);
+            (keys::read(&self.name, &mut export, KEY_BYTES, &mut |_| Ok(()))?, self.manifest.keys);
         let differs = || format!("{} has {keys} keys, and its manifest says {named}", self.name);
         (keys == named).then_some(()).ok_or_else(differs)
     }
@@ -186,6 +190,15 @@ fn check(file: &mut (impl Read + Seek)) -> io::Result<Result<Manifest, &'static 
         end[start + HEAD.len()..].split_last_chunk::<DIGEST>()
     });
     let Some((text, digest)) = comment else {
+        let mut start = Vec::new();
+        file.rewind()?;
+        file.take(16).read_to_end(&mut start)?;
+        if chainring_commands::rdb::is_file(&start) {
+            return Ok(Err(
+                "is a snapshot of Redis or Valkey. Start a cluster, and load the file \
+                           with `import`, or the running server with `import --from`",
+            ));
+        }
         return Ok(Err(
             "does not end as a backup does. It was cut short or changed, or `backup` did \
                        not write it; a file from `export` is for `import`",

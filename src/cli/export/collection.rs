@@ -91,7 +91,7 @@ pub(super) fn copy(
 ) -> Result<bool, Failure> {
     let mut pieces = Pieces { export, kind, key, has_begun: false };
     if let Ok((0, words)) = first.extract_error().and_then(|it| kind.parse(it, 0, count)) {
-        pieces.write(words)?;
+        pieces.write(connection, words)?;
         return Ok(pieces.has_begun);
     }
     // A scan finds every element that is there all the time, but a list has only indexes.
@@ -104,7 +104,7 @@ pub(super) fn copy(
         let Some(reply) = pages::fitting(connection, &mut count, page)? else { break };
         let fitting = pages::next_count(count, &reply, page_bytes).min(most);
         let (next, words) = kind.parse(reply, cursor, count)?;
-        pieces.write(words)?;
+        pieces.write(connection, words)?;
         (cursor, read, count) = (next, read + 1, fitting);
         if next == 0 {
             break;
@@ -125,7 +125,7 @@ struct Pieces<'a, W> {
 }
 
 impl<W: Write> Pieces<'_, W> {
-    fn write(&mut self, mut words: Vec<Word>) -> Result<(), Failure> {
+    fn write(&mut self, connection: &mut Connection, mut words: Vec<Word>) -> Result<(), Failure> {
         if !words.is_empty() && !std::mem::replace(&mut self.has_begun, true) {
             self.export.write(&[&b"DEL"[..], self.key])?;
         }
@@ -146,6 +146,43 @@ impl<W: Write> Pieces<'_, W> {
             piece.extend(element.iter().map(Vec::as_slice));
             bytes += length;
         }
-        if piece.len() > 2 { self.export.write(&piece) } else { Ok(()) }
+        if piece.len() > 2 {
+            self.export.write(&piece)?;
+        }
+        if self.kind == Kind::Hash && self.export.fields_expire && !words.is_empty() {
+            self.write_deadlines(connection, &Vec::from_iter(words.iter().step_by(2)))?;
+        }
+        Ok(())
+    }
+
+    fn write_deadlines(
+        &mut self,
+        connection: &mut Connection,
+        fields: &[&Word],
+    ) -> Result<(), Failure> {
+        let ask = redis::cmd("HPEXPIRETIME").arg((self.key, "FIELDS", fields.len(), fields)).take();
+        let deadlines = match pages::all(connection, [ask])?.remove(0).extract_error() {
+            Err(error) if error.detail().is_some_and(|why| why.starts_with("unknown command")) => {
+                self.export.fields_expire = false;
+                return Ok(());
+            }
+            Err(error) if error.code() == Some("WRONGTYPE") => return Ok(()),
+            reply => reply?.into_sequence().unwrap_or_default(),
+        };
+        for (field, deadline) in fields.iter().zip(deadlines) {
+            // A field that has gone since it was read (-2) gets a deadline in the past.
+            if let Value::Int(at @ (-2 | 0..)) = deadline {
+                let at = at.max(1).to_string();
+                self.export.write(&[
+                    b"HPEXPIREAT",
+                    self.key,
+                    at.as_bytes(),
+                    b"FIELDS",
+                    b"1",
+                    field,
+                ])?;
+            }
+        }
+        Ok(())
     }
 }

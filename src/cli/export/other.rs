@@ -1,15 +1,11 @@
 //! Another store that speaks Redis' protocol: where its keys are, and what an export of them
 //! may lack.
 
-use crate::cli::common::pages::{self, PAGE_BYTES, PATIENCE};
-use crate::cli::common::secret;
-use chainring_client::{Connection, Login, Way};
-use redis::{InfoDict, RedisError, RedisResult, Value};
+use crate::cli::common::pages::{self, PAGE_BYTES};
+use crate::cli::common::source::Source;
+use chainring_client::Connection;
+use redis::{InfoDict, RedisResult, Value};
 use std::collections::BTreeSet;
-use std::net::ToSocketAddrs;
-
-/// The store's password, as `redis-cli` takes it. The cluster's own are none of its business.
-const PASSWORD: &str = "REDISCLI_AUTH";
 
 /// How many slots a Redis Cluster has.
 const SLOTS: u64 = 16_384;
@@ -25,31 +21,26 @@ const LARGEST_REPLY: u64 = 64 << 20;
 
 /// One server of the store.
 pub struct Server {
-    pub address: String,
+    pub source: Source,
     pub connection: Connection,
     /// `None` if it refuses `INFO`.
     info: Option<InfoDict>,
 }
 
 impl Server {
-    /// Connects to `HOST:PORT`.
-    pub fn connect(address: &str) -> Result<Self, String> {
-        let mut connection = connect(address)?;
+    pub fn connect(source: Source) -> Result<Self, String> {
+        let mut connection = source.connect()?;
         let info = match redis::cmd("INFO").query(&mut connection) {
             Ok(info) => Some(info),
             Err(error) if matches!(error.code(), Some("ERR" | "NOPERM")) => None,
-            Err(error) if error.code().is_some() => return Err(explain(address, &error)),
-            Err(error) => {
-                return Err(format!(
-                    "the server at {address} does not speak the Redis protocol: {error}. If it \
-                     requires TLS, which --from does not support, use a tunnel such as stunnel"
-                ));
-            }
+            Err(error) if error.code().is_some() => return Err(source.explain(&error)),
+            Err(error) => return Err(source.explain_silence(&error)),
         };
-        Ok(Server { address: address.to_string(), connection, info })
+        Ok(Server { source, connection, info })
     }
 
-    fn field(&self, name: &str) -> Option<String> {
+    /// Returns a field of `INFO`.
+    pub fn field(&self, name: &str) -> Option<String> {
         self.info.as_ref()?.get(name)
     }
 
@@ -73,7 +64,7 @@ impl Server {
             let [host, Value::Int(port), ..] = &master[..] else { continue };
             // A server that names no host means the one at which it was asked.
             let named = redis::from_redis_value_ref::<String>(host).unwrap_or_default();
-            let asked = self.address.rsplit_once(':').map_or("", |(host, _)| host);
+            let asked = self.source.address.rsplit_once(':').map_or("", |(host, _)| host);
             let host = if named.is_empty() { asked } else { &named };
             masters.insert(format!("{host}:{port}"));
             missing = missing.saturating_sub(last.abs_diff(*first).saturating_add(1));
@@ -84,7 +75,7 @@ impl Server {
     /// Selects the database of `--db`.
     pub fn select(&mut self, database: u32) -> Result<(), String> {
         let selected = redis::cmd("SELECT").arg(database).exec(&mut self.connection);
-        selected.map_err(|error| format!("--db {database}: {}", explain(&self.address, &error)))
+        selected.map_err(|error| format!("--db {database}: {}", self.source.explain(&error)))
     }
 
     /// The databases that have keys, and database 0; `None` if `INFO` does not tell.
@@ -94,22 +85,19 @@ impl Server {
         Some(numbers.chain([0]).collect())
     }
 
-    /// That fields of its hashes have deadlines of their own, in a sentence. Only the given
-    /// database counts, if there is one.
-    pub fn expiring_fields(&self, only: Option<u32>) -> Option<String> {
-        let has_some = |count: &str| match count.split_once('=') {
-            Some((name, count)) => FIELD_DEADLINES.contains(&name) && count != "0",
-            None => false,
+    /// Says whether fields of its hashes may have deadlines.
+    pub fn may_expire_fields(&self) -> bool {
+        let has_some = |count: &str| {
+            count.split_once('=').is_some_and(|it| FIELD_DEADLINES.contains(&it.0) && it.1 != "0")
         };
-        let databases = self.databases()?.into_iter().filter(|db| only.is_none_or(|it| it == *db));
-        let mut lines = databases.filter_map(|db| self.field(&format!("db{db}")));
-        (lines.any(|line| line.split(',').any(has_some)))
-            .then(|| format!("fields of hashes at {} lose their own expiry times", self.address))
+        let Some(databases) = self.databases() else { return true };
+        let mut lines = databases.iter().filter_map(|db| self.field(&format!("db{db}")));
+        lines.any(|line| line.split(',').any(has_some))
     }
 
     /// Why its listing may lack keys, in a sentence.
     pub fn doubt(&mut self) -> Option<String> {
-        let address = &self.address;
+        let address = &self.source.address;
         if self.info.is_none() {
             return Some(format!("{address} refuses INFO: it may have other databases or shards"));
         }
@@ -153,67 +141,5 @@ impl Memory {
     /// Returns the size of a page, for what need not be read in one reply.
     pub fn page_bytes(&self) -> u64 {
         self.reply_bytes.min(PAGE_BYTES)
-    }
-}
-
-fn connect(address: &str) -> Result<Connection, String> {
-    // Not repeated in the message: a URL may hold a password.
-    if address.contains(['/', '@']) {
-        return Err(format!(
-            "--from takes HOST:PORT, not a URL: put the password in {PASSWORD}, and select the \
-             database with --db"
-        ));
-    }
-    let found = address.trim().to_socket_addrs().map_err(|error| {
-        format!("cannot find {address}: {error}. --from takes HOST:PORT, such as 127.0.0.1:6379")
-    })?;
-    let login = secret::variable(PASSWORD)?;
-    let login = login.map(|password| Login { user: "default".to_string(), password });
-    let way = Way { login, tls: None };
-    let mut why = format!("{address} has no IP address");
-    // A name may have several, as `localhost` does, and a store may listen at one of them alone.
-    for found in found {
-        match chainring_client::connect_by(&way, found, PATIENCE) {
-            Ok(connection) => return Ok(connection),
-            Err(error) if error.code().is_some() => return Err(explain(address, &error)),
-            Err(error) => why = format!("nothing answers at {address}: {error}"),
-        }
-    }
-    Err(why)
-}
-
-/// What an error of the store means, and what to do.
-pub fn explain(address: &str, error: &RedisError) -> String {
-    match error.code() {
-        Some("NOAUTH") => format!("{address} requires a password: set {PASSWORD}"),
-        Some("WRONGPASS") => {
-            let password = secret::variable(PASSWORD).ok().flatten().unwrap_or_default();
-            let odd = secret::oddity(&password).map(|odd| format!(", which {odd}"));
-            let odd = odd.unwrap_or_default();
-            format!("{address} refuses, for its user `default`, the password in {PASSWORD}{odd}")
-        }
-        Some("NOPERM") => {
-            format!("{address} does not let its user `default` read all keys: {error}")
-        }
-        Some("MOVED" | "ASK") => {
-            format!("{address} has moved keys to another shard: try again when no slots are moving")
-        }
-        Some(_) => format!("{address} refuses: {error}"),
-        None => format!("{address} stopped answering: {error}. Try again when it is back"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::net::{Ipv4Addr, TcpListener};
-
-    /// `localhost` is mostly an address of IPv6, too, and that one comes first.
-    #[test]
-    fn a_store_is_found_at_any_address_of_its_name() {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-        let port = listener.local_addr().unwrap().port();
-        let found = connect(&format!("localhost:{port}"));
-        assert!(found.is_ok(), "{:?}", found.err());
     }
 }

@@ -29,6 +29,9 @@ impl<'a, W: Write> Keys<'a, W> {
     }
 
     pub fn take(&mut self, db: u8, key: &[u8], words: &[&[u8]]) -> io::Result<()> {
+        if words[0] == b"FUNCTION" {
+            return self.end_string().and_then(|()| self.export.put(words));
+        }
         if self.current.as_ref().is_none_or(|(of, name)| (*of, &name[..]) != (db, key)) {
             self.end_string()?;
             (self.current, self.export.to.db) = (Some((db, key.to_vec())), db.into());

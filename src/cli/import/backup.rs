@@ -1,9 +1,14 @@
-//! An export as it comes to `import`: a file or a pipe, plain or compressed by gzip.
+//! The input of `import`: an export or the files of Redis, from disk or a pipe, plain or gzipped.
 
-use crate::cli::common::keys::{self, Command};
+use super::fit::Contents;
+use super::progress::Progress;
+use super::redis_files::{self, Item, Take};
+use crate::cli::common::keys;
+use chainring_commands::rdb;
 use flate2::read::MultiGzDecoder;
 use std::fs::File;
-use std::io::{self, Cursor, IsTerminal, Read, Seek, SeekFrom, Write};
+use std::io::{self, BufRead, BufReader, Cursor, IsTerminal, Read, Seek, SeekFrom, Write};
+use std::ops::Range;
 use std::os::fd::AsFd;
 use std::path::Path;
 
@@ -13,58 +18,83 @@ const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 /// How many bytes it takes to tell what a file is.
 const HEAD: u64 = 512;
 
-/// An export that is whole, and can be read again.
+/// Input that is whole, and can be read again.
 pub struct Backup {
     /// What messages call it.
     pub name: String,
-    file: File,
-    /// Where it begins in that file.
-    start: u64,
+    /// The most bytes of a value that is kept.
+    longest: usize,
+    /// Each file with its name, and the part of it that was checked.
+    files: Vec<(String, File, Range<u64>)>,
 }
 
 impl Backup {
-    /// Reads it to its end; `-` is standard input. What can be read only once is kept in a
-    /// temporary file without a name, as it comes: compressed, if it is.
-    /// `look` sees each command, before the file is known to be whole.
-    pub fn check(path: &Path, mut look: impl FnMut(&Command)) -> Result<Self, String> {
-        let look = |command| {
-            look(&command);
-            Ok(())
-        };
-        let (name, file) = match path == Path::new("-") {
-            true => {
-                let stdin = io::stdin().as_fd().try_clone_to_owned();
-                ("standard input".to_string(), stdin.map(File::from))
-            }
-            false => (path.display().to_string(), File::open(path)),
-        };
-        let failed = |error| format!("cannot read {name}: {error}");
-        let mut file = file.map_err(failed)?;
-        if file.is_terminal() {
-            return Err(format!("{name} is a terminal: name a file, or pipe an export into it"));
+    /// Reads it to its end, and adds it to `contents`; `-` is standard input. What can be read only
+    /// once is kept in a temporary file without a name, as it comes: compressed, if it is.
+    pub fn check(path: &Path, longest: usize, contents: &mut Contents) -> Result<Self, String> {
+        let mut backup = Backup { name: path.display().to_string(), longest, files: Vec::new() };
+        if path == Path::new("-") {
+            backup.name = "standard input".into();
+            let stdin = io::stdin().as_fd().try_clone_to_owned().map(File::from);
+            return backup.add(backup.name.clone(), stdin, contents).map(|()| backup);
         }
-        let kind = file.metadata().map_err(failed)?;
-        if kind.is_dir() {
-            return Err(format!(
-                "{name} is a directory, not a file written by `export`. If it is a node's \
-                 directory, create one with `export FILE --store {name}`"
-            ));
+        let is_listed = path.is_dir() || redis_files::is_manifest(path);
+        if !is_listed && backup.name.ends_with(".incr.aof") {
+            return Err(format!("{} has only the latest writes: name its directory", backup.name));
         }
-        if kind.is_file() {
-            let start = file.stream_position().map_err(failed)?;
-            read(&name, &file, look)?;
-            return Ok(Backup { name, file, start });
+        for path in if is_listed { redis_files::listed(path)? } else { vec![path.into()] } {
+            backup.add(path.display().to_string(), File::open(path), contents)?;
         }
-        let copy = tempfile::tempfile().map_err(|error| failed(no_copy(&error)))?;
-        read(&name, Tee { from: file, copy: &copy }, look)?;
-        Ok(Backup { name, file: copy, start: 0 })
+        Ok(backup)
     }
 
-    /// Hands on each command; how many keys there were.
-    pub fn read(&mut self, take: impl FnMut(Command) -> Result<(), String>) -> Result<u64, String> {
-        let again = self.file.seek(SeekFrom::Start(self.start));
-        again.map_err(|error| format!("cannot read {} again: {error}", self.name))?;
-        read(&self.name, &self.file, take)
+    /// Does the same for a file that has just been written.
+    pub fn of_file(
+        name: String,
+        mut file: File,
+        longest: usize,
+        contents: &mut Contents,
+    ) -> Result<Self, String> {
+        let mut backup = Backup { name: name.clone(), longest, files: Vec::new() };
+        backup.add(name, file.rewind().map(|()| file), contents).map(|()| backup)
+    }
+
+    fn add(
+        &mut self,
+        name: String,
+        file: io::Result<File>,
+        contents: &mut Contents,
+    ) -> Result<(), String> {
+        let failed = |error| format!("cannot read {name}: {error}");
+        let (mut file, mut start, mut progress) = (file.map_err(failed)?, 0, Progress::new());
+        let mut look = |item| {
+            contents.add(&item);
+            progress
+                .show(|| format!("{} keys and commands checked", contents.keys + contents.logged));
+            Ok(())
+        };
+        if file.is_terminal() {
+            return Err(format!("{name} is a terminal: name a file, or pipe an export into it"));
+        } else if file.metadata().map_err(failed)?.is_file() {
+            start = file.stream_position().map_err(failed)?;
+            read(&name, &file, self.longest, &mut look)?;
+        } else {
+            let copy = tempfile::tempfile().map_err(|error| failed(no_copy(&error)))?;
+            read(&name, Tee { from: file, copy: &copy }, self.longest, &mut look)?;
+            file = copy;
+        }
+        let end = file.stream_position().map_err(failed)?;
+        self.files.push((name, file, start..end));
+        Ok(())
+    }
+
+    /// Hands on each part.
+    pub fn read(&mut self, take: Take) -> Result<(), String> {
+        self.files.iter_mut().try_for_each(|(name, file, part)| {
+            let again = file.seek(SeekFrom::Start(part.start));
+            again.map_err(|error| format!("cannot read {name} again: {error}"))?;
+            read(name, file.take(part.end - part.start), self.longest, take)
+        })
     }
 }
 
@@ -90,22 +120,34 @@ fn no_copy(error: &io::Error) -> io::Error {
     ))
 }
 
-fn read(
-    name: &str,
-    from: impl Read,
-    mut take: impl FnMut(Command) -> Result<(), String>,
-) -> Result<u64, String> {
+fn read(name: &str, from: impl Read, longest: usize, take: Take) -> Result<(), String> {
     let failed = |error| keys::unreadable(name, &error);
     let (mut head, mut rest) = split(Box::new(from)).map_err(failed)?;
     if head.starts_with(GZIP) {
         let unpacked = MultiGzDecoder::new(Cursor::new(head).chain(rest));
         (head, rest) = split(Box::new(unpacked)).map_err(failed)?;
     }
+    // A log without a snapshot begins as an export may, so only its name tells them apart.
+    let is_log = name.trim_end_matches(".gz").ends_with(".aof");
+    if rdb::is_file(&head) || is_log {
+        let mut from = BufReader::with_capacity(64 << 10, head.chain(rest));
+        if rdb::is_file(&head) {
+            redis_files::read_snapshot(name, &mut from, longest, take)?;
+        }
+        // Redis ignores what else follows a snapshot, such as the end mark of a transfer.
+        return match from.fill_buf().map_err(failed)? {
+            next if rdb::is_file(next) => Err(format!("{name} has several snapshots: import each")),
+            [b'*' | b'#', ..] => redis_files::read_log(name, &mut from, longest, take),
+            _ if is_log => redis_files::read_log(name, &mut from, longest, take),
+            _ => Ok(()),
+        };
+    }
     let head = head.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&head);
     if let Some(what) = other_format(head) {
         return Err(format!("{name} {what}"));
     }
-    keys::read(name, &mut head.chain(rest), &mut take)
+    keys::read(name, &mut head.chain(rest), longest, &mut |command| take(Item::Key(command)))
+        .map(drop)
 }
 
 /// The first bytes of some input, and the rest.
@@ -137,12 +179,9 @@ fn other_format(head: &[u8]) -> Option<String> {
              is binary, so copy it again as it is"
                 .to_string()
         }
-        _ if head.starts_with(b"REDIS") => {
-            "is an RDB file: start a Redis with it, and use `export --from`".to_string()
-        }
         [b'*', ..] => return None,
         _ if head.get(257..262) == Some(b"ustar") => packed("tar", "tar -xOf"),
-        _ => "is not a file that `chainring export` has written".to_string(),
+        _ => "is not a file that `chainring export` has written, nor one of Redis".to_string(),
     })
 }
 
@@ -165,7 +204,12 @@ mod tests {
     }
 
     fn count(bytes: &[u8]) -> Result<u64, String> {
-        read("it", bytes, |_| Ok(()))
+        let mut keys = 0;
+        read("it", bytes, 100, &mut |_| {
+            keys += 1;
+            Ok(())
+        })
+        .map(|()| keys)
     }
 
     #[test]
@@ -189,7 +233,7 @@ mod tests {
             (text.replace('\n', "\r\n").into(), "line ends"),
             (text.encode_utf16().flat_map(u16::to_le_bytes).collect(), "UTF-16"),
             (b"\x28\xb5\x2f\xfd".into(), "zstdcat"),
-            (gzip(b"REDIS0010"), "RDB"),
+            (gzip(b"REDIS0010"), "cut short"),
             (gzip(&export())[..20].into(), "truncated"),
         ] {
             let said = count(&bytes).unwrap_err();

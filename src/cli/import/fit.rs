@@ -1,8 +1,13 @@
-//! Which keys of an export a cluster can hold. A ring has only strings.
+//! What a file has, and which of that a cluster can hold. A ring has only strings.
 
+use super::redis_files::Item;
 use crate::cli::common::keys::{Command, Counted, DATABASES};
 use chainring::config::Protocol;
-use std::collections::BTreeSet;
+use chainring_commands::limits::KEY_BYTES;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The most kinds of things that are named as left out.
+const KINDS: usize = 100;
 
 /// What a file has, for a cluster of one protocol.
 #[derive(Default)]
@@ -10,10 +15,18 @@ pub struct Contents {
     is_ring: bool,
     /// How many keys are to be written.
     pub keys: u64,
-    /// Their databases, and database 0.
+    /// How many commands of a log follow them.
+    pub logged: u64,
+    /// The database in which the log after a snapshot begins.
+    pub log_database: u32,
+    /// The databases that are written, and database 0.
     pub databases: BTreeSet<u32>,
+    /// The keys that the cluster will refuse for their size.
+    pub too_long: Counted,
+    last_too_long: u64,
     elsewhere: Counted,
     collections: Counted,
+    left_out: BTreeMap<String, Counted>,
 }
 
 impl Contents {
@@ -21,19 +34,54 @@ impl Contents {
         Contents { is_ring: protocol == Protocol::Ring, databases: [0].into(), ..Self::default() }
     }
 
-    /// Counts one more command of the file.
-    pub fn add(&mut self, command: &Command) {
-        if !command.is_first() {
+    /// Counts one more part of the file.
+    pub fn add(&mut self, item: &Item) {
+        match item {
+            Item::Key(command) => self.add_key(command),
+            Item::LeftOut(what, key) => self.leave_out(what, key),
+            Item::LogDatabase(db) => self.log_database = *db,
+            Item::Logged(command) => {
+                self.logged += 1;
+                let (name, key) =
+                    (&command.words[0], command.words.get(1).map_or(&[][..], |it| it));
+                if command.db >= DATABASES {
+                    self.leave_out("databases above 15", key);
+                } else if chainring_commands::lookup(name).is_none() {
+                    let name = name[..name.len().min(64)].escape_ascii();
+                    self.leave_out(&format!("the command {name}"), key);
+                } else if command.is_cut {
+                    self.too_long.add(key);
+                }
+                self.databases.extend(Some(command.db).filter(|db| *db < DATABASES));
+            }
+        }
+    }
+
+    fn add_key(&mut self, command: &Command) {
+        let (key, number) = (command.key(), command.number);
+        if (command.is_cut || key.len() > KEY_BYTES) && self.last_too_long != number {
+            self.last_too_long = number;
+            self.too_long.add(key);
+        }
+        if command.is_library() && self.is_ring {
+            self.leave_out("functions on a ring", key);
+        }
+        if !command.is_first() || command.is_library() {
             return;
         }
         if command.db >= DATABASES {
-            return self.elsewhere.add(command.key());
+            return self.elsewhere.add(key);
         }
         if self.is_ring && !command.is_string() {
-            return self.collections.add(command.key());
+            return self.collections.add(key);
         }
         self.keys += 1;
         self.databases.insert(command.db);
+    }
+
+    fn leave_out(&mut self, what: &str, key: &[u8]) {
+        let has_room = self.left_out.len() < KINDS || self.left_out.contains_key(what);
+        self.left_out.entry(if has_room { what } else { "more" }.into()).or_default().add(key);
     }
 
     /// The command, if the cluster can hold its key.
@@ -52,19 +100,32 @@ impl Contents {
             true => "a ring holds only strings, in databases 0 to 15",
             false => "a chain has databases 0 to 15",
         };
-        (!each.is_empty()).then(|| format!("{holds}, but {}", each.join("; ")))
+        let keys = (!each.is_empty()).then(|| format!("{holds}, but {}", each.join("; ")));
+        let lacking = self.left_out.iter().flat_map(|(what, cases)| {
+            cases.said("case", "cases").map(|cases| format!("Chainring lacks {what} ({cases})"))
+        });
+        keys.into_iter().chain(lacking).reduce(|all, next| format!("{all}; {next}"))
     }
 
-    /// What to do about them.
-    pub fn remedy(&self) -> &'static str {
-        match self.is_ring {
-            true => {
+    /// Refuses what the cluster cannot hold whole, unless a `partial` import is wanted.
+    pub fn accept(&self, partial: bool) -> Result<(), String> {
+        let remedy = match (self.is_ring, self.left_out.is_empty()) {
+            (true, _) => {
                 "Import the file into a chain, or pass --partial to import what a ring can hold"
             }
-            false => {
+            (false, true) => {
                 "Pass --partial to leave them out; `export --from --db N` exports a database as \
                  database 0"
             }
+            (false, false) => "Pass --partial to leave that out",
+        };
+        match self.misfits() {
+            Some(misfits) if !partial => {
+                return Err(format!("nothing was imported: {misfits}. {remedy}"));
+            }
+            Some(misfits) => show!("Not all is imported: {misfits}.\n"),
+            None => {}
         }
+        Ok(())
     }
 }

@@ -23,6 +23,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+/// More than `value-size` can be set to.
+const LONGEST_VALUE: usize = 256 << 20;
+
 /// What to restore, and where.
 #[derive(Args, Debug)]
 pub struct RestoreArgs {
@@ -110,7 +113,7 @@ fn create(dir: &Path, plan: &Plan, archive: Archive) -> Result<(), String> {
 impl Source {
     fn of(archive: Archive, protocol: Protocol) -> Result<Self, String> {
         let mut contents = Contents::new(protocol);
-        let backup = Backup::check(&archive.path, |command| contents.add(command));
+        let backup = Backup::check(&archive.path, LONGEST_VALUE, &mut contents);
         let backup = backup.map_err(nothing)?;
         match contents.misfits() {
             Some(misfits) => Err(nothing(format!("{misfits}. Restore it as a chain"))),

@@ -9,7 +9,6 @@ use crate::cli::common::pages::{PATIENCE, PAUSE};
 use crate::cli::common::way;
 use chainring::config::Cluster;
 use chainring_client::Connection;
-use chainring_model::kv::MAX_VALUE_BYTES;
 use redis::{ConnectionLike, RedisError, Value};
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -64,9 +63,9 @@ impl Writes {
             return Ok(());
         }
         if command.is_cut {
-            self.refuse(&command, &format!("it has a value of more than {MAX_VALUE_BYTES} bytes"));
+            self.refuse(&command, "it has a value that is longer than `value-size` in [limits]");
             self.dropped = Some(command.number);
-            if !command.is_string() {
+            if !command.is_whole() {
                 self.waiting.push(command.into_delete());
             }
             return Ok(());
@@ -147,7 +146,7 @@ impl Writes {
             let why = error.as_ref().and_then(RedisError::detail);
             self.refuse(&command, why.unwrap_or("it is refused"));
         }
-        if command.is_string() {
+        if command.is_whole() {
             self.waiting.extend((!is_refused).then_some(command));
             return Ok(());
         }

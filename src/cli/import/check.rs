@@ -1,0 +1,50 @@
+//! `import --check`: what a server's clients use that Chainring lacks.
+
+use crate::cli::common::source::Source;
+use chainring::config::Protocol;
+use chainring_commands::{left_out, register};
+use redis::InfoDict;
+
+/// Returns a sentence for each such command or setting.
+pub fn usage(source: &Source, protocol: Protocol) -> Result<Vec<String>, String> {
+    let Ok(info) = redis::cmd("INFO").arg("all").query::<InfoDict>(&mut source.connect()?) else {
+        return Ok(vec![format!("{} refuses INFO, so its commands are unknown", source.address)]);
+    };
+    let mut found = Vec::new();
+    for field in info.keys() {
+        let line: String = info.get(field).unwrap_or_default();
+        let calls = line.split(',').find_map(|it| it.strip_prefix("calls=")?.parse::<u64>().ok());
+        if let (Some(name), Some(calls @ 1..)) = (field.strip_prefix("cmdstat_"), calls)
+            && let Some(why) = lack(name, protocol)
+        {
+            let name = name.replace('|', " ").to_uppercase();
+            found.push(format!("the command {} (calls: {calls}) {why}", name.escape_debug()));
+        }
+    }
+    found.sort();
+    let policy = info.get::<String>("maxmemory_policy").filter(|policy| policy != "noeviction");
+    if let Some(policy) = policy.filter(|_| info.get("maxmemory") != Some(0_u64)) {
+        found.push(format!("Chainring does not evict ({policy:?}): give cached keys a deadline"));
+    }
+    Ok(found)
+}
+
+/// Says why a command such as `get` or `acl|log` would fail. Redis's own administration does not
+/// count, since its replicas and its operators use that, and not its clients.
+fn lack(name: &str, protocol: Protocol) -> Option<String> {
+    let command = name.split('|').next().unwrap_or(name);
+    let is_it = |known: &&str| [name, command].iter().any(|it| it.eq_ignore_ascii_case(known));
+    if let Some(group) = left_out::GROUPS.iter().find(|group| group.names.iter().any(is_it)) {
+        let is_administration = group.names.iter().any(|it| matches!(*it, "PSYNC" | "ACL|SETUSER"));
+        return (!is_administration).then(|| format!("is left out. {}", group.instead));
+    }
+    let is_common =
+        matches!(name, "scan" | "keys" | "dbsize" | "flushall" | "flushdb" | "memory|usage");
+    match chainring_commands::lookup(command.as_bytes()) {
+        Some(spec) if protocol == Protocol::Ring && !register::takes(spec) && !is_common => {
+            Some("needs a chain".into())
+        }
+        None if !left_out::is_of_the_node(command.as_bytes()) => Some("is unknown here".into()),
+        _ => None,
+    }
+}

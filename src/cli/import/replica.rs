@@ -1,0 +1,133 @@
+//! The replica's side of Redis's replication protocol, up to the start of the log.
+
+use super::progress::Progress;
+use crate::cli::common::source::Source;
+use bytesize::ByteSize;
+use chainring_client::Stream;
+use chainring_tools::log::{Log, pack};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
+
+/// A place in a server's log.
+#[derive(Clone)]
+pub struct Place {
+    /// The replication ID, which names the log.
+    pub id: String,
+    pub log: Log,
+}
+
+impl Place {
+    pub fn parse(text: &str) -> Option<Place> {
+        let mut words = text.split(' ');
+        let (id, offset) = (words.next()?.into(), words.next()?.parse().ok()?);
+        let db = words.next().map_or(Some(0), |db| db.parse().ok())?;
+        Some(Place { id, log: Log { offset, db, is_in_transaction: false } })
+    }
+
+    pub fn text(&self) -> String {
+        format!("{} {} {}", self.id, self.log.offset, self.log.db)
+    }
+}
+
+/// A connection on which the server sends its log.
+pub struct Replica {
+    pub stream: BufReader<Stream>,
+    /// Where that log begins.
+    pub place: Place,
+    /// The data at that place, unless the server resumes where it was asked to.
+    pub snapshot: Option<File>,
+}
+
+pub enum Refusal {
+    /// Another attempt may succeed.
+    Passing(String),
+    Lasting(String),
+}
+
+/// Attaches to a server, and asks it to resume after `known`.
+pub fn attach(source: &Source, known: Option<Place>) -> Result<Replica, Refusal> {
+    let (address, mut connection) = (&source.address, source.connect().map_err(Refusal::Passing)?);
+    // Valkey sends expiring fields only to a replica of version 9. Others refuse that option.
+    for options in [&["capa", "eof", "capa", "psync2"][..], &["version", "9.0.0"]] {
+        let _ = redis::cmd("REPLCONF").arg(options).exec(&mut connection);
+    }
+    let broken = |error: io::Error| match error.kind() {
+        ErrorKind::Other => Refusal::Lasting(error.to_string()),
+        _ => Refusal::Passing(format!("the connection to {address} broke: {error}")),
+    };
+    let mut stream = BufReader::with_capacity(256 << 10, connection.into_stream());
+    let next = known.as_ref().map_or("-1".into(), |it| it.log.offset.saturating_add(1).to_string());
+    send(stream.get_mut(), &["PSYNC", known.as_ref().map_or("?", |it| &it.id), &next])
+        .map_err(broken)?;
+    let reply = line(&mut stream).map_err(broken)?;
+    let (code, rest) = reply.split_once(' ').unwrap_or((&reply, ""));
+    match (code, known, Place::parse(rest)) {
+        ("+CONTINUE", Some(Place { id, log }), _) => {
+            let id = if rest.is_empty() { id } else { rest.into() };
+            Ok(Replica { stream, place: Place { id, log }, snapshot: None })
+        }
+        ("+FULLRESYNC", _, Some(place)) => {
+            Ok(Replica { snapshot: Some(download(&mut stream).map_err(broken)?), stream, place })
+        }
+        ("-LOADING" | "-NOMASTERLINK" | "-BUSY", ..) => {
+            Err(Refusal::Passing(format!("{address} is not ready: {rest:?}")))
+        }
+        _ => Err(Refusal::Lasting(forbidden(address, &reply))),
+    }
+}
+
+pub fn forbidden(address: &str, reply: &str) -> String {
+    format!(
+        "{address} does not allow replication: {reply:?}. Its user needs +psync and +replconf, which \
+         hosted servers often forbid. Otherwise stop its writers and make a plain copy: `import \
+         --from` without --follow, or `export --from`"
+    )
+}
+
+pub fn send(stream: &mut Stream, words: &[&str]) -> io::Result<()> {
+    stream.write_all(&pack(words, &[]))?;
+    stream.flush()
+}
+
+/// Reads the next line that is not empty. A server sends empty ones while it prepares a snapshot.
+fn line(stream: &mut impl BufRead) -> io::Result<String> {
+    loop {
+        let mut line = Vec::new();
+        stream.take(1024).read_until(b'\n', &mut line)?;
+        match line.trim_ascii() {
+            _ if !line.ends_with(b"\n") => return Err(ErrorKind::UnexpectedEof.into()),
+            [] => {}
+            text => return Ok(String::from_utf8_lossy(text).into()),
+        }
+    }
+}
+
+/// Copies the snapshot to a temporary file. The server gives its length, or a mark that ends it.
+fn download(stream: &mut BufReader<Stream>) -> io::Result<File> {
+    let header = line(stream)?;
+    let (mark, length) = match (header.strip_prefix("$EOF:"), header.get(1..).map(str::parse)) {
+        (Some(mark), _) => (mark.as_bytes(), u64::MAX),
+        (None, Some(Ok(length))) => (&[][..], length),
+        _ => return Err(io::Error::new(ErrorKind::InvalidData, format!("it said {header:?}"))),
+    };
+    let (mut file, mut progress) = (tempfile::tempfile().map_err(no_room)?, Progress::new());
+    // The last bytes are kept back, since they may be the mark.
+    let (mut from, mut kept) = (stream.take(length), Vec::new());
+    while from.limit() > 0 && (mark.is_empty() || kept != mark) {
+        let bytes @ [_, ..] = from.fill_buf()? else { return Err(ErrorKind::UnexpectedEof.into()) };
+        kept.extend_from_slice(bytes);
+        let (read, sure) = (bytes.len(), kept.len().saturating_sub(mark.len()));
+        from.consume(read);
+        file.write_all(&kept[..sure]).map_err(no_room)?;
+        kept = kept.split_off(sure);
+        progress.show(|| format!("{} of the snapshot received", ByteSize(length - from.limit())));
+    }
+    Ok(file)
+}
+
+pub fn no_room(error: io::Error) -> io::Error {
+    io::Error::other(format!(
+        "cannot keep the server's data in {}: {error}. Set TMPDIR to a directory with room for it",
+        std::env::temp_dir().display()
+    ))
+}
