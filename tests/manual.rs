@@ -68,6 +68,7 @@ pages! {
     files: "docs/operating/files.md",
     membership: "docs/operating/membership.md",
     monitoring: "docs/operating/monitoring.md",
+    moving: "docs/operating/moving.md",
     recipes: "docs/operating/recipes.md",
     recovery: "docs/operating/recovery.md",
     security: "docs/operating/security.md",

@@ -29,11 +29,12 @@ const PROGRAMS: [&str; 10] = [
 ];
 
 /// The commands that keep running, and what each prints when it is ready.
-const SERVERS: [(&str, &str); 5] = [
+const SERVERS: [(&str, &str); 6] = [
     ("chainring cluster ", "ready\n"),
     ("chainring node ", " serves "),
     ("chainring explore", "http://"),
     ("chainring status --watch", "HEALTHY"),
+    ("chainring import --follow", "can be switched"),
     ("redis-server ", "Ready to accept"),
 ];
 
