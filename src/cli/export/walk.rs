@@ -29,7 +29,11 @@ pub(super) fn database(
 ) -> Result<(), Failure> {
     let memory = Memory::of(connection)?;
     let (evicted, mut cursor) = (memory.evicted, 0);
-    let mut walk = Walk { connection, export, memory, deadlines: &DEADLINES };
+    // Asked without a key, since the error would quote it, and one that is no UTF-8 cannot be read.
+    let refusal = redis::cmd(DEADLINES[0]).exec(connection).err();
+    let is_unknown = refusal.is_some_and(|error| error.to_string().contains("unknown command"));
+    let deadlines = &DEADLINES[usize::from(is_unknown)..];
+    let mut walk = Walk { connection, export, memory, deadlines };
     loop {
         let (next, keys) = pages::page(walk.connection, cursor)?;
         keys.chunks(KEYS).try_for_each(|keys| walk.copy(keys))?;
