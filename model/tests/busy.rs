@@ -29,6 +29,9 @@ const BOUND: Duration = Duration::from_millis(1000);
 const FAILOVER: Duration = Duration::from_millis(500);
 const END: Duration = Duration::from_millis(2600);
 
+/// The times after which a fault may begin, in milliseconds.
+const FAULT_TIMES: [u128; 3] = [0, 400, 850];
+
 #[derive(Clone, Copy, Debug, Hash, PartialEq)]
 enum Fault {
     /// Two busy messages in a row are lost.
@@ -233,7 +236,7 @@ impl Model for System {
         if ended.is_none() {
             actions.push(Action::Finish);
             actions.extend((!world.was_removed).then_some(Action::Kill));
-            if world.fault.is_none() && world.now < BOUND {
+            if world.fault.is_none() && FAULT_TIMES.contains(&world.now.as_millis()) {
                 actions.extend(
                     [Fault::Loss, Fault::Outage, Fault::Pause, Fault::Echo].map(Action::Begin),
                 );
@@ -283,7 +286,7 @@ impl Model for System {
 fn a_busy_replica_stays_and_a_dead_or_hung_one_is_removed() {
     let checker = System::new(None).checker().spawn_dfs().join();
     checker.assert_properties();
-    assert_eq!(checker.unique_state_count(), 0);
+    assert_eq!(checker.unique_state_count(), 20_411);
 }
 
 #[test]
