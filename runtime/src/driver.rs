@@ -94,9 +94,8 @@ pub use crate::compat::{Lead, Releases};
 
 use self::backlog::Backlog;
 use self::commits::{Commits, Committer};
-use self::event_loop::Current;
 use self::inbox::Shared;
-use self::iteration::{Held, Iteration};
+use self::iteration::{Current, Held, Iteration};
 use self::slot::Slots;
 use crate::clock::{BootClock, Clock};
 use crate::disk::{Disk, DiskError, Disks, Failed};

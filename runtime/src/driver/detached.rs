@@ -9,8 +9,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use stateright::actor::{Actor, Id, Out};
 
-use super::event_loop::Current;
 use super::inbox::Waiting;
+use super::iteration::Current;
 use super::slot::ActorSlot;
 use super::{DriverError, Event, Loop, Next, Outbox};
 

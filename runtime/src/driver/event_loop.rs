@@ -16,7 +16,7 @@ use super::backlog::Backlog;
 use super::commits::Commits;
 use super::detached::{Detached, Turn};
 use super::inbox::{Shared, Waiting};
-use super::iteration::{Held, Iteration, Outgoing};
+use super::iteration::{Current, Held, Iteration, Outgoing};
 use super::observe::{Event, Observer, Step};
 use super::scheduler::{POLL_INTERVAL, Scheduler};
 use super::shaper::is_repeated;
@@ -43,19 +43,6 @@ const MAX_TURN: Duration = Duration::from_millis(5);
 /// once in `SHORT_STEPS` other steps.
 const LARGE_MESSAGE: usize = 64 << 10;
 const SHORT_STEPS: u64 = 16;
-
-/// The turn in progress.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Current {
-    /// The turn's reading of the actors' clock.
-    pub now: Duration,
-    /// When the turn began, if it may detach steps.
-    pub began: Option<Instant>,
-    /// Whether a detached step of an earlier turn is still running.
-    pub is_beside_step: bool,
-    pub fired: u64,
-    pub delivered: u64,
-}
 
 /// When to call [`Loop::turn`] again.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use stateright::actor::{Actor, Id};
 
@@ -20,6 +20,19 @@ pub(super) struct Outgoing<Msg> {
     pub src: Id,
     pub dst: Id,
     pub msg: Msg,
+}
+
+/// The turn in progress.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Current {
+    /// The turn's reading of the actors' clock.
+    pub now: Duration,
+    /// When the turn began, if it may detach steps.
+    pub began: Option<Instant>,
+    /// Whether a detached step of an earlier turn is still running.
+    pub is_beside_step: bool,
+    pub fired: u64,
+    pub delivered: u64,
 }
 
 /// State that a driver's actors share during a loop iteration.
