@@ -2,7 +2,6 @@
 
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::limits::VALUE_BYTES;
 use crate::reply::Reply;
 use crate::spec::Spec;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -23,11 +22,19 @@ pub(crate) fn invoke(
     {
         return Ok(Reply::Error(text.into()));
     }
-    let result =
-        undoing(context, |context| match words.iter().find(|word| word.len() > VALUE_BYTES) {
-            Some(word) => Err(Error::too_long("value", word.len(), VALUE_BYTES)),
-            None => (spec.handler)(context, words),
-        });
+    context.buffer.held = 0;
+    let result = undoing(context, |context| {
+        words.iter().try_for_each(|word| context.check_value(word.len()))?;
+        let reply = (spec.handler)(context, words)?;
+        if spec.is_write() && context.buffer.index.is_some() {
+            match spec.name() {
+                "flushall" | "flushdb" | "swapdb" => context.note_client_flush()?,
+                name if name.starts_with("import|") => {}
+                _ => context.note_client_write()?,
+            }
+        }
+        Ok(reply)
+    });
     match result {
         Err(Error::Reply(text)) => Ok(Reply::Error(text)),
         other => other,
@@ -56,18 +63,20 @@ pub(crate) fn undoing<T>(
         }
         (context.db, context.resp3) = (db, resp3);
     }
+    context.buffer.release(mark);
     result
 }
 
 /// Whether a register can execute a command.
 pub fn takes(spec: &Spec) -> bool {
     if let "keys" | "scan" | "randomkey" | "move" | "copy" | "rename" | "renamenx" | "msetnx"
-    | "lcs" | "bitop" = spec.name()
+    | "lcs" | "bitop" | "sort" | "sort_ro" = spec.name()
     {
         return false;
     }
     match spec.group() {
-        "string" | "bitmap" | "connection" | "scripting" | "generic" => true,
+        "string" | "bitmap" | "connection" | "hyperloglog" | "generic" => true,
+        "scripting" => spec.is_eval(),
         _ => spec.name() == "time",
     }
 }

@@ -4,10 +4,16 @@
 use super::ChainProtocol;
 use crate::config::NodeConfig;
 use crate::node::protocol::{StoreOf, Traffic};
+use chainring_commands::long_string_len;
+use chainring_model::busy::{Heard, Policy};
 use chainring_model::chain::{self, ChainState, Reads, ReplicaState, Report};
 use chainring_model::coordinator::{self, msg::Ask};
-use chainring_model::kv::{Key, Table};
+use chainring_model::kv::{OpId, Table};
+use chainring_runtime::driver::RequestId;
+use chainring_runtime::transport::Purpose;
 use stateright::actor::Id;
+use std::ops::Range;
+use std::time::Duration;
 
 /// Number of bytes in flight at which the head stops delaying writes to group them. At this size,
 /// disk syncs and datagrams are already used efficiently.
@@ -17,7 +23,7 @@ impl Traffic for ChainProtocol {
     const MOVES_OLD_VALUE: bool = false;
     const SERVES_BY_QUORUM: bool = false;
 
-    fn values(msg: &chain::Msg, mut each: impl FnMut(&Key, usize)) {
+    fn values(msg: &chain::Msg, mut each: impl FnMut(&[u8], usize)) {
         let mut rows = |rows: &[(chain::Key, chain::Row)]| {
             for (key, bytes) in rows.iter().filter_map(|(key, row)| Self::value(key, row)) {
                 each(key, bytes);
@@ -31,18 +37,27 @@ impl Traffic for ChainProtocol {
         }
     }
 
+    fn purpose(msg: &chain::Msg) -> Purpose {
+        match msg {
+            chain::Msg::Request(_) => Purpose::Request,
+            chain::Msg::Fetch(_) | chain::Msg::Caught(_) => Purpose::PageRequest,
+            chain::Msg::Rows(_) | chain::Msg::Changes(_) => Purpose::Page,
+            _ => Purpose::Other,
+        }
+    }
+
     fn replica_store(state: &Self::State) -> Option<&StoreOf<Self>> {
         let ChainState::Replica(replica) = state else { return None };
         Some(&replica.store)
     }
 
-    fn value<'a>(key: &'a chain::Key, row: &chain::Row) -> Option<(&'a Key, usize)> {
-        match (key, row) {
-            (chain::Key::Data(key), chain::Row::Data { value, .. })
-                if key.table() == Table::Plain =>
-            {
-                Some((key, value.len()))
-            }
+    fn value<'a>(key: &'a chain::Key, row: &chain::Row) -> Option<(&'a [u8], usize)> {
+        let (chain::Key::Data(key), chain::Row::Data { value, .. }) = (key, row) else {
+            return None;
+        };
+        match (key.table(), &key[..]) {
+            (Table::Plain, name) => Some((name, value.len())),
+            (Table::Keys, [_db, name @ ..]) => Some((name, long_string_len(value)?)),
             _ => None,
         }
     }
@@ -52,6 +67,26 @@ impl Traffic for ChainProtocol {
     fn probe(node: &NodeConfig, _: u64) -> Option<(Id, chain::Msg)> {
         let ask = coordinator::Msg::Ask(Ask { epoch: 0 });
         Some((node.coordinator_actor(), chain::Msg::Views(ask)))
+    }
+
+    fn may_take_long(state: &Self::State, msg: &chain::Msg) -> bool {
+        matches!(state, ChainState::Replica(_)) && !matches!(msg, chain::Msg::Views(_))
+    }
+
+    fn postpone(
+        policy: &Policy,
+        heard: &Heard,
+        state: &Self::State,
+        timer: Self::Timer,
+        set: Range<Duration>,
+    ) -> Option<Duration> {
+        policy.postpone_in_chain(heard, state, timer, set)
+    }
+
+    fn request(msg: &chain::Msg) -> Option<RequestId> {
+        let chain::Msg::Request(request) = msg else { return None };
+        let OpId { gateway, incarnation, lane, seq } = request.id;
+        Some((gateway, u64::from(incarnation) << 32 | u64::from(lane), seq))
     }
 
     fn is_heartbeat(msg: &chain::Msg) -> bool {

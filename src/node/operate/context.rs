@@ -1,8 +1,9 @@
 //! The state that a running node's tasks share, and its sections of `INFO`.
 
-use super::{Access, Clocks, Operate};
+use super::{Access, Clocks, Kills, Operate};
 use crate::config::{Cluster, NodeConfig};
-use crate::node::level::Level;
+use crate::node::activity::Activity;
+use crate::node::level::{LIMITS, Level};
 use crate::node::members::Membership;
 use crate::node::observe::{ActorStatus, Roster, StatusRegistry};
 use crate::node::protocol::Role;
@@ -10,6 +11,8 @@ use crate::node::session::client::GatewayClient;
 use crate::resp::Lines;
 use crate::tell;
 use chainring_commands::Placement;
+use chainring_commands::limits::Limits;
+use chainring_runtime::clock::{BootClock, Clock};
 use chainring_runtime::journal::Room;
 use chainring_runtime::transport::Transport;
 use stateright::actor::Id;
@@ -31,6 +34,7 @@ pub(crate) struct Context<P: Operate> {
     pub roster: Roster,
     pub members: Arc<Membership>,
     pub level: Level,
+    pub activity: Arc<Activity>,
     pub registry: StatusRegistry<P>,
     pub transport: Arc<OnceLock<Transport>>,
     /// The node's users and TLS certificate.
@@ -44,6 +48,7 @@ pub(crate) struct Context<P: Operate> {
     pub cut_off: Mutex<Option<BTreeSet<u32>>>,
     /// The time that the nodes have agreed on. See [`Context::now`].
     pub clocks: Clocks,
+    pub kills: Kills,
     /// The node's HTTP address, unless HTTP is off.
     pub http: Option<SocketAddr>,
 }
@@ -58,6 +63,7 @@ impl<P: Operate> Context<P> {
             line("node", self.node.id.to_string()),
             line("ready", yes_or_no(self.minority().is_none()).to_string()),
             line("operations_under_way", under_way.to_string()),
+            line("long_step_ms", self.activity.step.age(BootClock.now()).as_millis().to_string()),
             line("log_lines_lost", tell::lost().to_string()),
             line("http_address", self.http.map(|it| it.to_string()).unwrap_or_default()),
         ];
@@ -97,6 +103,15 @@ impl<P: Operate> Context<P> {
     /// Returns the status of the gateway to the chain with the zero-based index `number`.
     pub fn gateway(&self, number: usize) -> Option<&ActorStatus<P>> {
         self.registry.with_role(Role::Gateway).nth(number).map(|actor| &**actor)
+    }
+
+    /// Returns the node's limits on commands, and whether the feature level allows them.
+    pub fn limits(&self) -> (Limits, bool) {
+        let table = self.members.tuning.limits.unwrap_or_default();
+        let mut limits = self.with_roster(|cluster| table.of(cluster));
+        // A script that outlasted `busy` would cost each head in turn its place.
+        limits.script_time = limits.script_time.min(self.members.tuning.busy() / 2);
+        (limits, self.level.get().in_use >= LIMITS)
     }
 
     /// Returns the cluster's number.

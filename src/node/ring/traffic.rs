@@ -4,16 +4,19 @@
 use super::RingProtocol;
 use crate::config::NodeConfig;
 use crate::node::protocol::{StoreOf, Traffic};
-use chainring_model::kv::Key;
+use chainring_model::busy::{Heard, Policy};
 use chainring_model::ring::encoding::Message;
 use chainring_model::ring::{self, RingState};
+use chainring_runtime::transport::Purpose;
 use stateright::actor::Id;
+use std::ops::Range;
+use std::time::Duration;
 
 impl Traffic for RingProtocol {
     const MOVES_OLD_VALUE: bool = true;
     const SERVES_BY_QUORUM: bool = true;
 
-    fn values(msg: &ring::Msg, mut each: impl FnMut(&Key, usize)) {
+    fn values(msg: &ring::Msg, mut each: impl FnMut(&[u8], usize)) {
         let copies = match msg {
             ring::Msg::Accept(accept) => return each(&accept.key, length(&accept.content)),
             ring::Msg::Rows(fetched) => &fetched.rows,
@@ -25,18 +28,46 @@ impl Traffic for RingProtocol {
         }
     }
 
+    fn purpose(msg: &ring::Msg) -> Purpose {
+        match msg {
+            ring::Msg::Read(_) | ring::Msg::Prepare(_) => Purpose::Request,
+            ring::Msg::Fetch(_) | ring::Msg::Want(_) => Purpose::PageRequest,
+            ring::Msg::Rows(_) | ring::Msg::Copies(_) => Purpose::Page,
+            _ => Purpose::Other,
+        }
+    }
+
     fn replica_store(state: &Self::State) -> Option<&StoreOf<Self>> {
         let RingState::Node(node) = state else { return None };
         Some(&node.store)
     }
 
-    fn value<'a>(key: &'a ring::Key, row: &ring::Row) -> Option<(&'a Key, usize)> {
+    fn value<'a>(key: &'a ring::Key, row: &ring::Row) -> Option<(&'a [u8], usize)> {
         match (key, row) {
             (ring::Key::Register(_, key), ring::Row::Register(register)) => {
                 Some((key, length(&register.content)))
             }
             _ => None,
         }
+    }
+
+    /// Returns whether a message may give the gateway the value on which it executes commands.
+    fn may_take_long(state: &Self::State, msg: &ring::Msg) -> bool {
+        let RingState::Gateway(_) = state else { return false };
+        match msg {
+            ring::Msg::Invoke(invoke) => !invoke.op.is_read(),
+            msg => matches!(msg, ring::Msg::Vote(_) | ring::Msg::Promise(_)),
+        }
+    }
+
+    fn postpone(
+        policy: &Policy,
+        heard: &Heard,
+        _: &Self::State,
+        timer: Self::Timer,
+        set: Range<Duration>,
+    ) -> Option<Duration> {
+        policy.postpone_in_ring(heard, timer, set)
     }
 
     /// Pings the replica instead of asking for its view, which may be large in a ring.

@@ -8,8 +8,10 @@ use crate::resp::keyspace::Listing;
 use crate::resp::service::DynService;
 use crate::resp::shared::Shared;
 use crate::resp::syntax::PATTERN;
-use crate::resp::words::pattern;
 use chainring_commands::Reply;
+
+/// The most keys that a node returns.
+const NODE_KEYS: usize = 2_000_000;
 
 pub(super) const KEYS: Command = Command {
     name: "KEYS",
@@ -20,7 +22,7 @@ pub(super) const KEYS: Command = Command {
     differs: Some(("KEYS", "refused if too many keys match")),
     arguments: &[PATTERN],
     run: |call| {
-        let wanted = KeyFilter::of(call, Some(pattern(call.words[1])?));
+        let wanted = KeyFilter::of(call, Some(call.words[1]))?;
         Action::exclusive(|service, shared| async move { list(&*service, &shared, &wanted).await })
     },
     ..Command::NEW
@@ -31,9 +33,16 @@ async fn list(service: &dyn DynService, shared: &Shared, wanted: &KeyFilter) -> 
     let Some(_permit) = shared.budget.permit().await else {
         return Reply::error("TRYAGAIN other large replies are being read; use SCAN");
     };
+    let most = shared.command_limits().map_or(limits.keys, |_| NODE_KEYS);
     let (mut keys, mut bytes) = (Vec::new(), 0);
     let mut from = Position::default();
-    let listing = Listing { service, chains: shared.executor(), db: wanted.db, kind: None };
+    let listing = Listing {
+        service,
+        chains: shared.executor(),
+        db: wanted.db,
+        kind: None,
+        pattern: &wanted.text,
+    };
     loop {
         let Some(page) = listing.page(from, limits.scan_page).await else {
             return UNAVAILABLE;
@@ -46,8 +55,8 @@ async fn list(service: &dyn DynService, shared: &Shared, wanted: &KeyFilter) -> 
                 format!("ERR more than {} bytes of keys match; use SCAN", limits.reply_bytes);
             return Reply::Error(text.into());
         }
-        if keys.len() > limits.keys {
-            let text = format!("ERR more than {} keys match; use SCAN", limits.keys);
+        if keys.len() > most {
+            let text = format!("ERR more than {most} keys match; use SCAN");
             return Reply::Error(text.into());
         }
         match page.next {
