@@ -8,6 +8,7 @@ use chainring_model::chain::msg::{Reply, Request, Scan, ScanFor};
 use chainring_model::chain::{self, Msg, Reads, Row, SCAN_KEYS};
 use chainring_model::kv::{Key, Value};
 use chainring_model::machine::{Order, Range, Rows};
+use chainring_model::store::Visitor;
 use chainring_spec::chain::{self as spec, Epoch, Node, State};
 use std::cell::Cell;
 use std::ops::RangeBounds;
@@ -136,6 +137,15 @@ impl Rows for Watched<'_> {
         let end = found.last().filter(|_| found.len() == limit).map(|(key, ..)| key);
         self.note_range(range, order, end);
         found
+    }
+
+    fn scan_with(&self, range: Range<'_>, order: Order, each: Visitor<'_>) {
+        let mut end = None;
+        self.call.rows.scan_with(range, order, &mut |key, index, value| {
+            end = (!each(key, index, value)).then(|| Key::of(range.0, key.into()));
+            end.is_none()
+        });
+        self.note_range(range, order, end.as_ref());
     }
 
     fn keys(&self) -> u64 {
