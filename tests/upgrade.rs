@@ -192,14 +192,14 @@ fn a_ring_of_format_5_opens_whole() {
 }
 
 #[test]
-fn a_chain_with_stored_times_opens_whole() {
-    let cluster = opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, "5-level-2"));
-    assert!(read_types(&cluster, 1, cluster.dir.path()) > 15);
+fn a_chain_of_format_6_opens_whole() {
+    let cluster = opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, 6));
+    assert!(read_types(&cluster, 1, cluster.dir.path()) > 30);
 }
 
 #[test]
-fn a_ring_with_stored_times_opens_whole() {
-    let cluster = opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, "5-level-2"));
+fn a_ring_of_format_6_opens_whole() {
+    let cluster = opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, 6));
     assert!(read_types(&cluster, 1, cluster.dir.path()) > 8);
 }
 
@@ -241,6 +241,7 @@ fn a_released_backup_is_imported_whole() {
 fn a_released_backup_of_one_moment_is_restored_whole() {
     let restore = ["restore", "moment", "--into"];
     assert!(comes_back_whole(Protocol::Chain, 5, restore) > 15);
+    assert!(comes_back_whole(Protocol::Chain, 6, restore) > 30);
     assert!(comes_back_whole(Protocol::Ring, 5, restore) > 8);
 }
 

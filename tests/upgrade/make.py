@@ -1,13 +1,14 @@
 """Makes the archives that tests/upgrade.rs opens: clusters that a release left when it was killed.
 
-    python3 tests/upgrade/make.py PROGRAM FORMAT [LEVEL]
+    python3 tests/upgrade/make.py PROGRAM FORMAT [PREVIOUS]
 
 PROGRAM is the `chainring` of that release, and FORMAT is its store format. The archives here were
 written by commits cd87285 (format 1), ea617ef (2), 8f49a4a (3), 8c1894e with the export of all
-types (4), and version 0.1.4 (5). Never make one again with a later program: add archives for a new
-format instead. Needs redis-py, GNU tar and xz.
+types (4), and versions 0.1.4 (5) and 0.1.9 (6). Never make one again with a later program: add
+archives for a new format instead. Needs redis-py, GNU tar and xz.
 
-LEVEL is a feature level that adds rows to the format. Version 0.1.9 wrote level 2 of format 5.
+Format 6 needs PREVIOUS, a `chainring` of format 5. That writes the collections of `OLD` first, so
+the chain has some that are partly converted, besides the others of `PACKED`.
 
 An archive is the directory of `chainring cluster`, and `keys.json`. That file maps each key to the
 values that it may have (null: absent): two where a write was in flight at the kill, else one. Its
@@ -95,6 +96,53 @@ STRINGS: list[tuple[str, str | None]] = [
     ("KEYS typed:x*", f"typed:{LONG}"),
     ("DBSIZE", "2"),
     ("SELECT 0", "OK"),
+]
+
+
+def many(words: str, count: int) -> str:
+    return " ".join(words.format(number) for number in range(count))
+
+
+def large(name: str, count: int) -> list[tuple[str, str | None]]:
+    """Commands that write a collection of each type."""
+    return [
+        (f"RPUSH typed:{name}:list {many('element:{0}', count)}", None),
+        (f"HSET typed:{name}:hash {many('field:{0} {0}', count)}", None),
+        (f"SADD typed:{name}:set {many('member:{0}', count)}", None),
+        (f"ZADD typed:{name}:scores {many('{0} member:{0}', count)}", None),
+        *((f"XADD typed:{name}:stream {n}-1 a {n}", None) for n in range(400)),
+    ]
+
+
+def changed(name: str, count: int) -> list[tuple[str, str | None]]:
+    """Commands that change and read the collections of `large`."""
+    key, long = f"typed:{name}", LONG * 2
+    return [
+        (f"LPUSH {key}:list {long}", None),
+        (f"LRANGE {key}:list 0 -1", f"{long} {many('element:{0}', count)}"),
+        (f"HSET {key}:hash field:399 {long}", None),
+        (f"HMGET {key}:hash {many('field:{0}', 400)}", f"{many('{0}', 399)} {long}"),
+        (f"HPEXPIREAT {key}:hash {LATE} FIELDS 1 field:7", None),
+        (f"HPEXPIRETIME {key}:hash FIELDS 2 field:7 field:8", f"{LATE} -1"),
+        (f"SREM {key}:set member:399", None),
+        (f"SMISMEMBER {key}:set {many('member:{0}', 400)}", f"{many('1', 399)} 0"),
+        (f"ZREMRANGEBYRANK {key}:scores -50 -1", None),
+        (f"ZRANGE {key}:scores 0 -1", many("member:{0}", count - 50)),
+        (f"ZRANK {key}:scores member:300", "300"),
+        (f"ZREM {key}:scores member:{count - 1}", "0"),
+        (f"XADD {key}:stream 400-1 a {long}", None),
+        (f"XRANGE {key}:stream - +", f"{many('{0}-1 a {0}', 400)} 400-1 a {long}"),
+    ]
+
+
+OLD = large("old", 600)
+
+PACKED: list[tuple[str, str | None]] = [
+    *changed("old", 600),
+    *large("new", 3000),
+    *changed("new", 3000),
+    ("SETBIT typed:bits 500000 1", None),
+    ("BITPOS typed:bits 1", "500000"),
 ]
 
 
@@ -244,15 +292,20 @@ def write(cluster: Cluster, typed: list[tuple[str, str | None]], level: int | No
     return expected
 
 
-def make(program: str, protocol: str, number: int, level: int | None) -> None:
-    suffix = "" if level is None else f"-level-{level}"
-    archive = Path(__file__).resolve().with_name(f"{protocol}-{number}{suffix}.tar.xz")
+def make(program: str, protocol: str, number: int, previous: str | None) -> None:
+    archive = Path(__file__).resolve().with_name(f"{protocol}-{number}.tar.xz")
     with tempfile.TemporaryDirectory() as name:
         directory = Path(name)
-        cluster = Cluster(program, protocol, directory)
+        cluster = Cluster(previous or program, protocol, directory)
         try:
             since, typed = (4, TYPED) if protocol == "chain" else (5, STRINGS)
-            expected = write(cluster, typed if number >= since else [], level)
+            if number >= 6 and protocol == "chain":
+                cluster.start(1, 2, 3)
+                write_typed(cluster, OLD)
+                cluster.kill(1, 2, 3)
+                typed = typed + PACKED
+            cluster.program = program
+            expected = write(cluster, typed if number >= since else [], 2 if number >= 6 else None)
         finally:
             cluster.kill(*cluster.nodes)
         keys = {
@@ -273,9 +326,9 @@ def make(program: str, protocol: str, number: int, level: int | None) -> None:
 def main() -> None:
     if len(sys.argv) not in (3, 4):
         sys.exit(__doc__)
-    program, number, *level = sys.argv[1:]
+    program, number, *previous = sys.argv[1:]
     for protocol in ("chain", "ring"):
-        make(program, protocol, int(number), int(level[0]) if level else None)
+        make(program, protocol, int(number), previous[0] if previous else None)
 
 
 if __name__ == "__main__":
