@@ -36,8 +36,18 @@ const LONGEST_WORD: u64 = 4 << 30;
 const LONGEST_COMMAND: usize = 16 << 20;
 
 /// The commands that go on with the key that `DEL` has begun.
-const FOLLOWING: [&str; 9] =
-    ["RPUSH", "HSET", "SADD", "ZADD", "XADD", "XSETID", "XGROUP", "XCLAIM", "PEXPIREAT"];
+const FOLLOWING: [&str; 10] = [
+    "RPUSH",
+    "HSET",
+    "SADD",
+    "ZADD",
+    "XADD",
+    "XSETID",
+    "XGROUP",
+    "XCLAIM",
+    "PEXPIREAT",
+    "HPEXPIREAT",
+];
 
 /// How many keys there are of a kind, and the first of them.
 #[derive(Default)]
