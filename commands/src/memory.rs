@@ -32,7 +32,7 @@ static MEMORY: &[Spec] = &[
         .doc("4.0.0", "key [SAMPLES count]", "Returns about how many bytes a key takes.")
         .differing(
             "These are bytes in one copy on disk. The size of a collection is estimated from 64 \
-             samples, or with `SAMPLES` from up to 10,000.",
+             samples. `SAMPLES` counts only for elements that are not converted yet.",
         ),
     Spec::new("server", "memory|help", 2, "loading stale", |_, _| Ok(help("MEMORY", MEMORY)))
         .no_keys()
@@ -63,15 +63,15 @@ fn usage(context: &mut Context, words: &[&[u8]]) -> Result {
     for prefix in prefixes(&collection) {
         bytes = bytes.saturating_add(bytes_under(context, &collection, &prefix, samples)?);
     }
-    Ok(Reply::count(bytes.saturating_add(chunk_bytes(context, &collection, samples)?)))
+    Ok(Reply::count(bytes.saturating_add(chunk_bytes(context, &collection)?)))
 }
 
-/// Estimates the bytes of a collection's chunks. It reads a few at each of up to `samples` evenly
+/// Estimates the bytes of a collection's chunks. It reads a few at each of up to [`SAMPLES`] evenly
 /// spaced numbers, since numbers that are no longer in use leave gaps.
-fn chunk_bytes(context: &mut Context, of: &Collection, samples: usize) -> Result<u64> {
+fn chunk_bytes(context: &mut Context, of: &Collection) -> Result<u64> {
     let (mut next, end, mut sum) = (1, of.chunks.last + 1, 0);
     let row = |number| Bytes::from(numbered_row(CHUNK, of.object(), number));
-    for left in (1..=samples as u64).rev() {
+    for left in (1..=SAMPLES as u64).rev() {
         let (from, to) = (Included(row(next)), Excluded(row(end)));
         // The first number found, the first that was not read, and the end of the stretch.
         let (mut span, mut bytes) = (None, 0);
@@ -139,7 +139,19 @@ mod tests {
 
     #[test]
     fn the_size_grows_with_the_content_and_the_estimate_is_near_the_sum() {
-        let mut store = Store::new();
+        [Store::new(), Store::packing()].into_iter().for_each(check_sizes);
+    }
+
+    #[test]
+    fn the_estimate_leaves_out_chunks_that_are_gone() {
+        let mut store = Store::packing();
+        store.fill("RPUSH l", 0..5000, |n| format!("{n:01000}"));
+        store.run("LTRIM l 2000 -1");
+        store.parts();
+        assert!((3_000_000..3_300_000).contains(&usage(&mut store, "l")));
+    }
+
+    fn check_sizes(mut store: Store) {
         store.run("SET key value");
         assert_eq!(usage(&mut store, "key"), super::ROW_BYTES + 8);
         for (key, command) in [

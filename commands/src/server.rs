@@ -49,8 +49,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .also_reads()
         .doc("4.0.0", "index1 index2", "Exchanges the keys of two databases.")
         .differing(
-            "It moves each key, so the two databases may have at most 4,000 keys together, and \
-             6 MiB of names and strings. It needs a cluster of one chain.",
+            "It moves each key, within the limits of one command. It needs a cluster of one chain.",
         ),
     Spec::new("generic", "wait", 3, "", wait).no_keys().doc(
         "3.0.0",
