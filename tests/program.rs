@@ -6,6 +6,7 @@
 mod backups;
 mod batches;
 mod bench;
+mod busy;
 mod causes;
 mod certificate;
 mod check;
@@ -26,6 +27,7 @@ mod handover;
 mod harness;
 mod hash_tags;
 mod interface;
+mod large_entries;
 mod limits;
 mod links;
 mod listings;

@@ -37,6 +37,7 @@ mod entry;
 mod error;
 mod families;
 pub mod glob;
+mod import_state;
 mod interrupts;
 mod invoke;
 mod keyspace;
@@ -45,8 +46,11 @@ pub mod left_out;
 pub mod limits;
 mod long_string;
 mod message;
+mod nested;
 mod notify;
 mod placement;
+#[doc(hidden)]
+pub mod rdb;
 mod recreate;
 pub mod register;
 mod register_layout;
@@ -65,14 +69,20 @@ mod tree;
 
 // The families of commands. Each has a table `COMMANDS`.
 mod bits;
+mod dump;
 mod expiry;
+mod functions;
+mod geo;
 mod hashes;
+mod hyperloglog;
+mod import;
 mod keys;
 mod lists;
 mod memory;
 mod scripts;
 mod server;
 mod sets;
+mod sort;
 mod sorted_sets;
 mod streams;
 mod strings;
@@ -96,6 +106,7 @@ pub use {
     entry::{execute_at, read_at},
     error::NO_TIME,
     interrupts::{Interrupts, KillSwitch},
+    layout::long_string_len,
     recreate::{long_strings, read_string},
     slices::by_name::list_start,
 };

@@ -14,6 +14,7 @@ use crate::checker::run::{Options, Report, run};
 use crate::checker::state::Saves;
 use crate::claim::{Claim, without};
 use crate::history::{Decisions, History};
+use crate::refinement;
 use chainring_model::ring::RingState;
 use chainring_model::{Mechanism, Without};
 use stateright::Property;
@@ -77,6 +78,9 @@ impl Setup {
         if self.is_unbounded() {
             model = model.property(invariants::listed_is_chosen());
         }
+        if self.is_annotated() {
+            model = model.property(invariants::annotations_kept());
+        }
         if self.are_outcomes_known() {
             model = model.property(invariants::known());
         }
@@ -84,6 +88,7 @@ impl Setup {
             model = model.property(invariants::listings_current());
         }
         let model = claimed.into_iter().fold(model, Checked::property);
+        let model = model.refining(refinement::ring::map, mechanisms);
         reached.fold(model.persisting_before_sending(|_, _| false), Checked::property)
     }
 
@@ -103,8 +108,8 @@ impl Setup {
         if self.reached.contains(&Reached::WriteLost) {
             not_claimed.extend([Claim::Linearizable, Claim::OneLineage, Claim::Held]);
         }
-        // The history does not record which acknowledged batches wrote anything.
-        if self.has_batches() {
+        // The history does not record which batches of several commands wrote anything.
+        if self.has_runs() {
             not_claimed.push(Claim::Held);
         }
         // A gateway that reaches the model's limit on ballot rounds would look like a deadlock.

@@ -12,6 +12,7 @@ use crate::resp::Lines;
 use crate::tell;
 use chainring_commands::Placement;
 use chainring_commands::limits::Limits;
+use chainring_runtime::clock::{BootClock, Clock};
 use chainring_runtime::journal::Room;
 use chainring_runtime::transport::Transport;
 use stateright::actor::Id;
@@ -62,6 +63,7 @@ impl<P: Operate> Context<P> {
             line("node", self.node.id.to_string()),
             line("ready", yes_or_no(self.minority().is_none()).to_string()),
             line("operations_under_way", under_way.to_string()),
+            line("long_step_ms", self.activity.step.age(BootClock.now()).as_millis().to_string()),
             line("log_lines_lost", tell::lost().to_string()),
             line("http_address", self.http.map(|it| it.to_string()).unwrap_or_default()),
         ];
@@ -106,7 +108,10 @@ impl<P: Operate> Context<P> {
     /// Returns the node's limits on commands, and whether the feature level allows them.
     pub fn limits(&self) -> (Limits, bool) {
         let table = self.members.tuning.limits.unwrap_or_default();
-        (self.with_roster(|cluster| table.of(cluster)), self.level.get().in_use >= LIMITS)
+        let mut limits = self.with_roster(|cluster| table.of(cluster));
+        // A script that outlasted `busy` would cost each head in turn its place.
+        limits.script_time = limits.script_time.min(self.members.tuning.busy() / 2);
+        (limits, self.level.get().in_use >= LIMITS)
     }
 
     /// Returns the cluster's number.
