@@ -4,14 +4,21 @@
 //! recorded with the number of those calls in the batch, and a replay repeats it at that number.
 
 use std::cell::{Cell, RefCell};
-use std::sync::Arc;
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// How many killed runs are remembered.
+const REMEMBERED: usize = 64;
 
 /// Ends the slow scripts of a node, from any thread.
 #[derive(Debug, Default)]
 pub struct KillSwitch {
     running: AtomicU64,
     kills: AtomicU64,
+    /// The seeds of the runs that were killed last. A ring executes a run again for each attempt,
+    /// and so does a chain for each retry of a read.
+    killed: Mutex<VecDeque<u64>>,
 }
 
 impl KillSwitch {
@@ -22,11 +29,16 @@ impl KillSwitch {
         is_busy
     }
 
-    /// Counts a script as slow, until the result is dropped.
-    pub(crate) fn watch(self: &Arc<Self>) -> Watched {
+    /// Counts a script of the run with this seed as slow, until the result is dropped.
+    pub(crate) fn watch(self: &Arc<Self>, seed: u64) -> Watched {
         let kills = self.kills.load(SeqCst);
         self.running.fetch_add(1, SeqCst);
-        Watched { switch: Arc::clone(self), kills }
+        let was_killed = self.killed().contains(&seed);
+        Watched { switch: Arc::clone(self), kills, seed, was_killed }
+    }
+
+    fn killed(&self) -> MutexGuard<'_, VecDeque<u64>> {
+        self.killed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -34,17 +46,24 @@ impl KillSwitch {
 pub(crate) struct Watched {
     switch: Arc<KillSwitch>,
     kills: u64,
+    seed: u64,
+    was_killed: bool,
 }
 
 impl Watched {
     pub fn is_killed(&self) -> bool {
-        self.switch.kills.load(SeqCst) != self.kills
+        self.was_killed || self.switch.kills.load(SeqCst) != self.kills
     }
 }
 
 impl Drop for Watched {
     fn drop(&mut self) {
         self.switch.running.fetch_sub(1, SeqCst);
+        if self.is_killed() {
+            let mut killed = self.switch.killed();
+            killed.push_front(self.seed);
+            killed.truncate(REMEMBERED);
+        }
     }
 }
 
@@ -105,5 +124,20 @@ impl Interrupts {
     /// Returns whether this interrupt follows the last call.
     pub(crate) fn has(&self, kind: Interrupt) -> bool {
         self.recorded.borrow().contains(&(self.calls.get(), kind as u8))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_killed_run_stays_killed_when_it_is_executed_again() {
+        let switch = Arc::<KillSwitch>::default();
+        let first = switch.watch(7);
+        assert!(!first.is_killed() && switch.kill() && first.is_killed());
+        drop(first);
+        assert!(!switch.kill());
+        assert!(switch.watch(7).is_killed() && !switch.watch(8).is_killed());
     }
 }

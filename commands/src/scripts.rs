@@ -183,9 +183,10 @@ fn run(context: &mut Context, caller: &mut Caller, mut job: Job) -> engine::Verd
     let mut timer = None;
     if !interrupts.is_replay {
         let stopwatch = context.stopwatch.unwrap_or_else(Stopwatch::start);
-        timer
-            .insert(Timer::new(stopwatch, interrupts.switch.clone().filter(|_| !context.is_brief)))
-            .watched = context.watched.take();
+        // A brief read ends by itself as soon as it is slow.
+        let switch =
+            interrupts.switch.clone().zip((!context.is_brief).then_some(context.header.seed));
+        timer.insert(Timer::new(stopwatch, switch)).watched = context.watched.take();
         if context.is_brief {
             (job.is_brief, job.budget.time) = (true, SLOW);
         }

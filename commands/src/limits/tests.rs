@@ -116,7 +116,8 @@ fn a_collection_keeps_what_coroutines_and_library_functions_use() {
     let script = "local s, seen = ARGV[1]:rep(2^19), {} local function waste(n) \
                   local name = tostring({}) assert(not seen[name]) seen[name] = true \
                   return #(s .. name) - 2^19 .. n end \
-                  return coroutine.wrap(function() return (s:sub(1, 99):gsub(ARGV[1], waste)) end)()";
+                  return coroutine.wrap(function() \
+                  return (s:sub(1, 99):gsub(ARGV[1], waste)) end)()";
     let reply = store(USUAL).run_words(&["EVAL", script, "0", "x"]);
     assert_eq!(reply, format!("{:?}", "17x".repeat(99)));
 }

@@ -65,12 +65,13 @@ pub(super) struct Timer {
     began: Duration,
     /// The steps that the script has earned, which bring time too.
     earned: u64,
-    switch: Option<Arc<KillSwitch>>,
+    /// What may kill the script, and the seed of its run.
+    switch: Option<(Arc<KillSwitch>, u64)>,
     pub watched: Option<Watched>,
 }
 
 impl Timer {
-    pub fn new(mut stopwatch: Stopwatch, switch: Option<Arc<KillSwitch>>) -> Self {
+    pub fn new(mut stopwatch: Stopwatch, switch: Option<(Arc<KillSwitch>, u64)>) -> Self {
         Timer { began: stopwatch.used(), stopwatch, earned: 0, switch, watched: None }
     }
 
@@ -80,7 +81,7 @@ impl Timer {
             return Ok(());
         }
         if used > SLOW && self.watched.is_none() {
-            self.watched = self.switch.as_ref().map(KillSwitch::watch);
+            self.watched = self.switch.as_ref().map(|(switch, seed)| switch.watch(*seed));
         }
         let earned = Duration::from_nanos(self.earned.saturating_mul(NANOS_PER_STEP));
         if self.watched.as_ref().is_some_and(Watched::is_killed) {
