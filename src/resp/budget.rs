@@ -241,8 +241,8 @@ impl Budget {
                 connection = number,
                 bytes,
                 limit,
-                "closing a connection: clients exceed `memory-mib` together, or with large commands \
-                 four times `command-size`, and this one is among the largest"
+                "closing a connection: clients exceed `memory-mib` together, or with large \
+                 commands four times `command-size`, and this one is among the largest"
             );
         }
     }
