@@ -39,6 +39,7 @@ use chainring_model::chain::Reads;
 use chainring_model::front::delivery::Member;
 use chainring_model::kv::{Effects, Key, Table, Value};
 use futures_util::future::BoxFuture;
+use std::borrow::Cow;
 use std::fmt;
 use std::iter::once;
 use std::sync::{Arc, OnceLock};
@@ -256,6 +257,19 @@ impl Chains {
         })
     }
 
+    /// Returns the size of a write for which the disk has room: it takes about four times that.
+    fn largest_write(&self) -> usize {
+        usize::try_from(self.node().disk_room() / 4).unwrap_or(usize::MAX).max(ENTRY_BYTES)
+    }
+
+    /// Adds to an error about `command-size` that the disk has lowered that limit, if it has.
+    pub(super) fn explain(&self, error: &mut Cow<'static, str>) {
+        let is_lowered = self.limits().is_some_and(|it| self.largest_write() < it.command_bytes);
+        if is_lowered && error.contains("`command-size`") {
+            *error += ". This node's disk is nearly full, which lowers that limit for writes";
+        }
+    }
+
     /// Puts encoded commands behind a header. Only nodes of release 0.1.8 use the timestamp in it;
     /// later releases read the clock when they execute the commands.
     pub(super) fn request(
@@ -283,9 +297,7 @@ impl Chains {
         header.is_brief = is_brief && (key.is_none() || !scripts.is_empty());
         header.limits = self.limits().copied();
         if let Some(limits) = header.limits.as_mut().filter(|_| reads.is_none()) {
-            // An entry takes about four times its size on disk.
-            let room = usize::try_from(self.node().disk_room() / 4).unwrap_or(usize::MAX);
-            limits.command_bytes = limits.command_bytes.min(room.max(ENTRY_BYTES));
+            limits.command_bytes = limits.command_bytes.min(self.largest_write());
         }
         let mut run = RunWriter::new(&header);
         items.for_each(|item| run.append(item));

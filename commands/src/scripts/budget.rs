@@ -60,11 +60,11 @@ impl Budget {
             reply_bytes: command_bytes,
             grows: false,
         };
-        // By default a script that touches no data has 10 million steps and 250 ms.
+        // By default a script that touches no data has 10 million steps and 200 ms.
         let scale = script_time.max(Limits::CHAIN.script_time);
         limits.map_or(fixed, |_| Budget {
             steps: scale.as_micros().try_into().unwrap_or(usize::MAX),
-            idle_time: scale / 40 * SLOWNESS,
+            idle_time: scale / 50 * SLOWNESS,
             time: script_time,
             string_bytes: usize::MAX,
             grows: true,

@@ -327,7 +327,12 @@ impl Connection {
                         self.timing.note_script_error(command.slot);
                     }
                     self.window.note(bytes.len(), self.shared.limits.operations);
-                    item::reply(&answers, bytes)
+                    let mut reply = item::reply(&answers, bytes);
+                    if let (Reply::Error(text), Some(chains)) = (&mut reply, self.shared.executor())
+                    {
+                        chains.explain(text);
+                    }
+                    reply
                 }
                 Answer::Watched(versions) => {
                     if let Then::Watch(db, keys) = &command.item.then {
