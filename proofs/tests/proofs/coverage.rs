@@ -2,7 +2,7 @@
 
 use chainring_proofs::coverage::{Kind, missing, taken};
 use chainring_proofs::walk::Protocol;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 fn first_kinds(protocol: Protocol) -> BTreeSet<Kind> {
     taken(protocol).take(30).flatten().collect()
@@ -32,4 +32,21 @@ fn a_kind_that_no_model_takes_is_missing() {
     foreign.retain(|kind| kind.to_string().ends_with("CommitNotice"));
     assert!(!foreign.is_empty());
     assert_eq!(missing(Protocol::Ring, &foreign | &first_kinds(Protocol::Ring)), foreign);
+}
+
+/// With `--nocapture`, prints each kind with the number of walks and models that take it.
+#[test]
+#[ignore = "takes hundreds of walks; .ci/run runs it"]
+fn models_take_the_steps_that_operators_and_failure_detectors_cause() {
+    for (protocol, wanted) in [
+        (Protocol::Chain, "a replica handles Leave and saves"),
+        (Protocol::Ring, "a member handles Gossip and sends Members"),
+    ] {
+        let mut counts = BTreeMap::<_, usize>::new();
+        for kind in taken(protocol).take(1_000).flatten() {
+            *counts.entry(kind.to_string()).or_default() += 1;
+        }
+        counts.iter().for_each(|(kind, count)| println!("{}: {kind}: {count}", protocol.name()));
+        assert!(counts.contains_key(wanted), "{wanted}");
+    }
 }
