@@ -102,8 +102,8 @@ pub(super) fn retries() -> Vec<Entry<Setup>> {
         ),
         Entry::new(
             "ring-batch-often",
-            "a batch is proposed up to three times before its fourth attempt finds it",
-            of_one(setup(&[&[twice()], &[write("incr y")]])).attempts(4).reached([FoundBuiltUpon]),
+            "two gateways execute batches on one node, in up to four attempts each",
+            of_one(setup(&[&[twice()], &[write("incr y")]])).attempts(4).reached([ContendedTwice]),
         ),
         Entry::new(
             "ring-batch-rider-again",
