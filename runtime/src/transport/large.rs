@@ -49,6 +49,9 @@ pub(super) const INBOX_WEIGHT: usize = 640 << 20;
 /// Capacity of the thread's queue.
 const JOBS: usize = 256;
 
+/// Maximum number of one outbox's messages in that queue. Each may hold its own copy of a value.
+const SENDS: usize = 12;
+
 /// How long a transfer counts as making progress after a fragment has arrived.
 const PROGRESS: Duration = Duration::from_millis(500);
 
@@ -77,8 +80,11 @@ pub struct LargeMessages<Msg> {
 impl<Msg: Serialize + Send + 'static> LargeMessages<Msg> {
     /// Creates an outbox for one actor.
     pub fn post(&self) -> UdpOutbox<Msg> {
-        let jobs = self.jobs.clone();
-        let send = Box::new(move |to, ids, msg| jobs.try_send(Job::Send(to, ids, msg)).is_ok());
+        let (jobs, queued) = (self.jobs.clone(), Arc::new(()));
+        let send = Box::new(move |to, ids, msg| {
+            Arc::strong_count(&queued) <= SENDS
+                && jobs.try_send(Job::Send(to, ids, msg, Arc::clone(&queued))).is_ok()
+        });
         let large = LargeSender { purpose: self.purpose, send };
         UdpOutbox::new(Arc::clone(&self.shared), self.book.reader(), Some(large))
     }

@@ -176,3 +176,12 @@ fn the_memory_for_arriving_messages_is_bounded_in_sum() {
         arrivals.is_empty() && !arrivals.makes_needless((ids.1, ids.0), Purpose::PageRequest, &[])
     );
 }
+
+#[test]
+fn few_messages_wait_to_be_encoded() {
+    let [from, _to] = &mut pair(0.0);
+    let shared = Arc::clone(&from.transport.shared);
+    let _stalls_the_thread = shared.transfers.fragmenter();
+    (0..SENDS + 2).for_each(|more| from.send(&"x".repeat(LARGEST + more)));
+    assert_eq!(from.transport.counters().large_given_up, 2);
+}

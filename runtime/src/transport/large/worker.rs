@@ -2,9 +2,9 @@
 
 use std::net::SocketAddr;
 use std::ops::Range;
-use std::sync::Weak;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
@@ -28,8 +28,8 @@ const EXPIRY_INTERVAL: Duration = Duration::from_millis(250);
 const RETENTION_FACTOR: u32 = 8;
 
 pub(super) enum Job<Msg> {
-    /// A message for a peer, with its source and destination.
-    Send(SocketAddr, (Id, Id), Msg),
+    /// A message for a peer, with its source and destination, and a token that its outbox counts.
+    Send(SocketAddr, (Id, Id), Msg, Arc<()>),
     Receive(SocketAddr, Event),
 }
 
@@ -64,7 +64,7 @@ impl<Msg: Clone + PartialEq + Serialize + DeserializeOwned> Worker<Msg> {
             let job = jobs.recv_timeout(if is_idle { Duration::MAX } else { EXPIRY_INTERVAL });
             let Some(shared) = shared.upgrade() else { return };
             match job {
-                Ok(Job::Send(to, ids, msg)) => self.send(&shared, to, ids, msg),
+                Ok(Job::Send(to, ids, msg, _token)) => self.send(&shared, to, ids, msg),
                 Ok(Job::Receive(from, event)) => self.receive(&shared, from, event),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
