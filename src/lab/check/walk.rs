@@ -80,6 +80,9 @@ pub fn walk(
         }
         None => say!("{}: no property was violated", figures(&report)),
     }
+    if !json && report.failure.is_none() {
+        super::refinement::say_total();
+    }
     Ok(if report.failure.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
