@@ -26,8 +26,8 @@ pub trait Machine: Debug + Send + Sync + RefUnwindSafe {
     /// once the reply has reached `room` bytes.
     fn read(&self, run: &Value, room: usize, rows: &dyn Rows) -> Value;
 
-    /// Returns whether the head may log effects above `MAX_BATCH_BYTES` or `MAX_WRITES`. The machine
-    /// must then produce such effects only while all replicas and their transport take them.
+    /// Returns whether the head may log effects above `MAX_BATCH_BYTES` or `MAX_WRITES`. The
+    /// machine must then produce them only while all replicas and their transport take them.
     #[doc(hidden)]
     fn allows_large_effects(&self) -> bool {
         false

@@ -111,7 +111,7 @@ pub trait Store<K, V>: Clone + Debug + PartialEq + Hash {
         (rows, is_end)
     }
 
-    /// Passes the version and the bytes of the row at `key` to `each`, which must not use the store.
+    /// Passes the version and the bytes of a row to `each`, which must not use the store.
     #[doc(hidden)]
     fn get_with(&self, key: &K, each: &mut dyn FnMut(u64, &[u8]))
     where
