@@ -43,6 +43,7 @@ mod probe;
 mod reassembly;
 mod request;
 mod session;
+mod transfers;
 mod wire;
 
 use std::collections::HashMap;
@@ -65,24 +66,27 @@ pub use self::advice::bind_advice;
 pub use self::book::AddressBook;
 pub use self::counters::TransportCounters;
 #[doc(hidden)]
-pub use self::large::{LargeMessages, Purpose};
+pub use self::large::LargeMessages;
 pub use self::lossy::{Faults, LossyLink};
 pub use self::outbox::UdpOutbox;
 pub use self::peer_errors::{PeerErrorKind, PeerErrors};
 pub use self::request::{LONGEST_REPLY, Request, Requester};
 pub use self::session::Key;
+#[doc(hidden)]
+pub use self::transfers::Purpose;
 pub use self::wire::VERSION as WIRE_VERSION;
 pub use crate::compat::{Post, Trouble, Troubled};
 
 use self::book::Reader;
 use self::counters::add;
 use self::fragmenter::{Fragmenter, Limits};
-use self::large::{Event, INBOX_WEIGHT, OnLarge, PATIENCE_FACTOR, Transfers, WINDOW_FACTOR};
+use self::large::{Event, INBOX_WEIGHT, OnLarge};
 use self::outbox::SharedSocket;
 use self::peer_errors::normalize;
 use self::probe::Probe;
 use self::reassembly::{FragmentOutcome, Reassembly, answers};
 use self::session::{HandshakeOutcome, Sessions};
+use self::transfers::{PATIENCE_FACTOR, Transfers, WINDOW_FACTOR};
 use self::wire::{
     Acknowledgement, FRAGMENT_HEADER, Fragment, Handshake, Kind, LARGEST_DATAGRAM, Record,
     Rejection,

@@ -15,32 +15,19 @@
 
 mod worker;
 
-use std::collections::HashSet;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
-use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use stateright::actor::Id;
 
-use super::fragmenter::{Fingerprint, Fragmenter, Limits};
+use super::fragmenter::Fingerprint;
 use super::outbox::{LargeSender, SharedSocket};
+use super::transfers::{Purpose, Reservation};
 use super::{AddressBook, Receiver, Transport, TransportError, UdpOutbox};
-use crate::codec::MAX_LARGE_BYTES;
 use worker::{Job, Worker};
-
-/// Maximum bytes of large messages that a node encodes for sending, and the same for receiving.
-pub(super) const BUFFERED_BYTES: usize = MAX_LARGE_BYTES + (512 << 20);
-
-/// A transfer is abandoned after this multiple of the transport's `patience` without progress.
-pub(super) const PATIENCE_FACTOR: u32 = 4;
-
-/// The window for large messages is at most this multiple of the usual one.
-pub(super) const WINDOW_FACTOR: usize = 4;
 
 /// The most that one message counts towards an inbox's size. A node's inbox of 2 GiB then
 /// takes three large messages, and still has space for small ones.
@@ -51,23 +38,6 @@ const JOBS: usize = 256;
 
 /// Maximum number of one outbox's messages in that queue. Each may hold its own copy of a value.
 const SENDS: usize = 12;
-
-/// How long a transfer counts as making progress after a fragment has arrived.
-const PROGRESS: Duration = Duration::from_millis(500);
-
-/// How a protocol uses a message, which decides how its retries are handled.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-#[non_exhaustive]
-pub enum Purpose {
-    /// A request whose answer may be large, and which is retried unchanged.
-    Request,
-    /// A request for the next page of a state transfer, which is retried until a page arrives.
-    PageRequest,
-    /// A page of a state transfer. It is built anew for each request, so it is not kept.
-    Page,
-    /// Any other message. If it is large, its clones must share their memory.
-    Other,
-}
 
 /// Creates outboxes that also send large messages: see [`Receiver::carry_large`].
 pub struct LargeMessages<Msg> {
@@ -129,128 +99,6 @@ pub(super) enum Event {
     Repeat(Fingerprint),
     /// The receiver has no copy to deliver again.
     Missing(Fingerprint),
-}
-
-/// The state of large messages that a transport's threads share.
-pub(super) struct Transfers {
-    fragmenter: Mutex<Fragmenter>,
-    pub arrivals: Arc<Arrivals>,
-    /// Whether the thread is encoding or decoding.
-    is_working: AtomicBool,
-    progressed: Mutex<Option<Instant>>,
-    /// How long an unused copy of a message is kept at least.
-    retention: Duration,
-    /// Bytes that may wait for one peer, or be kept as copies, besides one message of any size.
-    allowance: usize,
-}
-
-impl Transfers {
-    /// Creates the state from the limits for other fragmented messages.
-    pub fn new(usual: Limits, window: usize) -> Self {
-        let limits = Limits {
-            window,
-            kept: BUFFERED_BYTES,
-            timeout: usual.timeout.saturating_mul(PATIENCE_FACTOR),
-            ..usual
-        };
-        Transfers {
-            fragmenter: Mutex::new(Fragmenter::new(limits, fastrand::u64(..)).patient()),
-            arrivals: Arc::default(),
-            is_working: AtomicBool::new(false),
-            progressed: Mutex::default(),
-            retention: usual.timeout,
-            allowance: usual.kept,
-        }
-    }
-
-    pub fn fragmenter(&self) -> MutexGuard<'_, Fragmenter> {
-        lock(&self.fragmenter)
-    }
-
-    pub fn note_progress(&self, now: Instant) {
-        *lock(&self.progressed) = Some(now);
-    }
-
-    pub fn is_progressing(&self) -> bool {
-        self.is_working.load(Relaxed)
-            || lock(&self.progressed).is_some_and(|at| at.elapsed() < PROGRESS)
-    }
-}
-
-/// The large messages that are being reassembled or decoded.
-#[derive(Debug, Default)]
-pub(super) struct Arrivals {
-    /// The messages' total length. It changes only under the lock.
-    bytes: AtomicUsize,
-    messages: Mutex<Vec<Arrival>>,
-}
-
-#[derive(Debug)]
-struct Arrival {
-    ids: (Id, Id),
-    /// Checksums of the requests that the recipient has sent to the sender meanwhile.
-    requests: HashSet<u32>,
-}
-
-/// The memory for one arriving message, which is given back when this is dropped.
-#[derive(Debug)]
-pub(super) struct Reservation {
-    arrivals: Arc<Arrivals>,
-    ids: (Id, Id),
-    bytes: usize,
-    since: Instant,
-}
-
-impl Arrivals {
-    /// Maximum number of requests that are remembered for one message.
-    const REQUESTS: usize = 1 << 16;
-
-    /// Reserves memory for a whole message, so that half-received messages cannot block each other.
-    pub fn reserve(self: &Arc<Self>, ids: (Id, Id), bytes: usize) -> Option<Reservation> {
-        let mut messages = lock(&self.messages);
-        if self.bytes.load(Relaxed) + bytes > BUFFERED_BYTES {
-            return None;
-        }
-        self.bytes.fetch_add(bytes, Relaxed);
-        messages.push(Arrival { ids, requests: HashSet::new() });
-        Some(Reservation { arrivals: Arc::clone(self), ids, bytes, since: Instant::now() })
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.bytes.load(Relaxed) == 0
-    }
-
-    /// Returns whether an outgoing message is a retry whose answer may be arriving.
-    pub fn makes_needless(&self, (src, dst): (Id, Id), purpose: Purpose, encoded: &[u8]) -> bool {
-        let mut messages = lock(&self.messages);
-        let Some(Arrival { requests, .. }) = messages.iter_mut().find(|it| it.ids == (dst, src))
-        else {
-            return false;
-        };
-        if requests.len() == Self::REQUESTS {
-            requests.clear();
-        }
-        match purpose {
-            Purpose::Request => !requests.insert(crc32fast::hash(encoded)),
-            Purpose::PageRequest => true,
-            Purpose::Page | Purpose::Other => false,
-        }
-    }
-}
-
-impl Drop for Reservation {
-    fn drop(&mut self) {
-        let mut messages = lock(&self.arrivals.messages);
-        self.arrivals.bytes.fetch_sub(self.bytes, Relaxed);
-        if let Some(at) = messages.iter().position(|it| it.ids == self.ids) {
-            messages.remove(at);
-        }
-    }
-}
-
-/// Locks a mutex, ignoring poisoning, since no update can panic halfway.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use stateright::actor::Id;
 
-use super::large::{Arrivals, Reservation};
+use super::transfers::{Arrivals, Reservation};
 use super::wire::{BITMAP, Fragment};
 
 /// Estimated memory overhead of an incomplete message. Counting it keeps a flood of tiny messages

@@ -1,9 +1,14 @@
 //! Tests two transports on loopback whose receivers the test turns by hand.
 
 use std::sync::mpsc;
+use std::time::{Duration, Instant};
+
+use stateright::actor::Id;
 
 use super::*;
+use crate::codec::MAX_LARGE_BYTES;
 use crate::driver::{Outbox, Routes};
+use crate::transport::transfers::{Arrivals, BUFFERED_BYTES, Transfers};
 use crate::transport::{Endpoint, Faults, TransportConfig};
 
 const LARGEST: usize = 10_000;
@@ -115,7 +120,7 @@ fn other_messages_pass_a_large_one() {
     let (nodes, long, medium) = (&mut pair(0.0), "x".repeat(LONG), "m".repeat(LARGEST - 3));
     assert!(!nodes[0].transport.is_carrying_large());
     begin(nodes, &long);
-    assert!(nodes.iter().all(|node| lock(&node.transfers().progressed).is_some()));
+    assert!(nodes.iter().all(|node| node.transfers().progressed.lock().unwrap().is_some()));
     nodes[0].send("heartbeat");
     nodes[0].send(&medium);
     assert_eq!([(); 3].map(|()| next(nodes, 1).len()), [9, medium.len(), LONG]);

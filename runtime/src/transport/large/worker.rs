@@ -11,13 +11,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use stateright::actor::Id;
 
-use super::{Event, INBOX_WEIGHT, Purpose, Transfers};
+use super::{Event, INBOX_WEIGHT};
 use crate::codec;
 use crate::driver::Routes;
 use crate::transport::PeerErrorKind;
 use crate::transport::counters::add;
 use crate::transport::fragmenter::Fingerprint;
 use crate::transport::outbox::SharedSocket;
+use crate::transport::transfers::{Purpose, Transfers};
 use crate::transport::wire::{self, Kind};
 
 /// Interval at which kept messages are checked for expiry.
