@@ -87,8 +87,6 @@ pub mod checker {
 /// Models of chain replication.
 pub mod chain {
     pub mod invariants;
-    #[cfg(test)]
-    mod large_entries;
     pub mod liveness;
     mod model;
     pub mod models;

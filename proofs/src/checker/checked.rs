@@ -281,7 +281,8 @@ where
     }
 
     /// Applies `change` to each actor. Call this before the search starts.
-    pub(crate) fn each_actor(mut self, change: impl FnMut(&mut A)) -> Self {
+    #[doc(hidden)]
+    pub fn each_actor(mut self, change: impl FnMut(&mut A)) -> Self {
         self.inner.actors.iter_mut().for_each(change);
         self
     }

@@ -6,6 +6,7 @@ mod agreement;
 mod catalogue;
 mod certificate;
 mod coverage;
+mod large_entries;
 mod liveness;
 mod machine;
 mod membership;

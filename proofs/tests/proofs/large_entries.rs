@@ -4,18 +4,19 @@
 //! pieces in which a transport carries an entry are not modelled: a message arrives whole or not at
 //! all.
 
-use super::world::{ChainModel, ProofActor, World, members};
-use super::{Client, CrashTargets, Reached, Setup};
-use crate::checker::graph;
-use crate::checker::reduce::Pruning;
-use crate::machine::writing;
 use chainring_model::Without;
+use chainring_proofs::chain::world::{ChainModel, ProofActor, World, members};
+use chainring_proofs::chain::{Client, CrashTargets, Reached, Setup};
+use chainring_proofs::checker::graph;
+use chainring_proofs::checker::reduce::Pruning;
+use chainring_proofs::machine::writing;
 use stateright::{Model, Property};
 
 const WINDOW_BYTES: usize = 8;
 
 fn clients() -> [Client; 2] {
-    ["incr x, incr y, incr x, incr y, incr x", "incr x"].map(|run| Client::sending([writing(run)]))
+    ["incr x, incr y, incr x, incr y, incr x", "incr x"]
+        .map(|run| Client { lanes: vec![vec![writing(run)]], ..Client::new([]) })
 }
 
 /// Returns whether the sizes of some member's uncommitted entries satisfy `holds`.
