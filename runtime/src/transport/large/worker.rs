@@ -2,22 +2,23 @@
 
 use std::net::SocketAddr;
 use std::ops::Range;
-use std::sync::Weak;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use stateright::actor::Id;
 
-use super::{Event, INBOX_WEIGHT, Purpose, Transfers};
+use super::{Event, INBOX_WEIGHT};
 use crate::codec;
 use crate::driver::Routes;
 use crate::transport::PeerErrorKind;
 use crate::transport::counters::add;
 use crate::transport::fragmenter::Fingerprint;
 use crate::transport::outbox::SharedSocket;
+use crate::transport::transfers::{Purpose, Transfers};
 use crate::transport::wire::{self, Kind};
 
 /// Interval at which kept messages are checked for expiry.
@@ -28,8 +29,8 @@ const EXPIRY_INTERVAL: Duration = Duration::from_millis(250);
 const RETENTION_FACTOR: u32 = 8;
 
 pub(super) enum Job<Msg> {
-    /// A message for a peer, with its source and destination.
-    Send(SocketAddr, (Id, Id), Msg),
+    /// A message for a peer, with its source and destination, and a token that its outbox counts.
+    Send(SocketAddr, (Id, Id), Msg, Arc<()>),
     Receive(SocketAddr, Event),
 }
 
@@ -64,7 +65,7 @@ impl<Msg: Clone + PartialEq + Serialize + DeserializeOwned> Worker<Msg> {
             let job = jobs.recv_timeout(if is_idle { Duration::MAX } else { EXPIRY_INTERVAL });
             let Some(shared) = shared.upgrade() else { return };
             match job {
-                Ok(Job::Send(to, ids, msg)) => self.send(&shared, to, ids, msg),
+                Ok(Job::Send(to, ids, msg, _token)) => self.send(&shared, to, ids, msg),
                 Ok(Job::Receive(from, event)) => self.receive(&shared, from, event),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
