@@ -11,6 +11,9 @@
 //! A delete writes a *tombstone*. Once all replicas of a stable view hold it, a node may *purge*
 //! it, and so forget the key's register. What remains is the node's *floor*, one ballot that counts
 //! as promised for all keys without a register. [`logic`](crate::logic) explains the notation.
+//!
+//! The specification continues in `ring/`, with `purges.rs`, `axioms.rs`, and `history.rs` for the
+//! ghost state.
 
 pub(crate) mod proof;
 
@@ -296,43 +299,8 @@ impl State {
     }
 }
 
-/// # Steps of a purge
-impl State {
-    /// Reports that the node will hold no value older than `ballot`: it stores that ballot, or has
-    /// no register and a floor at least as high. A copy does not count if the node has promised a
-    /// higher ballot, since that promise may have shown the older value.
-    pub fn send_held(&mut self, node: Node, ballot: Ballot) -> Step {
-        let counts = !self.is_copy[node] || self.promised[node] == ballot;
-        let has_it = self.accepted[node] == ballot && self.rule("no copy below a promise", counts);
-        let is_covered = self.rule("missing under a floor", ballot <= self.floor[node]);
-        self.need("purge a tombstone", self.is_tombstone[ballot])?;
-        self.need("held", has_it || self.is_missing(node) && is_covered)?;
-        self.held[(self.epoch[node], node, ballot)] = true;
-        self.note_held(node);
-        Ok(())
-    }
-
-    /// Forgets a tombstone that all replicas hold, so that none can bring an older value back. The
-    /// floor replaces the register's promise, which therefore must not be above the tombstone.
-    pub fn purge(&mut self, node: Node) -> Step {
-        let ballot = self.accepted[node];
-        self.need("purge a tombstone", self.is_tombstone[ballot])?;
-        self.need("all hold it", self.all_hold(self.epoch[node], ballot))?;
-        self.need("nothing higher promised", self.promised[node] == ballot)?;
-        self.forget(node);
-        if self.has_rule("purge raises the floor") {
-            self.floor[node] = max(self.floor[node], ballot);
-        }
-        self.note_purge(self.epoch[node], ballot);
-        Ok(())
-    }
-
-    /// Raises the floor, because the node purges another key or fetches another node's floor.
-    pub fn raise_floor(&mut self, node: Node, ballot: Ballot) -> Step {
-        self.floor[node] = max(self.floor[node], ballot);
-        Ok(())
-    }
-}
+// The steps by which a tombstone is purged.
+mod purges;
 
 /// # Definitions
 impl State {
@@ -399,35 +367,6 @@ impl State {
         self.note_rows(node);
     }
 
-    fn note_base(&mut self, ballot: Ballot, base: Ballot) {
-        let starts_anew = base == Ballot::ZERO && self.follows_purge(ballot);
-        self.is_skipped |= base < self.watched && self.watched < ballot && !starts_anew;
-    }
-
-    fn note_purge(&mut self, epoch: Epoch, ballot: Ballot) {
-        if self.is_tombstone[ballot] && self.watched <= ballot && !self.is_deleted(epoch) {
-            self.deleted_in = epoch;
-            self.deleted_by = ballot;
-        }
-    }
-
-    /// Returns whether a tombstone at or above `watched` was purged in `epoch` or an earlier one.
-    fn is_deleted(&self, epoch: Epoch) -> bool {
-        self.deleted_by != Ballot::ZERO && self.deleted_in <= epoch
-    }
-
-    fn follows_purge(&self, ballot: Ballot) -> bool {
-        self.is_deleted(self.epoch_of[ballot]) && self.deleted_by < ballot
-    }
-
-    fn is_behind(&self, node: Node) -> bool {
-        self.accepted[node] < self.watched && !self.is_deleted(self.epoch[node])
-    }
-
-    fn is_older_value(&self, ballot: Ballot) -> bool {
-        ballot != Ballot::ZERO && ballot < self.watched
-    }
-
     fn serves(&self, node: Node) -> bool {
         self.is_replica(self.epoch[node], node) && !self.fetching[node]
     }
@@ -453,45 +392,5 @@ impl State {
     }
 }
 
-/// # Axioms
-impl State {
-    /// Two majorities of a replica set have one of its nodes in common.
-    pub fn majorities_meet(&self, epoch: Epoch, one: Set, other: Set) -> bool {
-        self.meet(self.old[epoch], one, other) && self.meet(self.new[epoch], one, other)
-    }
-
-    /// If both replica sets have the same size, old replicas that form a majority of the new set
-    /// also form a majority of the old set.
-    pub fn equal_sizes(&self, epoch: Epoch) -> bool {
-        !self.keeps_size(epoch)
-            || self.all(|set: Set| {
-                let are_old =
-                    self.all(|node: Node| !self.contains[(set, node)] || self.is_old(epoch, node));
-                let is_new_majority = self.majority[(self.new[epoch], set)];
-                implies(is_new_majority && are_old, self.majority[(self.old[epoch], set)])
-            })
-    }
-
-    /// A set that contains a majority of the old replicas still does after all other nodes are
-    /// removed.
-    pub fn outsiders_do_not_count(&self, epoch: Epoch, set: Set) -> bool {
-        !self.majority[(self.old[epoch], set)]
-            || self.any(|subset: Set| {
-                self.majority[(self.old[epoch], subset)]
-                    && self.all(|node: Node| {
-                        let counts = self.contains[(set, node)] && self.is_old(epoch, node);
-                        implies(self.contains[(subset, node)], counts)
-                    })
-            })
-    }
-
-    /// The first view is stable, and ballots are ordered by their epochs first.
-    pub fn beginning(&self) -> bool {
-        self.watched > Ballot::ZERO
-            && self.epoch_of[Ballot::ZERO] == Epoch::ZERO
-            && self.old[Epoch::ZERO] == self.new[Epoch::ZERO]
-            && self.all(|low: Ballot, high: Ballot| {
-                implies(low <= high, self.epoch_of[low] <= self.epoch_of[high])
-            })
-    }
-}
+mod axioms;
+mod history;
