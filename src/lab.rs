@@ -8,6 +8,7 @@ pub mod enact;
 pub mod explore;
 #[cfg(feature = "mutants")]
 pub mod faulty;
+mod group;
 mod mutant;
 mod page;
 pub mod prove;
@@ -15,6 +16,7 @@ pub mod replay;
 mod script;
 mod simulate;
 mod spec;
+mod system;
 mod table;
 pub mod torture;
 mod variant;

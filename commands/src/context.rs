@@ -4,6 +4,8 @@ use crate::buffer::Buffer;
 use crate::clock::Clock;
 use crate::error::{Error, Result, Wait};
 use crate::glob::Pattern;
+use crate::interrupts::Watched;
+use crate::limits::Limits;
 use crate::message::{Message, MessageKind};
 use crate::reply::Reply;
 use crate::run::Header;
@@ -24,6 +26,8 @@ pub(crate) struct Context<'a> {
     pub may_block: bool,
     /// Whether a script has called the running command.
     pub in_script: bool,
+    /// Whether the item has the lower limits of a [brief](Header::is_brief) read.
+    pub is_brief: bool,
     /// The reply to `PUBLISH`.
     pub receivers: u32,
     random: u64,
@@ -35,8 +39,12 @@ pub(crate) struct Context<'a> {
     pub expired: Vec<(u8, Vec<u8>)>,
     /// The flags of keyspace notifications, once they have been read.
     pub notifications: Option<u16>,
+    /// Whether the row of an import has been looked for, and is absent.
+    pub has_no_import: bool,
     /// Runs from the entry's first script on.
     pub stopwatch: Option<Stopwatch>,
+    /// Lets `SCRIPT KILL` reach a slow transaction between its scripts.
+    pub watched: Option<Watched>,
     /// The error of the last command or script that was refused for lack of space.
     pub lacked_space: Option<String>,
     /// The user's key patterns, once they have been compiled.
@@ -56,12 +64,15 @@ impl<'a> Context<'a> {
             resp3: false,
             may_block: false,
             in_script: false,
+            is_brief: false,
             receivers: 0,
             answered: 0,
             scanned: None,
             expired: Vec::new(),
             notifications: None,
+            has_no_import: false,
             stopwatch: None,
+            watched: None,
             lacked_space: None,
             patterns: None,
         }
@@ -70,7 +81,49 @@ impl<'a> Context<'a> {
     pub fn start_run(&mut self, header: &'a Header<'a>) {
         (self.header, self.resp3, self.patterns) = (header, header.resp3, None);
         (self.answered, self.scanned) = (0, None);
+        self.buffer.limits = header.limits;
         self.random = self.random.wrapping_add(header.seed.wrapping_mul(0xda94_2042_e4dd_58b5));
+    }
+
+    /// Gives the next item its budgets. `is_read` says whether its sender can run it elsewhere.
+    pub fn start_item(&mut self, is_read: bool) {
+        self.is_brief = is_read && self.header.is_brief;
+        self.buffer.limits =
+            self.header.limits.map(|it| if self.is_brief { it.brief() } else { it });
+        self.buffer.start_item();
+    }
+
+    /// The limits of the running item.
+    pub fn limits(&self) -> Limits {
+        self.buffer.limits.or(self.header.limits).unwrap_or(Limits::FIXED)
+    }
+
+    /// Whether feature level 2 is in use, so that rows may be written in its layout. Nodes learn of
+    /// it at different times, so such rows may exist even if this is false.
+    pub fn has_new_layout(&self) -> bool {
+        self.header.limits.is_some() || self.node_clock.is_some_and(Clock::is_stored)
+    }
+
+    /// Refuses a command whose rows an earlier release would not know.
+    pub fn require_new_layout(&self) -> Result<()> {
+        let text = "TRYAGAIN this needs feature level 2: upgrade and start all nodes";
+        if self.has_new_layout() { Ok(()) } else { Err(Error::fixed(text)) }
+    }
+
+    /// Refuses a string, element, field or member of this many bytes if it is too long.
+    pub fn check_value(&self, bytes: usize) -> Result<()> {
+        let limit = self.limits().value_bytes;
+        match self.header.limits {
+            _ if bytes <= limit => Ok(()),
+            Some(limits) => Err(Error::new(limits.value_error(bytes))),
+            None => Err(Error::too_long("value", bytes, limit)),
+        }
+    }
+
+    /// Pays for memory that a command is about to fill with something other than rows that it has
+    /// read, such as the repeated members of `SRANDMEMBER`.
+    pub fn hold(&mut self, bytes: usize) -> Result<()> {
+        self.buffer.hold(bytes)
     }
 
     /// The time in ms since 1970, if the clocks can be trusted.

@@ -78,7 +78,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
     row("scan", -2, "readonly", listing::scan)
         .no_keys()
         .doc("2.8.0", "cursor [MATCH pattern] [COUNT count] [TYPE type]", "Returns a page of keys.")
-        .differing("In a transaction or a script, a scan starts again if its next key is deleted."),
+        .differing("In a transaction or a script, a scan may restart if its next key is deleted."),
     Spec::container("generic", "object", OBJECT).doc("2.2.3", "", "Describes how a key is kept."),
 ];
 
@@ -260,12 +260,13 @@ fn describe(context: &mut Context, words: &[&[u8]], describe: fn(&Value) -> Resu
 
 fn encoding(value: &Value) -> Result {
     Ok(Reply::text(match value.kind {
+        Kind::String if value.is_packed => "raw",
         Kind::String if parse_integer(&value.body).is_some() => "int",
         Kind::String if value.body.len() <= 44 => "embstr",
         Kind::String => "raw",
         Kind::Stream => "stream",
         Kind::Hash | Kind::Set => Dictionary::decode(Collection::decode(&[], value)?)?.encoding(),
-        _ if Collection::decode(&[], value)?.len <= 128 => "listpack",
+        _ if Collection::decode(&[], value)?.total() <= 128 => "listpack",
         Kind::List => "quicklist",
         Kind::SortedSet => "skiplist",
     }))

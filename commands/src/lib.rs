@@ -22,8 +22,10 @@
 mod answer;
 mod args;
 mod buffer;
+mod bulks;
 #[doc(hidden)]
 pub mod channel;
+mod chunks;
 mod clock;
 mod codec;
 mod collection;
@@ -35,14 +37,20 @@ mod entry;
 mod error;
 mod families;
 pub mod glob;
+mod import_state;
+mod interrupts;
 mod invoke;
 mod keyspace;
 mod layout;
 pub mod left_out;
 pub mod limits;
+mod long_string;
 mod message;
+mod nested;
 mod notify;
 mod placement;
+#[doc(hidden)]
+pub mod rdb;
 mod recreate;
 pub mod register;
 mod register_layout;
@@ -57,17 +65,24 @@ mod table;
 #[cfg(test)]
 mod testing;
 mod transaction;
+mod tree;
 
 // The families of commands. Each has a table `COMMANDS`.
 mod bits;
+mod dump;
 mod expiry;
+mod functions;
+mod geo;
 mod hashes;
+mod hyperloglog;
+mod import;
 mod keys;
 mod lists;
 mod memory;
 mod scripts;
 mod server;
 mod sets;
+mod sort;
 mod sorted_sets;
 mod streams;
 mod strings;
@@ -90,4 +105,8 @@ pub use {
     clock::Clock,
     entry::{execute_at, read_at},
     error::NO_TIME,
+    interrupts::{Interrupts, KillSwitch},
+    layout::long_string_len,
+    recreate::{long_strings, read_string},
+    slices::by_name::list_start,
 };

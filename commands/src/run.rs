@@ -3,9 +3,10 @@
 use crate::channel;
 use crate::codec::{Reader, put_bytes, put_counted, put_list, put_optional};
 use crate::glob::Pattern;
-use crate::limits::DATABASES;
+use crate::limits::{DATABASES, Limits};
 use crate::placement::Placement;
 use std::ops::Range;
+use std::time::Duration;
 
 const COMMAND: u8 = 0;
 const WATCH: u8 = 1;
@@ -17,6 +18,8 @@ const LIST: u8 = 6;
 const NOTIFICATIONS: u8 = 7;
 const KEYSPACE: u8 = 8;
 const SIGNAL: u8 = 9;
+const SCRIPT: u8 = 10;
+const INDEX: u8 = 11;
 
 /// Stands for the database in a flush of all of them.
 const ALL_DATABASES: u8 = 255;
@@ -43,6 +46,12 @@ pub struct Header<'a> {
     pub seed: u64,
     /// In a cluster of several chains: how keys are placed, and which chain this is.
     pub home: Option<(Placement, u32)>,
+    /// The limits of each item. One that exceeds them gets an error reply that names the limit.
+    /// Release 0.1.8 can decode neither such a run nor the rows that it writes.
+    pub limits: Option<Limits>,
+    /// With `limits`: whether a read that is long or large gets `TooLarge` well below them, so that
+    /// its sender can run it where it delays nobody.
+    pub is_brief: bool,
 }
 
 impl Header<'_> {
@@ -109,10 +118,29 @@ impl RunWriter {
     /// Starts a run without items.
     pub fn new(header: &Header) -> Self {
         let mut out = Vec::with_capacity(256);
-        let Header { now, resp3, hides_due, full, over_memory, rights, seed, home } = header;
+        let Header {
+            now,
+            resp3,
+            hides_due,
+            full,
+            over_memory,
+            rights,
+            seed,
+            home,
+            limits,
+            is_brief,
+        } = header;
         let Rights { may_read, may_write, is_admin, .. } = *rights;
-        let flags =
-            [now.is_some(), *resp3, *hides_due, may_read, may_write, is_admin, *over_memory];
+        let flags = [
+            now.is_some(),
+            *resp3,
+            *hides_due,
+            may_read,
+            may_write,
+            is_admin,
+            *over_memory,
+            limits.is_some(),
+        ];
         out.push(flags.iter().rev().fold(0, |bits, flag| bits << 1 | u8::from(*flag)));
         out.extend_from_slice(&now.unwrap_or(0).to_be_bytes());
         out.extend_from_slice(&seed.to_be_bytes());
@@ -126,6 +154,15 @@ impl RunWriter {
         if let Some((placement, chain)) = home {
             out.extend([placement.chains, *chain].iter().flat_map(|number| number.to_be_bytes()));
             out.push(placement.hash_tags.into());
+        }
+        if let Some(Limits { value_bytes, command_bytes, work, script_time, script_bytes }) =
+            *limits
+        {
+            let millis = script_time.as_millis().try_into().unwrap_or(usize::MAX);
+            for figure in [value_bytes, command_bytes, work, millis, script_bytes] {
+                out.extend_from_slice(&u32::try_from(figure).unwrap_or(u32::MAX).to_be_bytes());
+            }
+            out.push((*is_brief).into());
         }
         RunWriter(out)
     }
@@ -230,6 +267,19 @@ impl RunWriter {
         put_bytes(&mut self.0, content);
     }
 
+    /// Adds a script that the items of a [`read`](crate::read) with [limits](Header::limits) may
+    /// call: 40 hex digits of its SHA-1, and its body. It is no item, and gets no answer.
+    pub fn script(&mut self, script: &[u8]) {
+        self.0.push(SCRIPT);
+        put_bytes(&mut self.0, script);
+    }
+
+    /// Asks for the index of the run's log entry, as an integer. Release 0.1.8 cannot decode this.
+    #[doc(hidden)]
+    pub fn index(&mut self) {
+        self.0.push(INDEX);
+    }
+
     /// The run so far.
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
@@ -260,6 +310,7 @@ pub(crate) enum Item<'a> {
     Notifications(Option<&'a [u8]>),
     Keyspace,
     Signal(&'a [u8]),
+    Index,
 }
 
 /// A decoded run.
@@ -269,13 +320,19 @@ pub(crate) struct Run<'a> {
     pub items: Vec<Item<'a>>,
     /// The words of all commands.
     pub words: Vec<&'a [u8]>,
+    pub scripts: Vec<&'a [u8]>,
 }
 
 impl<'a> Run<'a> {
     pub fn decode(bytes: &'a [u8]) -> Option<Self> {
         let reader = &mut Reader(bytes);
-        let mut run = Run { header: header(reader)?, items: Vec::new(), words: Vec::new() };
+        let (items, words, scripts) = Default::default();
+        let mut run = Run { header: header(reader)?, items, words, scripts };
         while let Some(tag) = reader.u8() {
+            if tag == SCRIPT {
+                run.scripts.push(reader.bytes()?);
+                continue;
+            }
             let item = run.item(tag, reader)?;
             run.items.push(item);
         }
@@ -295,6 +352,7 @@ impl<'a> Run<'a> {
             Item::List { .. } => b"SCAN".to_vec(),
             Item::Notifications(_) => b"CONFIG notify-keyspace-events".to_vec(),
             Item::Keyspace => b"INFO keyspace".to_vec(),
+            Item::Index => b"(before a large read)".to_vec(),
             Item::Signal(_) => b"(signal to the nodes)".to_vec(),
         };
         items.iter().map(one).collect::<Vec<_>>().join(&b"; "[..])
@@ -337,6 +395,7 @@ impl<'a> Run<'a> {
             },
             NOTIFICATIONS => Item::Notifications(reader.optional()?),
             KEYSPACE => Item::Keyspace,
+            INDEX => Item::Index,
             SIGNAL => Item::Signal(reader.bytes()?),
             _ => return None,
         })
@@ -344,7 +403,7 @@ impl<'a> Run<'a> {
 }
 
 fn header<'a>(reader: &mut Reader<'a>) -> Option<Header<'a>> {
-    let flags = reader.u8().filter(|flags| *flags < 128)?;
+    let flags = reader.u8()?;
     let flag = |bit: u8| flags >> bit & 1 == 1;
     let (now, seed) = (reader.i64()?, reader.u64()?);
     let full = reader.optional()?.map(str::from_utf8).transpose().ok()?;
@@ -375,5 +434,17 @@ fn header<'a>(reader: &mut Reader<'a>) -> Option<Header<'a>> {
         rights,
         seed,
         home,
+        limits: if flag(7) { Some(limits(reader)?) } else { None },
+        is_brief: flag(7) && reader.bool()?,
+    })
+}
+
+fn limits(reader: &mut Reader) -> Option<Limits> {
+    Some(Limits {
+        value_bytes: reader.u32()? as usize,
+        command_bytes: reader.u32()? as usize,
+        work: reader.u32()? as usize,
+        script_time: Duration::from_millis(reader.u32()?.into()),
+        script_bytes: reader.u32()? as usize,
     })
 }

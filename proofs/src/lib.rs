@@ -28,6 +28,8 @@ pub mod catalogue;
 pub mod certificate;
 pub mod claim;
 pub mod compat;
+#[doc(hidden)]
+pub mod coverage;
 pub mod history;
 #[doc(hidden)]
 pub mod machine;
@@ -85,6 +87,8 @@ pub mod checker {
 /// Models of chain replication.
 pub mod chain {
     pub mod invariants;
+    #[cfg(test)]
+    mod large_entries;
     pub mod liveness;
     mod model;
     pub mod models;

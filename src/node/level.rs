@@ -20,9 +20,16 @@ use tokio::task::spawn_blocking;
 /// The feature level that introduces the audit messages with which chain replicas compare data.
 pub(crate) const AUDIT: u32 = 1;
 
+/// The feature level from which stores have format 6.
+pub(crate) const STORE_FORMAT: u32 = 2;
+
 /// The feature level from which a batch of commands stores its timestamp, in a row (chain) or a
 /// register (ring).
 pub(crate) const STORED_TIME: u32 = 2;
+
+/// The feature level from which commands carry the limits of `[limits]`, scripts may be sent as
+/// reads, and nodes pass `SCRIPT KILL` on.
+pub(crate) const LIMITS: u32 = 2;
 
 /// The feature level that every release of this wire version supports. A cluster starts with it.
 const OLDEST: u32 = 1;

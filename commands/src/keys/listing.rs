@@ -4,25 +4,28 @@
 //! Keys are stored in the order of their names, and a name does not fit into a cursor. So a cursor
 //! is the hash of the next name. Within a run that name is remembered. A later run looks for it
 //! from the start, and starts the scan again if it is gone, which repeats keys but skips none.
+//! From feature level 2 on, a scan that has come far leaves the name in a row instead.
 
 use crate::args::{integer, is};
-use crate::buffer::{Cursor, prefix_end};
 use crate::context::Context;
 use crate::dictionary::scan::parse_cursor;
 use crate::error::{Error, Result};
 use crate::glob::Pattern;
-use crate::layout::NAME_PREFIX;
+use crate::layout::scanned_row;
 use crate::limits::ITEM_WORK;
 use crate::reply::Reply;
-use crate::rows::{Order, Table};
+use crate::rows::Table;
+use crate::slices::by_name::{ByName, ordered, prefix_of};
 use crate::slices::{Found, has_type};
-use std::ops::Bound::Included;
 
 /// The work after which a page ends, whatever `COUNT` says.
 const PAGE_WORK: usize = ITEM_WORK / 2;
 
-/// A page has at least one key for every so many before it. That keeps the work of a whole scan
-/// linear, although each run passes over the earlier keys.
+/// A scan that has passed so many keys writes down where it goes on.
+const FAR: usize = 256;
+
+/// Where it cannot do that, a page has at least one key for every so many before it. That keeps the
+/// work of a whole scan linear, although each run passes over the earlier keys.
 const GROWTH: usize = 32;
 
 /// Lua prints a number of so many bits with all its digits.
@@ -50,7 +53,10 @@ pub(super) fn scan(context: &mut Context, words: &[&[u8]]) -> Result {
     }
     let filter = Filter::new(pattern, kind)?;
     let (from, mut passed) = resume(context, filter.prefix, cursor)?;
-    let end = passed.saturating_add((count as usize).max(passed / GROWTH));
+    let may_write =
+        context.has_new_layout() && (context.buffer.index.is_some() || !context.header.hides_due);
+    let least = if may_write { 1 } else { passed / GROWTH };
+    let end = passed.saturating_add((count as usize).max(least));
     let end_work = context.buffer.work + PAGE_WORK;
     let mut walk = ByName::new(context, filter.prefix, &from)?;
     let (mut names, mut last, mut next) = (Vec::new(), None::<Vec<u8>>, 0);
@@ -62,6 +68,9 @@ pub(super) fn scan(context: &mut Context, words: &[&[u8]]) -> Result {
             && context.may_access(&found.key)
         {
             (next, context.scanned) = (cursor_of(name), Some((name.to_vec(), passed)));
+            if may_write && passed >= FAR {
+                context.buffer.write(Table::Parts, &scanned_row(next), Some(name.into()))?;
+            }
             break;
         }
         names.extend(filter.apply(context, &found)?);
@@ -70,12 +79,18 @@ pub(super) fn scan(context: &mut Context, words: &[&[u8]]) -> Result {
     Ok(Reply::Array(vec![Reply::text(next.to_string()), Reply::Array(names)]))
 }
 
-/// Finds the name at which a scan goes on, and the number of keys before it.
+/// Finds the name at which a scan goes on, and a lower bound on the number of keys before it.
 fn resume(context: &mut Context, prefix: &[u8], cursor: u64) -> Result<(Vec<u8>, usize)> {
     if let Some(known) = context.scanned.take().filter(|(name, _)| cursor_of(name) == cursor) {
         return Ok(known);
     }
     if cursor != 0 {
+        if let Some(row) = context.buffer.get(Table::Parts, &scanned_row(cursor))?
+            && cursor_of(&row.value) == cursor
+            && context.may_access(&row.value)
+        {
+            return Ok((row.value.to_vec(), FAR));
+        }
         let (mut walk, mut passed) = (ByName::new(context, prefix, &[])?, 0);
         while let Some(found) = walk.next(context)? {
             if cursor_of(ordered(&found.key)) == cursor && context.may_access(&found.key) {
@@ -91,11 +106,6 @@ fn cursor_of(name: &[u8]) -> u64 {
     (xxhash_rust::xxh3::xxh3_64(name) >> (64 - CURSOR_BITS)).max(1)
 }
 
-/// Cuts a name to the part by which both tables order it.
-fn ordered(name: &[u8]) -> &[u8] {
-    &name[..name.len().min(NAME_PREFIX)]
-}
-
 /// Which keys are listed.
 struct Filter<'a> {
     pattern: Pattern,
@@ -108,8 +118,7 @@ struct Filter<'a> {
 impl<'a> Filter<'a> {
     fn new(text: &'a [u8], kind: Option<&'a [u8]>) -> Result<Self> {
         let pattern = Pattern::new(text).map_err(Error::new)?;
-        let literal = text.split(|byte| br"*?[\".contains(byte)).next().unwrap_or_default();
-        Ok(Filter { pattern, pattern_len: text.len(), prefix: ordered(literal), kind })
+        Ok(Filter { pattern, pattern_len: text.len(), prefix: prefix_of(text), kind })
     }
 
     /// Returns the name of a key that matches, has the type, and is open to the user.
@@ -119,47 +128,15 @@ impl<'a> Filter<'a> {
             && has_type(found.value.kind, self.kind)
             && context.may_access(&found.key)
             && found.is_live(context)?;
+        context.hold(if is_listed { found.key.len() } else { 0 })?;
         Ok(is_listed.then(|| Reply::bulk(&found.key[..])))
-    }
-}
-
-/// A walk over keys of the selected database. It merges the two tables by name, because a string
-/// moves from one to the other when it gains or loses a deadline.
-struct ByName(Vec<(Found, Table, Cursor)>);
-
-impl ByName {
-    /// Starts at the first key with this prefix that is not before `from`.
-    fn new(context: &mut Context, prefix: &[u8], from: &[u8]) -> Result<ByName> {
-        let (mut walk, db) = (ByName(Vec::new()), [context.db]);
-        let strings = (db == [0]).then_some((Table::Strings, &[][..]));
-        for (table, start) in strings.into_iter().chain([(Table::Keys, &db[..])]) {
-            let from = Included([start, from.max(prefix)].concat().into());
-            let to = prefix_end(&[start, prefix].concat());
-            walk.read(context, table, Cursor::new(table, from, to, Order::Ascending))?;
-        }
-        Ok(walk)
-    }
-
-    fn next(&mut self, context: &mut Context) -> Result<Option<Found>> {
-        let least = (0..self.0.len()).min_by_key(|place| &self.0[*place].0.key);
-        let Some(place) = least else { return Ok(None) };
-        let (found, table, rest) = self.0.swap_remove(place);
-        self.read(context, table, rest)?;
-        Ok(Some(found))
-    }
-
-    /// Keeps the next key of a table, with the cursor behind it.
-    fn read(&mut self, context: &mut Context, table: Table, mut cursor: Cursor) -> Result<()> {
-        if let Some((row_key, row)) = cursor.next(&mut context.buffer)? {
-            self.0.push((Found::decode(table, row_key, row)?, table, cursor));
-        }
-        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use crate::testing::Store;
+    use crate::{Answer, Answers};
     use std::collections::BTreeSet;
 
     /// Adds numbered keys, of which every second one has a deadline.
@@ -230,12 +207,44 @@ mod tests {
     }
 
     #[test]
+    fn a_node_lists_only_a_prefix_and_misses_no_key_that_changes_its_table() {
+        let (mut store, long) = (Store::packing(), "k".repeat(400));
+        let short = fill(&mut store, "ka", 9);
+        let keys = &short | &fill(&mut store, &long, 9);
+        store.run("MSET a 1 l 2");
+        let (mut listed, mut after) = (Vec::new(), Some(crate::list_start(b"k*")));
+        let mut values = ["v", &long.repeat(20)].map(String::from).into_iter().cycle();
+        while after.is_some() {
+            let answers = store.execute(|run| run.list(0, after.as_deref(), 2, None));
+            let Some(Answer::Page(page)) = Answers::new(&answers).next() else { panic!() };
+            assert_eq!(page.names.len(), 2);
+            listed.extend(page.names.iter().map(|name| name.escape_ascii().to_string()));
+            after = page.next.map(Vec::from);
+            for (key, value) in short.iter().zip(&mut values) {
+                store.run_words(&["SET", key, &value]);
+            }
+        }
+        listed.sort();
+        assert_eq!(listed, Vec::from_iter(keys));
+    }
+
+    #[test]
     fn a_scan_whose_next_key_is_deleted_skips_no_other() {
         let mut store = Store::new();
         let mut keys = fill(&mut store, "k", 10);
         let pages = pages(&mut store, "COUNT 3", |store, _| drop(store.run("DEL k3")));
         keys.remove("k3");
         assert_eq!(BTreeSet::from_iter(pages.concat()), keys);
+    }
+
+    #[test]
+    fn a_scan_that_has_come_far_keeps_its_count_and_its_place() {
+        let mut store = Store::packing();
+        store.fill("MSET", 1000..2000, |n| format!("k{n} v"));
+        assert!(pages(&mut store, "COUNT 20", |_, _| {}).iter().all(|page| page.len() == 20));
+        let line = format!("SCAN {} COUNT 1", super::cursor_of(b"k1980"));
+        store.run("DEL k1980");
+        assert!(store.run(&line).ends_with(r#"["k1981"]]"#) && store.rows_read(&line) < 10);
     }
 
     #[test]

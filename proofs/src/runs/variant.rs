@@ -1,9 +1,11 @@
 //! Searching, drawing and inspecting the runs of a model, with or without a mutant's defect.
 
+use super::overview::{Overview, of_chain, of_ring};
 use super::{AnyMutant, Follow};
-use crate::catalogue::{self, Entry, Lack, Steps};
+use crate::catalogue::{self, Entry, Lack, Steps, Subject};
 use crate::checker::explore::{
-    ActorView, Sight, Stepper, serve, shortest_violation, until_violated,
+    ActorView, Mapped, Position, Sight, SpecStep, Stepper, downcast, serve, shortest_violation,
+    until_violated,
 };
 use crate::checker::liveness;
 use crate::checker::reduce::Pruning;
@@ -34,6 +36,15 @@ pub struct Inspection {
     pub messages: Vec<String>,
     /// For each initial state of the model, the actors that may crash in its runs.
     pub starts: Vec<Vec<String>>,
+    /// Each state of the path, if the model is of a chain or a ring.
+    #[doc(hidden)]
+    pub overviews: Vec<Overview>,
+    /// The specifications' steps for each step of the path.
+    #[doc(hidden)]
+    pub taken: Vec<Mapped>,
+    /// The specifications' steps for each enabled step.
+    #[doc(hidden)]
+    pub enabled: Vec<Mapped>,
 }
 
 impl Variant {
@@ -186,17 +197,56 @@ impl Variant {
     pub fn inspect(&self, path: &str) -> Option<Inspection> {
         let stepper = self.stepper();
         let sight = stepper.sight(path)?;
+        let names = stepper.actor_names();
         let first = stepper.first();
         let starts = first.iter().map(|state| state.crash_targets()).collect();
         let mut places = path.split('/').map(|place| place.parse::<usize>().ok());
         let (mut before, mut state) = (None, first.into_iter().nth(places.next()??)?);
+        let (mut overviews, mut taken) = (vec![self.overview(&*state, &names)], Vec::new());
         for place in places {
             let next = state.after(place?)?;
+            taken.push(self.mapped(&*state, place?, &names));
             before = Some(std::mem::replace(&mut state, next));
+            overviews.push(self.overview(&*state, &names));
         }
+        let overviews = overviews.into_iter().collect::<Option<_>>().unwrap_or_default();
+        let enabled =
+            sight.next.iter().map(|next| self.mapped(&*state, next.place, &names)).collect();
         let after = state.snapshot();
         let actors = after.since(&before.unwrap_or(state).snapshot());
-        Some(Inspection { sight, actors, messages: after.messages, starts })
+        Some(Inspection {
+            sight,
+            actors,
+            messages: after.messages,
+            starts,
+            overviews,
+            taken,
+            enabled,
+        })
+    }
+
+    /// Returns the specifications' steps for an action. The refinement check counts a chain's
+    /// `sync` when a handler saves. Here it appears when the entry reaches a slow disk.
+    fn mapped(&self, state: &dyn Position, place: usize, names: &[String]) -> Mapped {
+        let mut mapped = state.spec_steps(place);
+        let next = state.after(place).and_then(|next| self.overview(&*next, names));
+        for node in next.filter(|next| next.key.is_none()).into_iter().flat_map(|next| next.nodes) {
+            let sync = SpecStep { actor: node.name, specification: "chain", step: "sync" };
+            if node.log.iter().any(|entry| entry.status == "in memory") {
+                mapped.steps.retain(|step| *step != sync);
+            }
+            if state.action(place) == format!("{}: sync", sync.actor) {
+                mapped.steps.insert(0, sync);
+            }
+        }
+        mapped
+    }
+
+    fn overview(&self, state: &dyn Position, names: &[String]) -> Option<Overview> {
+        match &self.entry.subject {
+            Subject::Ring(setup) => of_ring(&downcast(state)?.1.system, setup.key, names),
+            _ => of_chain(&downcast(state)?.1.system, names),
+        }
     }
 
     /// Serves stateright's Explorer for this model, until the process ends. No actor steps and no

@@ -2,13 +2,17 @@
 
 use std::cmp::Ordering;
 use std::iter;
+use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use super::hex;
+use super::{MAX_KEY_LEN, hex};
 
 /// An encoded key and its encoded row.
 pub(super) type Row<'a> = (&'a [u8], &'a [u8]);
+
+/// A callback for the rows of a scan, which returns whether to go on.
+pub(super) type EachRow<'e> = &'e mut dyn FnMut(Row<'_>) -> Result<bool, String>;
 
 /// What a scan reads.
 #[derive(Clone, Copy, Eq, PartialEq)]
@@ -33,6 +37,7 @@ impl Direction {
     }
 
     /// Returns whether `key` is past the range in this direction.
+    #[inline]
     pub fn is_beyond(self, range: &Range<&[u8]>, key: &[u8]) -> bool {
         if self == Direction::Ascending { key >= range.end } else { key < range.start }
     }
@@ -54,6 +59,21 @@ impl Direction {
 /// Returns the smallest key that is greater than `key`.
 pub(super) fn after(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
+}
+
+/// Converts bounds to a range that includes its start and excludes its end.
+pub(super) fn half_open((from, to): (Bound<Vec<u8>>, Bound<Vec<u8>>)) -> Range<Vec<u8>> {
+    let start = match from {
+        Included(key) => key,
+        Excluded(key) => after(&key),
+        Unbounded => Vec::new(),
+    };
+    let end = match to {
+        Included(key) => after(&key),
+        Excluded(key) => key,
+        Unbounded => vec![u8::MAX; MAX_KEY_LEN + 1],
+    };
+    start..end
 }
 
 /// A key with its new row, or with `None` for a delete.
@@ -115,8 +135,18 @@ pub(super) fn open<'a>(key: &[u8], value: &'a [u8]) -> Result<&'a [u8], String> 
     let (row, found) = value
         .split_last_chunk()
         .ok_or_else(|| format!("the row at {} has no checksum", hex(key)))?;
-    if u32::from_le_bytes(*found) == row_crc(key, Some(row)) {
-        Ok(row)
+    check(key, *found, row_crc(key, Some(row))).map(|()| row)
+}
+
+/// Starts the checksum of a put, for a row that is read in pieces.
+pub(super) fn put_hasher(key: &[u8]) -> crc32fast::Hasher {
+    crc32fast::Hasher::new_with_initial(row_crc(key, Some(&[])))
+}
+
+/// Compares a row's stored checksum with the computed one.
+pub(super) fn check(key: &[u8], stored: [u8; 4], computed: u32) -> Result<(), String> {
+    if u32::from_le_bytes(stored) == computed {
+        Ok(())
     } else {
         Err(format!("the row at {} does not match its checksum", hex(key)))
     }

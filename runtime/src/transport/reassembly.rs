@@ -3,13 +3,18 @@
 //! Declared lengths are not trusted: a message grows only as its fragments arrive. In-order
 //! fragments are appended, and out-of-order fragments wait in a map. Memory is bounded per peer and
 //! in total. A fragment beyond the bound is not acknowledged, so its sender retransmits it.
+//!
+//! A [large](super::large) message reserves its whole length at once, so that it is never moved.
+//! Its pages are still touched only as its fragments arrive.
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use stateright::actor::Id;
 
+use super::large::{Arrivals, Reservation};
 use super::wire::{BITMAP, Fragment};
 
 /// Estimated memory overhead of an incomplete message. Counting it keeps a flood of tiny messages
@@ -17,6 +22,8 @@ use super::wire::{BITMAP, Fragment};
 const OVERHEAD: usize = 512;
 /// Memory overhead of an out-of-order fragment.
 const AHEAD: usize = 64;
+/// Factor by which a message's buffer grows. Each growth copies it.
+const GROWTH: usize = 16;
 /// Maximum number of completed messages remembered per peer, so that late retransmissions can still
 /// be acknowledged.
 const REMEMBERED: usize = 4096;
@@ -30,6 +37,8 @@ pub(super) struct Reassembly {
     timeout: Duration,
     peers: HashMap<SocketAddr, Peer>,
     held: usize,
+    /// The memory for large messages, if this reassembles those.
+    arrivals: Option<Arc<Arrivals>>,
 }
 
 #[derive(Default)]
@@ -45,6 +54,9 @@ struct Peer {
 struct Partial {
     fragment: Fragment,
     head: Vec<u8>,
+    /// The checksum of `head`.
+    checksum: crc32fast::Hasher,
+    reservation: Option<Reservation>,
     next: u32,
     ahead: BTreeMap<u32, Box<[u8]>>,
     held: usize,
@@ -58,6 +70,8 @@ pub(super) enum FragmentOutcome {
     Kept,
     /// The fragment completed this message.
     Complete(Vec<u8>),
+    /// The fragment completed this large message.
+    CompleteLarge(Vec<u8>, Reservation),
     /// The completed message has a wrong checksum.
     Damaged,
     /// The fragment is a duplicate.
@@ -69,7 +83,17 @@ pub(super) enum FragmentOutcome {
 
 impl Reassembly {
     pub fn new(per_peer: usize, in_total: usize, timeout: Duration) -> Self {
-        Self { per_peer, in_total, timeout, peers: HashMap::new(), held: 0 }
+        Self { per_peer, in_total, timeout, peers: HashMap::new(), held: 0, arrivals: None }
+    }
+
+    /// Creates the reassembly of large messages, whose memory `arrivals` bounds.
+    pub fn of_large(arrivals: Arc<Arrivals>, timeout: Duration) -> Self {
+        Self { arrivals: Some(arrivals), ..Self::new(usize::MAX, usize::MAX, timeout) }
+    }
+
+    /// Drops the incomplete messages of a peer that has restarted.
+    pub fn forget(&mut self, peer: SocketAddr) {
+        self.held -= self.peers.remove(&peer).map_or(0, |peer| peer.held);
     }
 
     /// Adds a fragment that [`Fragment::read`] has validated.
@@ -102,11 +126,21 @@ impl Reassembly {
         if peer.held + cost > self.per_peer || self.held + cost > self.in_total {
             return FragmentOutcome::Refused;
         }
+        let (mut head, mut reservation, total) = (Vec::new(), None, fragment.total as usize);
+        if let Some(arrivals) = self.arrivals.as_ref().filter(|_| known.is_none()) {
+            self.held -= peer.drop_earlier_attempt(fragment);
+            reservation = arrivals.reserve((fragment.src, fragment.dst), total);
+            if reservation.is_none() || head.try_reserve_exact(total).is_err() {
+                return FragmentOutcome::Refused;
+            }
+        }
         peer.held += cost;
         self.held += cost;
         let partial = peer.partial.entry(name).or_insert_with(|| Partial {
             fragment: *fragment,
-            head: Vec::new(),
+            head,
+            checksum: crc32fast::Hasher::new(),
+            reservation,
             next: 0,
             ahead: BTreeMap::new(),
             held: 0,
@@ -115,11 +149,9 @@ impl Reassembly {
         partial.held += cost;
         partial.touched = now;
         if in_order {
-            partial.head.extend_from_slice(bytes);
-            partial.next += 1;
+            partial.append(bytes);
             while let Some(bytes) = partial.ahead.remove(&partial.next) {
-                partial.head.extend_from_slice(&bytes);
-                partial.next += 1;
+                partial.append(&bytes);
             }
         } else {
             partial.ahead.insert(fragment.index, bytes.into());
@@ -133,10 +165,12 @@ impl Reassembly {
         peer.held -= partial.held;
         self.held -= partial.held;
         peer.remember(name);
-        if crc32fast::hash(&partial.head) == fragment.checksum {
-            FragmentOutcome::Complete(partial.head)
-        } else {
-            FragmentOutcome::Damaged
+        if partial.checksum.finalize() != fragment.checksum {
+            return FragmentOutcome::Damaged;
+        }
+        match partial.reservation {
+            Some(reservation) => FragmentOutcome::CompleteLarge(partial.head, reservation),
+            None => FragmentOutcome::Complete(partial.head),
         }
     }
 
@@ -191,7 +225,31 @@ impl Reassembly {
     }
 }
 
+impl Partial {
+    fn append(&mut self, fragment: &[u8]) {
+        let length = self.head.len() + fragment.len();
+        if length > self.head.capacity() {
+            let capacity = (GROWTH * length).min(self.fragment.total as usize);
+            self.head.reserve_exact(capacity - self.head.len());
+        }
+        self.head.extend_from_slice(fragment);
+        self.checksum.update(fragment);
+        self.next += 1;
+    }
+}
+
 impl Peer {
+    /// Drops the part of a message that its sender has started again, and returns its memory use.
+    fn drop_earlier_attempt(&mut self, new: &Fragment) -> usize {
+        let message = |it: &Fragment| (it.nonce, it.src, it.dst, it.total, it.checksum);
+        let is_earlier = |it: &Fragment| message(it) == message(new) && it.number < new.number;
+        let earlier = self.partial.extract_if(|_, it| is_earlier(&it.fragment)).next();
+        let Some((name, Partial { held, .. })) = earlier else { return 0 };
+        self.held -= held;
+        self.remember(name);
+        held
+    }
+
     fn remember(&mut self, name: Name) {
         if self.in_order.len() == REMEMBERED
             && let Some(oldest) = self.in_order.pop_front()
@@ -296,5 +354,22 @@ mod tests {
             reassembly.take(from, &pieces[1].0, &pieces[1].1, now),
             FragmentOutcome::Damaged
         ));
+    }
+
+    #[test]
+    fn a_large_message_that_starts_again_replaces_its_earlier_part() {
+        let (arrivals, from) = (Arc::<Arrivals>::default(), "127.0.0.1:1".parse().unwrap());
+        let mut reassembly = Reassembly::of_large(Arc::clone(&arrivals), Duration::from_secs(1));
+        let (src, dst, checksum) = (Id::from(1), Id::from(2), crc32fast::hash(&[0; 600]));
+        let completes =
+            [(0, 200, 0), (1, 300, 0), (0, 200, 1), (1, 300, 1)].map(|(number, size, index)| {
+                let fragment =
+                    Fragment { src, dst, nonce: 7, number, total: 600, checksum, size, index };
+                let outcome =
+                    reassembly.take(from, &fragment, &vec![0; size.into()], Instant::now());
+                matches!(outcome, FragmentOutcome::CompleteLarge(..))
+            });
+        assert_eq!(completes, [false, false, false, true]);
+        assert!(arrivals.is_empty() && !reassembly.is_waiting());
     }
 }
