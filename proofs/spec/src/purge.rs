@@ -1,4 +1,5 @@
-//! One key of the [ring](crate::ring) in one stable view, with deletes.
+//! One key of the [ring](crate::ring) in one stable view, with deletes. This is a short
+//! introduction to the ring's purges. The actors are checked against the ring's specification.
 //!
 //! A delete writes a *tombstone*. Once all replicas hold it, a node may *purge* it, and so forget
 //! the key's register with its promise. All that remains is the node's *floor*: a single ballot

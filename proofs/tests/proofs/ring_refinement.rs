@@ -1,6 +1,7 @@
 //! Tests of the ring's mapping with more keys, token ranges and pages than a model has.
 
 use chainring_model::Without;
+use chainring_model::coordinator::{self, msg::Install, recovered};
 use chainring_model::kv::{Op, OpId};
 use chainring_model::ring::msg::Invoke;
 use chainring_model::ring::{
@@ -26,6 +27,7 @@ struct Cluster {
     deaf: Option<Id>,
     /// Changes each message before the check sees it.
     falsify: fn(&mut Msg),
+    /// The names of the steps and exemptions so far.
     taken: BTreeSet<&'static str>,
     seq: u64,
 }
@@ -68,7 +70,7 @@ impl Cluster {
             }
         }
         let steps = Call { actor, id, event, before, after: &after, out: &out }.check(map)?;
-        assert_eq!(steps.exemption, None);
+        self.taken.extend(steps.exemption.map(|it| it.name));
         self.taken.extend(steps.taken.iter().map(|(_, step)| step));
         self.actors[usize::from(id)].1 = after.into_owned();
         Ok(())
@@ -145,4 +147,18 @@ fn a_false_message_fails() {
     fails!(Promise, |promise| promise.accepted = Default::default(), "no step sends Promise");
     fails!(Accept, |accept| accept.content.version += 1, "a ballot is used once");
     fails!(Held, |held| held.ballot.n += 1, "`send_held` breaks");
+}
+
+#[test]
+fn recovery_is_exempt_only_while_keys_move() {
+    for is_moving in [false, true] {
+        let mut cluster = Cluster::new(|_| {});
+        if is_moving {
+            cluster.settle(ORACLE, Event::Timeout(&Timer::Decide(0))).unwrap();
+        }
+        let view = recovered(cluster.actors[3].1.view().unwrap(), &[CLIENT.into()].into()).unwrap();
+        let install = Msg::Views(coordinator::Msg::Install(Install { view }));
+        cluster.call(3.into(), Event::Deliver(CLIENT.into(), &install)).unwrap();
+        assert_eq!(cluster.taken.contains("recovery of a moving ring"), is_moving);
+    }
 }
