@@ -1,5 +1,6 @@
 //! The thread that encodes and decodes large messages, and keeps them for a protocol's retries.
 
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
@@ -18,7 +19,7 @@ use crate::transport::PeerErrorKind;
 use crate::transport::counters::add;
 use crate::transport::fragmenter::Fingerprint;
 use crate::transport::outbox::SharedSocket;
-use crate::transport::transfers::{Purpose, Transfers};
+use crate::transport::transfers::{BUFFERED_BYTES, Purpose, Transfers};
 use crate::transport::wire::{self, Kind};
 
 /// Interval at which kept messages are checked for expiry.
@@ -165,20 +166,24 @@ impl<Msg> Kept<Msg> {
     }
 }
 
-/// Drops the messages that were not used lately, and the oldest ones beyond the allowance. A
+/// Drops the messages that were not used lately, and the oldest ones beyond the allowance. That
+/// counts for each pair of actors, since a node may send a request and forward its entry too. A
 /// message that is being sent stays.
 fn expire<Msg>(kept: &mut Vec<Kept<Msg>>, transfers: &Transfers) {
-    let (now, mut newer) = (Instant::now(), kept.iter().map(|it| it.bytes).sum::<usize>());
+    let (now, mut total, mut by_pair) = (Instant::now(), 0, HashMap::new());
+    kept.reverse();
     kept.retain_mut(|it| {
-        newer -= it.bytes;
+        let of_pair = by_pair.entry((it.name.0, it.name.1)).or_insert(0);
+        (*of_pair, total) = (*of_pair + it.bytes, total + it.bytes);
+        let has_space = *of_pair - it.bytes <= transfers.allowance && total <= BUFFERED_BYTES;
         if it.is_in_transit(transfers) {
             (it.used, it.transfer.end) = (now, now);
             return true;
         }
         let extension = (it.transfer.end - it.transfer.start) * RETENTION_FACTOR;
-        newer <= transfers.allowance
-            && now.duration_since(it.used + extension) < transfers.retention
+        has_space && now.duration_since(it.used + extension) < transfers.retention
     });
+    kept.reverse();
 }
 
 /// Runs `work`, which counts as progress of a transfer.
@@ -196,4 +201,24 @@ fn notify(shared: &SharedSocket, kind: Kind, name: Fingerprint, to: SocketAddr) 
     wire::begin(&mut datagram, kind, shared.cluster);
     wire::write_fingerprint(&mut datagram, name);
     shared.send(&mut datagram, to);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::transport::fragmenter::Limits;
+
+    #[test]
+    fn each_pair_of_actors_keeps_its_newest_message() {
+        let (timeout, repeat) = (Duration::from_secs(600), Duration::ZERO);
+        let limits = Limits { cluster: 1, fragment: 1000, window: 1, kept: 100, timeout, repeat };
+        let (peer, used) = (([127, 0, 0, 1], 1).into(), Instant::now());
+        let sizes = [(3, BUFFERED_BYTES), (1, 300), (2, 301), (1, 302), (1, 100)];
+        let mut kept = Vec::from(sizes.map(|(src, bytes)| {
+            let name = (Id::from(src), Id::from(0), 0);
+            Kept { peer, name, msg: Some(()), bytes, used, transfer: used..used }
+        }));
+        expire(&mut kept, &Transfers::new(limits, 1));
+        assert_eq!(Vec::from_iter(kept.iter().map(|it| it.bytes)), [301, 302, 100]);
+    }
 }
