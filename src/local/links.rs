@@ -10,7 +10,7 @@ use crate::config::Cluster;
 use crate::local::ports::somewhere;
 use chainring_runtime::transport::{Faults, LossyLink};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::net::{RecvFlags, recvfrom};
+use rustix::net::{RecvFlags, recvfrom, sockopt};
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -70,6 +70,10 @@ impl Links {
                     continue;
                 }
                 let ends = [bind().map_err(failed)?, bind().map_err(failed)?];
+                for end in &ends {
+                    // A link must take the bursts that a node's own buffer allows.
+                    let _ = sockopt::set_socket_recv_buffer_size(&**end, 4 << 20);
+                }
                 for (from, to, entry, exit) in
                     [(one, other, &ends[0], &ends[1]), (other, one, &ends[1], &ends[0])]
                 {

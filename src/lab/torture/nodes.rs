@@ -353,7 +353,13 @@ impl Nodes {
             }
             let log = std::fs::read_to_string(self.processes.log(id)).unwrap_or_default();
             let last = log.lines().last().unwrap_or("its log is empty");
-            if self.were_full.contains(&id) && last.contains(&Errno::FBIG.to_string()) {
+            // The limit holds for the log too, so a node that ends slowly may have lost its error.
+            let is_unlogged = status.code() == Some(1)
+                && log.len() as u64 >= ROOM
+                && !last.to_lowercase().contains("error");
+            if self.were_full.contains(&id)
+                && (is_unlogged || last.contains(&Errno::FBIG.to_string()))
+            {
                 complaints.extend(self.restart(id).err());
                 continue;
             }
