@@ -84,7 +84,9 @@ impl System {
         }
         let views = views.unwrap_or(2 * joiners) as u64;
         if joiners > 0 && views == 0 {
-            return Err("a node needs two view changes to join: raise --views".into());
+            return Err(
+                "a join takes one view change to begin and one to end: raise --views".into()
+            );
         }
         if scripts.is_empty() {
             scripts = vec![script("incr_x+get_x", keys)?];
