@@ -21,6 +21,7 @@ pub use label::named;
 pub(crate) use label::short;
 
 use crate::claim;
+use crate::history::batches;
 use bars::Span;
 use chainring_model::kv::{Key, Op, Outcome};
 use stateright::actor::Id;
@@ -162,6 +163,17 @@ impl Picture {
             operation.ended.take_if(|(row, _)| *row >= rows);
         }
         self.without_idle_actors()
+    }
+
+    /// Labels each batch with its commands, also one that a model would show as an operation.
+    #[doc(hidden)]
+    pub fn with_commands(mut self) -> Self {
+        for operation in &mut self.operations {
+            if let Some(commands) = batches::spell(&operation.op) {
+                operation.what = commands;
+            }
+        }
+        self
     }
 
     fn without_idle_actors(mut self) -> Self {

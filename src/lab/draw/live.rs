@@ -41,7 +41,7 @@ pub fn picture(paths: &[PathBuf], part: Part) -> Result<Picture, String> {
     trace::watch(paths, &mut viewer).map_err(|error| error.to_string())?;
     let Viewer { mut events, names, last, .. } = viewer;
     events.sort_by_key(|event| event.at); // steps of one actor stay in order
-    let picture = Picture::of(&names, events).first(part.rows);
+    let picture = Picture::of(&names, events).first(part.rows).with_commands();
     if picture.steps().next().is_none() {
         return Err(format!(
             "nothing changes from {:.3} s on within {:.3} s, and the last traced step is at {:.3} s: give another \
