@@ -19,6 +19,10 @@ use std::time::Duration;
 /// disk syncs and datagrams are already used efficiently.
 const PACED_BYTES: usize = 32 << 10;
 
+/// Maximum time by which busy messages postpone the retry of a large request. A head with a full
+/// window drops requests, and may stay busy with other clients' writes.
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(1);
+
 impl Traffic for ChainProtocol {
     const MOVES_OLD_VALUE: bool = false;
     const SERVES_BY_QUORUM: bool = false;
@@ -80,7 +84,9 @@ impl Traffic for ChainProtocol {
         timer: Self::Timer,
         set: Range<Duration>,
     ) -> Option<Duration> {
-        policy.postpone_in_chain(heard, state, timer, set)
+        let is_retry = matches!(timer, chain::Timer::Retry(_));
+        let bound = if is_retry { MAX_RETRY_DELAY } else { policy.bound };
+        Policy { bound, ..*policy }.postpone_in_chain(heard, state, timer, set)
     }
 
     fn request(msg: &chain::Msg) -> Option<RequestId> {
