@@ -18,6 +18,7 @@ mod facts;
 mod gateway;
 mod keys;
 mod node;
+mod replica;
 mod views;
 
 use super::coordinators::Embedding;
@@ -27,7 +28,7 @@ use chainring_model::coordinator::{self, RECOVERY_GAP};
 use chainring_model::ring::{Key, Msg, Nested, RingActor, RingState, Row, Timer, View};
 use chainring_model::store::Store;
 use gateway::Gateway;
-use node::{Replica, Rows};
+use replica::{Replica, Rows};
 use stateright::actor::Id;
 
 /// The kinds of calls that leave this specification.

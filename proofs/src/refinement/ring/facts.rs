@@ -2,8 +2,8 @@
 
 use crate::refinement::coordinators::is_majority;
 use crate::refinement::{Ranks, Steps, Verdict};
-use chainring_model::kv::Value;
-use chainring_model::ring::{Ballot, Content, Msg, View};
+use chainring_model::kv::{self, OpId, Value};
+use chainring_model::ring::{Ballot, Content, Msg, View, msg};
 use chainring_spec::logic::Scope;
 use chainring_spec::ring::{self as spec, Epoch, Group, Node, Set, Size, State};
 use stateright::actor::Id;
@@ -211,4 +211,33 @@ impl Abstract {
             claimed.values.iter().all(|it| *it == (zero, &None) || known.values.contains(it));
         steps.need("a ballot stands for one value", contents && values)
     }
+}
+
+/// Returns the key of a message that names one.
+pub fn key_of(msg: &Msg) -> Option<&kv::Key> {
+    match msg {
+        Msg::Invoke(msg::Invoke { key, .. })
+        | Msg::Read(msg::Read { key, .. })
+        | Msg::Prepare(msg::Prepare { key, .. })
+        | Msg::Accept(msg::Accept { key, .. })
+        | Msg::Sweep(msg::Sweep { key, .. })
+        | Msg::Held(msg::Held { key, .. }) => Some(key),
+        _ => None,
+    }
+}
+
+/// Returns the operation that a message belongs to.
+pub fn operation(msg: &Msg) -> Option<OpId> {
+    Some(match msg {
+        Msg::Invoke(it) => it.id,
+        Msg::Return(it) => it.id,
+        Msg::Read(it) => it.id,
+        Msg::Vote(it) => it.id,
+        Msg::Prepare(it) => it.id,
+        Msg::Promise(it) => it.id,
+        Msg::Accept(it) => it.id,
+        Msg::Accepted(it) => it.id,
+        Msg::Refuse(it) => it.id,
+        _ => return None,
+    })
 }

@@ -7,9 +7,8 @@
 //! The specification lets a ballot stand for a value. So this module also checks that a ballot is
 //! used once, and that its content is that of its base, or the next version.
 
-use super::facts::{Abstract, Evidence, Fact};
-use super::keys::key_of;
-use super::node::Rows;
+use super::facts::{Abstract, Evidence, Fact, key_of, operation};
+use super::replica::Rows;
 use super::{Exchange, exemption};
 use crate::refinement::{Broken, Steps, Verdict};
 use chainring_model::kv::{self, OpId, Outcome, Refusal};
@@ -267,20 +266,4 @@ fn is_chosen(it: &mut Abstract, attempt: &Attempt, answer: &Msg) -> bool {
     let (epoch, ballot) = (it.epochs.of(&attempt.epoch), it.ballots.of(&ballot));
     let voters = it.set(&|state, node| state.vote[(epoch, node, ballot)]);
     it.state.is_chosen(ballot, epoch, voters)
-}
-
-/// Returns the operation that a message belongs to.
-pub fn operation(msg: &Msg) -> Option<OpId> {
-    Some(match msg {
-        Msg::Invoke(it) => it.id,
-        Msg::Return(it) => it.id,
-        Msg::Read(it) => it.id,
-        Msg::Vote(it) => it.id,
-        Msg::Prepare(it) => it.id,
-        Msg::Promise(it) => it.id,
-        Msg::Accept(it) => it.id,
-        Msg::Accepted(it) => it.id,
-        Msg::Refuse(it) => it.id,
-        _ => return None,
-    })
 }

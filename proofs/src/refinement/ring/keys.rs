@@ -3,8 +3,8 @@
 //! Only a start or a new view reads the whole store. Keys without a register cannot be listed, so
 //! an empty key at the end of each token range stands for them.
 
-use super::facts::{Evidence, Fact};
-use super::node::Replica;
+use super::facts::{Evidence, Fact, key_of};
+use super::replica::{At, Replica};
 use super::{Exchange, views};
 use chainring_model::kv;
 use chainring_model::ring::place::position;
@@ -12,9 +12,6 @@ use chainring_model::ring::{Ballot, Copied, Key, Msg, Timer, msg};
 use stateright::actor::Id;
 use std::collections::BTreeMap;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
-
-/// A key with its position.
-pub type At = (u64, kv::Key);
 
 /// For each key, what the received message says, and what the sent ones say.
 pub type Concerned<'a> = BTreeMap<At, [Evidence<'a>; 2]>;
@@ -123,19 +120,6 @@ fn stored(node: &Replica, from: Bound<&At>, upto: u64) -> Vec<At> {
     let from = from.map(|(at, key)| Key::Register(*at, key.clone()));
     let end = upto.checked_add(1).map(|end| Key::Register(end, "".into()));
     node.store.keys_in(from.as_ref(), end.as_ref().map_or(Unbounded, Excluded), usize::MAX)
-}
-
-/// Returns the key of a message that names one.
-pub fn key_of(msg: &Msg) -> Option<&kv::Key> {
-    match msg {
-        Msg::Invoke(msg::Invoke { key, .. })
-        | Msg::Read(msg::Read { key, .. })
-        | Msg::Prepare(msg::Prepare { key, .. })
-        | Msg::Accept(msg::Accept { key, .. })
-        | Msg::Sweep(msg::Sweep { key, .. })
-        | Msg::Held(msg::Held { key, .. }) => Some(key),
-        _ => None,
-    }
 }
 
 fn at(key: &kv::Key) -> At {
