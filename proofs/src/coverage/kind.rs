@@ -5,6 +5,7 @@ use crate::membership::world::ProofActor as Detector;
 use crate::refinement::{Call, Event};
 use chainring_model::chain::encoding::{Message, route};
 use chainring_model::chain::{self, ChainActor, ChainState};
+use chainring_model::coordinator::Msg::Report;
 use chainring_model::encoding::Route;
 use chainring_model::kv::Op;
 use chainring_model::ring::{self, RingActor};
@@ -34,6 +35,11 @@ enum Output {
 pub trait Classified: Actor {
     /// Names the meaning of a message that an actor in this state sends or receives.
     fn message(state: &Self::State, src: Id, dst: Id, msg: &Self::Msg, is_sent: bool) -> String;
+
+    /// Returns whether a message is a report to this actor as a coordinator.
+    fn is_report(&self, _msg: &Self::Msg) -> bool {
+        false
+    }
 }
 
 /// Adds the kinds of a handler call to `kinds`. A call that ignores its input has none.
@@ -47,13 +53,23 @@ pub fn note<A: Classified>(call: &Call<'_, A>, kinds: &mut BTreeSet<Kind>) {
     if call.out.is_empty() && (kinds.contains(&step) || call.before == call.after) {
         return;
     }
+    insert(kinds, &step);
+    // A coordinator stores a report, and then acts on all that it has. So any report may cause the
+    // outputs of any other.
+    if matches!(call.event, Event::Deliver(_, msg) if call.actor.is_report(msg)) {
+        step.input = "a report".to_string();
+    }
     let sent = call.sent().map(|(dst, msg)| A::message(call.after, call.id, dst, msg, true));
     let saved = call.saved().map(|_| Output::Save);
-    for output in sent.map(Output::Send).chain(saved).chain([Output::Any]) {
+    for output in sent.map(Output::Send).chain(saved) {
         step.output = output;
-        if !kinds.contains(&step) {
-            kinds.insert(step.clone());
-        }
+        insert(kinds, &step);
+    }
+}
+
+fn insert(kinds: &mut BTreeSet<Kind>, kind: &Kind) {
+    if !kinds.contains(kind) {
+        kinds.insert(kind.clone());
     }
 }
 
@@ -65,11 +81,19 @@ impl<S: Store<chain::Key, chain::Row>, M: Mechanisms> Classified for ChainActor<
         let is_notice = is_to_client && matches!(msg, chain::Msg::Update(_));
         of_chain(msg, if is_notice { Route::ToClient } else { route(src, dst, view) })
     }
+
+    fn is_report(&self, msg: &chain::Msg) -> bool {
+        matches!((self, msg), (ChainActor::Coordinator(_), chain::Msg::Views(Report(_))))
+    }
 }
 
 impl<S: Store<ring::Key, ring::Row>, M: Mechanisms> Classified for RingActor<S, M> {
     fn message(_: &Self::State, _: Id, _: Id, msg: &ring::Msg, _: bool) -> String {
         if let ring::Msg::Invoke(invoke) = msg { invocation(&invoke.op) } else { decoded(msg) }
+    }
+
+    fn is_report(&self, msg: &ring::Msg) -> bool {
+        matches!((self, msg), (RingActor::Coordinator(_), ring::Msg::Views(Report(_))))
     }
 }
 

@@ -18,7 +18,8 @@ fn kinds_tell_batches_from_operations_and_name_messages_by_their_meaning() {
         "a replica handles Ack and sends CommitNotice",
         "a replica handles Lease",
         "a replica handles a start and saves",
-        "a coordinator handles ChangeCoordinators and sends Prepare",
+        "a coordinator handles ChangeCoordinators",
+        "a coordinator handles a report and sends Prepare",
     ] {
         assert!(names.iter().any(|it| it == name), "{name}: {names:#?}");
     }
