@@ -137,7 +137,7 @@ fn an_export_of_a_redis_says_what_it_lacks_and_fails() {
     let with = |password| output(redis.export(&["--partial"]).env("REDISCLI_AUTH", password));
     assert!(errors(&with("'secret'")).contains("REDISCLI_AUTH, which has quotes around it"));
     assert!(with("secret\r").status.success());
-    let out = run(&["export", "-", "--from", "redis://:secret@127.0.0.1:1"]);
+    let out = run(&["export", "-", "--from", "http://:secret@127.0.0.1:1"]);
     assert!(errors(&out).contains("HOST:PORT") && !errors(&out).contains("secret"));
 }
 

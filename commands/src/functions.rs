@@ -38,7 +38,8 @@ pub(crate) static COMMANDS: &[Spec] = &[
     Spec::container("scripting", "function", FUNCTION)
         .differing(
             "A change needs a user without key patterns. Several chains take it one after the \
-             other, and not in a transaction. Errors in Lua code are worded differently.",
+             other, so make one change at a time there, and not in a transaction. \
+             Errors in Lua code are worded differently.",
         )
         .doc(SINCE, "", "Manages libraries of functions."),
 ];

@@ -11,7 +11,7 @@ use crate::import_state::ImportState;
 use crate::invoke::undoing;
 use crate::reply::Reply;
 use crate::spec::{Handler, Spec, help};
-use crate::{families, functions};
+use crate::{families, functions, slices};
 
 /// How long an import may pause and still go on, in ms.
 const LEASE: i64 = 60_000;
@@ -44,12 +44,17 @@ static IMPORT: &[Spec] = &[
         "key from to <SHARED|EXCLUSIVE>",
         "Starts an import, and delays expiry. SHARED allows other data.",
     ),
+    row("import|clear", 5, clear).doc(
+        "",
+        "key from to",
+        "Deletes some keys, unless there is other data. Returns how many are left.",
+    ),
     row("import|apply", -6, apply).doc(
         "",
         "key from to source-time [db count word ...]",
         "Runs commands and moves to a new position, unless it is there. Returns their errors.",
     ),
-    row("import|end", 4, end).doc("", "key position", "Ends an import, so keys expire as usual."),
+    row("import|end", 5, end).doc("", "key from to", "Ends an import, so keys expire as usual."),
     Spec::new("server", "import|help", 2, "loading stale", |_, _| Ok(help("IMPORT", IMPORT)))
         .no_keys()
         .doc("", "", "Lists the subcommands."),
@@ -73,7 +78,9 @@ fn state(context: &mut Context, _: &[&[u8]]) -> Result {
 /// Moves from one position to the next, and returns the state, unless it is there already.
 fn advance(context: &mut Context, from: &[u8], to: &[u8]) -> Result<Option<ImportState>> {
     context.require_new_layout()?;
-    match ImportState::load(context)?.unwrap_or_default() {
+    // Without a row, whatever the chain has is not from an import.
+    let none = || ImportState { has_other_data: true, ..ImportState::default() };
+    match ImportState::load(context)?.unwrap_or_else(none) {
         _ if !(1..=POSITION_BYTES).contains(&to.len()) || from == to => Err(Error::SYNTAX),
         import if import.position == to => Ok(None),
         import if import.position == from => {
@@ -90,13 +97,23 @@ fn begin(context: &mut Context, words: &[&[u8]]) -> Result {
         return Err(Error::SYNTAX);
     }
     let Some(old) = advance(context, words[3], words[4])? else { return Ok(Reply::OK) };
-    let may_have_other_data = old.has_other_data || words[3].is_empty();
-    if !has_other_data && may_have_other_data && context.buffer.keys() > 0 {
+    if !has_other_data && old.has_other_data && context.buffer.keys() > 0 {
         return Err(OTHER_DATA);
     }
     let (lease_end, position) = (context.now()? + LEASE, old.position);
     let new = ImportState { lease_end, has_other_data, position, ..ImportState::default() };
     new.save(context).map(|()| Reply::OK)
+}
+
+fn clear(context: &mut Context, words: &[&[u8]]) -> Result {
+    if let Some(import) = advance(context, words[3], words[4])? {
+        if import.has_other_data {
+            return Err(OTHER_DATA);
+        }
+        slices::flush(context, None, None)?;
+        ImportState { lease_end: context.now()? + LEASE, ..import }.save(context)?;
+    }
+    Ok(Reply::count(context.buffer.keys()))
 }
 
 fn apply(context: &mut Context, words: &[&[u8]]) -> Result {
@@ -151,11 +168,8 @@ fn run(context: &mut Context, import: &ImportState, db: &[u8], words: &[&[u8]]) 
 }
 
 fn end(context: &mut Context, words: &[&[u8]]) -> Result {
-    match ImportState::load(context)? {
-        Some(import) if import.position != words[3] => Err(ELSEWHERE),
-        Some(import) => ImportState { lease_end: 0, ..import }.save(context).map(|()| Reply::OK),
-        None => Ok(Reply::OK),
-    }
+    let Some(import) = advance(context, words[3], words[4])? else { return Ok(Reply::OK) };
+    ImportState { lease_end: 0, ..import }.save(context).map(|()| Reply::OK)
 }
 
 #[cfg(test)]
@@ -215,11 +229,13 @@ mod tests {
         let refusal = "ERR the cluster has data that is not from the source";
         begun().check(&[
             ("IMPORT APPLY k a b 0 0 1 FLUSHALL 0 3 SET s v", "[]"),
-            ("IMPORT BEGIN k b c EXCLUSIVE", "OK"),
+            ("IMPORT BEGIN k b a EXCLUSIVE", "OK"),
+            ("IMPORT CLEAR k a c", "0"),
             ("SET own 1", "OK"),
             ("IMPORT APPLY k c d 0 0 1 FLUSHALL", &format!(r#"["FLUSHALL: {refusal}"]"#)),
             ("IMPORT BEGIN k d e EXCLUSIVE", &format!("-{refusal}")),
-            ("IMPORT END k d", "OK"),
+            ("IMPORT CLEAR k d e", &format!("-{refusal}")),
+            ("IMPORT END k d e", "OK"),
             ("INCR own", "2"),
             ("IMPORT BEGIN k '' e EXCLUSIVE", &format!("-{refusal}")),
         ]);

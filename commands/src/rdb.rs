@@ -130,6 +130,7 @@ impl<'a> Payload<'a> {
     /// Passes on the records that rebuild the value at `key`.
     pub fn read(mut self, key: &[u8], longest: usize, take: Take) -> io::Result<()> {
         let mut input = Input::new(&mut self.body, longest);
+        input.budget = 4 * longest as u64;
         let kind = (input.byte()?, self.version == VALKEY);
         value::read(&mut input, kind, &mut Commands::new(key, None, take))
     }

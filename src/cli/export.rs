@@ -168,14 +168,13 @@ impl<W: Write> Export<W> {
         let ask = redis::cmd("FUNCTION").arg("LIST").arg("WITHCODE").take();
         let libraries: Vec<HashMap<String, Value>> = match pages::all(connection, [ask])?.remove(0)
         {
-            Value::ServerError(error) if error.code() == "NOPERM" => {
+            Value::ServerError(error) if matches!(error.code(), "NOPERM" | "ERR") => {
                 let info = redis::cmd("INFO").arg("memory").query::<InfoDict>(connection);
                 if info.is_ok_and(|info| info.get("number_of_libraries").unwrap_or(0) > 0) {
                     self.left_out.push("functions are left out: allow FUNCTION LIST".into());
                 }
                 return Ok(());
             }
-            Value::ServerError(error) if error.code() == "ERR" => return Ok(()),
             reply => redis::from_redis_value(reply.extract_error()?).map_err(RedisError::from)?,
         };
         for library in libraries {

@@ -191,7 +191,7 @@ fn import(
             delete_logged_keys(backup, &mut target)?;
         }
         target.load(backup, contents, &|| Ok(()))?;
-        target.end(args.partial)?;
+        target.end(true, args.partial)?;
         say!("{} of {} are in the cluster.", size(contents), backup.name);
         return Ok(ExitCode::SUCCESS);
     }
@@ -215,7 +215,11 @@ fn delete_logged_keys(backup: &mut Backup, target: &mut Target) -> Result<(), St
         if let Item::Logged(command) = item
             && command.db < DATABASES
         {
-            target::keys(&command).iter().for_each(|key| target.delete(command.db, key));
+            let keys = target::keys(&command);
+            keys.iter().for_each(|key| target.delete(command.db, key));
+            if let Some((db, key)) = command.other_database().zip(keys.last()) {
+                target.delete(db, key);
+            }
         }
         if target.batches() > 0 { target.send("", 0) } else { Ok(()) }
     })

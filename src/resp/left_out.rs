@@ -63,8 +63,10 @@ mod tests {
             other => panic!("{other:?}"),
         };
         assert_eq!(
-            words("pfadd", None),
-            "ERR HyperLogLogs are not supported: PFADD is left out on purpose, see docs/commands.md"
+            words("load", Some("MODULE")),
+            "ERR modules and the script debugger are not supported: MODULE LOAD is left out on \
+             purpose, see docs/commands.md. Use scripts or functions, and keep a module's data in \
+             Redis."
         );
         assert!(words("pause", Some("CLIENT")).contains("CLIENT PAUSE is left out"));
         assert_eq!(reply(b"WAT", None), None);

@@ -12,6 +12,18 @@ pub struct Logged {
     pub is_cut: bool,
 }
 
+impl Logged {
+    /// Returns the database to which a `MOVE` or a `COPY` writes.
+    pub fn other_database(&self) -> Option<u32> {
+        let options = match &self.words[0][..] {
+            b"MOVE" => self.words.get(2..)?,
+            b"COPY" => self.words.get(3..)?,
+            _ => return None,
+        };
+        options.iter().rev().find_map(|word| str::from_utf8(word).ok()?.parse().ok())
+    }
+}
+
 /// A place in a log.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub struct Log {

@@ -16,6 +16,8 @@ pub(super) struct Input<'a> {
     from: &'a mut dyn BufRead,
     digest: Digest<'static, u64>,
     longest: u64,
+    /// How many more bytes may be decompressed.
+    pub budget: u64,
     /// Whether a string was too long, and has been read as an empty one.
     pub is_too_long: bool,
 }
@@ -23,7 +25,7 @@ pub(super) struct Input<'a> {
 impl<'a> Input<'a> {
     pub fn new(from: &'a mut dyn BufRead, longest: usize) -> Self {
         let longest = longest.saturating_add(FRAMING) as u64;
-        Input { from, digest: CHECKSUM.digest(), longest, is_too_long: false }
+        Input { from, digest: CHECKSUM.digest(), longest, budget: u64::MAX, is_too_long: false }
     }
 
     /// Returns the checksum of all bytes so far.
@@ -75,10 +77,11 @@ impl<'a> Input<'a> {
             0xc3 => {
                 let (stored, length) = (self.length()?, self.length()?);
                 let compressed = self.bytes(stored)?;
-                if stored.max(length) > self.longest {
+                if stored.max(length) > self.longest.min(self.budget) {
                     self.is_too_long = true;
                     return Ok(Vec::new());
                 }
+                self.budget -= length;
                 let plain = decompress(&compressed, length as usize);
                 plain.ok_or_else(|| damaged("a string cannot be decompressed"))
             }

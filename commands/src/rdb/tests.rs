@@ -63,7 +63,7 @@ fn what_cannot_be_kept_is_named_and_not_allocated() {
     assert_eq!(read(&module).unwrap(), r#"ModuleKey([107], "BCDAAAAAA")"#);
 }
 
-/// `CHAINRING_FUZZ_ROUNDS` gives a longer run.
+/// `CHAINRING_FUZZ_ROUNDS`, set for the build, gives a longer run.
 #[test]
 fn a_mutated_payload_is_restored_or_changes_nothing() {
     let mut store = Store::new();
@@ -82,7 +82,7 @@ fn a_mutated_payload_is_restored_or_changes_nothing() {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         (state >> 33) as usize % bound
     };
-    let rounds = std::env::var("CHAINRING_FUZZ_ROUNDS").map_or(10_000, |it| it.parse().unwrap());
+    let rounds = option_env!("CHAINRING_FUZZ_ROUNDS").map_or(10_000, |it| it.parse().unwrap());
     let mut restored = 0;
     for _ in 0..rounds {
         let mut value = values[below(values.len())].clone();

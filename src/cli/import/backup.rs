@@ -39,8 +39,8 @@ impl Backup {
             return backup.add(backup.name.clone(), stdin, contents).map(|()| backup);
         }
         let is_listed = path.is_dir() || redis_files::is_manifest(path);
-        if !is_listed && backup.name.ends_with(".incr.aof") {
-            return Err(format!("{} has only the latest writes: name its directory", backup.name));
+        if !is_listed && redis_files::is_part(path) {
+            return Err(format!("{} has only some writes: name its directory", backup.name));
         }
         for path in if is_listed { redis_files::listed(path)? } else { vec![path.into()] } {
             backup.add(path.display().to_string(), File::open(path), contents)?;

@@ -52,7 +52,8 @@ impl Contents {
                 } else if command.is_cut {
                     self.too_long.add(key);
                 }
-                self.databases.extend(Some(command.db).filter(|db| *db < DATABASES));
+                let written = [command.db].into_iter().chain(command.other_database());
+                self.databases.extend(written.filter(|db| *db < DATABASES));
             }
         }
     }

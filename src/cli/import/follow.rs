@@ -9,6 +9,7 @@ use super::spool::Spool;
 use super::target::{LAPSED, Target};
 use crate::cli::common::plural::count;
 use crate::cli::common::source::Source;
+use crate::cli::export::other::Server;
 use bytesize::ByteSize;
 use chainring::config::Protocol;
 use std::fs::File;
@@ -64,7 +65,7 @@ impl Follower<'_> {
                 Err(Refusal::Passing(why) | Refusal::Lasting(why)) => break Some(why),
             }
         };
-        self.target.end(self.partial)?;
+        self.target.end(incomplete.is_none(), self.partial)?;
         if let Some(why) = incomplete {
             return Err(format!("the cluster may lack writes of the source: {why}"));
         }
@@ -77,12 +78,14 @@ impl Follower<'_> {
 
     fn attach_and_apply(&mut self) -> Result<(), Refusal> {
         // Taking over delays expiry, which must end if the source is gone for good.
-        self.source.connect().map_err(Refusal::Passing)?;
+        let server = Server::connect(self.source.clone()).map_err(Refusal::Passing)?;
+        self.target.log_id = server.field("master_replid");
         let known = self.target.take_over()?.as_deref().and_then(Place::parse);
         if known.is_none() {
             self.keeps_other_data()?; // before the source has the work of a snapshot
         }
         let Replica { stream, mut place, snapshot } = replica::attach(self.source, known)?;
+        self.target.log_id = Some(place.id.clone());
         let spool = Spool::start(stream).map_err(|error| error.to_string())?;
         match snapshot {
             Some(file) => place.log.db = self.load(file)?,
@@ -97,7 +100,7 @@ impl Follower<'_> {
         self.target.read_state()?;
         match !self.target.has_only_imported() && (self.has_keys)()? {
             true if !self.replace => Err(
-                "the import needs a new snapshot, but the cluster has keys that are not from an \
+                "the import needs a new snapshot, but the cluster has keys that are not from this \
                  import. If your clients use the cluster already, the move is over. Otherwise run \
                  FLUSHALL on it, or pass --replace to overwrite keys with the same names"
                     .into(),
@@ -115,9 +118,7 @@ impl Follower<'_> {
         let keeps = self.keeps_other_data()?;
         say!("Loading {} from {}.", count(contents.keys, "key", "keys"), snapshot.name);
         if keeps {
-            say!(
-                "Other keys stay, also those that the source has deleted since an earlier import."
-            );
+            say!("Other keys stay, and later commands of the source build on them.");
         }
         let goes_on = || STOPPED.get().map_or(Ok(()), |_| Err("its snapshot is not loaded".into()));
         goes_on().and_then(|()| self.target.begin(keeps))?;
@@ -136,6 +137,9 @@ impl Follower<'_> {
                     .and_then(|mut it| it.sample(&place.id).map(|()| it).map_err(Refusal::Passing));
             }
             let (commands, broken) = self.gather(&mut log, &mut place);
+            if broken.is_err() && place.log.is_in_transaction {
+                return broken;
+            }
             let behind = lag.as_mut().ok().map(|lag| lag.advance(place.log.offset));
             let reached = lag.as_ref().ok().and_then(|lag| lag.reached);
             self.target.send(&place.text(), reached.map_or(0, |sample| sample.time))?;

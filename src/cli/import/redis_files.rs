@@ -116,10 +116,13 @@ pub fn listed(path: &Path) -> Result<Vec<PathBuf>, String> {
             _ => return Err(wrong()),
         }
     }
-    // A manifest that is cut at the end of a line would hide all writes since the last rewrite.
-    let is_log = |path: &PathBuf| path.to_string_lossy().ends_with(".incr.aof");
-    let beside = || entries(manifest.parent().unwrap_or(path)).iter().any(is_log);
-    if listed.is_empty() || (!listed.iter().any(is_log) && beside()) {
+    // A manifest that is cut at the end of a line would hide the latest writes.
+    let start = format!("{}.", manifest.with_extension("").display());
+    let number = |path: &PathBuf| {
+        path.to_str()?.strip_prefix(&start)?.strip_suffix(".incr.aof")?.parse::<u64>().ok()
+    };
+    let newest = |paths: &[PathBuf]| paths.iter().filter_map(number).max();
+    if listed.is_empty() || newest(&entries(manifest.parent().unwrap_or(path))) > newest(&listed) {
         return Err(format!("{name} is cut short: copy it again from a stopped server"));
     }
     Ok(listed)
@@ -135,6 +138,13 @@ fn entries(directory: &Path) -> Vec<PathBuf> {
     let names =
         all.map(|it| it.file_name()).filter(|it| !it.to_string_lossy().starts_with("temp-"));
     names.map(|name| directory.join(name)).collect()
+}
+
+/// Says whether a file is only a part of an `appendonlydir`.
+pub fn is_part(path: &Path) -> bool {
+    let has_manifest = || path.parent().is_some_and(|directory| find_manifest(directory).is_ok());
+    let kind = path.with_extension("");
+    kind.extension().is_some_and(|kind| kind == "incr" || (kind == "base" && has_manifest()))
 }
 
 fn find_manifest(directory: &Path) -> Result<PathBuf, String> {

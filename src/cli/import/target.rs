@@ -1,7 +1,7 @@
 //! Applies the commands of a log to a cluster's chains exactly once, through their command `IMPORT`.
 //!
 //! A chain's position is a random number, and then the place in the source's log if the import can
-//! be resumed there.
+//! be resumed there, or `complete` and the log's ID.
 
 use super::backup::Backup;
 use super::fit::Contents;
@@ -44,6 +44,8 @@ pub struct Target {
     chains: Vec<Chain>,
     bytes: usize,
     named: usize,
+    /// The ID of the source's log, if it is a server.
+    pub log_id: Option<String>,
 }
 
 impl Target {
@@ -55,7 +57,8 @@ impl Target {
             Some(Chain { key, ..Chain::default() })
         });
         let (chains, connection) = (chains.collect(), way::connect_to_any(&cluster, PATIENCE)?);
-        let mut target = Target { cluster, connection, placement, chains, bytes: 0, named: 0 };
+        let mut target =
+            Target { cluster, connection, placement, chains, bytes: 0, named: 0, log_id: None };
         target.read_state().map(|()| target)
     }
 
@@ -91,29 +94,27 @@ impl Target {
         }
     }
 
-    /// Says whether all keys are from an earlier import.
+    /// Says whether all keys are from an earlier import that is incomplete, or of the same log.
     pub fn has_only_imported(&self) -> bool {
-        self.chains.iter().all(|chain| !chain.position.is_empty() && !chain.has_other_data)
+        self.chains.iter().all(|chain| {
+            let complete = chain.position.split_once(" complete ");
+            let is_same = complete.is_none_or(|(_, id)| Some(id) == self.log_id.as_deref());
+            is_same && !chain.position.is_empty() && !chain.has_other_data
+        })
     }
 
-    /// Starts an import. Unless it `keeps` the cluster's data, it deletes that of an earlier import.
+    /// Starts an import. Unless it `keeps` the cluster's keys, it deletes those of an earlier one.
     pub fn begin(&mut self, keeps: bool) -> Result<(), String> {
-        if !keeps && self.has_only_imported() {
-            // Beginning makes sure that no client has written since the state was read.
-            self.begin_chains("EXCLUSIVE")?;
-            self.ask::<()>(&["FLUSHALL"], &[]).map_err(explain)?;
-            self.add(Logged {
-                db: 0,
-                words: vec!["FUNCTION".into(), "FLUSH".into()],
-                is_cut: false,
-            });
+        let (chains, mode) = (0..self.chains.len(), if keeps { "SHARED" } else { "EXCLUSIVE" });
+        if !keeps && self.log_id.is_some() && self.has_only_imported() {
+            say!("Deleting the keys of the earlier import, which cannot be resumed.");
+            for at in chains.clone() {
+                while self.advance::<u64>(at, &["CLEAR"], "", &[]).map_err(explain)? > 0 {}
+            }
         }
-        self.begin_chains(if keeps { "SHARED" } else { "EXCLUSIVE" })
-    }
-
-    fn begin_chains(&mut self, mode: &str) -> Result<(), String> {
-        (0..self.chains.len())
-            .try_for_each(|at| self.advance(at, ("BEGIN", mode), "", &[]))
+        chains
+            .into_iter()
+            .try_for_each(|at| self.advance(at, &["BEGIN", mode], "", &[]))
             .map_err(explain)
     }
 
@@ -192,6 +193,14 @@ impl Target {
     /// source has written before `time`.
     pub fn send(&mut self, place: &str, time: i64) -> Result<(), String> {
         self.bytes = 0;
+        // A chain refuses these only if it has other data itself.
+        let empties =
+            |it: &Logged| matches!(&it.words[0][..], b"FLUSHALL" | b"FLUSHDB" | b"SWAPDB");
+        if self.chains.len() > 1 && self.chains[0].batch.iter().any(empties) && self.totals()?.0 {
+            self.name("a command on whole databases: the cluster has other data");
+            let all = self.chains.iter_mut().flat_map(|chain| &mut chain.batch);
+            all.for_each(|command| command.is_cut |= empties(command));
+        }
         (0..self.chains.len()).try_for_each(|at| {
             let mut batch = std::mem::take(&mut self.chains[at].batch);
             self.apply(at, &mut batch, place, time)
@@ -206,7 +215,8 @@ impl Target {
         place: &str,
         time: i64,
     ) -> Result<(), String> {
-        match (self.advance::<Vec<String>>(at, ("APPLY", &time.to_string()), place, batch), batch) {
+        match (self.advance::<Vec<String>>(at, &["APPLY", &time.to_string()], place, batch), batch)
+        {
             (Ok(errors), _) => errors.iter().for_each(|error| self.name(error)),
             (Err(error), _) if error.code() != Some("ERR") => return Err(explain(error)),
             (Err(error), [] | [Logged { is_cut: true, .. }]) => return Err(explain(error)),
@@ -228,24 +238,31 @@ impl Target {
     fn advance<T: FromRedisValue>(
         &mut self,
         at: usize,
-        (subcommand, argument): (&str, &str),
+        words: &[&str],
         place: &str,
         batch: &[Logged],
     ) -> RedisResult<T> {
         let (key, from) = (self.chains[at].key.clone(), self.chains[at].position.clone());
         let to = format!("{:x} {place}", fastrand::u64(..));
-        let reply = self.ask(&["IMPORT", subcommand, &key, &from, &to, argument], batch)?;
+        let reply =
+            self.ask(&[&["IMPORT", words[0], &key, &from, &to], &words[1..]].concat(), batch)?;
         self.chains[at].position = to;
         Ok(reply)
     }
 
+    /// Asks whether any chain has other data, and how many commands have failed.
+    fn totals(&mut self) -> Result<(bool, u64), String> {
+        let keys = Vec::from_iter(self.chains.iter().map(|chain| chain.key.clone()));
+        keys.iter().try_fold((false, 0), |(has_other_data, failures), key| {
+            let state: ((), (), bool, u64) =
+                self.ask(&["IMPORT", "STATE", key], &[]).map_err(explain)?;
+            Ok((has_other_data || state.2, failures + state.3))
+        })
+    }
+
     /// Returns a sentence about the commands that have failed, if there are any.
     pub fn failures(&mut self) -> Result<Option<String>, String> {
-        let mut failures = 0;
-        for key in Vec::from_iter(self.chains.iter().map(|chain| chain.key.clone())) {
-            let state = self.ask::<((), (), (), u64)>(&["IMPORT", "STATE", &key], &[]);
-            failures += state.map_err(explain)?.3;
-        }
+        let (_, failures) = self.totals()?;
         let have = count(failures, "command has", "commands have");
         Ok((failures > 0)
             .then(|| format!("{have} failed, so the keys named earlier differ from the source")))
@@ -253,10 +270,15 @@ impl Target {
 
     /// Lets keys expire by the cluster's clock again. It fails if a command has, unless a `partial`
     /// import is wanted.
-    pub fn end(&mut self, partial: bool) -> Result<(), String> {
+    pub fn end(&mut self, is_complete: bool, partial: bool) -> Result<(), String> {
         let failures = self.failures()?;
-        for Chain { key, position, .. } in std::mem::take(&mut self.chains) {
-            self.ask::<()>(&["IMPORT", "END", &key, &position], &[]).map_err(explain)?;
+        let complete = format!("complete {}", self.log_id.as_deref().unwrap_or("file"));
+        // One that has not begun here may be another server's complete import.
+        for at in 0..self.chains.len() {
+            if !self.chains[at].position.contains(" complete ") {
+                let place = if is_complete { &complete } else { "" };
+                self.advance::<()>(at, &["END"], place, &[]).map_err(explain)?;
+            }
         }
         match failures {
             Some(failures) if !partial => return Err(failures),
@@ -269,12 +291,10 @@ impl Target {
     /// Sends a command until its outcome is known. Each of them is safe to repeat.
     fn ask<T: FromRedisValue>(&mut self, start: &[&str], batch: &[Logged]) -> RedisResult<T> {
         let (packed, began) = (log::pack(start, batch), Instant::now());
-        // A flush goes on where the last attempt has stopped.
-        let patience = PATIENCE * if start == ["FLUSHALL"] { 60 } else { 2 };
         loop {
             match self.connection.req_packed_command(&packed).and_then(|it| it.extract_error()) {
                 Ok(reply) => return Ok(redis::from_redis_value(reply)?),
-                Err(error) if began.elapsed() > patience => return Err(error),
+                Err(error) if began.elapsed() > 2 * PATIENCE => return Err(error),
                 Err(error) if matches!(error.code(), None | Some("TRYAGAIN" | "UNKNOWN")) => {}
                 Err(error) => return Err(error),
             }
