@@ -256,10 +256,12 @@ fn delete_garbage(context: &mut Context) -> Result<bool> {
     while let Some((marker, kept)) = garbage.next(&mut context.buffer)? {
         let (object, prefix) = marker[1..].split_first_chunk().ok_or(Error::CORRUPT)?;
         for mut elements in dead_elements(object, prefix, &kept)? {
-            while let Some((row_key, _)) = elements.next(&mut context.buffer)? {
+            while let Some((row_key, value)) = elements.next(&mut context.buffer)? {
                 context.buffer.write(Table::Parts, &row_key, None)?;
                 rows -= 1;
-                if rows == 0 || slice.is_full(context) {
+                // Reading a page of large rows fills a slice, and deleting them adds little.
+                let is_paid = value.len() > 4096 && elements.has_read_ahead();
+                if rows == 0 || (slice.is_full(context) && !is_paid) {
                     return Ok(true);
                 }
             }

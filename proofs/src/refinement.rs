@@ -47,8 +47,11 @@ pub struct Call<'a, A: Actor> {
     /// The state after the call.
     pub after: &'a A::State,
     /// The handler's commands.
-    pub out: &'a [Command<A::Msg, A::Timer, A::Random, A::Storage>],
+    pub out: &'a [CommandOf<A>],
 }
+
+type CommandOf<A> =
+    Command<<A as Actor>::Msg, <A as Actor>::Timer, <A as Actor>::Random, <A as Actor>::Storage>;
 
 /// The cause of a handler call.
 pub enum Event<'a, A: Actor> {

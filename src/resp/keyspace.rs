@@ -34,8 +34,8 @@ impl Listing<'_> {
             return Some(page);
         };
         let limit = u32::try_from(limit).unwrap_or(u32::MAX);
-        let start = chains.limits().map(|_| list_start(self.pattern));
-        let after = from.after.as_deref().or(start.as_deref());
+        let start = chains.limits().map(|_| list_start(self.pattern, from.after.as_deref()));
+        let after = start.as_deref().or(from.after.as_deref());
         let item = encoded(|run| run.list(self.db, after, limit, self.kind));
         slice(chains, from.part, Some(Reads::Any), &item).await.ok()
     }

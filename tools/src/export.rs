@@ -36,9 +36,10 @@ const LONGEST_WORD: u64 = 4 << 30;
 const LONGEST_COMMAND: usize = 256 << 20;
 
 /// The commands that go on with the key that `DEL` has begun.
-const FOLLOWING: [&str; 10] = [
+const FOLLOWING: [&str; 11] = [
     "RPUSH",
     "HSET",
+    "HDEL",
     "SADD",
     "ZADD",
     "XADD",

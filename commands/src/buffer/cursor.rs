@@ -49,6 +49,11 @@ impl Cursor {
         Ok(self.page.pop_front())
     }
 
+    /// Says whether the next row has been read already.
+    pub fn has_read_ahead(&self) -> bool {
+        !self.page.is_empty()
+    }
+
     /// Lends the key and the value of each further row to `each`, until that returns `false`.
     /// Nothing is copied unless the entry has written in the range.
     pub fn visit(

@@ -212,7 +212,7 @@ mod tests {
         let short = fill(&mut store, "ka", 9);
         let keys = &short | &fill(&mut store, &long, 9);
         store.run("MSET a 1 l 2");
-        let (mut listed, mut after) = (Vec::new(), Some(crate::list_start(b"k*")));
+        let (mut listed, mut after) = (Vec::new(), Some(crate::list_start(b"k*", None)));
         let mut values = ["v", &long.repeat(20)].map(String::from).into_iter().cycle();
         while after.is_some() {
             let answers = store.execute(|run| run.list(0, after.as_deref(), 2, None));

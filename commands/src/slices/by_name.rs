@@ -19,10 +19,18 @@ const AFTER_KEY: u8 = 3;
 const START: u8 = 4;
 
 /// Returns the position from which [`RunWriter::list`](crate::RunWriter::list) passes only the keys
-/// that start as this pattern does. It needs feature level 2.
-pub fn list_start(pattern: &[u8]) -> Vec<u8> {
+/// that start as this pattern does. That is `after`, unless it was made for a pattern that leaves
+/// out some of them. It needs feature level 2.
+pub fn list_start(pattern: &[u8], after: Option<&[u8]>) -> Vec<u8> {
     let prefix = prefix_of(pattern);
-    [&[START][..], &(prefix.len() as u16).to_be_bytes(), prefix].concat()
+    let covers = |position: &&[u8]| match position {
+        [AFTER_STRING..=START, high, low, name @ ..] => name
+            .get(..u16::from_be_bytes([*high, *low]).into())
+            .is_some_and(|own| prefix.starts_with(own)),
+        _ => true,
+    };
+    let start = || [&[START][..], &(prefix.len() as u16).to_be_bytes(), prefix].concat();
+    after.filter(covers).map_or_else(start, Vec::from)
 }
 
 /// Finds what all keys that match a pattern start with.

@@ -66,6 +66,10 @@ impl Packed {
     }
 
     pub fn save(&mut self, context: &mut Context, collection: &mut Collection) -> Result<()> {
+        // Single removals may leave fewer members than an earlier trim has left stale records.
+        if (1..self.stale()).contains(&self.len()) {
+            self.clean(context, 4 * FEW)?;
+        }
         let Collection { chunks, roots, packed_len, .. } = collection;
         *packed_len = self.len();
         roots.clear();

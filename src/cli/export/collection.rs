@@ -170,9 +170,11 @@ impl<W: Write> Pieces<'_, W> {
             reply => reply?.into_sequence().unwrap_or_default(),
         };
         for (field, deadline) in fields.iter().zip(deadlines) {
-            // A field that has gone since it was read (-2) gets a deadline in the past.
-            if let Value::Int(at @ (-2 | 0..)) = deadline {
-                let at = at.max(1).to_string();
+            if deadline == Value::Int(-2) {
+                // It has gone since it was read, perhaps by its deadline.
+                self.export.write(&[b"HDEL", self.key, field])?;
+            } else if let Value::Int(at @ 0..) = deadline {
+                let at = at.to_string();
                 self.export.write(&[
                     b"HPEXPIREAT",
                     self.key,
