@@ -134,7 +134,8 @@ fn reads() -> Vec<Named> {
             Setup::new([Client::new(0, [put("a")]), Client::new(1, [put("b")])])
                 .attempts(3)
                 .reached([Contended, ContendedTwice]),
-        ),
+        )
+        .deep(),
         entry(
             "ring-write-read",
             "two gateways that write and then read",
@@ -1228,7 +1229,7 @@ fn pairs_coordinated() -> Vec<Named> {
         ),
         entry(
             "ring-change",
-            "the only coordinator is replaced at any moment, while a node joins and a client writes",
+            "the only coordinator is replaced while a node joins and a client writes",
             Setup { ring: vec![0], ..Setup::new([Client::new(0, [Op::Increment(1)])]).of_two() }
                 .planted([0], value)
                 .views(1, 3)

@@ -60,7 +60,7 @@ pub(super) fn leases() -> Vec<Entry<Setup>> {
     vec![
         Entry::new(
             "change-again",
-            "a coordinator that has voted for a change begins a second ballot, and gets a heartbeat",
+            "a coordinator votes for a change, begins a second ballot, and gets a heartbeat",
             idle(Change::Again).slow_leases(1).rounds(2),
         ),
         Entry::new(
