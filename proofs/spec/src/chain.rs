@@ -14,7 +14,10 @@
 //! a read from its applied data, unless a pending entry writes the key: see [`State::may_read`].
 //!
 //! This specification assumes the properties proved for the [coordinators](crate::coordinators).
-//! Rows and clients are left out. [`logic`](crate::logic) explains the notation.
+//! Rows and clients are left out. A sent message may arrive late, repeatedly or never.
+//!
+//! `need` guards a step. Read `rule(name, c)` as `c`, and `has_rule` as true: only mutants lack a
+//! rule. [`logic`](crate::logic) has the rest of the notation.
 //!
 //! This file has all that a write, a read and a failure need. The specification continues in
 //! `chain/`, with `join.rs`, `axioms.rs`, and `history.rs` for the functions named `note_…`.
@@ -209,6 +212,7 @@ impl State {
             if index > self.last[node] || self.has_rule("another entry cuts the rest") {
                 self.last[node] = index;
             }
+            // A committed entry is never missing or replaced, so none from here on was committed.
             self.doubt[node] = min(self.doubt[node], self.matched[node]);
             self.note_logged(node, index);
         }
@@ -301,7 +305,8 @@ impl State {
     }
 
     /// Moves to a newer term of the node's view, and drops the entries beyond the log that the term
-    /// began with, which cannot be committed. An older term, or a term of another view, might lack
+    /// began with. None of them is committed, since the term's head had every committed entry on
+    /// its disk. An older term, or a term of another view, might lack
     /// a committed entry. The remaining entries may differ from the head's, so they must be matched
     /// again.
     pub fn enter_term(&mut self, node: Node, term: Term) -> Step {
@@ -369,7 +374,8 @@ impl State {
     /// Tells whether a node may answer a read from its committed data. A lease means that no view
     /// has removed the node, so every committed write has passed through its log. If a pending
     /// entry writes the key, only the replica that commits knows that the entry is not yet
-    /// committed.
+    /// committed. A node cannot see the newest view: the coordinators prove that its lease ends
+    /// before a view removes it.
     pub fn may_read(&self, node: Node, key: Key) -> bool {
         let epoch = self.epoch[node];
         let has_lease = self.all(|later: Epoch| {

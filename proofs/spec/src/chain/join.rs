@@ -47,7 +47,8 @@ impl State {
     }
 
     /// Begins a *final* term, in which the tail sends its own log while the head is down. Only the
-    /// tail begins such a term, so it has one entry for each index, like any other term.
+    /// tail begins such a term, so it has one entry for each index, like any other term. Nothing
+    /// is appended in it. It lets a learner get the log, and is safe even if the head is alive.
     pub fn give_up_on_head(&mut self, node: Node, term: Term) -> Step {
         let epoch = self.epoch[node];
         let is_final = self.is_final[term] && self.epoch_of[term] == epoch;
