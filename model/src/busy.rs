@@ -39,6 +39,9 @@ const MIN_DELAY: Duration = Duration::from_millis(200);
 /// Maximum time for which a message postpones deadlines.
 const MAX_GRACE: Duration = Duration::from_secs(5);
 
+/// Maximum time for which a resend waits for replicas other than its receiver.
+const RESEND_DELAY: Duration = Duration::from_secs(1);
+
 /// Number of steps of the maximum length for which an operation may wait.
 const QUEUED_STEPS: u32 = 20;
 
@@ -156,7 +159,17 @@ impl Policy {
         };
         // The timer starts again, so coordinators still take turns in suspecting a member.
         let delay = MIN_DELAY.max(set.end.saturating_sub(set.start));
-        let until = latest.map(|latest| self.limit(latest + delay, set.end + self.bound));
+        // An entry may have been lost, and a successor that is not busy could take it now.
+        let is_idle = |id| heard.latest(id) < Some(set.start);
+        let bound = match (state, timer) {
+            (ChainState::Replica(ReplicaState { view, .. }), Timer::Resend)
+                if view.successor(self.own).or(view.learner()).is_some_and(is_idle) =>
+            {
+                RESEND_DELAY
+            }
+            _ => self.bound,
+        };
+        let until = latest.map(|latest| self.limit(latest + delay, set.end + bound));
         let is_suspicion = matches!(timer, Timer::Views(coordinator::Timer::Suspect(_)));
         let was_stalled = heard.stall.contains(&set.end.max(until.unwrap_or_default()));
         if is_suspicion && was_stalled && self.keeps(Rule::OwnStall) {
@@ -173,7 +186,9 @@ impl Policy {
         timer: ring::Timer,
         set: Range<Duration>,
     ) -> Option<Duration> {
-        self.deadline(heard, &|_| may_postpone_in_ring(timer), set)
+        // A long script that loses each ballot runs again, and so postpones its own deadline.
+        let last = set.end + self.bound;
+        self.deadline(heard, &|_| may_postpone_in_ring(timer), set).map(|until| until.min(last))
     }
 
     /// Returns when the replica for which this timer waits was last busy.

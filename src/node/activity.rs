@@ -3,7 +3,7 @@
 use chainring_model::busy::{Heard, INTERVAL, Policy};
 use chainring_runtime::clock::{BootClock, Clock};
 use stateright::actor::Id;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -18,15 +18,17 @@ pub(crate) struct Activity {
     pub backlog: Moment,
     /// Since when the loop has waited for the same commit.
     pub commit: Moment,
+    /// Whether a long step has ended, and the timers that fell due in it have yet to fire.
+    pub lease_is_unknown: AtomicBool,
     heard: Mutex<Heard>,
 }
 
 impl Activity {
     /// Creates the state for the node of the replica `own`, which counts as hung after `bound`.
     pub fn new(own: Id, bound: Duration) -> Arc<Self> {
-        let (step, turn, backlog, commit, heard) = Default::default();
+        let (step, turn, backlog, commit, lease_is_unknown, heard) = Default::default();
         let policy = Policy { own, bound, without: None };
-        Arc::new(Activity { policy, step, turn, backlog, commit, heard })
+        Arc::new(Activity { policy, step, turn, backlog, commit, lease_is_unknown, heard })
     }
 
     /// Locks the record of busy messages.

@@ -14,11 +14,13 @@ use super::activity::Activity;
 use super::host::{Jobs, STACK_BYTES};
 use super::turns::Turns;
 use super::watchdog::Watchdog;
+use chainring_model::busy::INTERVAL;
 use chainring_runtime::clock::{BootClock, Clock};
 use chainring_runtime::driver::{DriverError, Outbox};
 use serde::de::DeserializeOwned;
 use stateright::actor::Actor;
 use std::pin::pin;
+use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 use tokio::runtime::Runtime;
@@ -90,6 +92,9 @@ impl<A: Actor<Msg: DeserializeOwned> + 'static, O: Outbox<A::Msg>> Shared<'_, A,
                 self.activity.step.set(self.activity.turn.get());
                 drop(locked);
                 step.run();
+                if self.activity.step.age(BootClock.now()) >= INTERVAL {
+                    self.activity.lease_is_unknown.store(true, SeqCst);
+                }
                 self.activity.step.set(None);
                 locked = self.turns.try_lock().or_else(|_| {
                     self.step_ended.notify_one();

@@ -11,6 +11,7 @@ use std::future::poll_fn;
 use std::io;
 use std::net::UdpSocket;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Release;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 use tokio::io::Interest;
@@ -55,7 +56,7 @@ impl<A: Actor<Msg: DeserializeOwned> + 'static, O: Outbox<A::Msg>> Turns<A, O> {
     /// When an actor, the socket or the timer fails.
     pub async fn run(&mut self, mut is_resumed: bool) -> Result<Option<Detached<A>>, DriverError> {
         let Turns { actors, receiver, socket, alarm, activity, more, awaited, waits } = self;
-        let mut arrived = true;
+        let (mut arrived, follows_step) = (true, is_resumed);
         loop {
             let next = if std::mem::take(&mut is_resumed) {
                 actors.end_turn()?
@@ -64,7 +65,11 @@ impl<A: Actor<Msg: DeserializeOwned> + 'static, O: Outbox<A::Msg>> Turns<A, O> {
                 let now = BootClock.now();
                 activity.begin_turn(now);
                 activity.backlog.track(actors.is_behind(), now);
-                match actors.begin_turn()? {
+                let turn = actors.begin_turn()?;
+                if follows_step {
+                    activity.lease_is_unknown.store(false, Release);
+                }
+                match turn {
                     Turn::Paused(step) => return Ok(Some(step)),
                     Turn::Done(next) => next,
                 }

@@ -6,6 +6,7 @@
 
 use super::budget::Budget;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep};
@@ -29,13 +30,20 @@ pub(super) struct Large {
     pub budget: Arc<Budget>,
     command_bytes: usize,
     turns: Arc<Semaphore>,
+    /// Whether the last read has waited in vain. The next ones then do not wait.
+    has_timed_out: AtomicBool,
 }
 
 impl Large {
     /// Makes room for one command of this size and the replies to [`READS`] reads, with slack.
     pub fn new(command_bytes: usize) -> Self {
         let budget = Arc::new(Budget::new(4 * command_bytes.max(4 * LARGE_BYTES), command_bytes));
-        Large { budget, command_bytes, turns: Arc::new(Semaphore::new(READS)) }
+        Large {
+            budget,
+            command_bytes,
+            turns: Arc::new(Semaphore::new(READS)),
+            has_timed_out: false.into(),
+        }
     }
 
     /// Waits until a large read may run, which it may until the result is dropped. Its reply may
@@ -47,9 +55,10 @@ impl Large {
         tokio::task::yield_now().await;
         let end = Instant::now() + SLOW_CLIENTS;
         let is_tight = || self.budget.used() > self.command_bytes || ordinary.is_tight();
-        while is_tight() && Instant::now() < end {
+        while is_tight() && !self.has_timed_out.load(Relaxed) && Instant::now() < end {
             sleep(POLL_INTERVAL).await;
         }
+        self.has_timed_out.store(is_tight(), Relaxed);
         turn
     }
 }

@@ -31,6 +31,8 @@ pub struct NodeHealth {
     pub http: Option<SocketAddr>,
     /// Whether it was told to leave its chain.
     pub is_leaving: bool,
+    /// Whether it is working on a long command, or has just been.
+    pub is_busy: bool,
     /// The replicas and coordinators of the nodes that it has heard in about the last two seconds,
     /// and its own. Empty if links are not encrypted.
     pub heard_actors: BTreeSet<u32>,

@@ -124,6 +124,21 @@ fn a_replica_waits_for_a_silent_neighbour_and_before_it_resends_much() {
 }
 
 #[test]
+fn a_resend_waits_long_only_for_its_receiver() {
+    for (own, receiver_busy, until) in [(0, 9, 1020), (0, 10, 3200), (1, 9, 1020), (1, 10, 3200)] {
+        let mut store = Disk::default();
+        Replica::init(&mut store, view());
+        store.put(Key::Log(1), Row::Entry(write(CHEAP_BYTES + 1)));
+        let replica = ChainActor::Replica(Replica::new(Timeouts::default()));
+        let (state, mut heard) = (Solo::start(replica, own, store).state, heard(0, 3000));
+        heard.on_busy((own + 1).into(), ms(receiver_busy));
+        let policy = Policy { bound: ms(9000), ..policy(own) };
+        let postponed = policy.postpone_in_chain(&heard, &state, Timer::Resend, ms(10)..ms(20));
+        assert_eq!(postponed, Some(ms(until)));
+    }
+}
+
+#[test]
 fn a_gateway_waits_for_its_chain_and_its_own_node() {
     for (copies, bytes, timer, expected) in [
         (2, CHEAP_BYTES, Timer::Retry(0), &[][..]),
@@ -147,7 +162,8 @@ fn deadlines_wait_as_long_again_as_a_node_was_busy_within_limits() {
         let mut heard = Heard::default();
         (0..=busy).step_by(50).for_each(|now| heard.on_busy(1.into(), ms(now)));
         let postponed = |timer| policy(0).postpone_in_ring(&heard, timer, ms(0)..ms(100));
-        assert_eq!(postponed(ring::Timer::Deadline(0)), Some(ms(until)));
+        assert_eq!(policy(0).deadline(&heard, &|_| true, ms(0)..ms(100)), Some(ms(until)));
+        assert_eq!(postponed(ring::Timer::Deadline(0)), Some(ms(until.min(1100))));
         assert_eq!(postponed(ring::Timer::Resend(0)), None);
     }
 }

@@ -68,6 +68,11 @@ impl Health {
         self.0.get(&node).is_some_and(|said| said.health.is_leaving)
     }
 
+    /// Says whether a node is working on a long command.
+    pub fn is_busy(&self, node: u32) -> bool {
+        self.0.get(&node).is_some_and(|said| said.health.is_busy)
+    }
+
     /// Returns the actors that a node hears, and that this cluster file lacks.
     pub fn unlisted_actors(&self, cluster: &Cluster) -> BTreeSet<u32> {
         let is_listed = |actor: u32| {

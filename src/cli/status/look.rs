@@ -56,6 +56,11 @@ trait Survey: Display + Serialize {
 
     /// Leaves out the nodes that have left: they are not missing. Each has a warning instead.
     fn omit_leavers(&mut self, _health: &Health) {}
+
+    /// Notes and returns the chains with a busy member. They are slow, and not stalled.
+    fn note_busy(&mut self, _health: &Health) -> Vec<u32> {
+        Vec::new()
+    }
 }
 
 impl Survey for Report {
@@ -97,6 +102,16 @@ impl Survey for Report {
 
     fn stall(&mut self, chains: Waiting) {
         self.stalled = chains;
+    }
+
+    fn note_busy(&mut self, health: &Health) -> Vec<u32> {
+        for chain in &self.chains {
+            let mut members = chain.nodes.iter().filter(|place| place.role.is_member());
+            if members.any(|place| place.node.is_some_and(|node| health.is_busy(node))) {
+                self.busy.push(chain.chain);
+            }
+        }
+        self.busy.clone()
     }
 
     fn omit_leavers(&mut self, health: &Health) {
@@ -160,7 +175,8 @@ fn look_at<R: Survey>(cluster: &Cluster, base: Option<&Path>, json: bool) -> Res
                 absent.add(node, failure.clone(), report.hears(node), base);
             }
         }
-        let mut waiting = R::waiting(&answers);
+        let (mut waiting, busy) = (R::waiting(&answers), report.note_busy(&health));
+        waiting.retain(|chain, _| !busy.contains(chain));
         if report.verdict(cluster, &absent).state == State::Down {
             waiting.clear(); // the verdict has the reason
         }

@@ -17,6 +17,8 @@ pub struct Report {
     pub chains: Vec<Chain>,
     /// The chains that commit nothing while writes wait, each with the index that is committed.
     pub stalled: BTreeMap<u32, u64>,
+    /// The chains with a member that is working on a long command.
+    pub busy: Vec<u32>,
     /// What is wrong between its nodes.
     #[serde(flatten)]
     pub links: Links,
@@ -143,7 +145,13 @@ impl Report {
         let chain = |chain| Chain::of(chain, cluster, answers);
         let links = Links::of(answers.iter().filter_map(|answer| answer.as_ref().ok()));
         let chains = cluster.chains().map(chain).collect();
-        Report { cluster: cluster.cluster, chains, stalled: BTreeMap::new(), links }
+        Report {
+            cluster: cluster.cluster,
+            chains,
+            stalled: BTreeMap::new(),
+            busy: Vec::new(),
+            links,
+        }
     }
 }
 

@@ -117,7 +117,8 @@ impl Report {
         let verdict = worst(
             (self.chains.iter())
                 .map(|chain| {
-                    let verdict = chain.verdict(chain.least_copies(cluster), absent);
+                    let is_busy = self.busy.contains(&chain.chain);
+                    let verdict = chain.verdict(chain.least_copies(cluster), absent, is_busy);
                     let verdict = match self.stalled.get(&chain.chain) {
                         Some(committed) => stalled(*committed, &verdict),
                         None => verdict,
@@ -179,7 +180,7 @@ impl Chain {
         self.allowed.map_or(kept, |allowed| kept.min(allowed as usize)).max(1)
     }
 
-    fn verdict(&self, needed: usize, absent: &Absences) -> Verdict {
+    fn verdict(&self, needed: usize, absent: &Absences, is_busy: bool) -> Verdict {
         let is_live = |place: &&super::report::NodeOfChain| {
             place.replica.is_some()
                 || place.node.is_some_and(|node| absent.is_alive(node))
@@ -208,6 +209,7 @@ impl Chain {
         }
         let without_lease: BTreeSet<u32> = members()
             .filter(|place| place.replica.as_ref().is_some_and(|it| it.lease == Some(false)))
+            .filter(|_| !is_busy) // a lease ends during a long step
             .filter_map(|place| place.node)
             .collect();
         if deciding.of > 0 && without_lease.len() >= copies.live {

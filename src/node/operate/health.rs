@@ -14,6 +14,7 @@ impl<P: Operate> Context<P> {
             wire_version: Some(WIRE_VERSION.into()),
             store_version: Some(FORMAT),
             http: self.http,
+            is_busy: self.activity.grace(&|id| id == self.node.replica()).is_some(),
             heard_actors: self.answering().into_iter().flatten().map(number).collect(),
             ..NodeHealth::default()
         };

@@ -40,8 +40,10 @@ impl Chains {
         {
             let run = request.bytes.clone();
             let read = spawn_blocking(move || ((snapshot.read)(&run), turn));
+            // If the store has failed, the replica must meet that too, and end the node.
+            let Ok(done) = read.await else { return self.submit(request).await };
             let answers;
-            (answers, turn) = read.await.map_err(|_| Failure::Unavailable)?;
+            (answers, turn) = done;
             if !lacks_time(&answers) {
                 return Ok(answers);
             }

@@ -35,11 +35,14 @@ struct Backoff {
     left: u32,
     /// The length of the last pause, less the tries since then.
     pause: u32,
+    /// Whether the script may draw random numbers. A second try would draw anew, and so make a
+    /// write that depends on them rarer.
+    may_draw: bool,
 }
 
 impl Backoff {
     fn tries_read(&mut self) -> bool {
-        let tries = self.left == 0;
+        let tries = self.left == 0 && !self.may_draw;
         self.left = self.left.saturating_sub(1);
         self.pause = self.pause.saturating_sub(tries.into());
         tries
@@ -108,7 +111,8 @@ impl Cache {
 
     fn insert(&mut self, sha: Sha, script: Value) {
         let bytes = script.len() + OVERHEAD;
-        if self.by_sha.insert(sha, (script, Backoff::default())).is_none() {
+        let may_draw = script.windows(4).any(|it| it.eq_ignore_ascii_case(b"rand"));
+        if self.by_sha.insert(sha, (script, Backoff { may_draw, ..Backoff::default() })).is_none() {
             self.by_age.push_back(sha);
             self.bytes += bytes;
         }
@@ -124,6 +128,13 @@ impl Cache {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_script_that_draws_is_not_tried_as_a_read() {
+        let scripts = Scripts::default();
+        let tries = |text: &str| scripts.tries_read(&scripts.load(text.as_bytes()).unwrap());
+        assert!(tries("return 1") && !tries("return math.random()"));
+    }
 
     #[test]
     fn a_script_is_tried_as_a_read_unless_it_writes_often() {

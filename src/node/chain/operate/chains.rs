@@ -13,7 +13,10 @@ use chainring_model::front::delivery::Member;
 use chainring_model::kv::Table;
 use chainring_runtime::clock::{BootClock, Clock};
 use futures_util::future::BoxFuture;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{
+    AtomicBool,
+    Ordering::{Relaxed, SeqCst},
+};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -160,7 +163,9 @@ impl Backend for Node {
 
     fn member(&self, chain: usize) -> Option<Member> {
         // During a long step the lease ends, but the replica cannot publish that.
-        let is_fresh = self.context.activity.step.age(BootClock.now()) < INTERVAL;
+        let activity = &self.context.activity;
+        let is_fresh = activity.step.age(BootClock.now()) < INTERVAL
+            && !activity.lease_is_unknown.load(SeqCst);
         self.published(chain).map(|it| Member { has_lease: it.has_lease && is_fresh, ..it })
     }
 
@@ -186,8 +191,8 @@ impl Backend for Node {
     fn freeze(&self) -> BoxFuture<'_, Option<BackupSnapshot>> {
         Box::pin(async {
             let monitor = self.context.registry.with_role(Role::Replica).next()?.status().monitor;
-            let rows =
-                super::snapshot::take(&monitor, || self.follows(self.own()).is_some()).await?;
+            let has_lease = || self.member(self.own()).is_some_and(|it| it.has_lease);
+            let rows = super::snapshot::take(&monitor, has_lease).await?;
             let store = rows.store.clone();
             let is_too_old = Box::new(move || store.is_too_old());
             Some(BackupSnapshot {
