@@ -17,7 +17,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Output, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
@@ -456,16 +456,19 @@ fn starting() -> MutexGuard<'static, ()> {
     STARTING.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Whether no test of this process has had one of the ports in a cluster file. A port of a node
+/// Whether no running test of this process has one of the ports in a cluster file. A port of a node
 /// that is down is free, but not for any other.
 pub fn are_new(text: &str) -> bool {
-    static USED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
+    static USED: Mutex<Vec<(Weak<()>, BTreeSet<u16>)>> = Mutex::new(Vec::new());
+    // Each test has a thread of its own.
+    thread_local!(static TEST: Arc<()> = Arc::new(()));
     let lines = text.lines().filter(|line| line.starts_with("udp =") || line.starts_with("resp ="));
     let ports = lines.filter_map(|line| line.trim_matches('"').rsplit(':').next()?.parse().ok());
     let ports: BTreeSet<u16> = ports.collect();
     let mut used = USED.lock().unwrap_or_else(PoisonError::into_inner);
-    let are_new = used.is_disjoint(&ports);
-    used.extend(ports);
+    used.retain(|(test, _)| test.strong_count() > 0);
+    let are_new = used.iter().all(|(_, others)| others.is_disjoint(&ports));
+    used.extend(are_new.then(|| (TEST.with(Arc::downgrade), ports)));
     are_new
 }
 
