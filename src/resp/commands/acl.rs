@@ -100,8 +100,8 @@ mod tests {
     }
 
     #[test]
-    fn a_category_without_commands_is_known_all_the_same() {
-        assert_eq!(reply_to("ACL CAT Geo"), "Array([])");
+    fn a_category_lists_its_commands() {
+        assert_eq!(reply_to("ACL CAT HyperLogLog").matches("Bulk").count(), 3);
         assert_eq!(reply_to("ACL CAT wat"), "ERR Unknown category 'wat'");
         let number = "ERR unknown subcommand or wrong number of arguments for 'cat'. Try ACL HELP.";
         assert_eq!(reply_to("ACL cat a b"), number);

@@ -80,7 +80,7 @@ const LIST: Command = Command {
     ..ROW
 };
 
-/// Redis's ACL categories, in its order. Some have no command here.
+/// Redis's ACL categories, in its order.
 pub(super) const CATEGORIES: [&str; 21] = [
     "keyspace",
     "read",
