@@ -73,6 +73,9 @@ pub struct TortureArgs {
     /// fails on its trace before its stores, so also run without --replay.
     #[arg(long, conflicts_with_all = ["mutant", "program"])]
     replay: bool,
+    /// With --replay: also fail if a node takes a kind of step that no model takes.
+    #[arg(long, requires = "replay")]
+    coverage: bool,
     /// Write an HTML report of the run to this file.
     #[arg(long, value_name = "FILE.html")]
     report: Option<PathBuf>,
@@ -179,7 +182,11 @@ fn again(args: &TortureArgs, seed: u64) -> String {
     let protocol = Protocol::from(args.protocol).name();
     let program = program.as_ref().map(|file| format!(" --program {}", file.display()));
     let mutant = mutant.as_ref().map(|name| format!(" --mutant {name:?}"));
-    let replay = if *replay { " --replay" } else { "" };
+    let replay = match (replay, args.coverage) {
+        (_, true) => " --replay --coverage",
+        (true, _) => " --replay",
+        _ => "",
+    };
     let mut options = String::new();
     if args.workload != [Workload::Registers] {
         let names: Vec<_> = args.workload.iter().map(Workload::to_string).collect();
@@ -231,7 +238,7 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
     complaints.extend(strange);
     let views = watch.stop(&nodes.cluster);
     nodes.stop();
-    let replayed = args.replay.then(|| nodes.replay()).transpose();
+    let replayed = args.replay.then(|| nodes.replay(args.coverage)).transpose();
     let replayed = replayed.unwrap_or_else(|why| {
         complaints.push(why);
         None

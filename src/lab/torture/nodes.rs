@@ -6,6 +6,7 @@ use crate::cli::common::file::{self, CLUSTER_FILE};
 use crate::cli::common::plan::Plan;
 use crate::cli::coordinators::group::Group;
 use crate::cli::{join, status};
+use crate::lab::replay;
 use chainring::config::{self, Cluster, NodeConfig, Protocol, TimeoutsConfig};
 use chainring::local::links::Links;
 use chainring::local::processes::{How, Processes};
@@ -374,11 +375,12 @@ impl Nodes {
     }
 
     /// Replays the traces of all nodes, newcomers too. The nodes have to be stopped.
-    pub fn replay(&self) -> Result<(Replayed, Option<Tally>), String> {
+    pub fn replay(&self, with_coverage: bool) -> Result<(Replayed, Option<Tally>), String> {
         let ids =
             self.cluster.nodes.iter().map(|node| node.id).chain(self.replaced.iter().copied());
         let traces = ids.map(|id| self.processes.trace(id));
-        crate::lab::replay::replay_with_coverage(&traces.collect::<Vec<_>>()).map_err(|error| {
+        let replay = if with_coverage { replay::replay_with_coverage } else { replay::replay };
+        replay(&traces.collect::<Vec<_>>()).map_err(|error| {
             format!(
                 "the traces of the nodes do not replay: {error}\nthe same again: {} replay {}/trace-*",
                 crate::cli::me(),
