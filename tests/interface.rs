@@ -103,7 +103,9 @@ fn add_arguments(found: &mut Found, command: &str, help: &str) {
         found.add(format!("{command} <{place}>"));
         add_values(found, Some(format!("<{place}>")), &format!("{typed} {description}"));
     }
-    for (typed, description) in entries(help, "Options:") {
+    let from_options = help.lines().skip_while(|line| *line != "Options:");
+    let headings = from_options.filter(|line| line.ends_with(':') && !line.starts_with(' '));
+    for (typed, description) in headings.flat_map(|heading| entries(help, heading)) {
         // A long flag has its description on a line of its own.
         if !typed.starts_with('-') {
             add_values(found, None, typed);

@@ -39,8 +39,8 @@ use writes::{Name, Writes};
 /// What to import, and where.
 #[derive(Args, Debug)]
 pub struct ImportArgs {
-    /// A file written by `chainring export`, or an RDB file, *.aof file or appendonlydir of Redis or
-    /// Valkey. It may be gzipped; `-` is standard input.
+    /// A file written by `chainring export`, or an RDB file, *.aof file or appendonlydir of Redis
+    /// or Valkey. It may be gzipped; `-` is standard input.
     #[arg(required_unless_present = "from")]
     file: Option<PathBuf>,
     /// Copy a running server instead: HOST:PORT, or a URL such as `rediss://user@host:6379`. The

@@ -12,8 +12,8 @@ pub fn is_derived(spec: &Spec) -> bool {
         || matches!(spec.name(), "sort" | "sort_ro" | "dump" | "restore")
 }
 
-/// A word in upper case stands for itself. No two members get one position or weight, since the order
-/// of equal ones is not defined.
+/// A word in upper case stands for itself. No two members get one position or weight, since the
+/// order of equal ones is not defined.
 const HYPERLOGLOG: &[&str] = &[
     "PFADD P1|P2|P3|N1 [value ...] [many]",
     "PFCOUNT P1|P2|P3 [P1|P2|P3|W1 ...]",

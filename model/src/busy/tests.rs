@@ -93,6 +93,9 @@ fn a_coordinator_waits_for_busy_members_only_and_finishes_its_ballot() {
     assert_eq!(postponed_by(0, &this.state, drive), [1]);
     this.fires(drive);
     assert!(postponed_by(0, &this.state, drive).is_empty());
+    let ChainState::Coordinator(state) = &mut this.state else { panic!("it has a store") };
+    state.accepted = state.proposal.take().map(|proposal| (proposal.ballot, view()));
+    assert!(postponed_by(0, &this.state, drive).is_empty(), "that view may be decided");
     let mut this = coordinator();
     [1, 2].into_iter().for_each(|member| _ = this.fires(suspect(member)));
     assert!(postponed_by(0, &this.state, drive).is_empty(), "the other suspect may be dead");
@@ -166,4 +169,17 @@ fn deadlines_wait_as_long_again_as_a_node_was_busy_within_limits() {
         assert_eq!(postponed(ring::Timer::Deadline(0)), Some(ms(until.min(1100))));
         assert_eq!(postponed(ring::Timer::Resend(0)), None);
     }
+}
+
+#[test]
+fn deadlines_wait_for_the_node_that_was_busy_last() {
+    let mut heard = heard(0, 100);
+    heard.on_busy(1.into(), ms(700));
+    assert_eq!(heard.grace(&|_| true), Some(ms(900)));
+}
+
+#[test]
+fn a_mutant_lacks_only_its_rule() {
+    let mutant = Policy { without: Some(Rule::Silence), ..policy(0) };
+    assert!(!mutant.keeps(Rule::Silence) && mutant.keeps(Rule::Deadline));
 }

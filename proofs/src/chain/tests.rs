@@ -179,7 +179,7 @@ fn a_schedule_shows_what_a_mutant_does_and_gets_stuck_where_the_protocol_does_no
     assert!(intact.fell.is_none());
     let stuck = intact.stuck.expect("nobody replies");
     assert!(stuck.starts_with("step 8, `r1 > g1: Reply #1`, is not possible"), "{stuck}");
-    assert!(stuck.contains("r1 > r2: Request"), "{stuck}");
+    assert!(stuck.contains("r1 > r2: ReadBatch"), "{stuck}");
 }
 
 /// With two required copies, the head dies with an unsynced update, and can be removed only after

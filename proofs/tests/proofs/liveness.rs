@@ -30,8 +30,8 @@ no recorded outcome: 6 + 2 in ends-chain, 22783 states
 no resend after a restart: 5 + 2 in ends-chain, 17635 states
 no resend on install: 8 + 1 in ends-chain-gone, 57850 states
 an only member does not commit its log: 7 + 1 in ends-chain-alone, 10219 states
-retained entries forgotten in a crash: 9 + 1 in ends-grow, 118899 states
-no exchange with those held dead: 3 + 0 in ends-members, 4197 states
+retained entries forgotten in a crash: 9 + 1 in ends-grow, 211843 states
+no exchange with those held dead: 3 + 1 in ends-members, 4197 states
 rider kept in a new view: 17 + 5 in ends-ring-rider-move, 115200 states
 a gateway does not ask for views: 18 + 2 in ends-chain-told, 41864 states
 a gateway sends again in its first lane alone: 3 + 0 in ends-chain-lanes, 21 states

@@ -1,4 +1,4 @@
-//! Applies the commands of a log to a cluster's chains exactly once, through their command `IMPORT`.
+//! Applies the commands of a log to a cluster's chains exactly once, through `IMPORT`.
 //!
 //! A chain's position is a random number, and then the place in the source's log if the import can
 //! be resumed there, or `complete` and the log's ID.
