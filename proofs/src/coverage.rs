@@ -1,6 +1,6 @@
 //! The check that models take every kind of step that real nodes take.
 //!
-//! `chainring torture --replay` collects the [`Kind`]s in its nodes' traces. [`missing`] then looks
+//! `torture --coverage` collects the [`Kind`]s in its nodes' traces. [`missing`] then looks
 //! for each in the fixed walks and the default models, so there is no list to keep up to date.
 //!
 //! Each output of a step counts as a kind of its own. Which outputs occur together depends on
