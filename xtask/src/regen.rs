@@ -82,7 +82,7 @@ mod tests {
         let text = commands_md(COMMAND_TABLES).expect("all heads are there");
         let tables: Vec<_> = text.split("\n\n").collect();
         assert_eq!(tables.len(), 3);
-        for (table, row) in tables.iter().zip(["| CLIENT LIST |", "GEOADD", "| `GET key` |"]) {
+        for (table, row) in tables.iter().zip(["| CLIENT LIST |", "MIGRATE", "| `GET key` |"]) {
             assert!(table.contains(row), "{table}");
         }
     }

@@ -172,11 +172,11 @@ impl<W: Write> Pieces<'_, W> {
         for (field, deadline) in fields.iter().zip(deadlines) {
             if deadline == Value::Int(-2) {
                 // It has gone since it was read, perhaps by its deadline.
-                self.export.write(&[b"HDEL", self.key, field])?;
+                self.export.write(&[&b"HDEL"[..], self.key, field])?;
             } else if let Value::Int(at @ 0..) = deadline {
                 let at = at.to_string();
                 self.export.write(&[
-                    b"HPEXPIREAT",
+                    &b"HPEXPIREAT"[..],
                     self.key,
                     at.as_bytes(),
                     b"FIELDS",

@@ -202,6 +202,7 @@ mod tests {
             false_suspicions: 0,
         };
         let report = |nodes, coordinators| Report {
+            busy: Vec::new(),
             stalled: Default::default(),
             cluster: 1,
             links: Default::default(),

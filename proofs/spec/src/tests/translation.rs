@@ -158,6 +158,15 @@ fn compare(specification: &Specification) {
             state.scope.without = None;
             comparison.step(&whole, step, args, &state);
         }
+        // No recorded run need break a claim, so one that has not failed yet gets more states.
+        for claim in schema.all(Kind::Claim) {
+            for _ in 0..200 {
+                if !comparison.seen.contains(&(claim.name, false)) {
+                    let state = comparison.disturb(&last);
+                    comparison.predicate(&mutant, claim, &state);
+                }
+            }
+        }
         for state in [comparison.disturb(&last), comparison.disturb(&last), last] {
             for function in schema.functions {
                 if function.kind == Kind::Step {
