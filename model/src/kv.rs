@@ -15,11 +15,9 @@
 //! [`Op::batch`].
 
 mod annotated;
-mod batch;
+pub(crate) mod batch;
 mod wire;
 
-#[cfg(test)]
-pub(crate) use batch::tests::values_of;
 pub use batch::{Batch, Effects, MAX_BATCH_BYTES, MAX_ROW_BYTES, MAX_WRITES};
 #[doc(hidden)]
 pub use batch::{LARGE_BATCH_BYTES, LARGE_WRITES};

@@ -171,7 +171,7 @@ mod tests {
             ]
             .map(|msg| is_believable(&msg))
         };
-        let batch = |bytes| Op::of_batch(Batch::reading(kv::values_of(bytes)));
+        let batch = |bytes| Op::of_batch(Batch::reading(kv::batch::tests::values_of(bytes)));
         let effects = |length| Op::of_effects(Effects::new(vec![(key(length), None)], 0, vec![]));
         assert_eq!(believed(0, batch(1)), [true, false, false]);
         assert_eq!(believed(0, effects(1)), [false, true, false]);

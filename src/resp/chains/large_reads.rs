@@ -4,7 +4,7 @@
 //! then has a lower index, so a snapshot of the committed entries before that one is not stale.
 //! This needs no lease. A node without such a snapshot sends the read to a replica like any other.
 
-use super::{Chains, Failure, Request, RunResult, encoded, lacks_time};
+use super::{Chains, Request, RunResult, encoded, lacks_time};
 use chainring_commands::{Answer, Answers, RunWriter};
 use chainring_model::chain::Reads;
 use chainring_model::kv::Value;

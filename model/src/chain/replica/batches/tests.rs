@@ -130,7 +130,7 @@ struct Replies(usize);
 
 impl Machine for Replies {
     fn execute(&self, _: &Batch, _: u64, _: &dyn Rows) -> Effects {
-        Effects::new(Vec::new(), 0, kv::values_of(self.0))
+        Effects::new(Vec::new(), 0, kv::batch::tests::values_of(self.0))
     }
 
     fn read(&self, run: &Value, _: usize, _: &dyn Rows) -> Value {

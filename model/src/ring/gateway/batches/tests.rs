@@ -143,7 +143,7 @@ fn a_batch_is_refused_without_a_machine_or_beyond_the_limits() {
         (key(1), LARGE_BATCH_BYTES + 1, true),
         (kv::Key::of(Table::Keys, b"k"[..].into()), 1, true),
     ] {
-        let batch = Op::of_batch(Batch::writing(kv::values_of(bytes), Vec::new()));
+        let batch = Op::of_batch(Batch::writing(kv::batch::tests::values_of(bytes), Vec::new()));
         let sent = executing().hears(CLIENT, invoke(key, batch));
         assert_eq!(sent == refusal, is_refused);
     }
