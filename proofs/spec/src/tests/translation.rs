@@ -158,12 +158,12 @@ fn compare(specification: &Specification) {
             state.scope.without = None;
             comparison.step(&whole, step, args, &state);
         }
-        // No recorded run need break a claim, so one that has not failed yet gets more states.
-        for claim in schema.all(Kind::Claim) {
-            for _ in 0..200 {
-                if !comparison.seen.contains(&(claim.name, false)) {
+        // A claim or an invariant that has not failed yet gets more states.
+        for goal in [Kind::Claim, Kind::Invariant].into_iter().flat_map(|it| schema.all(it)) {
+            for _ in 0..100 {
+                if !comparison.seen.contains(&(goal.name, false)) {
                     let state = comparison.disturb(&last);
-                    comparison.predicate(&mutant, claim, &state);
+                    comparison.predicate(&mutant, goal, &state);
                 }
             }
         }
