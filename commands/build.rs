@@ -1,4 +1,7 @@
 //! Builds Lua 5.1 with the hash of strings in `lua/whole_hash.h`.
+//!
+//! `mlua` builds its own copy too, since its feature for an external one excludes `vendored`, which
+//! a program may enable. The linker takes nothing from that copy, because this one comes first.
 
 use std::env;
 
