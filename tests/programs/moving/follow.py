@@ -74,7 +74,7 @@ importer = start()
 says("Loading")
 eventually("a part is loaded", lambda: cluster("DBSIZE") > keys // 10)
 importer.kill()
-source("DEL", *cluster("SCAN", 0, "MATCH", "HSET*", "COUNT", 1000)[1], "few:list")
+deleted = source("DEL", *cluster("SCAN", 0, "MATCH", "HSET*", "COUNT", 1000)[1], "few:list")
 source("CONFIG", "SET", "repl-diskless-sync", "no")
 importer = start()
 says("clients can be switched")
@@ -100,7 +100,7 @@ equal = servers.compare(source, cluster)
 print(
     f"{equal} keys are equal; writers paused for {paused:.2f} s; the importer used {peak >> 10} MiB"
 )
-assert equal > keys and peak < 256 << 10
+assert equal > keys - deleted and peak < 256 << 10
 
 cluster("SET", "after", "the switch")
 assert "the move is over" in run(*words, fails=True) and cluster("EXISTS", "after") == 1
