@@ -71,6 +71,8 @@
 //! The page `docs/library/run-your-actor.md` continues from here. It covers the requirements on an
 //! actor's types, multiple processes, faults and traces.
 
+#[doc(hidden)]
+pub mod allocator;
 pub mod clock;
 pub mod codec;
 mod compat;

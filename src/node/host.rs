@@ -2,6 +2,7 @@
 //! drive the runtime during a long step: see `takeover`.
 
 use super::NodeError;
+use chainring_runtime::allocator::ThreadCache;
 use futures_util::future::BoxFuture;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::thread::{self, JoinHandle};
@@ -40,6 +41,7 @@ impl Host {
         // The runtime is built on the new thread, because it cannot be dropped inside another one.
         let run = move || match Builder::new_current_thread().enable_all().build() {
             Ok(runtime) => {
+                let _cache = ThreadCache::enable();
                 _ = sender.send(Ok(runtime.handle().clone())); // the caller waits for this
                 while let Some(job) = runtime.block_on(queue.recv()) {
                     // After a panic the tasks go on, and stop the node with an error.

@@ -17,13 +17,16 @@ pub mod plural;
 #[doc(hidden)]
 pub mod wire;
 
+use chainring_runtime::allocator::Caching;
 use std::pin::Pin;
 use std::process::ExitCode;
 use tokio::runtime::Runtime;
 
 /// The checker and the node make many small allocations.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+#[allow(unsafe_code)]
+// SAFETY: it is the global allocator.
+static ALLOCATOR: Caching<mimalloc::MiMalloc> = unsafe { Caching::new(mimalloc::MiMalloc) };
 
 /// Runs a command on a runtime. Tokio's scheduler loop is generic over the future, and all tasks
 /// of a node pass through it.
