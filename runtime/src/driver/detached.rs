@@ -27,9 +27,9 @@ pub enum Turn<A: Actor + 'static> {
 pub struct Detached<A: Actor + 'static> {
     slot: Box<ActorSlot<A>>,
     src: Id,
-    msg: Option<A::Msg>,
+    msg: Option<Box<A::Msg>>,
     /// A copy of the message, if the observer wants it.
-    observed: Option<A::Msg>,
+    observed: Option<Box<A::Msg>>,
     out: Out<A>,
     panic: Option<Box<dyn Any + Send>>,
     turn: Current,
@@ -40,7 +40,7 @@ impl<A: Actor + 'static> Detached<A> {
     pub fn run(&mut self) {
         let ActorSlot { id, actor, state, .. } = &mut *self.slot;
         if let (Some(state), Some(msg)) = (state, self.msg.take()) {
-            let handler = || actor.on_msg(*id, state, self.src, msg, &mut self.out);
+            let handler = || actor.on_msg(*id, state, self.src, *msg, &mut self.out);
             // This is unwind safe, because `resume` then stops the actors.
             self.panic = catch_unwind(AssertUnwindSafe(handler)).err();
         }
@@ -73,7 +73,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
                 resume_unwind(panic);
             }
             if let Some(msg) = observed {
-                this.observe(index, &Event::Deliver { src, msg }, &out, turn.now);
+                this.observe(index, &Event::Deliver { src, msg: *msg }, &out, turn.now);
             }
             this.slots[index].interpret(out, turn.now, &mut this.iteration);
             this.current.delivered += 1;

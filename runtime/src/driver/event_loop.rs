@@ -343,10 +343,10 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         let Some(state) = &mut slot.state else { return false };
         let mut out = Out::new();
         let observer = self.observer.as_ref().filter(|observer| observer.wants(&msg));
-        let event = observer.map(|_| Event::Deliver { src, msg: msg.clone() });
-        slot.actor.on_msg(slot.id, state, src, msg, &mut out);
-        if let Some(event) = event {
-            self.observe(index, &event, &out, now);
+        let observed = observer.map(|_| msg.clone());
+        slot.actor.on_msg(slot.id, state, src, *msg, &mut out);
+        if let Some(msg) = observed {
+            self.observe(index, &Event::Deliver { src, msg: *msg }, &out, now);
         }
         self.slots[index].interpret(out, now, &mut self.iteration);
         true
@@ -373,7 +373,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         let mut released = 0;
         for outgoing in iteration.outgoing.drain(..) {
             if outgoing.after <= iteration.durable {
-                self.outbox.send(outgoing.src, outgoing.dst, outgoing.msg);
+                self.outbox.send(outgoing.src, outgoing.dst, *outgoing.msg);
                 released += 1;
             } else {
                 self.held.keep(outgoing);
@@ -391,7 +391,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
             released += 1;
             match iteration.index(dst) {
                 Some(index) => iteration.queue.push_back(Waiting { index, src, msg, bytes: 0 }),
-                None => outbox.send(src, dst, msg),
+                None => outbox.send(src, dst, *msg),
             }
         });
         self.counters.released.fetch_add(released, Ordering::Relaxed);

@@ -28,7 +28,8 @@ pub(super) struct Waiting<Msg> {
     /// The actor's index in its driver.
     pub index: usize,
     pub src: Id,
-    pub msg: Msg,
+    /// Boxed, since a message may be hundreds of bytes and is moved a dozen times.
+    pub msg: Box<Msg>,
     /// Size in memory if the message came from the network, or else 0.
     pub bytes: usize,
 }
@@ -163,7 +164,7 @@ impl<Msg> Inbox<Msg> {
 
     /// Works like [`Inbox::try_deliver`], and counts `bytes` towards the queue's memory limit.
     pub fn try_deliver_sized(&self, src: Id, msg: Msg, bytes: usize) -> bool {
-        let (shared, index) = (&self.shared, self.index);
+        let (shared, index, msg) = (&self.shared, self.index, Box::new(msg));
         let mut queue = shared.lock();
         if queue.stopped[index]
             || queue.waiting.len() >= shared.messages

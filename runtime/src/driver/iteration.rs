@@ -19,7 +19,7 @@ pub(super) struct Outgoing<Msg> {
     pub after: u64,
     pub src: Id,
     pub dst: Id,
-    pub msg: Msg,
+    pub msg: Box<Msg>,
 }
 
 /// The turn in progress.
@@ -77,7 +77,7 @@ impl<A: Actor> Iteration<A> {
     }
 
     /// Queues a message from an actor whose newest save is in commit `saved`.
-    pub fn send(&mut self, actor: &A, saved: u64, (src, dst): (Id, Id), msg: A::Msg) {
+    pub fn send(&mut self, actor: &A, saved: u64, (src, dst): (Id, Id), msg: Box<A::Msg>) {
         if self.shaper.as_ref().is_some_and(|shaper| shaper.drops(src, &msg))
             || self.is_running(&msg)
         {

@@ -76,7 +76,7 @@ impl<A: Actor + 'static> ActorSlot<A> {
         for command in out {
             match command {
                 Command::Send(dst, msg) => {
-                    iteration.send(&self.actor, self.saved, (self.id, dst), msg);
+                    iteration.send(&self.actor, self.saved, (self.id, dst), Box::new(msg));
                 }
                 Command::Save(storage) => iteration.save(self.index, storage, now),
                 Command::SetTimer(timer, range) => {
