@@ -83,6 +83,7 @@ mod left_out;
 mod manual;
 mod monitor;
 mod password;
+mod rare;
 mod ring;
 mod server;
 mod service;

@@ -52,8 +52,6 @@ use super::wire::{Bounds, Protocol, Reader, WireError, Words};
 use super::{Share, commands, compat};
 use chainring_commands::Reply;
 use chainring_model::chain::Reads;
-use futures_util::FutureExt;
-use futures_util::stream::StreamExt;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -257,7 +255,7 @@ impl Connection {
             let read = self.read_commands(end) | self.send_runs();
             self.watch_switches();
             let mut answers = 0_usize;
-            while let Some(Some(finished)) = self.running.next().now_or_never() {
+            while let Some(finished) = self.running.try_next() {
                 self.finish(finished);
                 answers += 1;
                 if answers.is_multiple_of(16) && Instant::now() >= end {
@@ -295,7 +293,9 @@ impl Connection {
     /// Clears `out` after all of it was written to the socket.
     pub(super) fn sent(&mut self) {
         self.out.clear();
-        self.out.shrink_to(4 << 10);
+        if self.out.capacity() > 4 << 10 {
+            self.out = Vec::new();
+        }
         self.client.set_buffer_sizes((self.reader.waiting(), self.reader.room()), 0, self.held);
     }
 

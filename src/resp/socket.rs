@@ -7,13 +7,13 @@
 
 use super::budget::Account;
 use super::connection::{Connection, SLICE};
+use super::rare::Rare;
 use super::shared::{Limits, Shared};
 use super::tls::{Encryption, TLS_ONLY};
 use chainring_commands::Reply;
 use futures_util::StreamExt;
 use std::future::poll_fn;
 use std::io;
-use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, Interest};
@@ -96,30 +96,35 @@ pub(super) async fn serve_socket(
         discards_input: false,
     };
     let client = here.connection.client();
-    let talk = async {
-        let exceeded = tokio::select! {
+    let interrupted = Rare::new(async {
+        tokio::select! {
             biased;
-            // On eviction, the connection's memory is freed before the error is sent.
+            () = client.killed() => None,
             limit = accounts[0].eviction() => Some(limit),
             limit = accounts[1].eviction() => Some(limit),
-            ended = here.run(&accounts, limits, stopped) => { ended?; None }
-        };
+        }
+    });
+    let exceeded = tokio::select! {
+        biased;
+        // A killed or unauthenticated client is closed at once and without an error reply, since
+        // another client may be waiting for its connection slot.
+        limit = interrupted => {
+            let limit = limit.filter(|_| here.login_pending_since.is_none());
+            Some(limit.ok_or(io::ErrorKind::ConnectionAborted)?)
+        }
+        ended = here.run(&accounts, limits, stopped) => { ended?; None }
+    };
+    // Boxed, to keep the task small.
+    let close = Box::pin(async {
         match exceeded {
             None => here.end().await,
-            // An unauthenticated client is closed without an error reply, since another client may
-            // need its connection slot.
-            Some(_) if here.login_pending_since.is_some() => {
-                Err(io::ErrorKind::ConnectionAborted.into())
-            }
             Some(limit) => here.evicted(limit).await,
         }
-    };
+    });
     tokio::select! {
         biased;
-        // Close at once and without an error: another client may be waiting for this connection
-        // slot.
         () = client.killed() => Err(io::ErrorKind::ConnectionAborted.into()),
-        ended = talk => ended,
+        ended = close => ended,
     }
 }
 
@@ -132,7 +137,7 @@ impl Socket<'_> {
     ) -> io::Result<()> {
         let (client, shared) = (self.connection.client(), self.connection.shared());
         // Created once, to avoid registering a new waiter in each iteration.
-        let mut stopped = pin!(signal(stopped));
+        let mut stopped = Rare::new(signal(stopped));
         let note = |connection: &Connection, encryption: &Encryption| {
             let (bytes, large_bytes) = connection.weight();
             account.note(bytes + encryption.weight());
@@ -191,7 +196,7 @@ impl Socket<'_> {
             tokio::select! {
                 biased;
                 goes_on = &mut stopped, if stoppable => match goes_on {
-                    Some(again) if connection.stays_when_cut_off() => stopped.set(signal(again)),
+                    Some(again) if connection.stays_when_cut_off() => stopped = Rare::new(signal(again)),
                     _ => connection.closing = true,
                 },
                 result = self.encryption.write(&mut self.output, &connection.out[self.written..]),
@@ -278,6 +283,12 @@ impl Socket<'_> {
     fn due(&self, limits: &Limits) -> Option<(Instant, Timeout)> {
         let connection = &self.connection;
         let writes = self.written < connection.out.len();
+        // The usual case: no timeout runs between a client's commands.
+        let is_ending = connection.ended || connection.closing;
+        let is_receiving = connection.reader.waiting() > 0 || connection.intake_since().is_some();
+        if !(writes || is_ending || is_receiving || self.login_pending_since.is_some()) {
+            return None;
+        }
         let at = |holds: bool, since: Instant, after: Duration, due: Timeout| {
             holds.then(|| (since + after, due))
         };

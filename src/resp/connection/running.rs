@@ -4,6 +4,7 @@
 //! cheaper than tracking wake-ups in a `FuturesUnordered`, which is used for any further futures.
 
 use super::Finished;
+use futures_util::FutureExt;
 use futures_util::stream::{FuturesUnordered, Stream, StreamExt};
 use std::future::Future;
 use std::pin::Pin;
@@ -34,6 +35,12 @@ impl Running {
         } else {
             self.others.push(operation);
         }
+    }
+
+    /// Returns the result of a future that has ended, without waiting. Skips a lone operation,
+    /// which the connection polls when it waits.
+    pub fn try_next(&mut self) -> Option<Finished> {
+        if self.others.is_empty() { None } else { self.next().now_or_never()? }
     }
 
     /// Adds a future that is polled only when it is woken, since it may be long work that yields.

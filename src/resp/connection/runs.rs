@@ -51,7 +51,7 @@ pub(super) struct Runs {
 
 pub(super) struct Queued {
     pub(super) slot: u64,
-    pub(super) item: Item,
+    pub(super) item: Box<Item>,
     protocol: Protocol,
 }
 
@@ -196,7 +196,7 @@ impl Connection {
         }
         runs.count_in(&item);
         runs.is_held_up = item.holds_up();
-        runs.queues[item.chain].push(Queued { slot, item, protocol });
+        runs.queues[item.chain].push(Queued { slot, item: Box::new(item), protocol });
     }
 
     /// Sends the next group of commands to each chain that has no request in flight. Returns
@@ -237,7 +237,7 @@ impl Connection {
             self.refuse_unsent(chain);
             return true;
         }
-        let items = queue.commands().range(..run.count).map(|queued| &queued.item);
+        let items = queue.commands().range(..run.count).map(|queued| &*queued.item);
         let stored: usize = items.clone().map(|item| item.stored).sum();
         let expects = self.window.expects().max(Some(stored).filter(|stored| *stored > 0));
         let mut scripts: Vec<Value> = Vec::new();
@@ -434,7 +434,7 @@ impl Connection {
         // Queue all per-key parts at once, since they must precede later commands that are already
         // queued.
         let parts = self.gather(slot, split).inspect(|item| self.runs.count_in(item));
-        let parts = parts.map(|item| Queued { slot, item, protocol }).collect();
+        let parts = parts.map(|item| Queued { slot, item: Box::new(item), protocol }).collect();
         self.runs.queues[chain].push_parts(parts);
     }
 }
