@@ -193,6 +193,12 @@ fn programs_of_node_run_and_bullmq_loses_no_job() {
     ];
     all_pass(&scripts, packages.path());
     all_pass_at_size(&["node/large_bullmq.mjs"], packages.path());
+    if has_tool("redis-server", &["--version"]) {
+        let bench = ["bench", "--preset", "bullmq", "--keys", "150", "--rounds", "1"];
+        let run = output(chainring().args(bench).current_dir(packages.path()));
+        let table = String::from_utf8_lossy(&run.stdout).replace(' ', "");
+        assert!(run.status.success() && table.contains("|processed|redis|"), "{run:?}");
+    }
     if has_tool("python3", &["--version"]) {
         loses_no_job("bullmq", packages.path());
     }

@@ -1,5 +1,6 @@
 //! `chainring bench`: how fast a cluster is, beside other stores on the same machine.
 
+mod bullmq;
 mod chart;
 mod failover;
 mod generator;
@@ -10,7 +11,6 @@ mod peer;
 mod report;
 mod seed;
 mod systems;
-
 mod turns;
 
 use crate::cli::common::output::{self, File};
@@ -128,6 +128,9 @@ enum Preset {
     /// What a chain and Redis with Sentinel, with and without WAIT, lose of a queue and a counter
     /// under a kill and a partition. A fault lasts five times --seconds.
     Failover,
+    /// BullMQ adds and processes --keys jobs on a chain, and on Redis and Valkey if installed. It
+    /// needs `npm install bullmq ioredis` in the working directory.
+    Bullmq,
 }
 
 /// A time that a round can take.
@@ -163,6 +166,10 @@ pub fn run(args: &BenchArgs) -> Result<ExitCode, String> {
         Some(Preset::Generator) => {
             let comparison = Comparison::run(watch, &args.load(), args.rounds, dir)?;
             written.write(&comparison, || Err(NO_PAGE.to_string()))
+        }
+        Some(Preset::Bullmq) => {
+            let queues = bullmq::Queues::run(watch, args.keys, args.rounds, dir)?;
+            written.write(&queues, || Err(NO_PAGE.to_string()))
         }
         Some(Preset::Failover) => {
             let losses = Losses::run(Duration::from_secs_f64(5.0 * args.seconds), dir)?;
@@ -217,7 +224,7 @@ const NO_PAGE: &str = "this preset writes no HTML page; remove --html";
 
 /// Refuses what a store cannot be asked, and what would fail when all is measured.
 fn check(args: &BenchArgs) -> Result<(), String> {
-    if matches!(args.preset, Some(Preset::Generator | Preset::Failover)) && args.html.is_some() {
+    if !matches!(args.preset, None | Some(Preset::Seed)) && args.html.is_some() {
         return Err(NO_PAGE.to_string());
     }
     if let Some(program) = args.before.as_ref().filter(|program| !program.is_file()) {
