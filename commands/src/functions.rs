@@ -13,7 +13,7 @@ use crate::error::{Error, Result};
 use crate::glob::Pattern;
 use crate::nested::{bytes, items};
 use crate::rdb::{Output, Payload, opcode};
-use crate::reply::Reply;
+use crate::reply::{Reply, map};
 use crate::scripts::{self, FLAG_NAMES, SCRIPT_BYTES, Start, evaluate, is_name};
 use crate::spec::{Handler, Spec, counted_keys, help};
 use rows::Function;
@@ -172,10 +172,6 @@ fn flush(context: &mut Context, words: &[&[u8]]) -> Result {
         return Err(Error::fixed("ERR FUNCTION FLUSH only supports SYNC|ASYNC option"));
     }
     Library::all(context)?.iter().try_for_each(|it| it.delete(context)).map(|()| Reply::OK)
-}
-
-fn map(fields: Vec<(&str, Reply)>) -> Reply {
-    Reply::Map(fields.into_iter().map(|(name, value)| (Reply::text(name), value)).collect())
 }
 
 fn list(context: &mut Context, words: &[&[u8]]) -> Result {

@@ -8,7 +8,7 @@ use crate::error::Error;
 use crate::functions::Library;
 use crate::layout::{Kind, PLAIN_KEY_BYTES};
 use crate::limits::Limits;
-use crate::reply::{Reply, format_double};
+use crate::reply::{self, Reply, format_double};
 use crate::rows::{Bytes, Rows, Table};
 use crate::run::Header;
 use crate::slices::{Found, KeyWalk};
@@ -76,10 +76,7 @@ fn invalid(what: impl std::fmt::Debug) -> io::Error {
 }
 
 fn items(reply: &Reply) -> io::Result<&[Reply]> {
-    match reply {
-        Reply::Array(items) => Ok(items),
-        other => Err(invalid(other)),
-    }
+    reply::items(reply).ok_or_else(|| invalid(reply))
 }
 
 fn tuple<const N: usize>(reply: &Reply) -> io::Result<&[Reply; N]> {
@@ -100,9 +97,7 @@ fn words(reply: &Reply) -> io::Result<Vec<Bytes>> {
 }
 
 fn field<'a>(reply: &'a Reply, name: &str) -> io::Result<&'a Reply> {
-    let Reply::Map(pairs) = reply else { return Err(invalid(reply)) };
-    let found = pairs.iter().find(|(key, _)| *key == Reply::text(name));
-    found.map(|(_, value)| value).ok_or_else(|| invalid(reply))
+    reply::field(reply, name).ok_or_else(|| invalid(reply))
 }
 
 /// Returns the last moment at which neither a key nor any of its fields is due.

@@ -149,6 +149,23 @@ impl Reply {
     }
 }
 
+/// Makes a map whose keys are names.
+pub(crate) fn map<'a>(fields: impl IntoIterator<Item = (&'a str, Reply)>) -> Reply {
+    Reply::Map(fields.into_iter().map(|(name, value)| (Reply::text(name), value)).collect())
+}
+
+/// Returns the value of a name in such a map.
+pub(crate) fn field<'a>(map: &'a Reply, name: &str) -> Option<&'a Reply> {
+    let Reply::Map(pairs) = map else { return None };
+    let is_it = |key: &Reply| matches!(key, Reply::Bulk(key) if **key == *name.as_bytes());
+    pairs.iter().find(|(key, _)| is_it(key)).map(|(_, value)| value)
+}
+
+/// Returns the items of an array.
+pub(crate) fn items(reply: &Reply) -> Option<&[Reply]> {
+    if let Reply::Array(items) = reply { Some(items) } else { None }
+}
+
 /// Line breaks in `text` become spaces, so that a user's text cannot end the line.
 fn put_line(out: &mut Vec<u8>, tag: u8, text: &str) {
     out.push(tag);

@@ -1,7 +1,7 @@
 //! Writes a stream for `DUMP`, from the reply to `XINFO STREAM … FULL`.
 
 use crate::rdb::{Listpack, Output, kind};
-use crate::reply::Reply;
+use crate::reply::{Reply, field, items};
 
 /// The entries of one listpack, as in Redis by default.
 const NODE_ENTRIES: usize = 100;
@@ -63,15 +63,6 @@ fn write_group(group: &Reply, out: &mut Output) -> Option<()> {
 /// Returns the items of a field, and writes their number.
 fn counted<'a>(map: &'a Reply, name: &str, out: &mut Output) -> Option<&'a [Reply]> {
     items(field(map, name)?).inspect(|items| out.length(items.len() as u64))
-}
-
-fn field<'a>(map: &'a Reply, name: &str) -> Option<&'a Reply> {
-    let Reply::Map(pairs) = map else { return None };
-    pairs.iter().find(|(key, _)| bytes(key) == Some(name.as_bytes())).map(|(_, value)| value)
-}
-
-fn items(reply: &Reply) -> Option<&[Reply]> {
-    if let Reply::Array(items) = reply { Some(items) } else { None }
 }
 
 fn bytes(reply: &Reply) -> Option<&[u8]> {

@@ -8,12 +8,8 @@ use super::{bad_subcommand, named_group};
 use crate::args::{integer, is};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::reply::Reply;
+use crate::reply::{Reply, map};
 use crate::rows::Order::{Ascending, Descending};
-
-fn map<'a>(fields: impl IntoIterator<Item = (&'a str, Reply)>) -> Reply {
-    Reply::Map(fields.into_iter().map(|(name, value)| (Reply::text(name), value)).collect())
-}
 
 fn open(context: &mut Context, words: &[&[u8]]) -> Result<Stream> {
     Stream::open(context, words[2])?.ok_or(Error::NO_SUCH_KEY)
