@@ -1,6 +1,8 @@
 //! Keys of every type, with deadlines and databases, through `export` and `import`. A real Redis
 //! makes them, and is what they are compared with.
 
+mod follow;
+
 use crate::harness::{
     Cluster, Protocol, answer, chainring, eventually, has_tool, output, run, start,
 };

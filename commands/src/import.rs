@@ -44,6 +44,16 @@ static IMPORT: &[Spec] = &[
         "key from to <SHARED|EXCLUSIVE>",
         "Starts an import, and delays expiry. SHARED allows other data.",
     ),
+    row("import|lock", 5, |context, words| lock(context, words, true)).doc(
+        "",
+        "key from to",
+        "Refuses the writes of clients, unless there is other data. Returns whether there is.",
+    ),
+    row("import|unlock", 5, |context, words| lock(context, words, false)).doc(
+        "",
+        "key from to",
+        "Accepts the writes of clients again.",
+    ),
     row("import|clear", 5, clear).doc(
         "",
         "key from to",
@@ -105,6 +115,16 @@ fn begin(context: &mut Context, words: &[&[u8]]) -> Result {
     new.save(context).map(|()| Reply::OK)
 }
 
+fn lock(context: &mut Context, words: &[&[u8]], is_locked: bool) -> Result {
+    if let Some(import) = advance(context, words[3], words[4])? {
+        if context.now()? > import.lease_end {
+            return Err(LAPSED);
+        }
+        ImportState { is_locked, ..import }.save(context)?;
+    }
+    Ok(Reply::count(ImportState::load(context)?.is_some_and(|import| import.has_other_data)))
+}
+
 fn clear(context: &mut Context, words: &[&[u8]]) -> Result {
     if let Some(import) = advance(context, words[3], words[4])? {
         if import.has_other_data {
@@ -130,7 +150,7 @@ fn apply(context: &mut Context, words: &[&[u8]]) -> Result {
         let ([db, count], after) = rest.split_first_chunk().ok_or(Error::SYNTAX)?;
         let command;
         (command, rest) = after.split_at_checked(positive(count)? as usize).ok_or(Error::SYNTAX)?;
-        // The importer has found this one too long to send.
+        // The importer has left this one out.
         if command.is_empty() {
             import.failures += 1;
             continue;
@@ -222,6 +242,27 @@ mod tests {
             ("EXISTS s t", "1"),
             ("IMPORT APPLY k d e 60", "-LAPSED the import has paused for more than a minute"),
         ]);
+    }
+
+    #[test]
+    fn no_first_write_comes_between_a_lock_and_its_end() {
+        let refusal = "-TRYAGAIN an import is emptying the cluster; nothing was changed";
+        for is_abandoned in [false, true] {
+            let mut store = begun();
+            store.check(&[
+                ("IMPORT LOCK k a b", "0"),
+                ("INCR own", refusal),
+                ("IMPORT APPLY k b c 0 0 1 FLUSHALL", "[]"),
+                ("INCR own", refusal),
+            ]);
+            match is_abandoned {
+                true => store.advance(super::LEASE + 1),
+                false => store.check(&[("IMPORT UNLOCK k c d", "0")]),
+            }
+            store.check(&[("INCR own", "1")]);
+        }
+        let lock = ("IMPORT LOCK k a b", "1");
+        begun().check(&[("INCR own", "1"), lock, lock, ("INCR own", "2")]);
     }
 
     #[test]

@@ -1,5 +1,5 @@
 //! How far a chain has applied another server's log. **This is a stored format**: the row `i` of
-//! `Parts` has the fields of [`ImportState`] in their order, in 8, 8, 8 and 1 bytes and the rest.
+//! `Parts` has the fields of [`ImportState`] in their order, in 8, 8, 8, 1, 1 bytes and the rest.
 //!
 //! A later command of that log may extend a key's deadline. So while it is applied, keys expire by
 //! the log's time. That only ever makes them expire later.
@@ -10,16 +10,21 @@ use crate::error::{Error, Result};
 use crate::layout::IMPORT_ROW;
 use crate::rows::Table;
 
+const LOCKED: Error =
+    Error::fixed("TRYAGAIN an import is emptying the cluster; nothing was changed");
+
 #[derive(Default)]
 pub(crate) struct ImportState {
     /// All that the source has written before this time has been applied.
     pub source_time: i64,
     /// The import counts as abandoned after this time, and keys expire as usual.
     pub lease_end: i64,
-    /// The number of the log's commands that have failed.
+    /// The number of the source's keys and commands that were not applied.
     pub failures: u64,
     /// Whether the chain has data that is not from the source.
     pub has_other_data: bool,
+    /// Whether a client's first write is refused, since the import is emptying the chains.
+    pub is_locked: bool,
     /// The importer's name for the place in the log.
     pub position: Vec<u8>,
 }
@@ -31,8 +36,15 @@ impl ImportState {
         }
         let decode = |mut row: Reader| {
             let (source_time, lease_end, failures) = (row.i64()?, row.i64()?, row.u64()?);
-            let (has_other_data, position) = (row.bool()?, row.0.into());
-            Some(ImportState { source_time, lease_end, failures, has_other_data, position })
+            let (has_other_data, is_locked, position) = (row.bool()?, row.bool()?, row.0.into());
+            Some(ImportState {
+                source_time,
+                lease_end,
+                failures,
+                has_other_data,
+                is_locked,
+                position,
+            })
         };
         let row = context.buffer.get(Table::Parts, IMPORT_ROW)?;
         row.map(|row| decode(Reader(&row.value)).ok_or(Error::CORRUPT)).transpose()
@@ -41,7 +53,8 @@ impl ImportState {
     pub fn save(&self, context: &mut Context) -> Result<()> {
         let numbers =
             [self.source_time, self.lease_end, self.failures as i64].map(i64::to_be_bytes);
-        let row = [numbers.as_flattened(), &[self.has_other_data.into()], &self.position].concat();
+        let flags = [self.has_other_data, self.is_locked].map(u8::from);
+        let row = [numbers.as_flattened(), &flags, &self.position].concat();
         context.has_no_import = false;
         context.buffer.write(Table::Parts, IMPORT_ROW, Some(row.into()))
     }
@@ -59,6 +72,9 @@ impl Context<'_> {
     pub fn note_client_write(&mut self) -> Result<()> {
         match self.import_state()? {
             Some(import) if !import.has_other_data => {
+                if import.is_locked && self.now()? <= import.lease_end {
+                    return Err(LOCKED);
+                }
                 ImportState { has_other_data: true, ..import }.save(self)
             }
             // An import that is over leaves no row, so that later writes need not read it.

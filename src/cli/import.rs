@@ -15,7 +15,7 @@ mod target;
 mod writes;
 
 use crate::cli::common::keys::DATABASES;
-use crate::cli::common::pages::{PATIENCE, explain, page};
+use crate::cli::common::pages::{PATIENCE, ask, exceeds_limit, explain, page};
 use crate::cli::common::plural::count;
 use crate::cli::common::source::{Source, SourceTls};
 use crate::cli::common::{Where, file, way};
@@ -28,7 +28,7 @@ use clap::Args;
 use fit::Contents;
 use follow::Follower;
 use progress::Progress;
-use redis::RedisResult;
+use redis::{RedisResult, Value};
 use redis_files::Item;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -57,7 +57,7 @@ pub struct ImportArgs {
     source_tls: SourceTls,
     #[command(flatten)]
     cluster: Where,
-    /// Import even if the cluster is not empty, overwriting keys with the same names.
+    /// Import even if the cluster is not empty, overwriting keys and libraries of the same names.
     #[arg(long)]
     replace: bool,
     /// Import even if the cluster cannot hold all of the file. It then gets databases 0 to 15, and
@@ -86,13 +86,14 @@ pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
         check_can_follow(source, protocol)?;
         if !args.check {
             let cluster = args.cluster.read()?;
-            let has_keys = &|| {
+            let has_data = &|| {
                 let mut connection = way::connect_to_any(&cluster, PATIENCE)?;
-                has_keys(&mut connection, &(0..DATABASES).collect()).map_err(|it| explain(&it))
+                let has_keys = has_keys(&mut connection, &(0..DATABASES).collect());
+                Ok(has_keys.map_err(|it| explain(&it))? || has_functions(&mut connection)?)
             };
             let (target, &ImportArgs { partial, replace, .. }) =
                 (Target::connect(cluster.clone(), hash_tags)?, args);
-            Follower { source, target, longest, partial, replace, has_keys }.run()?;
+            Follower { source, target, longest, partial, replace, has_data }.run()?;
             return Ok(ExitCode::SUCCESS);
         }
     }
@@ -182,9 +183,15 @@ fn import(
                 .to_string(),
         );
     }
+    let meets_functions = contents.has_functions && has_functions(&mut connection)?;
+    if meets_functions && !args.replace {
+        return Err("the cluster has libraries of functions, and those with the same names would \
+                    be overwritten: pass --replace to allow that"
+            .to_string());
+    }
     if contents.logged > 0 {
-        let keeps =
-            has_keys(&mut connection, &(0..DATABASES).collect()).map_err(|it| explain(&it))?;
+        let keeps = meets_functions
+            || has_keys(&mut connection, &(0..DATABASES).collect()).map_err(|it| explain(&it))?;
         let mut target = Target::connect(cluster, hash_tags)?;
         target.begin(keeps)?;
         if keeps {
@@ -244,6 +251,15 @@ fn write(backup: &mut Backup, contents: &Contents, writes: &mut Writes) -> Resul
     Err("the cluster keeps failing in the middle of collections, so some are missing: check its \
          status, and import the file again with --replace"
         .to_string())
+}
+
+fn has_functions(connection: &mut Connection) -> Result<bool, String> {
+    let listed = ask::<Vec<Value>>(connection, redis::cmd("FUNCTION").arg("LIST"));
+    match listed {
+        // Release 0.1.8 lacks the command.
+        Err(error) if error.code() == Some("ERR") => Ok(exceeds_limit(&error)),
+        listed => listed.map(|all| !all.is_empty()).map_err(|error| explain(&error)),
+    }
 }
 
 fn has_keys(connection: &mut Connection, databases: &BTreeSet<u32>) -> RedisResult<bool> {

@@ -77,6 +77,11 @@ pub fn fitting(
     }
 }
 
+/// Says whether a cluster has refused a command because of its `[limits]`.
+pub fn exceeds_limit(error: &RedisError) -> bool {
+    error.detail().is_some_and(|why| why.contains("` in [limits])"))
+}
+
 /// Ends a `WATCH`, and says whether its key has changed.
 pub fn has_changed(connection: &mut Connection) -> RedisResult<bool> {
     Ok(all(connection, ["MULTI", "EXEC"].map(redis::cmd))?.last() == Some(&Value::Nil))
@@ -106,7 +111,7 @@ pub fn explain(error: &RedisError) -> String {
 }
 
 /// Asks, and asks again while a cluster cannot answer because it changes.
-fn ask<T: FromRedisValue>(connection: &mut Connection, command: &Cmd) -> RedisResult<T> {
+pub fn ask<T: FromRedisValue>(connection: &mut Connection, command: &Cmd) -> RedisResult<T> {
     let start = Instant::now();
     loop {
         match command.query(connection) {

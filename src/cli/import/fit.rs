@@ -21,6 +21,8 @@ pub struct Contents {
     pub log_database: u32,
     /// The databases that are written, and database 0.
     pub databases: BTreeSet<u32>,
+    /// Whether libraries of functions are written or deleted.
+    pub has_functions: bool,
     /// The keys that the cluster will refuse for their size.
     pub too_long: Counted,
     last_too_long: u64,
@@ -44,6 +46,7 @@ impl Contents {
                 self.logged += 1;
                 let (name, key) =
                     (&command.words[0], command.words.get(1).map_or(&[][..], |it| it));
+                self.has_functions |= name == b"FUNCTION";
                 if command.db >= DATABASES {
                     self.leave_out("databases above 15", key);
                 } else if chainring_commands::lookup(name).is_none() {
@@ -64,6 +67,7 @@ impl Contents {
             self.last_too_long = number;
             self.too_long.add(key);
         }
+        self.has_functions |= command.is_library() && !self.is_ring;
         if command.is_library() && self.is_ring {
             self.leave_out("functions on a ring", key);
         }

@@ -21,6 +21,9 @@ use tokio::signal::unix::{SignalKind, signal};
 /// How often the lag is measured.
 const SAMPLING: Duration = Duration::from_millis(100);
 
+/// How often the cluster is told the time of a source that is not written to.
+const RENEWAL: Duration = Duration::from_secs(5);
+
 /// The lag below which clients can be switched.
 const CAUGHT_UP: Duration = Duration::from_millis(500);
 
@@ -38,7 +41,8 @@ pub struct Follower<'a> {
     pub partial: bool,
     /// Whether the first snapshot may overwrite keys that are not from the source.
     pub replace: bool,
-    pub has_keys: &'a dyn Fn() -> Result<bool, String>,
+    /// Asks whether the cluster has keys or functions.
+    pub has_data: &'a dyn Fn() -> Result<bool, String>,
 }
 
 impl From<String> for Refusal {
@@ -98,15 +102,21 @@ impl Follower<'_> {
     /// Says whether a snapshot has to be loaded beside other keys, or refuses that.
     fn keeps_other_data(&mut self) -> Result<bool, String> {
         self.target.read_state()?;
-        match !self.target.has_only_imported() && (self.has_keys)()? {
-            true if !self.replace => Err(
-                "the import needs a new snapshot, but the cluster has keys that are not from this \
-                 import. If your clients use the cluster already, the move is over. Otherwise run \
-                 FLUSHALL on it, or pass --replace to overwrite keys with the same names"
-                    .into(),
-            ),
-            keeps => Ok(keeps),
+        let keeps = !self.target.has_only_imported() && (self.has_data)()?;
+        if !keeps || self.replace {
+            return Ok(keeps);
         }
+        let why = if self.target.is_untouched() {
+            "the source has another replication ID than the data that the cluster has imported. \
+             If the source has restarted and lost data, the cluster may have the only copy"
+        } else {
+            "the cluster has keys or functions that are not from this import. If your clients use \
+             the cluster already, the move is over"
+        };
+        Err(format!(
+            "the import needs a new snapshot, but {why}. Otherwise run FLUSHALL and FUNCTION FLUSH \
+             on the cluster, or pass --replace to overwrite what has the same names"
+        ))
     }
 
     /// Checks and loads a snapshot. Returns the database in which the log begins.
@@ -130,6 +140,7 @@ impl Follower<'_> {
         let (mut lag, mut progress) =
             (Lag::new(self.source).map_err(Refusal::Passing), Progress::new());
         let (mut sampled, mut written, mut has_caught_up) = (None, Instant::now(), false);
+        let mut sent: Option<(u64, Instant)> = None;
         loop {
             if sampled.is_none_or(|at: Instant| at.elapsed() >= SAMPLING) {
                 sampled = Some(Instant::now());
@@ -142,8 +153,15 @@ impl Follower<'_> {
             }
             let behind = lag.as_mut().ok().map(|lag| lag.advance(place.log.offset));
             let reached = lag.as_ref().ok().and_then(|lag| lag.reached);
-            self.target.send(&place.text(), reached.map_or(0, |sample| sample.time))?;
-            log.get_ref().acknowledge(place.log.offset);
+            let offset = place.log.offset;
+            let is_stored = sent.is_some_and(|(it, at)| it == offset && at.elapsed() < RENEWAL);
+            // The last batch finds out whether the cluster was flushed meanwhile.
+            let stopped = STOPPED.get();
+            if !is_stored || stopped.is_some() {
+                self.target.send(&place.text(), reached.map_or(0, |sample| sample.time))?;
+                log.get_ref().acknowledge(offset);
+                sent = Some((offset, Instant::now()));
+            }
             broken?;
             // What has been received is applied even if the source is gone.
             let Some((bytes, time)) = behind else {
@@ -157,7 +175,7 @@ impl Follower<'_> {
                 written = Instant::now();
             }
             let is_after = |moment| reached.is_some_and(|sample| sample.taken > moment);
-            if STOPPED.get().is_some_and(|stopped| is_after(*stopped)) {
+            if stopped.is_some_and(|stopped| is_after(*stopped)) {
                 return Ok(());
             }
             if !has_caught_up && reached.is_some_and(|sample| sample.taken.elapsed() < CAUGHT_UP) {

@@ -1,12 +1,14 @@
 //! Applies the commands of a log to a cluster's chains exactly once, through `IMPORT`.
 //!
-//! A chain's position is a random number, and then the place in the source's log if the import can
-//! be resumed there, or `complete` and the log's ID.
+//! A chain's position is a random number and the ID of the log from which it has its keys. Then
+//! follows the rest of a [`Place`] if the import can be resumed there, or `complete`.
 
 use super::backup::Backup;
 use super::fit::Contents;
 use super::progress::Progress;
 use super::redis_files::Item;
+use super::replica::Place;
+use crate::cli::common::keys::DATABASES;
 use crate::cli::common::pages::{PATIENCE, PAUSE};
 use crate::cli::common::plural::count;
 use crate::cli::common::way;
@@ -35,6 +37,13 @@ struct Chain {
     can_resume: bool,
     has_other_data: bool,
     batch: Vec<Logged>,
+}
+
+impl Chain {
+    /// Returns the ID of the log from which the chain has imported, which is empty if it has not.
+    fn log_id(&self) -> &str {
+        self.position.split(' ').nth(1).unwrap_or_default()
+    }
 }
 
 pub struct Target {
@@ -79,7 +88,7 @@ impl Target {
     pub fn take_over(&mut self) -> Result<Option<String>, String> {
         let place = |chain: &Chain| {
             let (_, place) = chain.position.split_once(' ')?;
-            (chain.can_resume && !place.is_empty()).then(|| place.to_string())
+            (chain.can_resume && Place::parse(place).is_some()).then(|| place.to_string())
         };
         let mut attempts = 0..3;
         loop {
@@ -94,28 +103,37 @@ impl Target {
         }
     }
 
-    /// Says whether all keys are from an earlier import that is incomplete, or of the same log.
+    /// Says whether all keys are from an earlier import of the same log.
     pub fn has_only_imported(&self) -> bool {
-        self.chains.iter().all(|chain| {
-            let complete = chain.position.split_once(" complete ");
-            let is_same = complete.is_none_or(|(_, id)| Some(id) == self.log_id.as_deref());
-            is_same && !chain.position.is_empty() && !chain.has_other_data
-        })
+        let log_id = self.log_id.as_deref();
+        self.chains.iter().all(|chain| Some(chain.log_id()) == log_id) && self.is_untouched()
+    }
+
+    /// Says whether all keys are from an earlier import of any log.
+    pub fn is_untouched(&self) -> bool {
+        self.chains.iter().all(|chain| !chain.log_id().is_empty() && !chain.has_other_data)
     }
 
     /// Starts an import. Unless it `keeps` the cluster's keys, it deletes those of an earlier one.
     pub fn begin(&mut self, keeps: bool) -> Result<(), String> {
-        let (chains, mode) = (0..self.chains.len(), if keeps { "SHARED" } else { "EXCLUSIVE" });
-        if !keeps && self.log_id.is_some() && self.has_only_imported() {
-            say!("Deleting the keys of the earlier import, which cannot be resumed.");
-            for at in chains.clone() {
-                while self.advance::<u64>(at, &["CLEAR"], "", &[]).map_err(explain)? > 0 {}
-            }
+        let (clears, mode) =
+            (!keeps && self.has_only_imported(), if keeps { "SHARED" } else { "EXCLUSIVE" });
+        let log_id = self.log_id.clone().unwrap_or("file".into());
+        for at in 0..self.chains.len() {
+            self.advance::<()>(at, &["BEGIN", mode], &log_id, &[]).map_err(explain)?;
         }
-        chains
-            .into_iter()
-            .try_for_each(|at| self.advance(at, &["BEGIN", mode], "", &[]))
-            .map_err(explain)
+        if !clears {
+            return Ok(());
+        }
+        if self.advance_all("LOCK", "")? > 0 {
+            self.advance_all("UNLOCK", "")?;
+            return Err("a client has just written to the cluster: run this command again".into());
+        }
+        say!("Deleting the keys of the earlier import, which cannot be resumed.");
+        while self.advance_all("CLEAR", "")? > 0 {}
+        self.add(Logged { db: 0, words: vec!["FUNCTION".into(), "FLUSH".into()], is_cut: false });
+        self.apply_all("", 0)?;
+        self.advance_all("UNLOCK", "").map(drop)
     }
 
     /// Applies all of a file. It stops if `goes_on` fails.
@@ -132,6 +150,8 @@ impl Target {
                     done += 1;
                     self.add(command);
                 }
+                Item::LeftOut(..) => self.count_left_out(),
+                Item::Key(it) if it.db >= DATABASES && it.is_first() => self.count_left_out(),
                 Item::Key(command) if cut != Some(command.number) => {
                     let Some(it) = contents.fitted(command) else { return Ok(()) };
                     done += u64::from(it.is_first());
@@ -151,6 +171,12 @@ impl Target {
             Ok(())
         })?;
         self.send("", 0)
+    }
+
+    /// Has the cluster count a failure, so that an import that is resumed knows of it.
+    fn count_left_out(&mut self) {
+        self.bytes += WORD_BYTES;
+        self.chains[0].batch.push(Logged { db: 0, words: Vec::new(), is_cut: true });
     }
 
     pub fn delete(&mut self, db: u32, key: &[u8]) {
@@ -192,15 +218,21 @@ impl Target {
     /// Applies the commands that wait. They end at `place` in the log, and include all that the
     /// source has written before `time`.
     pub fn send(&mut self, place: &str, time: i64) -> Result<(), String> {
-        self.bytes = 0;
-        // A chain refuses these only if it has other data itself.
-        let empties =
-            |it: &Logged| matches!(&it.words[0][..], b"FLUSHALL" | b"FLUSHDB" | b"SWAPDB");
-        if self.chains.len() > 1 && self.chains[0].batch.iter().any(empties) && self.totals()?.0 {
+        if self.chains.len() == 1 || !self.chains[0].batch.iter().any(empties) {
+            return self.apply_all(place, time);
+        }
+        // A chain knows only of its own other data, and all or none of them are to be emptied.
+        if self.advance_all("LOCK", "")? > 0 {
             self.name("a command on whole databases: the cluster has other data");
             let all = self.chains.iter_mut().flat_map(|chain| &mut chain.batch);
             all.for_each(|command| command.is_cut |= empties(command));
         }
+        self.apply_all("", time)?;
+        self.advance_all("UNLOCK", place).map(drop)
+    }
+
+    fn apply_all(&mut self, place: &str, time: i64) -> Result<(), String> {
+        self.bytes = 0;
         (0..self.chains.len()).try_for_each(|at| {
             let mut batch = std::mem::take(&mut self.chains[at].batch);
             self.apply(at, &mut batch, place, time)
@@ -234,7 +266,14 @@ impl Target {
         Ok(())
     }
 
-    /// Sends a subcommand that moves a chain to a new position.
+    /// Sends a subcommand to each chain, and returns the sum of the replies.
+    fn advance_all(&mut self, name: &str, place: &str) -> Result<u64, String> {
+        let chains = 0..self.chains.len();
+        chains.map(|at| self.advance::<u64>(at, &[name], place, &[]).map_err(explain)).sum()
+    }
+
+    /// Sends a subcommand that moves a chain to a new position. Without a `place`, the import
+    /// cannot be resumed there.
     fn advance<T: FromRedisValue>(
         &mut self,
         at: usize,
@@ -243,6 +282,7 @@ impl Target {
         batch: &[Logged],
     ) -> RedisResult<T> {
         let (key, from) = (self.chains[at].key.clone(), self.chains[at].position.clone());
+        let place = if place.is_empty() { self.chains[at].log_id() } else { place };
         let to = format!("{:x} {place}", fastrand::u64(..));
         let reply =
             self.ask(&[&["IMPORT", words[0], &key, &from, &to], &words[1..]].concat(), batch)?;
@@ -250,38 +290,34 @@ impl Target {
         Ok(reply)
     }
 
-    /// Asks whether any chain has other data, and how many commands have failed.
-    fn totals(&mut self) -> Result<(bool, u64), String> {
-        let keys = Vec::from_iter(self.chains.iter().map(|chain| chain.key.clone()));
-        keys.iter().try_fold((false, 0), |(has_other_data, failures), key| {
-            let state: ((), (), bool, u64) =
-                self.ask(&["IMPORT", "STATE", key], &[]).map_err(explain)?;
-            Ok((has_other_data || state.2, failures + state.3))
-        })
-    }
-
-    /// Returns a sentence about the commands that have failed, if there are any.
+    /// Returns a sentence about the keys and commands that were not applied, if there are any.
     pub fn failures(&mut self) -> Result<Option<String>, String> {
-        let (_, failures) = self.totals()?;
-        let have = count(failures, "command has", "commands have");
-        Ok((failures > 0)
-            .then(|| format!("{have} failed, so the keys named earlier differ from the source")))
+        let mut failures = 0;
+        for key in Vec::from_iter(self.chains.iter().map(|chain| chain.key.clone())) {
+            let state: ((), (), (), u64) =
+                self.ask(&["IMPORT", "STATE", &key], &[]).map_err(explain)?;
+            failures += state.3;
+        }
+        let were = count(failures, "key or command was", "keys or commands were");
+        Ok((failures > 0).then(|| format!("{were} left out since this import first began")))
     }
 
     /// Lets keys expire by the cluster's clock again. It fails if a command has, unless a `partial`
     /// import is wanted.
     pub fn end(&mut self, is_complete: bool, partial: bool) -> Result<(), String> {
         let failures = self.failures()?;
-        let complete = format!("complete {}", self.log_id.as_deref().unwrap_or("file"));
         // One that has not begun here may be another server's complete import.
         for at in 0..self.chains.len() {
-            if !self.chains[at].position.contains(" complete ") {
+            if !self.chains[at].position.ends_with(" complete") {
+                let complete = format!("{} complete", self.chains[at].log_id());
                 let place = if is_complete { &complete } else { "" };
                 self.advance::<()>(at, &["END"], place, &[]).map_err(explain)?;
             }
         }
         match failures {
-            Some(failures) if !partial => return Err(failures),
+            Some(failures) if !partial => {
+                return Err(failures + ", so the cluster differs from the source");
+            }
             Some(failures) => show!("Not all is imported: {failures}.\n"),
             None => {}
         }
@@ -310,6 +346,15 @@ impl Target {
         if self.named <= NAMED {
             show!("Not applied: {}\n", failure.replace(char::is_control, "\u{fffd}"));
         }
+    }
+}
+
+/// Says whether a command deletes data that it does not name.
+fn empties(command: &Logged) -> bool {
+    match &command.words[..] {
+        [name, verb, ..] if name == b"FUNCTION" => verb.eq_ignore_ascii_case(b"flush"),
+        [name, ..] => matches!(&name[..], b"FLUSHALL" | b"FLUSHDB" | b"SWAPDB"),
+        [] => false,
     }
 }
 
