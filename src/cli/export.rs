@@ -4,6 +4,7 @@
 pub mod backup;
 mod collection;
 pub mod other;
+mod oversized;
 mod rescue;
 mod stored;
 mod stream;
@@ -18,6 +19,7 @@ use chainring::files::Access;
 use chainring_client::Connection;
 use clap::Args;
 use other::Server;
+use oversized::Oversized;
 use pages::PATIENCE;
 use redis::{InfoDict, RedisError, Value};
 use std::collections::{BTreeSet, HashMap};
@@ -74,7 +76,9 @@ pub fn run(args: &ExportArgs) -> Result<ExitCode, String> {
             let cluster = args.cluster.read()?;
             let mut connection = way::connect_to_any(&cluster, PATIENCE)?;
             let explain = |error: &RedisError| explain(cluster.protocol, error);
+            export.oversized = (cluster.protocol == Protocol::Chain).then(Oversized::default);
             export.cluster(&mut connection).map_err(|failure| failure.explain(explain))?;
+            oversized::copy(&cluster, &mut export)?;
         }
     }
     let left_out = export.finish(&args.file)?;
@@ -118,6 +122,8 @@ struct Export<W> {
     other_types: Counted,
     /// Lists that changed between two pages.
     changed: Counted,
+    /// What is left to a snapshot, if the source is a cluster of chains.
+    oversized: Option<Oversized>,
     /// What else the file lacks, in sentences.
     left_out: Vec<String>,
 }
@@ -152,6 +158,7 @@ impl<W: Write> Export<W> {
             fields_expire: true,
             other_types: Counted::default(),
             changed: Counted::default(),
+            oversized: None,
             left_out: Vec::new(),
         }
     }
@@ -168,6 +175,10 @@ impl<W: Write> Export<W> {
         let ask = redis::cmd("FUNCTION").arg("LIST").arg("WITHCODE").take();
         let libraries: Vec<HashMap<String, Value>> = match pages::all(connection, [ask])?.remove(0)
         {
+            Value::ServerError(error) if pages::exceeds_limit(&error.clone().into()) => {
+                self.oversized.as_mut().ok_or(RedisError::from(error))?.has_functions = true;
+                return Ok(());
+            }
             Value::ServerError(error) if matches!(error.code(), "NOPERM" | "ERR") => {
                 let info = redis::cmd("INFO").arg("memory").query::<InfoDict>(connection);
                 if info.is_ok_and(|info| info.get("number_of_libraries").unwrap_or(0) > 0) {
@@ -277,7 +288,8 @@ impl<W: Write> Export<W> {
 impl Export<output::File> {
     /// Puts the file in its place, and says so; what it lacks.
     fn finish(mut self, file: &Path) -> Result<Vec<String>, String> {
-        let (keys, left_out) = (self.to.keys(), self.take_left_out());
+        let twice = self.oversized.as_ref().map_or(0, |oversized| oversized.begun);
+        let (keys, left_out) = (self.to.keys() - twice, self.take_left_out());
         self.to.finish().map_err(|error| error.to_string())?.finish()?;
         show!("{} in {}.", count(keys, "key is", "keys are"), file.display());
         if self.deleted > 0 {

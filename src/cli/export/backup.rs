@@ -58,7 +58,8 @@ pub fn run(args: &BackupArgs) -> Result<ExitCode, String> {
             if cluster.chains().count() == 1 {
                 manifest.notifications = notifications(&mut connection)?;
             }
-            copy(&mut connection, &mut export).map_err(|it| it.explain(explain))?;
+            copy(&mut connection, &mut export, &|_, _, _| true)
+                .map_err(|it| it.explain(explain))?;
         }
     }
     (manifest.ended, manifest.keys) = (time(), export.to.keys());
@@ -69,7 +70,7 @@ pub fn run(args: &BackupArgs) -> Result<ExitCode, String> {
 }
 
 /// Has one of these nodes take a snapshot. Returns the connection to it, and the log index.
-fn begin(
+pub(super) fn begin(
     cluster: &Cluster,
     chain: u32,
     nodes: &[&NodeConfig],
@@ -108,8 +109,15 @@ fn connect(cluster: &Cluster, node: &NodeConfig) -> Result<Connection, String> {
     Ok(connection)
 }
 
-/// Writes the keys of the connection's snapshot.
-fn copy(connection: &mut Connection, export: &mut Export<impl Write>) -> Result<(), Failure> {
+/// Chooses commands by their database, name and key.
+type Filter<'a> = &'a dyn Fn(u32, &[u8], &[u8]) -> bool;
+
+/// Writes keys of the connection's snapshot.
+pub(super) fn copy(
+    connection: &mut Connection,
+    export: &mut Export<impl Write>,
+    is_wanted: Filter,
+) -> Result<(), Failure> {
     let mut keys = Keys::new(export);
     while let Some(page) = request().arg("NEXT").query::<Option<Vec<Vec<Word>>>>(connection)? {
         for command in &page {
@@ -117,8 +125,10 @@ fn copy(connection: &mut Connection, export: &mut Export<impl Write>) -> Result<
             let ([db, b"XGROUP", _, key, ..] | [db, _, key, ..]) = words[..] else {
                 return Err(strange());
             };
-            let db = String::from_utf8_lossy(db).parse().map_err(|_| strange())?;
-            keys.take(db, key, &words[1..]).map_err(Failure::File)?;
+            let db: u8 = String::from_utf8_lossy(db).parse().map_err(|_| strange())?;
+            if is_wanted(db.into(), words[1], key) {
+                keys.take(db, key, &words[1..]).map_err(Failure::File)?;
+            }
         }
     }
     keys.end_string().map_err(Failure::File)
@@ -150,7 +160,7 @@ fn time() -> u64 {
     now().unsigned_abs()
 }
 
-fn explain(error: &RedisError) -> String {
+pub(super) fn explain(error: &RedisError) -> String {
     match (error.code(), error.detail()) {
         (Some("NOPERM"), _) => {
             "a backup needs a user with the `admin` permission and no key patterns".to_string()

@@ -115,14 +115,10 @@ impl<W: Write> Walk<'_, W> {
                 (kind @ Some(_), _) => found.push(Found { key, kind, bytes }),
                 (None, "stream") => {
                     let (_, deadline) = self.dated(&[(key, of_key("TYPE", key))])?.remove(0);
-                    let is_there = deadline != GONE
-                        && stream::copy(
-                            self.connection,
-                            self.export,
-                            key,
-                            self.memory.page_bytes(),
-                        )?;
-                    self.end(key, is_there, deadline)?;
+                    let page_bytes = self.memory.page_bytes();
+                    self.collection(key, deadline, |connection, export| {
+                        Ok(deadline != GONE && stream::copy(connection, export, key, page_bytes)?)
+                    })?;
                 }
                 // It was deleted, and perhaps created again.
                 (None, "none" | "string") => self.export.deleted += 1,
@@ -146,9 +142,9 @@ impl<W: Write> Walk<'_, W> {
             } else if let Some(kind) = kind {
                 let first = (value, kind.first_count(bytes, &self.memory));
                 let page_bytes = self.memory.page_bytes();
-                let is_there =
-                    collection::copy(self.connection, self.export, kind, key, first, page_bytes)?;
-                self.end(key, is_there, deadline)?;
+                self.collection(key, deadline, |connection, export| {
+                    collection::copy(connection, export, kind, key, first, page_bytes)
+                })?;
             } else if has_code(&value, "ERR") && bytes != u64::MAX {
                 // The server's limit on replies was lowered after the string was stored.
                 self.long_string(key)?;
@@ -157,6 +153,30 @@ impl<W: Write> Walk<'_, W> {
             }
         }
         Ok(())
+    }
+
+    /// Writes a collection with `copy`, or notes that one of its elements exceeds a limit.
+    fn collection(
+        &mut self,
+        key: &[u8],
+        deadline: i64,
+        copy: impl FnOnce(&mut Connection, &mut Export<W>) -> Result<bool, Failure>,
+    ) -> Result<(), Failure> {
+        let before = self.export.to.keys();
+        let copied = copy(self.connection, self.export);
+        let Export { to, oversized, .. } = &mut *self.export;
+        match (copied, oversized) {
+            (Err(Failure::Server(error)), Some(oversized)) if pages::exceeds_limit(&error) => {
+                if to.keys() > before {
+                    // The key may be gone by the time of the snapshot.
+                    to.write(&[&b"DEL"[..], key]).map_err(Failure::File)?;
+                }
+                oversized.begun += to.keys() - before;
+                oversized.keys.insert((to.db, key.into()));
+                Ok(redis::cmd("UNWATCH").exec(self.connection)?)
+            }
+            (copied, _) => self.end(key, copied?, deadline),
+        }
     }
 
     /// Writes a string that is too long for one reply, from pages that are all of one version.

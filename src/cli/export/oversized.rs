@@ -1,0 +1,43 @@
+//! Exports what no client may read, since it was stored before the cluster's `[limits]` were
+//! lowered. It comes from the snapshots of `backup`, which have no limits.
+
+use super::{Export, backup};
+use crate::cli::common::keys::Word;
+use chainring::config::Cluster;
+use std::collections::BTreeSet;
+use std::io::Write;
+
+/// What ordinary commands could not read.
+#[derive(Default)]
+pub(super) struct Oversized {
+    /// The keys, with their databases.
+    pub keys: BTreeSet<(u32, Word)>,
+    /// How many of the file's keys are only the beginnings of those, or delete such beginnings.
+    pub begun: u64,
+    pub has_functions: bool,
+}
+
+/// Writes what the export has found to be oversized.
+pub(super) fn copy(cluster: &Cluster, export: &mut Export<impl Write>) -> Result<(), String> {
+    let Some(oversized) = &mut export.oversized else { return Ok(()) };
+    let (keys, has_functions) = (std::mem::take(&mut oversized.keys), oversized.has_functions);
+    let what = match keys.first() {
+        Some((_, key)) => format!("the key {}", key[..key.len().min(64)].escape_ascii()),
+        None if has_functions => "the list of functions".into(),
+        None => return Ok(()),
+    };
+    let failed = |why| {
+        format!("{what} exceeds the cluster's [limits], so only a backup can read it, but {why}")
+    };
+    let is_wanted = |db, command: &[u8], key: &[u8]| match command {
+        b"FUNCTION" => has_functions,
+        _ => keys.contains(&(db, key.into())),
+    };
+    for chain in cluster.chains() {
+        let nodes = Vec::from_iter(cluster.nodes_of(chain));
+        let (mut connection, _) = backup::begin(cluster, chain, &nodes).map_err(failed)?;
+        let copied = backup::copy(&mut connection, export, &is_wanted);
+        copied.map_err(|failure| failure.explain(|error| failed(backup::explain(error))))?;
+    }
+    Ok(())
+}
