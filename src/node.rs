@@ -563,8 +563,8 @@ fn follow_files(
     let access =
         Arc::new(Access::new(options.tls.clone(), cluster.users_fingerprint_with(&members.tuning)));
     if let Some(file) = file {
-        let follower =
-            server_options::Follower::new(&cluster, &members.own, base, options, &access);
+        let started = (&cluster, &members.tuning);
+        let follower = server_options::Follower::new(started, &members.own, base, options, &access);
         beside.spawn(follow::follow(file, Arc::clone(members), follower));
         beside.spawn(keys::follow(cluster, base.to_path_buf(), Arc::clone(transport)));
     }

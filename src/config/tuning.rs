@@ -179,6 +179,19 @@ impl Tuning {
         Duration::from_millis(self.busy.unwrap_or(30_000).into())
     }
 
+    /// Lists the settings that a node reads only at its start, and whether a `file` changes each.
+    pub(crate) fn changes(&self, file: &Tuning) -> [(&'static str, bool); 5] {
+        // A program may have set what the file does not.
+        let differs = |own, new: Option<u32>| new.is_some() && own != new;
+        [
+            ("`deadline`", differs(self.deadline, file.deadline)),
+            ("`socket-buffer`", differs(self.socket_buffer, file.socket_buffer)),
+            ("`busy`", self.busy() != file.busy()),
+            ("`http`", file.http.is_some() && self.http != file.http),
+            ("[limits]", self.limits.unwrap_or_default() != file.limits.unwrap_or_default()),
+        ]
+    }
+
     /// The deadline, if it is set.
     pub(crate) fn explicit_deadline(&self) -> Option<Duration> {
         self.deadline.map(|millis| Duration::from_millis(millis.into()))

@@ -54,6 +54,7 @@ fn limits(cluster: &Cluster, stores: usize) -> Limits {
 pub(super) struct Follower {
     /// The cluster configuration with which the node started.
     started: Cluster,
+    tuning: Tuning,
     node: NodeConfig,
     /// The directory of the cluster file, as an absolute path.
     base: PathBuf,
@@ -66,7 +67,7 @@ pub(super) struct Follower {
 impl Follower {
     /// Remembers the cluster file and server options that the node starts with.
     pub fn new(
-        started: &Cluster,
+        (started, tuning): (&Cluster, &Tuning),
         node: &NodeConfig,
         base: &Path,
         options: &ServerOptions,
@@ -74,6 +75,7 @@ impl Follower {
     ) -> Self {
         Follower {
             started: started.clone(),
+            tuning: tuning.clone(),
             node: node.clone(),
             // This fails only without a current directory, in which case relative paths are
             // unusable anyway.
@@ -96,7 +98,7 @@ impl Follower {
                     .to_string(),
             );
         }
-        unapplied.extend(self.needs_restart(newer));
+        unapplied.extend(self.needs_restart(newer, tuning));
         let why = (!unapplied.is_empty()).then(|| unapplied.join("; "));
         self.access.set_unapplied(Unapplied::Settings, why);
     }
@@ -119,7 +121,7 @@ impl Follower {
     }
 
     /// Returns a warning if the cluster file has changed in settings that are read only at startup.
-    fn needs_restart(&self, newer: &Cluster) -> Option<String> {
+    fn needs_restart(&self, newer: &Cluster, tuning: &Tuning) -> Option<String> {
         let started = &self.started;
         let files = |cluster: &Cluster| -> Option<TlsFiles> {
             Some(cluster.tls.as_ref()?.at(&self.base).files())
@@ -130,7 +132,8 @@ impl Follower {
             ("[clients] (older name: [door])", limits(started) != limits(newer)),
             ("`threads` (older name: `loops`)", started.loops != newer.loops),
         ];
-        let changed: Vec<_> = changes.iter().filter(|(_, is)| *is).map(|(what, _)| *what).collect();
+        let changes = changes.into_iter().chain(self.tuning.changes(tuning));
+        let changed: Vec<_> = changes.filter(|(_, is)| *is).map(|(what, _)| what).collect();
         (!changed.is_empty()).then(|| {
             format!(
                 "the cluster file has changed in {}, which takes effect when this node is restarted",
