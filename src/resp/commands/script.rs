@@ -58,8 +58,8 @@ const FLUSH: Command = Command {
 const KILL: Command = Command {
     name: "KILL",
     arity: 2,
-    flags: Flags::new(LOCAL.words, Rights::WRITE),
-    summary: "Ends the scripts that have run for 20 ms on any node, and undoes their writes.",
+    summary: "Ends the scripts that have run for 20 ms on any node, and undoes their writes. A \
+              user who may not write ends none, and gets `NOTBUSY`.",
     run: kill,
     ..ROW
 };
@@ -70,7 +70,8 @@ const SHA: usize = 40;
 pub(super) fn kill(call: &mut Call<'_>) -> CommandResult {
     const NOT_BUSY: Reply = Reply::error("NOTBUSY No scripts in execution right now.");
     let chains = call.chains()?.clone();
-    if chains.limits().is_none() || call.settings.transaction.is_running {
+    let may_kill = call.client.rights().has(Rights::WRITE);
+    if !may_kill || chains.limits().is_none() || call.settings.transaction.is_running {
         return Err(NOT_BUSY);
     }
     Action::exclusive(|_, _| async move {
