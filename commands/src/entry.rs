@@ -10,7 +10,9 @@ use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::invoke::undoing;
 use crate::layout::TIME_ROW;
-use crate::limits::{ENTRY_BYTES, ENTRY_TARGET_BYTES, ENTRY_TARGET_WORK, READ_REPLY_BYTES};
+use crate::limits::{
+    BRIEF_BYTES, ENTRY_BYTES, ENTRY_TARGET_BYTES, ENTRY_TARGET_WORK, READ_REPLY_BYTES,
+};
 use crate::message::encode_signal;
 use crate::reply::Reply;
 use crate::rows::{Bytes, Rows, Table};
@@ -92,7 +94,9 @@ pub(crate) fn execute_in(
             // A read that begins its run is here because it has to delete a due key.
             context.start_item(start > 0 && run.header.is_brief && only_reads(run, item));
             let mark = context.buffer.mark();
-            let most = answer_bytes(&context, ENTRY_BYTES);
+            let usual = answer_bytes(&context, ENTRY_BYTES);
+            let is_brief = run.header.is_brief && register.is_none();
+            let most = if is_brief { usual.min(BRIEF_BYTES + FRAME_BYTES) } else { usual };
             let outcome = answer(&mut context, run, item, out, start + most);
             let after = replied + out.len() + context.buffer.bytes;
             let fits = run.header.limits.is_some() || after <= most;
@@ -116,6 +120,8 @@ pub(crate) fn execute_in(
             if before > 0 && may_fit_alone {
                 break 'entry;
             }
+            // The sender of a write with a large reply sends it again when it has the memory.
+            context.is_brief |= most < usual && context.buffer.exceeded.is_none();
             refuse(&mut context, out);
             break;
         }

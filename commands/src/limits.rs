@@ -33,6 +33,9 @@ pub const ITEM_WORK: usize = 140_000;
 /// An entry, or a run that is read, takes no further item after this much work.
 pub const ENTRY_TARGET_WORK: usize = 50_000;
 
+/// The longest reply in a [brief](crate::Header::is_brief) run, in bytes.
+pub(crate) const BRIEF_BYTES: usize = 4 << 20;
+
 /// The limits of one command, transaction or script. Beyond any of them it changes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -74,7 +77,7 @@ impl Limits {
     /// Returns the lower limits of a [brief](crate::Header::is_brief) read.
     pub(crate) fn brief(self) -> Limits {
         Limits {
-            command_bytes: self.command_bytes.min(4 << 20),
+            command_bytes: self.command_bytes.min(BRIEF_BYTES),
             work: self.work.min(ENTRY_TARGET_WORK),
             ..self
         }

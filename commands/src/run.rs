@@ -50,7 +50,7 @@ pub struct Header<'a> {
     /// Release 0.1.8 can decode neither such a run nor the rows that it writes.
     pub limits: Option<Limits>,
     /// With `limits`: whether a read that is long or large gets `TooLarge` well below them, so that
-    /// its sender can run it where it delays nobody.
+    /// its sender can run it where it delays nobody. So does a chain's write with a large reply.
     pub is_brief: bool,
 }
 

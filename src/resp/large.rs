@@ -2,9 +2,14 @@
 //!
 //! One of them may exceed the [budget](super::budget) of all connections, so they count against a
 //! second budget. They queue for it: a large command is received only with a
-//! [`Grant`](super::budget::Grant), and a large read waits for its [turn](Large::turn).
+//! [`Grant`](super::budget::Grant), and a command with a large reply waits for its turn. Its first
+//! attempt has found that out, and has changed nothing.
 
 use super::budget::Budget;
+use super::chains::{Chains, Failure, Request, RunResult};
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -14,7 +19,7 @@ use tokio::time::{Instant, sleep};
 /// The size above which a command, a transaction or a reply counts against the second budget.
 pub(super) const LARGE_BYTES: usize = 16 << 20;
 
-/// The number of large reads that run at once.
+/// The number of large reads, and of writes with large replies, that run at once.
 const READS: usize = 2;
 
 /// How long a large read waits for other clients to take their replies. If it then overruns a
@@ -46,9 +51,35 @@ impl Large {
         }
     }
 
+    /// Executes a request that was too large to be brief, when it is its turn. A blocking pop has
+    /// two futures, which end when its client has `left`, and a deadline later.
+    pub async fn run(
+        &self,
+        ordinary: &Budget,
+        chains: &Chains,
+        request: Request,
+        began: std::time::Instant,
+        left: Option<[BoxFuture<'static, ()>; 2]>,
+    ) -> RunResult {
+        let [left, abandoned] = left.unwrap_or_else(|| [pending().boxed(), pending().boxed()]);
+        let turn = tokio::select! {
+            biased;
+            () = left => return Err(Failure::Unavailable),
+            turn = self.turn(ordinary) => turn,
+        };
+        if ordinary.has_stalled(began) {
+            return Err(Failure::Unavailable);
+        }
+        tokio::select! {
+            biased;
+            result = chains.run_large(request, turn) => result,
+            () = abandoned => Err(Failure::Unknown),
+        }
+    }
+
     /// Waits until a large read may run, which it may until the result is dropped. Its reply may
     /// also be small enough for the `ordinary` budget.
-    pub async fn turn(&self, ordinary: &Budget) -> Option<OwnedSemaphorePermit> {
+    async fn turn(&self, ordinary: &Budget) -> Option<OwnedSemaphorePermit> {
         // The semaphore is never closed.
         let turn = Arc::clone(&self.turns).acquire_owned().await.ok();
         // Let the last read's connection count its reply.

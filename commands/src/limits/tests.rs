@@ -208,7 +208,16 @@ fn a_brief_read_leaves_large_work_to_its_sender() {
         execute_at(None, &[run_of(&store, lines).as_bytes()], &[], 9, &store.rows).replies.remove(0)
     };
     assert_eq!(show(&logged(&["SET a 1", long, large])), "OK; nil; TooLarge");
-    assert!(logged(&[large]).len() > 5_000_000);
+}
+
+#[test]
+fn a_brief_write_with_a_large_reply_changes_nothing() {
+    let mut store = store(USUAL);
+    store.header.is_brief = true;
+    store.check(&[("SETRANGE k 4999999 v", "5000000"), ("GETDEL k", "TooLarge")]);
+    assert_eq!(exec(&mut store, &["INCR n", "GET k"]), "TooLarge");
+    store.header.is_brief = false;
+    assert!(exec(&mut store, &["INCR n", "GETDEL k"]).starts_with("[1, \""));
 }
 
 #[test]

@@ -26,15 +26,15 @@ pub(crate) struct ReadSnapshot {
 }
 
 impl Chains {
-    /// Executes a read that was too large to be brief. `turn` is kept for as long as it runs, even
-    /// if the client leaves.
-    pub(in crate::resp) async fn read_large(
+    /// Executes a request that was too large to be brief. `turn` is kept for as long as a snapshot
+    /// is read, even if the client leaves.
+    pub(in crate::resp) async fn run_large(
         &self,
         request: Request,
         mut turn: impl Send + 'static,
     ) -> RunResult {
         // An eventual read must not wait for a write.
-        if request.reads != Some(Reads::Eventual)
+        if request.reads.is_some_and(|reads| reads != Reads::Eventual)
             && self.node().member(request.chain).is_some()
             && let Some(snapshot) = self.fresh_snapshot(request.chain).await
         {

@@ -19,7 +19,7 @@ use chainring_model::front::queue::{self, Command, Queue};
 use chainring_model::front::rules::Rules;
 use chainring_model::kv::Value;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Maximum size of a group of commands sent together, including the known sizes of the values that
 /// they read.
@@ -249,16 +249,14 @@ impl Connection {
         let (is_logged, began) = (options.reads.is_none(), self.began);
         let (room, deadline) = (room.filter(|_| !is_logged), self.service.deadline());
         let of = if self.shared.ring.is_some() { 0 } else { chain };
-        if let Some(chains) = self.shared.executor().filter(|_| !is_logged && !options.is_brief) {
+        if let Some(chains) = self.shared.executor().filter(|_| !options.is_brief) {
             let items = &mut items.map(|item| &item.bytes[..]);
             let request = chains.request(of, options, items, scripts, &mut self.runs.stamps);
             let (shared, chains) = (Arc::clone(&self.shared), chains.clone());
+            let blocking = self.blocking.as_ref().filter(|_| run.is_persistent);
+            let left = blocking.map(|it| [Duration::ZERO, deadline].map(|wait| it.abandoned(wait)));
             self.running.push_operation(Box::pin(async move {
-                let turn = shared.large.turn(&shared.budget).await;
-                let result = match shared.budget.has_stalled(began) {
-                    true => Err(Failure::Unavailable),
-                    false => chains.read_large(request, turn).await,
-                };
+                let result = shared.large.run(&shared.budget, &chains, request, began, left).await;
                 Finished::Run(chain, result, began)
             }));
         } else if let Some(bytes) = expects.filter(|_| !is_logged && room.is_none()) {
@@ -348,7 +346,7 @@ impl Connection {
     }
 
     /// Learns from a command that was not executed. Returns whether it stays first in its queue, to
-    /// be sent again as a large read.
+    /// be sent again as a large one.
     fn note_refusal(&mut self, chain: usize, answer: &Answer) -> bool {
         let chains = self.shared.executor().filter(|chains| chains.limits().is_some());
         let Some((chains, Queued { item, .. })) = chains.zip(self.runs.queues[chain].first_mut())
