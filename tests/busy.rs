@@ -1,5 +1,6 @@
 //! Real processes: a node in a long step stays in its cluster, and a dead or hung one does not.
 
+use crate::harness::keys::{PASSWORD, user};
 use crate::harness::{Cluster, Protocol, Setup, answer, eventually, run};
 use crate::monitoring::{field, get, http, send};
 use redis::{Commands, RedisResult};
@@ -38,10 +39,14 @@ fn eval(cluster: &Cluster, node: usize, script: &'static str) -> JoinHandle<Redi
 /// Starts [`ENDLESS`] through one node, and waits until the node that executes it is busy.
 fn occupy(cluster: &Cluster, through: usize, executor: usize) -> JoinHandle<RedisResult<()>> {
     let script = eval(cluster, through, ENDLESS);
-    eventually("the step is long", || {
-        field(cluster, executor, "long_step_ms").unwrap().parse::<u64>().unwrap() > 300
-    });
+    await_step(cluster, executor, 300);
     script
+}
+
+fn await_step(cluster: &Cluster, node: usize, millis: u64) {
+    eventually("the step is long", || {
+        field(cluster, node, "long_step_ms").unwrap().parse::<u64>().unwrap() > millis
+    });
 }
 
 fn kill(cluster: &Cluster, node: usize, script: JoinHandle<RedisResult<()>>) {
@@ -86,6 +91,50 @@ fn a_long_step_of_a_chain_fails_nothing_and_replays() {
 #[test]
 fn a_long_step_of_a_ring_fails_nothing_and_replays() {
     a_long_step_fails_nothing(Protocol::Ring);
+}
+
+#[test]
+fn status_calls_a_chain_healthy_whose_writes_wait_for_a_busy_tail() {
+    let cluster = start(Protocol::Chain, false);
+    let (mut reader, mut writer) = (cluster.connect(2), cluster.connect(0));
+    let code = "#!lua name=l\nredis.register_function{function_name = 'f', flags = {'no-writes'}, \
+                callback = function() while true do redis.call('GET', 'n') end end}";
+    redis::cmd("FUNCTION").arg(("LOAD", code)).exec(&mut reader).unwrap();
+    // Such a read runs on the replica, and not on a snapshot.
+    send::<()>(&mut reader, "CONFIG SET read-policy eventual").unwrap();
+    let script = spawn(move || send(&mut reader, "FCALL_RO f 0"));
+    await_step(&cluster, 2, 300);
+    let write = spawn(move || writer.incr("n", 1));
+    await_step(&cluster, 2, LONG.as_millis() as u64);
+    let report = cluster.report();
+    assert_eq!(report["verdict"]["state"], "healthy", "{report}");
+    assert!(report.to_string().contains("\"is_busy\":true") && !write.is_finished(), "{report}");
+    kill(&cluster, 0, script);
+    assert_eq!(write.join().unwrap(), Ok(1));
+}
+
+#[test]
+fn a_user_who_may_not_write_kills_no_script() {
+    let cluster = start(Protocol::Chain, false);
+    let text = std::fs::read_to_string(cluster.file()).unwrap();
+    let anybody = "\n[[user]]\nname = 'default'\npermissions = ['read', 'write', 'admin']\n";
+    std::fs::write(cluster.file(), text + anybody).unwrap();
+    user(&cluster.file(), "reader", &["--permissions", "read"]);
+    let mut reader = cluster.connect(0);
+    eventually("the user is known", || {
+        reader = cluster.connect(0);
+        send::<Vec<String>>(&mut reader, "ACL USERS").is_ok_and(|users| users.len() == 2)
+    });
+    redis::cmd("AUTH").arg(("reader", PASSWORD)).exec(&mut reader).unwrap();
+    let mut try_to_kill = || {
+        for line in ["SCRIPT KILL", "FUNCTION KILL"] {
+            assert_eq!(send::<()>(&mut reader, line).unwrap_err().code(), Some("NOTBUSY"));
+        }
+    };
+    try_to_kill();
+    let script = occupy(&cluster, 0, 0);
+    try_to_kill();
+    kill(&cluster, 0, script);
 }
 
 #[test]
