@@ -168,6 +168,26 @@ fn a_head_whose_step_exceeds_the_bound_is_replaced() {
 }
 
 #[test]
+fn a_transaction_is_ended_before_its_node_counts_as_hung() {
+    let mut cluster = start(Protocol::Chain, true);
+    cluster.stop();
+    // Only the client's node has the low bound, so that a slow machine removes no head.
+    cluster.give_file(2, |text| text.replace("'120s'", "'1500ms'"));
+    cluster.restart_all();
+    let (connection, mut pipe) = (&mut cluster.connect(2), redis::pipe());
+    let () = answer(|| connection.sadd("set", Vec::from_iter(0..10_000)));
+    pipe.cmd("MULTI");
+    (0..5000).for_each(|_| _ = pipe.zunionstore("union", "set"));
+    pipe.exec(connection).unwrap();
+    let error = send::<()>(connection, "EXEC").unwrap_err().to_string();
+    assert!(error.contains("limit of 1000 ms (two thirds of `busy`"), "{error}");
+    assert_eq!(connection.exists("union"), Ok(false));
+    cluster.stop();
+    let files = [0, 1, 2].map(|node| cluster.trace_file(node).display().to_string());
+    assert!(run(&["replay", &files[0], &files[1], &files[2]]).status.success());
+}
+
+#[test]
 fn fifty_endless_scripts_change_no_view_and_miss_no_deadline() {
     let mut cluster = start(Protocol::Chain, false);
     cluster.stop();

@@ -1,8 +1,11 @@
 //! The limits of `[limits]`, large reads and long scripts, on real clusters.
 
-use crate::harness::{Cluster, Protocol, Setup, eventually, run};
+use crate::harness::{Cluster, Protocol, Setup, answer, eventually, run};
 use redis::{Commands, RedisResult, cmd};
+use std::collections::BTreeSet;
 use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::path::Path;
 
 const MIB: usize = 1 << 20;
@@ -127,4 +130,70 @@ fn any_node_kills_a_script_and_the_trace_replays() {
         let out = run(&["replay", &files[0], &files[1], &files[2]]);
         assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
     }
+}
+
+#[test]
+fn lowered_limits_ask_for_a_restart_and_hide_nothing_from_an_export() {
+    for protocol in [Protocol::Chain, Protocol::Ring] {
+        let (mut cluster, mut lines) = (Cluster::of(protocol, 1), vec![("SET string", 6)]);
+        await_limits(&cluster);
+        if matches!(protocol, Protocol::Chain) {
+            lines.extend([("RPUSH list first", 2), ("HSET hash f", 2), ("XADD stream 1 f", 2)]);
+        }
+        for (line, size) in &lines {
+            let words = Vec::from_iter(line.split(' '));
+            let write = redis::Cmd::new().arg(words).arg(vec![b'~'; size * MIB]).take();
+            write.exec(&mut cluster.connect(0)).unwrap();
+        }
+        let text = fs::read_to_string(cluster.file()).unwrap();
+        fs::write(cluster.file(), text + "\n[limits]\ncommand-size = '2 MiB'\n").unwrap();
+        let warning = "has changed in [limits]";
+        eventually("status warns", || cluster.report().to_string().contains(warning));
+        cluster.stop();
+        cluster.restart_all();
+        await_limits(&cluster);
+        assert!(refusal(cluster.connect(0).get("string")).contains("`command-size`"));
+
+        let [file, config] =
+            [cluster.dir.path().join("keys"), cluster.file()].map(|it| it.display().to_string());
+        let out = run(&["export", &file, "--config", &config]);
+        let said = String::from_utf8_lossy(&out.stderr);
+        assert!(out.status.success() && said.starts_with(&format!("{} key", lines.len())));
+        let bytes = fs::read(&file).unwrap().into_iter().filter(|byte| *byte == b'~').count();
+        assert_eq!(bytes, lines.iter().map(|(_, size)| size * MIB).sum::<usize>());
+        assert!(run(&["import", &file, "--check"]).status.success());
+    }
+}
+
+#[test]
+fn pops_with_large_replies_wait_for_memory_and_lose_nothing() {
+    let little_memory = |file: &Path| {
+        let text = fs::read_to_string(file).unwrap().replace("deadline = 5000", "deadline = 60000");
+        fs::write(file, text + "\n[clients]\nmemory-mib = 64\nbuffer-mib = 16\n").unwrap();
+    };
+    let options = &["--nodes", "1"];
+    let cluster =
+        Cluster::set_up(Setup { options, before_start: Some(little_memory), ..Setup::default() });
+    await_limits(&cluster);
+    let length = || answer(|| cluster.connect(0).llen::<_, u8>("jobs"));
+    (0..12).for_each(|job: u8| cluster.connect(0).rpush("jobs", vec![job; 7 * MIB]).unwrap());
+    let pops = ["LPOP jobs\r\nQUIT\r\n", "BLPOP jobs 0\r\nQUIT\r\n"].repeat(6);
+    let clients = Vec::from_iter(pops.iter().map(|pop| {
+        let mut client = TcpStream::connect(cluster.resp[0]).unwrap();
+        client.write_all(pop.as_bytes()).unwrap();
+        client
+    }));
+    eventually("unread replies fill half of the memory", || length() <= 7);
+    // Pops that did not wait would be ahead of this write.
+    let () = cluster.connect(0).set("later", 1).unwrap();
+    assert!(length() > 0);
+    let readers = Vec::from_iter(clients.into_iter().map(|mut client| {
+        std::thread::spawn(move || {
+            let mut reply = Vec::new();
+            client.read_to_end(&mut reply).unwrap();
+            reply[7 * MIB]
+        })
+    }));
+    let jobs = BTreeSet::from_iter(readers.into_iter().map(|reader| reader.join().unwrap()));
+    assert!(jobs.into_iter().eq(0..12));
 }

@@ -6,9 +6,11 @@ mod pages;
 pub(crate) use cursor::{Cursor, prefix_end};
 
 use crate::error::{Error, Result};
+use crate::interrupts::Interrupts;
 use crate::layout::ROW_KEY_BYTES;
 use crate::limits::{Limits, ROW_BYTES, exceeded};
 use crate::rows::{Bytes, Order, Row, Rows, Table};
+use crate::stopwatch::Stopwatch;
 use pages::{Page, Pages, Scan};
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -25,6 +27,9 @@ pub(crate) const AHEAD_ROWS: usize = 64;
 /// A row of this size that is read by its key counts as [held](Buffer::held). Smaller rows are
 /// often read many times, and dropped at once.
 const LARGE_ROW: usize = 32 << 10;
+
+/// The work between two checks of an item's time.
+const CHECK_WORK: usize = 100_000;
 
 /// A state to which [`Buffer::undo`] can return.
 #[derive(Clone, Copy, Debug)]
@@ -82,6 +87,12 @@ pub(crate) struct Buffer<'a> {
     pub row_limit: usize,
     byte_limit: usize,
     work_limit: usize,
+    /// The work beyond which the limits on work and on time are checked next.
+    next_check: usize,
+    /// Runs from the item's first such check on.
+    stopwatch: Option<Stopwatch>,
+    /// Those of the executing node. Without them, time is not limited.
+    pub interrupts: Option<&'a Interrupts>,
     /// How many random members this item has drawn uniformly.
     pub draws: u64,
     /// Whether a scan of this item has passed over rows that the entry deletes.
@@ -116,6 +127,9 @@ impl<'a> Buffer<'a> {
             row_limit: ROW_BYTES,
             byte_limit: 0,
             work_limit: 0,
+            next_check: 0,
+            stopwatch: None,
+            interrupts: None,
             draws: 0,
             passed_deleted: false,
             stored_keys: None,
@@ -132,6 +146,7 @@ impl<'a> Buffer<'a> {
         let limits = self.limits.unwrap_or(Limits::FIXED);
         self.byte_limit = self.bytes + limits.command_bytes;
         self.work_limit = self.work + limits.work;
+        (self.next_check, self.stopwatch) = (self.work + limits.work.min(CHECK_WORK), None);
         // A byte may count once in a row, and once in the reply.
         self.held_limit =
             self.limits.map_or(usize::MAX, |it| (it.command_bytes / 2).saturating_mul(5));
@@ -142,29 +157,44 @@ impl<'a> Buffer<'a> {
         self.work_limit = self.work_limit.saturating_add(work);
     }
 
+    pub fn raise_held_limit(&mut self, bytes: usize) {
+        self.held_limit = self.held_limit.max(bytes);
+    }
+
     /// Lifts the bound on work, for an item that ends its slice by itself.
     pub fn lift_work_limit(&mut self) {
-        (self.work_limit, self.held_limit) = (usize::MAX, usize::MAX);
+        [self.work_limit, self.next_check, self.held_limit] = [usize::MAX; 3];
     }
 
     pub fn spend(&mut self, work: usize) -> Result<()> {
         self.work = self.work.saturating_add(work);
-        let is_spent = self.work > self.work_limit || self.bytes > self.byte_limit;
-        if is_spent || self.held > self.held_limit { Err(self.refuse()) } else { Ok(()) }
+        let is_spent = self.work > self.next_check || self.bytes > self.byte_limit;
+        if is_spent || self.held > self.held_limit { self.check() } else { Ok(()) }
     }
 
-    /// Notes which limit is exceeded.
+    /// Fails if a limit is exceeded, and notes which.
     #[cold]
-    fn refuse(&mut self) -> Error {
+    fn check(&mut self) -> Result<()> {
         let limits = self.limits.unwrap_or(Limits::FIXED);
         self.exceeded = Some(if self.bytes > self.byte_limit {
             limits.size_error("writes")
         } else if self.held > self.held_limit {
             limits.size_error("data read")
-        } else {
+        } else if self.work > self.work_limit {
             exceeded(&format!("{} units of work", limits.work), "command-work")
+        } else if self.is_overdue() {
+            limits.time_error()
+        } else {
+            self.next_check = self.work_limit.min(self.work.saturating_add(CHECK_WORK));
+            return Ok(());
         });
-        Error::TooLarge
+        Err(Error::TooLarge)
+    }
+
+    fn is_overdue(&mut self) -> bool {
+        let Some((limits, interrupts)) = self.limits.zip(self.interrupts) else { return false };
+        let stopwatch = self.stopwatch.get_or_insert_with(Stopwatch::start);
+        interrupts.count_check(stopwatch.elapsed() >= limits.time)
     }
 
     pub fn hold(&mut self, bytes: usize) -> Result<()> {

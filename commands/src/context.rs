@@ -82,6 +82,7 @@ impl<'a> Context<'a> {
         (self.header, self.resp3, self.patterns) = (header, header.resp3, None);
         (self.answered, self.scanned) = (0, None);
         self.buffer.limits = header.limits;
+        self.buffer.interrupts = self.node_clock.map(|clock| &clock.interrupts);
         self.random = self.random.wrapping_add(header.seed.wrapping_mul(0xda94_2042_e4dd_58b5));
     }
 
@@ -91,6 +92,10 @@ impl<'a> Context<'a> {
         self.buffer.limits =
             self.header.limits.map(|it| if self.is_brief { it.brief() } else { it });
         self.buffer.start_item();
+        if self.register.is_some() && !self.is_brief {
+            // Even `GETRANGE` reads a whole register, which may be older than a lowered limit.
+            self.buffer.raise_held_limit(Limits::RING.command_bytes);
+        }
     }
 
     /// The limits of the running item.

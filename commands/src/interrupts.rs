@@ -2,6 +2,8 @@
 //!
 //! A script affects its entry only when it starts and when it calls a command. So an interrupt is
 //! recorded with the number of those calls in the batch, and a replay repeats it at that number.
+//! Any command also ends if it is overdue, which is checked at fixed amounts of work. That is
+//! recorded with the number of those checks.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -79,6 +81,8 @@ pub(crate) enum Interrupt {
     NotBrief = 3,
     /// The entry's scripts have taken so long that it takes no further item.
     EntryFull = 4,
+    /// The item has reached the limit on time.
+    Overdue = 5,
 }
 
 /// The interrupts of one batch.
@@ -87,6 +91,7 @@ pub struct Interrupts {
     pub(crate) switch: Option<Arc<KillSwitch>>,
     pub(crate) is_replay: bool,
     calls: Cell<u64>,
+    checks: Cell<u64>,
     /// The number of calls before each interrupt, and its kind.
     recorded: RefCell<Vec<(u64, u8)>>,
 }
@@ -113,6 +118,15 @@ impl Interrupts {
         self.calls.set(self.calls.get() + 1);
         let mut kinds = [Killed, OutOfTime, Idle, NotBrief].into_iter();
         kinds.find(|kind| self.is_replay && self.has(*kind)).map_or(Ok(()), Err)
+    }
+
+    /// Counts a check of the time, and returns its result. A replay returns the recorded one.
+    pub(crate) fn count_check(&self, is_overdue: bool) -> bool {
+        self.checks.set(self.checks.get() + 1);
+        let overdue = (self.checks.get(), Interrupt::Overdue as u8);
+        let mut recorded = self.recorded.borrow_mut();
+        recorded.extend((is_overdue && !self.is_replay).then_some(overdue));
+        recorded.contains(&overdue)
     }
 
     pub(crate) fn record(&self, kind: Interrupt) {

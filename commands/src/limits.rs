@@ -50,6 +50,8 @@ pub struct Limits {
     pub script_time: Duration,
     /// The most memory of a script, in bytes.
     pub script_bytes: usize,
+    /// The longest time for which a node executes it, in whole milliseconds.
+    pub time: Duration,
 }
 
 impl Limits {
@@ -60,6 +62,7 @@ impl Limits {
         work: ITEM_WORK,
         script_time: Duration::from_millis(150),
         script_bytes: 32 << 20,
+        time: Duration::from_secs(20),
     };
 
     /// A chain's default limits.
@@ -69,6 +72,7 @@ impl Limits {
         work: 100_000_000,
         script_time: Duration::from_secs(10),
         script_bytes: 512 << 20,
+        time: Duration::from_secs(20),
     };
 
     /// A ring's default limits.
@@ -90,6 +94,15 @@ impl Limits {
             "ERR value of {bytes} bytes is longer than the limit of {} bytes (`value-size` in \
              [limits]); nothing was stored",
             self.value_bytes
+        )
+    }
+
+    /// Returns the text of the error reply to a command that takes too long.
+    pub(crate) fn time_error(&self) -> String {
+        format!(
+            "ERR the command exceeds the limit of {} ms (two thirds of `busy` in [timeouts]); \
+             nothing was changed",
+            self.time.as_millis()
         )
     }
 

@@ -155,11 +155,13 @@ impl RunWriter {
             out.extend([placement.chains, *chain].iter().flat_map(|number| number.to_be_bytes()));
             out.push(placement.hash_tags.into());
         }
-        if let Some(Limits { value_bytes, command_bytes, work, script_time, script_bytes }) =
+        if let Some(Limits { value_bytes, command_bytes, work, script_time, script_bytes, time }) =
             *limits
         {
-            let millis = script_time.as_millis().try_into().unwrap_or(usize::MAX);
-            for figure in [value_bytes, command_bytes, work, millis, script_bytes] {
+            let millis = |time: Duration| time.as_millis().try_into().unwrap_or(usize::MAX);
+            for figure in
+                [value_bytes, command_bytes, work, millis(script_time), script_bytes, millis(time)]
+            {
                 out.extend_from_slice(&u32::try_from(figure).unwrap_or(u32::MAX).to_be_bytes());
             }
             out.push((*is_brief).into());
@@ -446,5 +448,6 @@ fn limits(reader: &mut Reader) -> Option<Limits> {
         work: reader.u32()? as usize,
         script_time: Duration::from_millis(reader.u32()?.into()),
         script_bytes: reader.u32()? as usize,
+        time: Duration::from_millis(reader.u32()?.into()),
     })
 }

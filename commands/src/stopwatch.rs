@@ -1,4 +1,5 @@
-//! The only clock in this crate. It ends scripts whose single instructions are slow.
+//! The only clock in this crate. It ends scripts whose single instructions are slow, and commands
+//! that would make their node count as hung.
 
 use rustix::time::{ClockId, clock_gettime};
 use std::time::{Duration, Instant};
@@ -9,6 +10,7 @@ const CPU_TIME_INTERVAL: Duration = Duration::from_millis(2);
 /// Measures the CPU time of an entry's scripts.
 #[derive(Clone, Copy)]
 pub(crate) struct Stopwatch {
+    started: Instant,
     next_reading: Instant,
     first_reading: Option<Duration>,
     used: Duration,
@@ -16,8 +18,14 @@ pub(crate) struct Stopwatch {
 
 impl Stopwatch {
     pub fn start() -> Self {
-        let next_reading = Instant::now() + CPU_TIME_INTERVAL;
-        Stopwatch { next_reading, first_reading: None, used: Duration::ZERO }
+        let started = Instant::now();
+        let next_reading = started + CPU_TIME_INTERVAL;
+        Stopwatch { started, next_reading, first_reading: None, used: Duration::ZERO }
+    }
+
+    /// Returns the time since the start, also that in which the thread did not run.
+    pub fn elapsed(&self) -> Duration {
+        self.started.elapsed()
     }
 
     pub fn used(&mut self) -> Duration {

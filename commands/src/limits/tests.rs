@@ -183,6 +183,24 @@ fn an_interrupted_script_changes_nothing_and_is_replayed_alike() {
 }
 
 #[test]
+fn an_overdue_command_changes_nothing_and_is_replayed_alike() {
+    let mut store = store(USUAL);
+    let mut execute = |time, interrupts| {
+        store.header.limits = Some(Limits { time, ..USUAL });
+        let run = run_of(&store, &["SET a 1", &format!("MSET{}", " k v".repeat(50_000))]);
+        let mut clock = Clock::new(None, true);
+        clock.interrupts = interrupts;
+        let done = execute_at(Some(&clock), &[run.as_bytes()], &[], 1, &store.rows);
+        (done, clock.interrupts.into_recorded())
+    };
+    let (done, recorded) = execute(Duration::ZERO, Interrupts::default());
+    assert!(show(&done.replies[0]).contains("limit of 0 ms (two thirds of `busy`"));
+    assert_eq!(done.writes.len(), 1);
+    assert_eq!(execute(USUAL.time, Interrupts::replaying(recorded)).0.writes, done.writes);
+    assert_eq!(execute(Duration::ZERO, Interrupts::replaying(Vec::new())).0.writes.len(), 2);
+}
+
+#[test]
 fn a_script_is_read_until_it_writes() {
     let mut store = store(USUAL);
     store.check(&[("SET k 7", "OK")]);

@@ -109,8 +109,9 @@ impl<P: Operate> Context<P> {
     pub fn limits(&self) -> (Limits, bool) {
         let table = self.members.tuning.limits.unwrap_or_default();
         let mut limits = self.with_roster(|cluster| table.of(cluster));
-        // A script that outlasted `busy` would cost each head in turn its place.
+        // A command that outlasted `busy` would cost each head in turn its place.
         limits.script_time = limits.script_time.min(self.members.tuning.busy() / 2);
+        limits.time = self.members.tuning.busy() * 2 / 3;
         (limits, self.level.get().in_use >= LIMITS)
     }
 
