@@ -28,6 +28,11 @@ def sized(count: int) -> int:
     return max(1, round(count * FACTOR))
 
 
+def patient(url: str) -> str:
+    """Makes redis-py wait for a long command. By default it gives up after 5 s."""
+    return f"{url}?socket_timeout={PATIENCE}"
+
+
 def until(what: str, holds: Callable[[], object]) -> None:
     """Waits until a condition holds."""
     end = time.monotonic() + PATIENCE

@@ -23,4 +23,5 @@ if __name__ == "__main__":
         assert text.delay(sized(2_000_000)).get(PATIENCE) == "r" * sized(2_000_000)
         for count, length in (sized(100), 10_000), (min(sized(20_000), 20_000), 100):
             result = chord(text.s(length) for _ in range(count))(measure.s())
-            assert result.get(PATIENCE + count / 20) == count * length
+            # Otherwise Celery looks at each task again for each message, which is quadratic.
+            assert result.get(PATIENCE + count / 20, follow_parents=False) == count * length

@@ -5,7 +5,7 @@ import asyncio
 import django
 import dramatiq
 from channels_redis.core import RedisChannelLayer
-from common import OTHER_URL, URL, sized, until
+from common import OTHER_URL, URL, patient, sized, until
 from django.conf import settings
 from django.core.cache import caches
 from django.http import HttpResponse
@@ -14,11 +14,12 @@ from django.views.decorators.cache import cache_page
 from dramatiq.brokers.redis import RedisBroker
 from redis import Redis
 
+HERE, THERE = patient(URL), patient(OTHER_URL)
 settings.configure(
     ALLOWED_HOSTS=["*"],
     CACHES={
-        "default": {"BACKEND": "django.core.cache.backends.redis.RedisCache", "LOCATION": URL},
-        "django-redis": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": OTHER_URL},
+        "default": {"BACKEND": "django.core.cache.backends.redis.RedisCache", "LOCATION": HERE},
+        "django-redis": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": THERE},
     },
 )
 django.setup()

@@ -3,7 +3,7 @@
 from datetime import UTC, datetime
 from uuid import uuid4
 
-from common import OTHER_URL, URL, sized
+from common import OTHER_URL, URL, patient, sized
 from huey import RedisHuey
 from redis import Redis
 from rq import Queue, SimpleWorker
@@ -56,7 +56,7 @@ def backlog() -> None:
 
 
 def huey_schedule() -> None:
-    huey = RedisHuey(url=URL)
+    huey = RedisHuey(url=patient(URL))
     task = huey.task(name="work")(lambda: None)
     due = {huey.serialize_task(task.s()): 1 for _ in range(sized(30_000))}
     there.zadd(huey.storage.schedule_key, due)
