@@ -45,8 +45,13 @@ pub(crate) fn view<T>(
     context.buffer.view(Table::Parts, &numbered_row(CHUNK, object, number), look)
 }
 
-pub(crate) fn write(context: &mut Context, object: &Object, number: u64, it: &[u8]) -> Result<()> {
-    context.buffer.write(Table::Parts, &numbered_row(CHUNK, object, number), Some(it.into()))
+pub(crate) fn write(
+    context: &mut Context,
+    object: &Object,
+    number: u64,
+    bytes: impl Into<Bytes>,
+) -> Result<()> {
+    context.buffer.write(Table::Parts, &numbered_row(CHUNK, object, number), Some(bytes.into()))
 }
 
 /// Deletes a chunk. A read deletes nothing, so it can hide records by removing them from its copy
@@ -68,7 +73,7 @@ pub(crate) struct Chunks {
 
 impl Chunks {
     /// Writes a new chunk, and returns its number.
-    pub fn add(&mut self, context: &mut Context, bytes: &[u8]) -> Result<u64> {
+    pub fn add(&mut self, context: &mut Context, bytes: impl Into<Bytes>) -> Result<u64> {
         self.last += 1;
         write(context, &self.object, self.last, bytes).map(|()| self.last)
     }

@@ -1,5 +1,50 @@
 //! Numbers and byte strings, as runs, answers and rows encode them. Numbers are big-endian.
 
+use crate::rows::Bytes;
+
+/// Concatenates byte strings, with one allocation.
+pub(crate) fn joined(parts: &[&[u8]]) -> Bytes {
+    let len = parts.iter().map(|part| part.len()).sum();
+    let mut bytes = Bytes::from_iter(std::iter::repeat_n(0, len));
+    let mut rest = Bytes::get_mut(&mut bytes).expect("nobody shares new bytes");
+    for part in parts.iter().filter(|part| !part.is_empty()) {
+        let (place, after) = rest.split_at_mut(part.len());
+        place.copy_from_slice(part);
+        rest = after;
+    }
+    bytes
+}
+
+/// Up to four [varints](put_varint), without an allocation.
+pub(crate) struct Varint([u8; 40], usize);
+
+impl Varint {
+    #[inline]
+    pub fn of(number: u64) -> Varint {
+        Varint([0; 40], 0).and(number)
+    }
+
+    #[inline]
+    pub fn and(mut self, mut number: u64) -> Varint {
+        while number >= 0x80 {
+            self.0[self.1] = number as u8 | 0x80;
+            (number, self.1) = (number >> 7, self.1 + 1);
+        }
+        self.0[self.1] = number as u8;
+        self.1 += 1;
+        self
+    }
+}
+
+impl std::ops::Deref for Varint {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        &self.0[..self.1]
+    }
+}
+
 /// Appends `bytes` behind their length.
 pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(&(bytes.len() as u32).to_be_bytes());
@@ -81,6 +126,19 @@ impl<'a> Reader<'a> {
 
     #[inline]
     pub fn varint(&mut self) -> Option<u64> {
+        let number;
+        (number, self.0) = match self.0 {
+            [only @ ..0x80, rest @ ..] => (u64::from(*only), rest),
+            [low, high @ ..0x80, rest @ ..] => {
+                (u64::from(low & 0x7f) | u64::from(*high) << 7, rest)
+            }
+            _ => return self.long_varint(),
+        };
+        Some(number)
+    }
+
+    #[inline]
+    fn long_varint(&mut self) -> Option<u64> {
         let (mut number, mut shift) = (0, 0);
         loop {
             let byte = self.u8()?;

@@ -144,7 +144,7 @@ impl Context<'_> {
                 chunks::write(self, object, number, piece)?;
             } else {
                 let old = chunks::read(self, object, number)?.unwrap_or_default();
-                chunks::write(self, object, number, &overlaid(&old, part.end, part.start, piece))?;
+                chunks::write(self, object, number, overlaid(&old, part.end, part.start, piece))?;
             }
         }
         Ok(())

@@ -11,10 +11,11 @@
 //! | height | rest |
 //! |---|---|
 //! | 0 | for each record, the sum of the lengths up to it (2, big-endian); then the records |
-//! | more | for each child: its chunk and its count of records (varints), and its first key |
+//! | more | for each child: its chunk and its count of records (varints), and its *separator* |
 //!
-//! A child's key stands behind its length (1). A tree without keys stores neither. The sizes at
-//! which nodes are split and joined are no part of the format.
+//! A separator is no less than the keys of earlier children, and no greater than the child's own.
+//! That of a node's first child has no meaning. It stands behind its length (1), and a tree without
+//! keys stores neither. The sizes at which nodes are split and joined are no part of the format.
 
 mod change;
 mod garbage;
@@ -25,12 +26,13 @@ mod tests;
 pub(crate) use garbage::delete_detached;
 
 use crate::chunks::{self, Cell, Chunks};
-use crate::codec::{Reader, put_sized};
+use crate::codec::{Reader, joined, put_varint};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::layout::Object;
 use crate::rows::Order;
 use node::{Child, Node};
+use std::cmp::Ordering;
 use std::ops::Range;
 
 /// What a tree knows about its records.
@@ -57,6 +59,8 @@ pub(crate) struct Tree {
     nodes: Nodes,
     root: Node,
     len: u64,
+    /// How many records the command has put.
+    puts: u64,
 }
 
 impl Tree {
@@ -67,7 +71,7 @@ impl Tree {
             [] => Node::default(),
             _ => Node::decode(bytes, shape.width).ok_or(Error::CORRUPT)?,
         };
-        Ok(Tree { nodes: Nodes { object, shape }, len: root.count(), root })
+        Ok(Tree { nodes: Nodes { object, shape }, len: root.count(), root, puts: 0 })
     }
 
     /// Writes the nodes that have changed, and appends the root to `roots`.
@@ -77,9 +81,17 @@ impl Tree {
         chunks: &mut Chunks,
         roots: &mut Vec<u8>,
     ) -> Result<()> {
-        let width = self.nodes.shape.width;
-        save_below(context, chunks, &mut self.root, width)?;
-        put_sized(roots, &if self.len == 0 { Vec::new() } else { self.root.encode(width) });
+        if self.len == 0 {
+            roots.push(0);
+            return Ok(());
+        }
+        save_below(context, chunks, &mut self.root)?;
+        self.root.encode(|parts| {
+            let len: usize = parts.iter().map(|part| part.len()).sum();
+            roots.reserve(len + 4);
+            put_varint(roots, len as u64);
+            parts.iter().for_each(|part| roots.extend_from_slice(part));
+        });
         Ok(())
     }
 
@@ -108,29 +120,52 @@ impl Tree {
 
     /// Counts the records whose keys are less than `key`.
     pub fn below(&self, context: &mut Context, key: &[u8]) -> Result<u64> {
-        self.count_while(context, |other| other < key)
+        Ok(self.descend(context, key, Ordering::Less)?.0)
     }
 
     /// Counts the records whose keys are at most `key`.
     pub fn up_to(&self, context: &mut Context, key: &[u8]) -> Result<u64> {
-        self.count_while(context, |other| other <= key)
+        Ok(self.descend(context, key, Ordering::Equal)?.0)
     }
 
-    fn count_while(&self, context: &mut Context, holds: impl Fn(&[u8]) -> bool) -> Result<u64> {
-        let (mut node, mut rank) = (&self.root, 0);
+    /// Counts the records whose keys are less than `key`, and reads the next if it has that key.
+    pub fn find(&self, context: &mut Context, key: &[u8]) -> Result<(u64, Option<&[u8]>)> {
+        context.spend(usize::from(self.len > 0))?;
+        let (rank, next) = self.descend(context, key, Ordering::Less)?;
+        let width = self.nodes.shape.width;
+        let record = match next.filter(|(node, at)| node.key(*at, width) == key) {
+            Some((leaf @ Node { height: 0, .. }, at)) => Some(leaf.record(at)),
+            Some(_) => self.get(context, rank)?.filter(|it| it[..width.min(it.len())] == *key),
+            None => None,
+        };
+        Ok((rank, record))
+    }
+
+    /// Counts the records whose keys compare with `key` as `most` or less. Also returns the place
+    /// of the next record if that is in the same leaf, or else of the separator before it.
+    fn descend(
+        &self,
+        context: &mut Context,
+        key: &[u8],
+        most: Ordering,
+    ) -> Result<(u64, Option<(&Node, usize)>)> {
+        let (mut node, mut rank, mut next) = (&self.root, 0, None);
         loop {
-            let (mut low, mut high) = (0, node.len());
+            let (mut low, mut high) = (usize::from(node.height > 0), node.len());
             while low < high {
                 let middle = low.midpoint(high);
-                match holds(node.key(middle, self.nodes.shape.width)) {
+                match node.key(middle, self.nodes.shape.width).cmp(key) <= most {
                     true => low = middle + 1,
                     false => high = middle,
                 }
             }
-            if node.height == 0 || low == 0 {
-                return Ok(rank + low as u64);
+            if low < node.len() {
+                next = Some((node, low));
             }
-            rank += node.children[..low - 1].iter().map(|child| child.count).sum::<u64>();
+            if node.height == 0 {
+                return Ok((rank + low as u64, next));
+            }
+            rank += node.count_before(low - 1);
             node = self.nodes.child(context, node, low - 1)?;
         }
     }
@@ -167,7 +202,7 @@ impl Nodes {
             return Ok(node);
         }
         let node = self.load_child(context, child, parent.height - 1)?;
-        context.buffer.held += node.fill(self.shape.width);
+        context.buffer.held += node.fill();
         Ok(child.node.get_or_init(|| Box::new(node)))
     }
 
@@ -214,22 +249,20 @@ impl Nodes {
     }
 }
 
-fn save_below(
-    context: &mut Context,
-    chunks: &mut Chunks,
-    parent: &mut Node,
-    width: usize,
-) -> Result<()> {
-    for child in &mut parent.children {
-        let Some(node) = child.node.get_mut() else { continue };
-        save_below(context, chunks, node, width)?;
-        if child.number == 0 {
-            child.number = chunks.add(context, &node.encode(width))?;
-        } else if node.is_changed {
-            chunks::write(context, &chunks.object, child.number, &node.encode(width))?;
-        }
+fn save_below(context: &mut Context, chunks: &mut Chunks, parent: &mut Node) -> Result<()> {
+    for at in 0..parent.children.len() {
+        let child = &mut parent.children[at];
         // A large command would otherwise hold each node twice.
-        child.node.take();
+        let Some(mut node) = child.node.take() else { continue };
+        save_below(context, chunks, &mut node)?;
+        if child.number == 0 {
+            child.number = chunks.add(context, node.encode(joined))?;
+        } else if node.is_changed {
+            chunks::write(context, &chunks.object, child.number, node.encode(joined))?;
+        }
+        if parent.is_changed {
+            parent.refresh(at);
+        }
     }
     Ok(())
 }

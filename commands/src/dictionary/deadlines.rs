@@ -50,9 +50,8 @@ impl Deadlines {
     /// Finds an entry's rank in the first tree, and its deadline.
     fn find(&self, context: &mut Context, entry: &Entry) -> Result<(u64, Option<i64>)> {
         let key = entry.sequence.to_be_bytes();
-        let rank = self.by_field.below(context, &key)?;
-        let rest = self.by_field.get(context, rank)?.and_then(|it| it.strip_prefix(&key));
-        Ok((rank, rest.and_then(|rest| Reader(rest).i64())))
+        let (rank, record) = self.by_field.find(context, &key)?;
+        Ok((rank, record.and_then(|record| Reader(&record[key.len()..]).i64())))
     }
 }
 

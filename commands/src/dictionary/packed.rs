@@ -83,13 +83,14 @@ impl Dictionary {
     /// Finds the rank that an id has or would have, and its record.
     pub(super) fn locate(&self, context: &mut Context, id: &Id) -> Result<(u64, Option<&[u8]>)> {
         let key = hash_key(id.hash());
-        let mut rank = self.tree.below(context, &key)?;
-        while let Some(bytes) = self.tree.get(context, rank)?.filter(|it| it.starts_with(&key)) {
+        let (mut rank, mut next) = self.tree.find(context, &key)?;
+        while let Some(bytes) = next {
             let record = Record::decode(bytes)?;
             if record.is_long() == id.name().is_none() && *record.short == id.0[ID_PREFIX..] {
                 return Ok((rank, Some(bytes)));
             }
             rank += 1;
+            next = self.tree.get(context, rank)?.filter(|it| it.starts_with(&key));
         }
         Ok((rank, None))
     }

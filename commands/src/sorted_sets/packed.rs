@@ -126,10 +126,9 @@ impl Packed {
     /// Finds the rank of a record in the order, unless it is stale.
     fn locate(&self, context: &mut Context, record: &[u8]) -> Result<Option<u64>> {
         let key = &record[..record.len().min(ORDER.width)];
-        let rank = self.order.below(context, key)?;
-        match self.order.get(context, rank)? {
-            Some(first) if first == record => Ok(Some(rank)),
-            Some(first) if first.starts_with(key) => {
+        match self.order.find(context, key)? {
+            (rank, Some(first)) if first == record => Ok(Some(rank)),
+            (_, Some(_)) => {
                 let (score, member) = decode(record)?;
                 let member = member.bytes(context, &self.object)?;
                 let rank = self.rank(context, score, &member)?;
@@ -146,13 +145,13 @@ impl Packed {
     /// Finds a member's rank in the index, and what follows the hash in its record if it has one.
     fn find(&self, context: &mut Context, member: &Member) -> Result<(u64, Option<&[u8]>)> {
         let key = hash_key(member.hash);
-        let mut rank = self.index.below(context, &key)?;
-        while let Some(record) = self.index.get(context, rank)?.and_then(|it| it.strip_prefix(&key))
-        {
+        let (mut rank, mut next) = self.index.find(context, &key)?;
+        while let Some(record) = next.and_then(|it| it.strip_prefix(&key)) {
             if decode(record)?.1.equals(context, &self.object, member.bytes)? {
                 return Ok((rank, Some(record)));
             }
             rank += 1;
+            next = self.index.get(context, rank)?;
         }
         Ok((rank, None))
     }

@@ -187,8 +187,7 @@ impl Stream {
     }
 
     pub fn entry(&self, context: &mut Context, id: Id) -> Result<Option<Entry>> {
-        let rank = self.tree.below(context, &id.bytes())?;
-        let record = self.tree.get(context, rank)?.filter(|it| it.starts_with(&id.bytes()));
+        let (_, record) = self.tree.find(context, &id.bytes())?;
         if record.is_some() || self.rows.unpacked_len == 0 {
             return record.map(Entry::of_record).transpose();
         }

@@ -1,6 +1,6 @@
 //! Inserts and removes records, and keeps the nodes within their sizes.
 
-use super::node::{Child, LEAF_BYTES, Node};
+use super::node::{LEAF_BYTES, Node, SCATTERED_BYTES};
 use super::{Nodes, Tree};
 use crate::chunks;
 use crate::context::Context;
@@ -9,6 +9,11 @@ use std::ops::Range;
 
 /// A removal of more records leaves whole subtrees to sweeps.
 const LONGEST_CUT: u64 = 1024;
+
+/// A command that puts at most so many records, into the middle of a sorted tree that has more than
+/// so many, splits leaves at [`SCATTERED_BYTES`].
+const FEW_PUTS: u64 = 16;
+const MANY_RECORDS: u64 = 256;
 
 /// How a record enters a tree. Queues grow at an end, so a split there leaves a full node behind.
 #[derive(Clone, Copy, PartialEq)]
@@ -38,10 +43,19 @@ impl Tree {
 
     fn put(&mut self, context: &mut Context, rank: u64, record: &[u8], how: Put) -> Result<()> {
         context.spend(1)?;
-        if let Some(second) = self.nodes.put(context, &mut self.root, rank, record, how)? {
-            let height = self.root.height + 1;
-            let first = Child::of(std::mem::take(&mut self.root), self.nodes.shape.width);
-            self.root = Node::above(vec![first, second], height);
+        self.puts += 1;
+        let width = self.nodes.shape.width;
+        let is_scattered = matches!(how, Put::Between | Put::Instead)
+            && width > 0
+            && self.puts <= FEW_PUTS
+            && self.len > MANY_RECORDS;
+        let how = (how, if is_scattered { SCATTERED_BYTES } else { LEAF_BYTES });
+        if let Some((separator, second)) =
+            self.nodes.put(context, &mut self.root, rank, record, how)?
+        {
+            let first = std::mem::replace(&mut self.root, Node::new(second.height + 1));
+            self.root.insert_child(0, first, &[], width);
+            self.root.insert_child(1, second, &separator, width);
         }
         Ok(())
     }
@@ -80,53 +94,55 @@ impl Nodes {
     /// Takes a child from its parent, and deletes its chunk.
     fn take_child(&self, context: &mut Context, parent: &mut Node, at: usize) -> Result<Node> {
         let node = std::mem::take(self.child_mut(context, parent, at)?);
-        if let number @ 1.. = parent.children.remove(at).number {
+        if let number @ 1.. = parent.remove_child(at).number {
             chunks::delete(context, &self.object, number)?;
         }
         Ok(node)
     }
 
-    /// Puts a record below `node`. If that has to be split, it returns the second part.
+    /// Puts a record below `node`. If that is split, it returns a separator and the second part.
     fn put(
         &self,
         context: &mut Context,
         node: &mut Node,
         rank: u64,
         record: &[u8],
-        how: Put,
-    ) -> Result<Option<Child>> {
+        (how, leaf_bytes): (Put, usize),
+    ) -> Result<Option<(Vec<u8>, Node)>> {
         let width = self.shape.width;
         if node.height == 0 {
             let at = rank as usize;
             if how == Put::Instead {
                 self.free(context, node, at..at + 1)?;
-                node.remove(at..at + 1);
+                node.replace(at, record);
+            } else {
+                node.insert(at, record);
             }
-            node.insert(at, record);
         } else {
-            let (at, within) = node.locate(rank);
+            let (mut at, mut within) = node.locate(rank);
+            // The separator says which of two children takes a record between them.
+            if within == 0 && at > 0 && record < node.key(at, width) {
+                (at, within) = (at - 1, node.children[at - 1].count);
+            }
             let below = self.child_mut(context, node, at)?;
-            let second = self.put(context, below, within, record, how)?;
-            node.is_changed |= how != Put::Instead || second.is_some();
-            let child = &mut node.children[at];
-            child.count += u64::from(how != Put::Instead);
-            if within == 0 {
-                child.copy_key(width);
-            }
-            if let Some(second) = second {
-                child.count -= second.count;
-                node.children.insert(at + 1, second);
-            }
+            let split = self.put(context, below, within, record, (how, leaf_bytes))?;
+            node.is_changed |= how != Put::Instead;
+            node.children[at].count += u64::from(how != Put::Instead);
+            let Some((separator, second)) = split else { return Ok(None) };
+            node.children[at].count -= second.count();
+            node.insert_child(at + 1, second, &separator, width);
         }
-        if node.fill(width) <= LEAF_BYTES || node.len() < 2 {
+        // A leaf of very few records would be split again by most insertions.
+        let most = if node.height == 0 && node.len() > 5 { leaf_bytes } else { LEAF_BYTES };
+        if node.fill() <= most || node.len() < 2 {
             return Ok(None);
         }
         let at = match how {
             Put::First => 1,
             Put::Last => node.len() - 1,
-            Put::Between | Put::Instead => node.middle(),
+            Put::Between | Put::Instead => node.middle(width),
         };
-        Ok(Some(Child::of(node.split_off(at), width)))
+        Ok(Some((node.separator(at, width).to_vec(), node.split_off(at))))
     }
 
     /// Removes records below `node`. With `detaches`, it reads no subtree that goes as a whole.
@@ -153,10 +169,9 @@ impl Nodes {
                 let below = self.child_mut(context, node, at)?;
                 self.remove(context, below, start..start + count, detaches)?;
                 node.children[at].count -= count;
-                node.children[at].copy_key(self.shape.width);
                 at += 1;
             } else if detaches && child.node.get().is_none() {
-                self.detach(context, node.children.remove(at).number)?;
+                self.detach(context, node.remove_child(at).number)?;
             } else {
                 let mut below = self.take_child(context, node, at)?;
                 self.remove(context, &mut below, 0..count, detaches)?;
@@ -173,12 +188,19 @@ impl Nodes {
         if len != 2 && (at == 0 || at + 1 >= len) {
             return Ok(());
         }
-        let mut fill = |at| self.child(context, parent, at).map(|it| it.fill(self.shape.width));
-        let first = at.saturating_sub(1);
-        if fill(at)? > LEAF_BYTES / 3 || fill(first)? + fill(first + 1)? > LEAF_BYTES {
+        let (first, width) = (at.saturating_sub(1), self.shape.width);
+        // Otherwise the next insertion would split the leaves again.
+        let most =
+            if width > 0 && parent.height == 1 && len > 2 { SCATTERED_BYTES } else { LEAF_BYTES };
+        let mut fill = |at| self.child(context, parent, at).map(Node::fill);
+        if fill(at)? > most / 3 || fill(first)? + fill(first + 1)? > most {
             return Ok(());
         }
-        let second = self.take_child(context, parent, first + 1)?;
+        let separator = parent.key(first + 1, width).to_vec();
+        let mut second = self.take_child(context, parent, first + 1)?;
+        if second.height > 0 {
+            second.set_separator(0, &separator, width);
+        }
         parent.children[first].count += second.count();
         self.child_mut(context, parent, first)?.append(second);
         Ok(())

@@ -8,23 +8,36 @@ use crate::testing::Store;
 
 const SHAPE: Shape = Shape { width: 32, has_cell: false };
 
-/// Checks the keys and sizes below a node, and returns the number of chunks.
-fn check(tree: &Tree, context: &mut Context, node: &Node) -> usize {
-    assert!(node.fill(SHAPE.width) <= 2 * LEAF_BYTES);
-    let below = node.children.iter().enumerate().map(|(at, child)| {
-        let below = tree.nodes.child(context, node, at).unwrap();
-        assert_eq!(child.key(), below.key(0, SHAPE.width));
-        1 + check(tree, context, below)
-    });
-    below.sum()
+/// Checks the sizes below a node, lists its keys and separators, and returns the number of chunks.
+fn check<'a>(
+    tree: &Tree,
+    context: &mut Context,
+    node: &'a Node,
+    keys: &mut Vec<&'a [u8]>,
+) -> usize {
+    assert!(node.fill() <= 2 * LEAF_BYTES);
+    let mut chunks = node.children.len();
+    for at in 0..node.len() {
+        keys.extend((at > 0 || node.height == 0).then(|| node.key(at, SHAPE.width)));
+        if node.height > 0 {
+            let below = tree.nodes.child(context, node, at).unwrap();
+            chunks += check(tree, context, below, keys);
+        }
+    }
+    chunks
 }
 
 fn change(context: &mut Context, tree: &mut Tree, model: &mut Vec<Vec<u8>>, grows: bool) {
-    let mut record = format!("{:032}", context.random_below(3000)).into_bytes();
+    let mut record = format!("{:016}----------------", context.random_below(3000)).into_bytes();
     let ranks = tree.below(context, &record).unwrap()..tree.up_to(context, &record).unwrap();
     let at = model.partition_point(|it| it[..32] < *record);
     assert_eq!(ranks, at as u64..model.partition_point(|it| it[..32] <= *record) as u64);
-    record.resize(32 + context.random_below(1400) as usize, context.random() as u8);
+    let first = model.get(at).filter(|_| !ranks.is_empty()).map(Vec::as_slice);
+    assert_eq!(tree.find(context, &record), Ok((ranks.start, first)));
+    // Short records at one end fill the small leaves of single changes.
+    let longest = if at < model.len() / 4 { 40 } else { 1400 };
+    tree.puts %= 32;
+    record.resize(32 + context.random_below(longest) as usize, context.random() as u8);
     if !ranks.is_empty() && context.random_below(8) == 0 {
         tree.replace(context, ranks.start, &record).unwrap();
         model[at] = record;
@@ -61,7 +74,9 @@ fn a_tree_grows_and_shrinks_as_a_vector_does_and_leaves_no_chunk_behind() {
         let same = &mut |_: &mut Context, it: &[u8]| Ok(expected.next().unwrap() == it);
         assert_eq!(tree.visit(&mut context, 0..u64::MAX, Order::Descending, same), Ok(true));
         assert_eq!((expected.len(), tree.len()), (0, model.len() as u64));
-        let used = check(&tree, &mut context, &tree.root);
+        let mut keys = Vec::new();
+        let used = check(&tree, &mut context, &tree.root, &mut keys);
+        assert!(keys.is_sorted());
         heights.push(tree.root.height);
         let writes = context.buffer.into_writes();
         store.rows.apply(round, &writes);
@@ -73,7 +88,7 @@ fn a_tree_grows_and_shrinks_as_a_vector_does_and_leaves_no_chunk_behind() {
 #[test]
 fn a_node_that_is_cut_short_or_too_long_is_refused() {
     for whole in [&b"\x00\x02\x00\x01\x00\x03abc"[..], b"\x01\x02\x01\x05\x01a\x81\x01\x07\x02bc"] {
-        assert_eq!(Node::decode(whole, 2).unwrap().encode(2), whole);
+        assert_eq!(*Node::decode(whole, 2).unwrap().encode(joined), *whole);
         assert!((0..whole.len()).all(|len| Node::decode(&whole[..len], 2).is_none()));
         assert!(Node::decode(&[whole, b"x"].concat(), 2).is_none());
     }

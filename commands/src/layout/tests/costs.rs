@@ -40,14 +40,14 @@ fn a_change_of_a_list_writes_one_path() {
     pin(
         &store,
         &[
-            ("RPUSH l a", [5, 482, 3, 530]),
-            ("LPOP l", [5, 2132, 3, 2168]),
-            ("LSET l 15000 a", [5, 2130, 2, 1949]),
-            ("LRANGE l 15000 15099", [4, 2130, 0, 0]),
-            ("LREM l 1 job:15000", [97, 173240, 3, 2162]),
-            ("LINSERT l AFTER job:15000 a", [97, 173240, 3, 2178]),
-            ("LTRIM l 29000 -1", [5, 2163, 54, 1680]),
-            ("DEL l", [3, 35, 3, 18]),
+            ("RPUSH l a", [5, 421, 3, 469]),
+            ("LPOP l", [5, 2087, 3, 2123]),
+            ("LSET l 15000 a", [5, 2083, 2, 1952]),
+            ("LRANGE l 15000 15099", [4, 2083, 0, 0]),
+            ("LREM l 1 job:15000", [97, 173095, 3, 2115]),
+            ("LINSERT l AFTER job:15000 a", [97, 173095, 3, 2131]),
+            ("LTRIM l 29000 -1", [5, 2102, 39, 1335]),
+            ("DEL l", [3, 38, 3, 18]),
         ],
     );
 }
@@ -59,13 +59,13 @@ fn a_rank_reads_one_path_and_a_trim_writes_few_rows() {
     pin(
         &store,
         &[
-            ("ZRANK z job:14000", [6, 5241, 0, 0]),
-            ("ZCOUNT z 500 15000", [6, 5334, 0, 0]),
-            ("ZRANGE z 9000 9099", [5, 4665, 0, 0]),
-            ("ZADD z 20000 new", [7, 3898, 5, 4017]),
-            ("ZPOPMIN z", [9, 7099, 5, 4651]),
-            ("ZREMRANGEBYSCORE z 0 999", [13, 17885, 11, 1053]),
-            ("ZREMRANGEBYSCORE z 0 14999", [450, 611950, 416, 140997]),
+            ("ZRANK z job:14000", [6, 3488, 0, 0]),
+            ("ZCOUNT z 500 15000", [6, 4592, 0, 0]),
+            ("ZRANGE z 9000 9099", [5, 4226, 0, 0]),
+            ("ZADD z 20000 new", [7, 2984, 6, 3132]),
+            ("ZPOPMIN z", [9, 5778, 5, 3643]),
+            ("ZREMRANGEBYSCORE z 0 999", [13, 17446, 11, 707]),
+            ("ZREMRANGEBYSCORE z 0 14999", [460, 611124, 456, 143736]),
         ],
     );
 }
@@ -92,9 +92,9 @@ fn a_trim_of_a_stream_writes_few_rows() {
     pin(
         &store,
         &[
-            ("XADD x MAXLEN 5000 * a b", [7, 4230, 5, 4309]),
-            ("XRANGE x 2000 + COUNT 10", [4, 3232, 0, 0]),
-            ("XTRIM x MINID 2500", [5, 3232, 42, 2172]),
+            ("XADD x MAXLEN 5000 * a b", [7, 3557, 5, 3636]),
+            ("XRANGE x 2000 + COUNT 10", [4, 2512, 0, 0]),
+            ("XTRIM x MINID 2500", [6, 2865, 43, 2127]),
         ],
     );
 }
