@@ -9,10 +9,14 @@
 //! object number (12), and then the varints of the number of elements in rows, of the number of
 //! those in trees, and of the last chunk. The type's own bytes of format 5 follow, behind the
 //! varint of their length. The rest is the type's *roots*.
+//!
+//! While a hash or a set is being converted, a name, value or member of more than 1 MiB may belong
+//! among the element rows. Its row then has the first MiB. Each further one has a row whose suffix
+//! is `+`, its number from 1 on (4), and the suffix of the first.
 
 use crate::buffer::{Cursor, prefix_end};
 use crate::chunks::{self, Chunks};
-use crate::codec::{Reader, put_bytes, put_sized, put_varint};
+use crate::codec::{Reader, joined, put_bytes, put_sized, put_varint};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::layout::{CHUNK, DETACHED, object_prefix};
@@ -170,15 +174,10 @@ impl Collection {
     }
 
     /// Starts a step of the conversion, if elements are left and the entry has room for that.
-    /// `longest` is the length of what is about to be put among the element rows. If a row cannot
-    /// hold that, the step takes all elements.
-    pub fn step(&mut self, context: &Context, longest: usize) -> Option<Step> {
+    pub fn step(&mut self, context: &Context) -> Option<Step> {
         self.is_packed |= context.has_new_layout();
         let work = CONVERSION_WORK.min(context.buffer.work + STEP_WORK);
-        let step = match longest {
-            ..=VALUE_BYTES => Step { work, bytes: ENTRY_TARGET_BYTES / 2 },
-            _ => Step { work: usize::MAX, bytes: usize::MAX },
-        };
+        let step = Step { work, bytes: ENTRY_TARGET_BYTES / 2 };
         (self.is_packed && self.unpacked_len > 0 && step.goes_on(context)).then_some(step)
     }
 
@@ -215,6 +214,14 @@ pub(crate) fn kept_range(garbage: &[u8]) -> Result<(&[u8], &[u8])> {
     reader.bytes().zip(reader.bytes()).ok_or(Error::CORRUPT)
 }
 
+/// Returns the suffix of a piece of a long element.
+fn piece_suffix(suffix: &[u8], number: usize) -> Vec<u8> {
+    match number {
+        0 => suffix.to_vec(),
+        _ => [&b"+"[..], &(number as u32).to_be_bytes(), suffix].concat(),
+    }
+}
+
 impl Context<'_> {
     /// An empty collection without a deadline. Saving it replaces whatever `key` holds.
     pub fn new_collection(&mut self, key: &[u8], kind: Kind) -> Result<Collection> {
@@ -239,6 +246,36 @@ impl Context<'_> {
 
     pub fn delete_element(&mut self, of: &Collection, suffix: &[u8]) -> Result<()> {
         self.buffer.write(Table::Parts, &element_row(of.object(), suffix), None)
+    }
+
+    /// Reads what [`put_pieces`](Self::put_pieces) has written.
+    pub fn pieces(&mut self, of: &Collection, suffix: &[u8]) -> Result<Bytes> {
+        let first = self.element(of, suffix)?.ok_or(Error::CORRUPT)?;
+        if first.len() < VALUE_BYTES || !of.is_packed {
+            return Ok(first);
+        }
+        let mut pieces = vec![first];
+        while let Some(piece) = self.element(of, &piece_suffix(suffix, pieces.len()))? {
+            pieces.push(piece);
+        }
+        Ok(joined(&Vec::from_iter(pieces.iter().map(|piece| &piece[..]))))
+    }
+
+    /// Writes bytes of any length as element rows, in place of `old_len` bytes. Empty bytes have no
+    /// row.
+    pub fn put_pieces(
+        &mut self,
+        of: &Collection,
+        suffix: &[u8],
+        old_len: usize,
+        bytes: &[u8],
+    ) -> Result<()> {
+        let mut pieces = bytes.chunks(VALUE_BYTES);
+        for number in 0..old_len.max(bytes.len()).div_ceil(VALUE_BYTES) {
+            let row = element_row(of.object(), &piece_suffix(suffix, number));
+            self.buffer.write(Table::Parts, &row, pieces.next().map(Bytes::from))?;
+        }
+        Ok(())
     }
 
     /// Leaves the element rows before `from`, and those from `to` on, to sweeps. As long as the

@@ -188,7 +188,7 @@ impl Dictionary {
 
     /// Writes the main row, or deletes the key if nothing is left, and notifies `event`.
     pub fn save(&mut self, context: &mut Context, event: &str) -> Result<()> {
-        self.convert(context, 0)?;
+        self.convert(context)?;
         let Collection { chunks, roots, unpacked_len, packed_len, .. } = &mut self.collection;
         *packed_len = self.tree.len();
         roots.clear();
@@ -259,7 +259,7 @@ impl Dictionary {
     }
 
     fn own_row(&self, context: &mut Context, entry: &Entry, row: u8) -> Result<Bytes> {
-        context.element(&self.collection, &entry.id.suffix(row))?.ok_or(Error::CORRUPT)
+        context.pieces(&self.collection, &entry.id.suffix(row))
     }
 
     /// Gives `name` a value, and keeps its deadline. `old` is what [`find`](Self::find) returns.
@@ -276,7 +276,7 @@ impl Dictionary {
             self.next_sequence += 1;
         }
         if !self.is_packed(id) {
-            self.convert(context, name.len().max(value.len()))?;
+            self.convert(context)?;
         }
         if self.is_packed(id) {
             return self.put_record(context, (id, sequence), name, value);
@@ -284,7 +284,7 @@ impl Dictionary {
         if old.is_none() {
             self.collection.unpacked_len += 1;
             if is_long(name) {
-                context.put_element(&self.collection, &id.suffix(NAME), name)?;
+                context.put_pieces(&self.collection, &id.suffix(NAME), 0, name)?;
             }
         }
         let mut row = Vec::with_capacity(16 + value.len().min(SHORT_VALUE));
@@ -295,14 +295,10 @@ impl Dictionary {
         if !value.is_empty() {
             row.extend_from_slice(&(value.len() as u32).to_be_bytes());
         }
-        if value.len() > SHORT_VALUE {
-            context.put_element(&self.collection, &id.suffix(VALUE), value)?;
-        } else {
-            row.extend_from_slice(value);
-            if old.is_some_and(|old| old.value_len > SHORT_VALUE) {
-                context.delete_element(&self.collection, &id.suffix(VALUE))?;
-            }
-        }
+        let (short, long) = value.split_at(if value.len() > SHORT_VALUE { 0 } else { value.len() });
+        let old_len = old.map(|old| old.value_len).filter(|len| *len > SHORT_VALUE);
+        context.put_pieces(&self.collection, &id.suffix(VALUE), old_len.unwrap_or(0), long)?;
+        row.extend_from_slice(short);
         context.put_element(&self.collection, &id.suffix(ENTRY), row)
     }
 
@@ -326,10 +322,10 @@ impl Dictionary {
 
     fn remove_rows(&mut self, context: &mut Context, entry: &Entry) -> Result<()> {
         if entry.id.name().is_none() {
-            context.delete_element(&self.collection, &entry.id.suffix(NAME))?;
+            context.put_pieces(&self.collection, &entry.id.suffix(NAME), entry.name_len, &[])?;
         }
         if entry.value_len > SHORT_VALUE {
-            context.delete_element(&self.collection, &entry.id.suffix(VALUE))?;
+            context.put_pieces(&self.collection, &entry.id.suffix(VALUE), entry.value_len, &[])?;
         }
         self.collection.unpacked_len =
             self.collection.unpacked_len.checked_sub(1).ok_or(Error::CORRUPT)?;

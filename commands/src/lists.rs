@@ -1,6 +1,7 @@
 //! List commands. [`list`] has the rows, and [`pops`] the commands that take elements from an end.
 
 mod list;
+mod long;
 mod pops;
 #[cfg(test)]
 mod tests;

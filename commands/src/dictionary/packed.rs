@@ -123,8 +123,8 @@ impl Dictionary {
     }
 
     /// Takes a [step](crate::collection::Collection::step) of the conversion.
-    pub(super) fn convert(&mut self, context: &mut Context, longest: usize) -> Result<()> {
-        let Some(step) = self.collection.step(context, longest) else { return Ok(()) };
+    pub(super) fn convert(&mut self, context: &mut Context) -> Result<()> {
+        let Some(step) = self.collection.step(context) else { return Ok(()) };
         let mut rows = self.rows_from(self.boundary);
         while let Some(entry) = rows.next(context)?.map(Entry::of_row).transpose()?
             && (step.goes_on(context) || entry.id.hash() < self.boundary)

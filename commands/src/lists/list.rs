@@ -3,6 +3,7 @@
 //! A packed list has one [tree](crate::tree) without keys, whose records are the elements'
 //! [cells](crate::chunks). Elements that still have [rows](super::unpacked) follow on the right.
 
+use super::long::LongElements;
 use super::unpacked::{End, Unpacked};
 use crate::chunks::{Cell, INLINE_BYTES};
 use crate::codec::Reader;
@@ -21,6 +22,7 @@ const SHAPE: Shape = Shape { width: 0, has_cell: true };
 pub(super) struct List {
     tree: Tree,
     rest: Unpacked,
+    long: LongElements,
 }
 
 impl List {
@@ -36,16 +38,19 @@ impl List {
     }
 
     fn decode(collection: Collection) -> Result<List> {
-        let tree = Tree::read(&mut Reader(&collection.roots), *collection.object(), SHAPE)?;
-        Ok(List { tree, rest: Unpacked::decode(collection)? })
+        let roots = &mut Reader(&collection.roots);
+        let tree = Tree::read(roots, *collection.object(), SHAPE)?;
+        let long = LongElements::read(roots).ok_or(Error::CORRUPT)?;
+        Ok(List { tree, long, rest: Unpacked::decode(collection)? })
     }
 
     /// Writes the main row, or deletes the key if the list is empty, and notifies `event`.
     pub fn save(&mut self, context: &mut Context, event: &str) -> Result<()> {
-        self.convert(context, 0)?;
+        self.convert(context)?;
         let Collection { chunks, roots, packed_len, .. } = &mut self.rest.collection;
         roots.clear();
         self.tree.save(context, chunks, roots)?;
+        self.long.save(roots);
         *packed_len = self.tree.len();
         self.rest.finish(context)?;
         context.save_and_notify(&self.rest.collection, Class::List, event)
@@ -72,7 +77,12 @@ impl List {
                     each(context, Cell::decode(record)?)
                 })?
             } else {
-                let each = &mut |context: &mut Context, it: &[u8]| each(context, Cell::Inline(it));
+                let mut left = rest.clone();
+                let each = &mut |context: &mut Context, row: &[u8]| {
+                    let index = if end == End::Left { left.next() } else { left.next_back() };
+                    let long = index.and_then(|index| self.long.get(index));
+                    each(context, long.unwrap_or(Cell::Inline(row)))
+                };
                 self.rest.visit(context, rest.clone(), end, each)?
             };
             if !goes_on {
@@ -110,8 +120,9 @@ impl List {
     }
 
     pub fn get(&self, context: &mut Context, index: u64) -> Result<Bytes> {
-        match self.tree.get(context, index)? {
-            Some(record) => Cell::decode(record)?.shared(context, self.rest.collection.object()),
+        let packed = self.tree.get(context, index)?.map(Cell::decode).transpose()?;
+        match packed.or_else(|| self.long.get(index - self.tree.len())) {
+            Some(cell) => cell.shared(context, self.rest.collection.object()),
             None => self.rest.get(context, index - self.tree.len()),
         }
     }
@@ -145,10 +156,11 @@ impl List {
 
     pub fn set(&mut self, context: &mut Context, index: u64, element: &[u8]) -> Result<()> {
         if index >= self.tree.len() {
-            self.convert(context, element.len())?;
+            self.convert(context)?;
         }
         if let Some(index) = index.checked_sub(self.tree.len()) {
-            return self.rest.set(context, index, element.into());
+            let row = self.long.set(context, &mut self.rest.collection.chunks, index, element)?;
+            return self.rest.set(context, index, row);
         }
         let record = self.record(context, element)?;
         self.tree.replace(context, index, &record)
@@ -162,10 +174,16 @@ impl List {
     pub fn insert(&mut self, context: &mut Context, index: u64, element: &[u8]) -> Result<()> {
         self.convert_before(context, index)?;
         if index > self.tree.len() {
-            self.convert(context, element.len())?;
+            self.convert(context)?;
         }
         if index > self.tree.len() || !self.rest.collection.is_packed {
-            return self.rest.insert(context, index - self.tree.len(), element.into());
+            let (index, chunks) = (index - self.tree.len(), &mut self.rest.collection.chunks);
+            if index < self.rest.collection.unpacked_len {
+                let moved = |at| Some(at + u64::from(at >= index));
+                self.long.renumber(context, &chunks.object, &moved)?;
+            }
+            let row = self.long.set(context, chunks, index, element)?;
+            return self.rest.insert(context, index, row);
         }
         let record = self.record(context, element)?;
         self.tree.insert(context, index, &record)
@@ -181,12 +199,18 @@ impl List {
     /// Removes up to `count` elements.
     pub fn cut(&mut self, context: &mut Context, end: End, count: u64) -> Result<()> {
         let indices = end.outermost(self.len(), count);
-        self.rest.cut(
-            context,
-            end,
-            indices.end.saturating_sub(indices.start.max(self.tree.len())),
-        )?;
+        let rows = indices.end.saturating_sub(indices.start.max(self.tree.len()));
+        self.cut_rows(context, end, rows)?;
         self.tree.remove(context, indices)
+    }
+
+    fn cut_rows(&mut self, context: &mut Context, end: End, count: u64) -> Result<()> {
+        let kept = self.rest.len() - count;
+        self.long.renumber(context, self.rest.collection.object(), &|at| match end {
+            End::Left => at.checked_sub(count),
+            End::Right => (at < kept).then_some(at),
+        })?;
+        self.rest.cut(context, end, count)
     }
 
     /// Removes the elements at `indices`, which ascend.
@@ -195,15 +219,18 @@ impl List {
         let len = self.tree.len();
         let (packed, rest) = indices.split_at(indices.partition_point(|index| *index < len));
         if !rest.is_empty() {
-            self.rest.remove(context, &Vec::from_iter(rest.iter().map(|index| index - len)))?;
+            let rest = Vec::from_iter(rest.iter().map(|index| index - len));
+            let moved = |at| rest.binary_search(&at).err().map(|before| at - before as u64);
+            self.long.renumber(context, self.rest.collection.object(), &moved)?;
+            self.rest.remove(context, &rest)?;
         }
         let mut stretches = packed.chunk_by(|one, next| one + 1 == *next).rev();
         stretches.try_for_each(|it| self.tree.remove(context, it[0]..it[0] + it.len() as u64))
     }
 
     /// Takes a [step](Collection::step) of the conversion.
-    fn convert(&mut self, context: &mut Context, longest: usize) -> Result<()> {
-        let Some(step) = self.rest.collection.step(context, longest) else { return Ok(()) };
+    fn convert(&mut self, context: &mut Context) -> Result<()> {
+        let Some(step) = self.rest.collection.step(context) else { return Ok(()) };
         self.pack(context, self.rest.len(), &|context| step.goes_on(context))
     }
 
@@ -227,10 +254,14 @@ impl List {
         let (mut walk, mut moved) = (self.rest.walk(0..count, End::Left).expecting(1), 0);
         while moved < count && goes_on(context) {
             let row = walk.next(context)?.ok_or(Error::CORRUPT)?;
-            let record = self.record(context, &row.value)?;
+            let mut record = Vec::new();
+            match self.long.take(moved) {
+                Some(cell) => cell.put(&mut record),
+                None => record = self.record(context, &row.value)?,
+            }
             self.tree.insert(context, self.tree.len(), &record)?;
             moved += 1;
         }
-        self.rest.cut(context, End::Left, moved)
+        self.cut_rows(context, End::Left, moved)
     }
 }

@@ -30,7 +30,7 @@ impl Unpacked {
         } else {
             self.rows.unpacked_len += 1;
             if let Some(digest) = &member.digest {
-                context.put_element(&self.rows, &[&[BODY][..], digest].concat(), member.bytes)?;
+                context.put_pieces(&self.rows, &[&[BODY][..], digest].concat(), 0, member.bytes)?;
             }
         }
         context.put_element(&self.rows, &member.suffix(), new.0.to_be_bytes())?;
@@ -43,7 +43,8 @@ impl Unpacked {
         self.rows.unpacked_len -= 1;
         context.delete_element(&self.rows, &member.suffix())?;
         if let Some(digest) = &member.digest {
-            context.delete_element(&self.rows, &[&[BODY][..], digest].concat())?;
+            let body = [&[BODY][..], digest].concat();
+            context.put_pieces(&self.rows, &body, member.bytes.len(), &[])?;
         }
         self.changes.push((slot(score, member.bytes), -1));
         self.unlink(context, score, member.bytes)

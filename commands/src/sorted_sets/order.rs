@@ -9,6 +9,7 @@ use crate::codec::Reader;
 use crate::collection::{self, Element};
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::limits::VALUE_BYTES;
 use crate::rows::{Bytes, Order};
 use std::cmp::Ordering;
 use std::ops::Bound::Included;
@@ -63,10 +64,10 @@ fn chunk(member: &[u8], depth: usize) -> &[u8] {
     &member[depth..member.len().min(depth + CHUNK)]
 }
 
-/// The length of the whole chunks that both start with.
+/// The length of the whole chunks that both start with, as far as a row can hold them.
 fn shared(one: &[u8], other: &[u8]) -> usize {
     let pairs = one.chunks_exact(CHUNK).zip(other.chunks_exact(CHUNK));
-    pairs.take_while(|(one, other)| one == other).count() * CHUNK
+    pairs.take(VALUE_BYTES / CHUNK).take_while(|(one, other)| one == other).count() * CHUNK
 }
 
 /// A level of the trie. The key of each of its rows is `prefix` and the chunk at `depth`.

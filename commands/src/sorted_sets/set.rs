@@ -62,7 +62,7 @@ impl SortedSet {
         if self.len() == 0 {
             return self.delete(context, event);
         }
-        self.convert(context, 0)?;
+        self.convert(context)?;
         self.packed.save(context, &mut self.rest.rows)?;
         self.rest.finish(context)?;
         context.save_and_notify(&self.rest.rows, Class::SortedSet, event)
@@ -245,7 +245,7 @@ impl SortedSet {
         old: Option<Score>,
         new: Score,
     ) -> Result<()> {
-        self.convert(context, member.bytes.len())?;
+        self.convert(context)?;
         if !self.rest.rows.is_converted() {
             let in_row = if self.packed.remove(context, member)? { None } else { old };
             if self.packed.rank(context, new, member.bytes)? == self.packed.len() {
@@ -286,10 +286,10 @@ impl SortedSet {
     }
 
     /// Takes a [step](Collection::step) of the conversion.
-    fn convert(&mut self, context: &mut Context, longest: usize) -> Result<()> {
+    fn convert(&mut self, context: &mut Context) -> Result<()> {
         /// How many members are looked up at a time.
         const PAGE: u64 = 64;
-        let Some(step) = self.rest.rows.step(context, longest) else { return Ok(()) };
+        let Some(step) = self.rest.rows.step(context) else { return Ok(()) };
         self.rest.popped = None;
         let mut from = Cut::START;
         while self.rest.len() > 0 {

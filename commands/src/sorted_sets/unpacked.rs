@@ -112,7 +112,7 @@ impl Unpacked {
 
     /// The bytes of a long member.
     pub(super) fn body(&self, context: &mut Context, digest: &Digest) -> Result<Bytes> {
-        context.element(&self.rows, &[&[BODY][..], digest].concat())?.ok_or(Error::CORRUPT)
+        context.pieces(&self.rows, &[&[BODY][..], digest].concat())
     }
 
     /// The rows of the members whose hash is at least `hash`, in the order of their hashes.

@@ -288,7 +288,7 @@ impl Stream {
 
     /// Takes a [step](Collection::step) of the conversion.
     fn convert(&mut self, context: &mut Context) -> Result<()> {
-        let Some(step) = self.rows.step(context, 0) else { return Ok(()) };
+        let Some(step) = self.rows.step(context) else { return Ok(()) };
         let mut newest = self.walk(self.first, Id::MAX, Descending, 8);
         while step.goes_on(context)
             && let Some(entry) = newest.next_row(context)?
