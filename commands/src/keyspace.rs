@@ -85,8 +85,10 @@ impl Context<'_> {
 
     /// As [`store`](Self::store), for a caller that has just found `old` there.
     pub fn replace(&mut self, key: &[u8], old: Option<&Value>, value: &Value) -> Result<()> {
-        if value.object().is_none() && self.wants_chunks(value.body.len()) {
-            let long = self.new_string(old, &value.body, value.deadline)?;
+        if value.object().is_none()
+            && (self.wants_chunks(value.body.len()) || self.must_keep_main_row(key, old, value))
+        {
+            let long = self.new_long_string(old, &value.body, value.deadline)?;
             return self.replace(key, old, &long);
         }
         if let Some(old) = old.filter(|old| old.object() != value.object()) {
@@ -94,6 +96,16 @@ impl Context<'_> {
         }
         self.write_key(key, old, Some(value))?;
         if old.is_none() { self.notify(Class::New, "new", key) } else { Ok(()) }
+    }
+
+    /// Says whether a string must not move to `Table::Strings`. A listing takes long names from
+    /// that table first, and would miss one that moves there meanwhile.
+    fn must_keep_main_row(&self, key: &[u8], old: Option<&Value>, new: &Value) -> bool {
+        is_long(key)
+            && self.may_be_plain(key)
+            && new.deadline.is_none()
+            && old.is_some_and(|old| old.deadline.is_some() || old.object().is_some())
+            && self.may_write_chunks()
     }
 
     /// Deletes a key of any type, and says whether it existed. It sends no notification.

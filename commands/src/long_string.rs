@@ -78,11 +78,14 @@ impl Context<'_> {
 
     /// Says whether a string of this length is written in chunks.
     pub fn wants_chunks(&self, len: usize) -> bool {
-        len > SHORT_BYTES && self.register.is_none() && self.has_new_layout()
+        len > SHORT_BYTES && self.may_write_chunks()
     }
 
-    /// Makes the value of a string that is about to replace `old`. A long one is written to
-    /// chunks, and takes over those of `old`.
+    pub fn may_write_chunks(&self) -> bool {
+        self.register.is_none() && self.has_new_layout()
+    }
+
+    /// Makes the value of a string that is about to replace `old`. A long one has chunks.
     pub fn new_string(
         &mut self,
         old: Option<&Value>,
@@ -92,6 +95,16 @@ impl Context<'_> {
         if !self.wants_chunks(bytes.len()) {
             return Ok(Value::string(bytes, deadline));
         }
+        self.new_long_string(old, bytes, deadline)
+    }
+
+    /// Writes a string to chunks, and takes over those of `old`.
+    pub fn new_long_string(
+        &mut self,
+        old: Option<&Value>,
+        bytes: &[u8],
+        deadline: Option<i64>,
+    ) -> Result<Value> {
         let old = old.filter(|old| old.is_long_string());
         let object = old.and_then(Value::object).map_or_else(|| chunks::new_object(self), Ok)?;
         for number in last_chunk(bytes.len()) + 1..=last_chunk(old.map_or(0, Value::string_len)) {

@@ -111,3 +111,38 @@ impl ByName {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::Store;
+    use crate::{Answer, Answers};
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn a_listing_misses_no_long_name_that_loses_its_deadline_or_its_type() {
+        for (make, change, value) in [
+            ("SET K 1 EX 9", "PERSIST K", r#""1""#),
+            ("SET K 1 EX 9", "SET K ''", r#""""#),
+            ("SADD K a", "MSET K 1 K 2", r#""2""#),
+        ] {
+            let keys = BTreeSet::from_iter((0..6).map(|number| format!("{number:0400}")));
+            let run = |store: &mut Store, line: &str| {
+                Vec::from_iter(keys.iter().map(|key| store.run(&line.replace('K', key))))
+            };
+            let (mut store, mut listed) = (Store::packing(), BTreeSet::new());
+            run(&mut store, make);
+            let mut after = Some(super::list_start(b"*", None));
+            while after.is_some() {
+                let answers = store.execute(|run| run.list(0, after.as_deref(), 2, None));
+                let Some(Answer::Page(page)) = Answers::new(&answers).next() else { panic!() };
+                listed.extend(page.names.iter().map(|name| name.escape_ascii().to_string()));
+                after = page.next.map(Vec::from);
+                run(&mut store, change);
+            }
+            assert!(listed == keys, "{change}: {}", listed.len());
+            assert_eq!(run(&mut store, "GET K"), [value; 6]);
+            run(&mut store, "DEL K");
+            assert_eq!(store.parts(), 0);
+        }
+    }
+}
