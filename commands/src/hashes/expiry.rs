@@ -114,12 +114,7 @@ impl Change {
 }
 
 fn deadline(context: &Context, unit: Unit, word: &[u8], command: &[u8]) -> Result<i64> {
-    if !context.has_new_layout() {
-        return Err(Error::fixed(
-            "ERR fields can expire only at feature level 2: upgrade all nodes, see \
-             docs/operating/upgrading.md",
-        ));
-    }
+    context.require_new_layout()?;
     if integer(word)? < 0 {
         return Err(Error::fixed("ERR invalid expire time, must be >= 0"));
     }

@@ -78,3 +78,14 @@ fn a_backup_has_the_deadlines_of_fields() {
     restored.unwrap();
     copy.check(&[("HPTTL h FIELDS 3 a b c", "[1500, -1, 7000]"), ("TTL h", "5")]);
 }
+
+#[test]
+fn sweeps_end_the_refusal_of_a_hash_with_more_due_fields_than_a_command_may_delete() {
+    let mut store = with_hash();
+    store.fill("HSETEX h PX 1 FIELDS 1000", 0..1000, |n| format!("{n} v"));
+    store.header.limits.as_mut().unwrap().work = 500;
+    store.advance(2);
+    assert!(store.run("HLEN h").contains("`command-work`"));
+    store.parts();
+    store.check(&[("HLEN h", "3")]);
+}
