@@ -86,6 +86,8 @@ pub(crate) struct Buffer<'a> {
     pub draws: u64,
     /// Whether a scan of this item has passed over rows that the entry deletes.
     pub passed_deleted: bool,
+    /// Set whenever a row is found or written, or a message is published.
+    pub has_touched_data: bool,
     stored_keys: Option<u64>,
     added_keys: i64,
     /// The number of object numbers that the entry has used.
@@ -118,6 +120,7 @@ impl<'a> Buffer<'a> {
             work_limit: 0,
             draws: 0,
             passed_deleted: false,
+            has_touched_data: false,
             stored_keys: None,
             added_keys: 0,
             objects: 0,
@@ -187,6 +190,7 @@ impl<'a> Buffer<'a> {
             }
             None => self.stored(table, key),
         };
+        self.has_touched_data |= row.is_some();
         let bytes = row.as_ref().map_or(0, |row| row.value.len());
         self.held += if bytes < LARGE_ROW { 0 } else { bytes };
         self.spend(2 + bytes / BYTES_PER_WORK)?;
@@ -237,7 +241,7 @@ impl<'a> Buffer<'a> {
         self.in_store = true;
         rows.scan_with(table, from, to, order, &mut |key, _, value| {
             let bytes = key.len() + value.len();
-            self.in_store = false;
+            (self.in_store, self.has_touched_data) = (false, true);
             result = self.spend(1 + bytes / BYTES_PER_WORK).and_then(|()| each(key, value));
             self.in_store = true;
             matches!(result, Ok(true))
@@ -300,6 +304,7 @@ impl<'a> Buffer<'a> {
             return Err(Error::TooLarge);
         }
         let (key, exists) = (Bytes::from(key), value.is_some());
+        self.has_touched_data = true;
         self.bytes += length(&value);
         let before =
             self.writes[table as usize].insert(key.clone(), Write { value, marks: self.marks });
@@ -324,6 +329,7 @@ impl<'a> Buffer<'a> {
         self.index.ok_or(Error::NeedsWrite)?;
         self.bytes += message.len() + OVERHEAD;
         self.messages.push(message);
+        self.has_touched_data = true;
         self.spend(1)
     }
 

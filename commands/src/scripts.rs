@@ -241,9 +241,10 @@ fn caller(context: &mut Context, flags: Option<Flags>, read_only: bool) -> Resul
 fn serve(context: &mut Context, caller: &mut Caller, request: &Request) -> Result<Served> {
     request.with_words(|words| {
         let before = context.buffer.work + CALL_WORK;
+        context.buffer.has_touched_data = false;
         let reply = answer(context, caller, request.action, words)?;
         let earned = match context.buffer.work.saturating_sub(before) {
-            0 => 0,
+            _ if !context.buffer.has_touched_data => 0,
             work => work * STEPS_PER_ELEMENT + earned_by_words(words) + earned_by_reply(&reply),
         };
         Ok(Served { reply, earned })

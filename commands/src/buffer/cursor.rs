@@ -115,6 +115,7 @@ impl Cursor {
                 self.page.push_back((key.clone(), value.clone()));
             }
         }
+        buffer.has_touched_data |= !self.page.is_empty();
         match (end, order) {
             (None, _) => self.is_done = true,
             (Some(end), Order::Ascending) => self.rest.from = Bound::Excluded(end),

@@ -175,3 +175,13 @@ fn strings_that_look_alike_do_not_share_a_slot() {
                   for i = 100000, 299999 do t[i .. rest] = i end return t[123456 .. rest]";
     assert_eq!(store.eval(script), "123456");
 }
+
+#[test]
+fn a_command_that_finds_no_key_earns_no_steps() {
+    let mut store = Store::packing();
+    store.check(&[("HSET h a b", "1")]);
+    let script = |calls| format!("for i = 1, 99 do {calls} end for i = 1, 1e7 do end return 1");
+    assert_eq!(store.eval(&script("redis.call('hget', 'h', 'a')")), "1");
+    let absent = "redis.call('get', 'k') redis.call('lpop', i) redis.call('keys', 'k*')";
+    assert!(store.eval(&script(absent)).contains("10000000 steps beyond"));
+}
