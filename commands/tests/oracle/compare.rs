@@ -17,6 +17,10 @@ const UNSTABLE: &str = "radix-tree-keys radix-tree-nodes idle inactive seen-time
 /// Prepares the replies to the command `name` for comparison. A time to live or a deadline may
 /// differ by `slack_ms`.
 pub fn normalize(name: &str, ours: &mut Value, theirs: &mut Value, slack_ms: i64) {
+    if let "httl" | "hpttl" | "hexpiretime" | "hpexpiretime" = name {
+        let fields = ours.items().iter_mut().zip(theirs.items());
+        fields.for_each(|(ours, theirs)| normalize(&name[1..], ours, theirs, slack_ms));
+    }
     let slack = match name {
         "pttl" | "pexpiretime" => slack_ms,
         "ttl" | "expiretime" => slack_ms / 1000 + 1,

@@ -3,10 +3,11 @@
 //! Redis the same contents again, and that deleting all keys leaves no rows.
 //!
 //! A sequence writes format 5, or format 6, or changes between them. Some have [`large`] values.
+//! Sequences on the deadlines of [`fields`] need Redis 8.8.
 //!
 //! | variable | meaning |
 //! |---|---|
-//! | `CHAINRING_REDIS` | the path of `redis-server`; by default `.ci/redis` finds or installs one |
+//! | `CHAINRING_REDIS` | the path of Redis 7.2; by default `.ci/redis` finds or installs one |
 //! | `CHAINRING_ORACLE_SECONDS` | run for this long, instead of a fixed number of sequences |
 //! | `CHAINRING_ORACLE_SEED` | the first seed; 0 by default |
 #![cfg(unix)]
@@ -14,9 +15,11 @@
 mod compare;
 mod derived;
 mod draw;
+mod fields;
 mod large;
 mod ours;
 mod redis;
+mod thresholds;
 mod value;
 
 use chainring_commands::{all, recreate};
@@ -44,6 +47,9 @@ type Named = (&'static str, Words);
 /// The name of the command that differed, and how.
 type Outcome = Result<(), (&'static str, String)>;
 
+/// Takes the steps of the sequence with this seed.
+type Steps = fn(&mut Sequence, u64) -> Outcome;
+
 struct Sequence<'a> {
     ours: Ours,
     redis: Connection,
@@ -59,7 +65,7 @@ struct Sequence<'a> {
 }
 
 impl Sequence<'_> {
-    fn run(&mut self, seed: u64) -> Outcome {
+    fn run(&mut self, seed: u64, steps: Steps) -> Outcome {
         let resp3 = seed / 8 % 2 == 1;
         self.ours.resp3 = resp3;
         self.ours.enable_notifications();
@@ -72,6 +78,11 @@ impl Sequence<'_> {
             self.ours.scripts.push([&hash, script.as_bytes()].concat());
             self.hashes.push(hash);
         }
+        steps(self, seed)?;
+        self.finish()
+    }
+
+    fn mixed_steps(&mut self, seed: u64) -> Outcome {
         for step in 0..STEPS {
             self.ours.packs = match seed / 16 % 6 {
                 0 => false,
@@ -100,6 +111,10 @@ impl Sequence<'_> {
             }
             self.compare_messages()?;
         }
+        Ok(())
+    }
+
+    fn finish(&mut self) -> Outcome {
         self.transaction(Vec::new())?;
         self.compare_contents(false)?;
         self.history.push("(recreated)".into());
@@ -314,12 +329,26 @@ fn number(variable: &str) -> Option<u64> {
 
 #[test]
 fn replies_and_contents_are_those_of_redis() {
-    let Some(server) = Server::start("replies") else { return };
+    let Some(server) = Server::start("replies", "7.2") else { return };
+    let expected = draw::drawn().map(|it| it.name()).chain(thresholds::EXPECTED.split(", "));
+    compare_sequences(&server, SEQUENCES, |it, seed| it.mixed_steps(seed), expected.collect());
+}
+
+#[test]
+fn fields_expire_as_in_redis() {
+    let Some(server) = Server::start("fields", "8.8") else { return };
+    let commands = all().filter(|it| it.group() == "hash" && draw::is_newer(it));
+    let expected = commands.map(|it| it.name()).chain(fields::EXPECTED);
+    compare_sequences(&server, 16, |it, seed| it.field_steps(seed), expected.collect());
+}
+
+/// Runs sequences, which together must reach the `expected` commands and [`thresholds`].
+fn compare_sequences(server: &Server, sequences: u64, steps: Steps, mut expected: Vec<&str>) {
     let mut subscriber = server.connect();
     subscriber.ask(&["PSUBSCRIBE", "*"]);
     let first = number("CHAINRING_ORACLE_SEED").unwrap_or(0);
     let end = number("CHAINRING_ORACLE_SECONDS").map(|it| Instant::now() + Duration::from_secs(it));
-    let goes_on = |seed: &u64| end.map_or(seed - first < SEQUENCES, |end| Instant::now() < end);
+    let goes_on = |seed: &u64| end.map_or(seed - first < sequences, |end| Instant::now() < end);
     let (mut succeeded, mut differences, mut count) = (BTreeSet::new(), BTreeMap::new(), 0);
     for seed in (first..).take_while(goes_on) {
         let mut sequence = Sequence {
@@ -333,7 +362,7 @@ fn replies_and_contents_are_those_of_redis() {
             history: Vec::new(),
             succeeded: &mut succeeded,
         };
-        if let Err((name, how)) = sequence.run(seed) {
+        if let Err((name, how)) = sequence.run(seed, steps) {
             let last = sequence.history[sequence.history.len().saturating_sub(8)..].join("\n  ");
             // `LCS` of long strings is beyond the limits here, which ends the sequence.
             if how.starts_with("here:  -TooLarge") && last.contains("lcs ") {
@@ -343,19 +372,19 @@ fn replies_and_contents_are_those_of_redis() {
                 .entry(name)
                 .or_insert(format!("seed {seed}, {name}, after\n  {last}\n{how}"));
         }
+        expected.retain(|it| !sequence.ours.shapes.contains(*it));
         count += sequence.history.len();
     }
     println!("{count} commands were compared");
     let differences: Vec<_> = differences.into_values().collect();
     assert!(differences.is_empty(), "{}", differences.join("\n\n"));
-    let failed: Vec<_> =
-        draw::drawn().map(|it| it.name()).filter(|it| !succeeded.contains(it)).collect();
-    assert!(end.is_some() || failed.is_empty(), "these only ever got errors: {failed:?}");
+    expected.retain(|it| !succeeded.contains(it));
+    assert!(end.is_some() || expected.is_empty(), "these were never reached: {expected:?}");
 }
 
 #[test]
 fn the_table_describes_commands_as_redis_does() {
-    let Some(server) = Server::start("table") else { return };
+    let Some(server) = Server::start("table", "7.2") else { return };
     let (mut redis, mut differences) = (server.connect(), BTreeSet::new());
     let text = |value: &Value| String::from_utf8_lossy(&value.leaves().join(&b' ')).into_owned();
     for spec in all().flat_map(|spec| std::iter::once(spec).chain(spec.subcommands())) {

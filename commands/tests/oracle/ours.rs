@@ -1,10 +1,12 @@
 //! The crate, used as a node uses it.
 
 use crate::draw::Words;
+use crate::thresholds;
 use crate::value::Value;
 use chainring_commands::limits::{Limits, READ_REPLY_BYTES};
 use chainring_commands::{Answer, Answers, Header, MemoryRows, Message, Order, Rows, RunWriter};
 use chainring_commands::{Table, Version, execute, read};
+use std::collections::BTreeSet;
 use std::ops::Bound::Unbounded;
 use std::time::SystemTime;
 
@@ -17,6 +19,8 @@ pub struct Ours {
     /// Whether runs come from a node at feature level 2.
     pub packs: bool,
     has_packed: bool,
+    /// The shapes of the rows that it has written.
+    pub shapes: BTreeSet<String>,
     pub db: u8,
     pub scripts: Vec<Vec<u8>>,
     watched: Vec<(u8, Vec<u8>, Version)>,
@@ -46,6 +50,9 @@ impl Ours {
         let scripts: Vec<_> = self.scripts.iter().map(Vec::as_slice).collect();
         let mut executed = execute(&[run.as_bytes()], &scripts, self.index, &self.rows);
         self.rows.apply(self.index, &executed.writes);
+        for (table, key, row) in &executed.writes {
+            self.shapes.extend(row.iter().flat_map(|row| thresholds::shapes(*table, key, row)));
+        }
         let is_of_format_5 = executed.writes.iter().all(|(table, key, row)| match table {
             Table::Strings => true,
             Table::Keys => row.as_ref().is_none_or(|row| row[1] < 4),

@@ -1,4 +1,4 @@
-//! A real Redis 7.2, on a Unix socket of its own.
+//! A real Redis, on a Unix socket of its own.
 
 use crate::value::Value;
 use std::io::{BufReader, Write};
@@ -16,20 +16,21 @@ pub struct Server {
 }
 
 /// The program, or why there is none.
-fn program() -> Result<String, String> {
-    if let Ok(path) = env::var("CHAINRING_REDIS") {
+fn program(version: &str) -> Result<String, String> {
+    if let (Ok(path), "7.2") = (env::var("CHAINRING_REDIS"), version) {
         return Ok(path);
     }
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../.ci/redis");
-    let output = Command::new(script).output().map_err(|error| format!("{script}: {error}"))?;
+    let output = Command::new(script).args(["redis", version]).output();
+    let output = output.map_err(|error| format!("{script}: {error}"))?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_string();
     if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
 }
 
 impl Server {
     /// Starts a server, or says that the test is skipped.
-    pub fn start(test: &str) -> Option<Server> {
-        let program = match program() {
+    pub fn start(test: &str, version: &str) -> Option<Server> {
+        let program = match program(version) {
             Ok(program) => program,
             Err(why) => {
                 assert!(env::var("CHAINRING_ALL_TOOLS").as_deref() != Ok("1"), "{why}");
@@ -50,8 +51,8 @@ impl Server {
         let mut connection = server.connect();
         let info = connection.ask(&["INFO", "server"]).leaves().concat();
         assert!(
-            String::from_utf8_lossy(&info).contains("redis_version:7.2."),
-            "{program} is not 7.2"
+            String::from_utf8_lossy(&info).contains(&format!("redis_version:{version}.")),
+            "{program} is not {version}"
         );
         // A due key then stays until a command finds it, as it does here without a sweep.
         connection.ask(&["DEBUG", "SET-ACTIVE-EXPIRE", "0"]);
