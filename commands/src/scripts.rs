@@ -10,12 +10,13 @@
 //! | `register` | how a library registers its functions |
 //! | `caller` | runs the commands that a script calls |
 //! | `session`, `json_settings` | what lasts for one script |
-//! | `native` | the frame for functions that are written in Rust |
+//! | `native`, `direct` | the frame for functions that are written in Rust |
 
 mod api;
 mod budget;
 mod caller;
 mod convert;
+mod direct;
 mod engine;
 mod json_settings;
 mod library;

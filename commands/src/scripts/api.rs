@@ -1,8 +1,9 @@
 //! The table `redis`.
 
 use super::convert::{self, error_table};
+use super::direct::{Argument, copy_arguments};
 use super::meter::Stop;
-use super::native::{Call, DECIMAL, Fail, Library, Outcome, before_nul, number, truncate};
+use super::native::{Call, DECIMAL, Fail, Library, Outcome, VALUE, before_nul, truncate};
 use super::session::{Action, Request, Served};
 use super::source::sha1_hex;
 use crate::reply::{Reply, format_double};
@@ -25,12 +26,12 @@ const CONSTANTS: [(&str, i32); 10] = [
 ];
 
 pub(super) fn open(redis: &Library) -> mlua::Result<()> {
-    redis.add("call", command)?;
-    redis.add("pcall", |call| match command(call) {
+    redis.add_direct("call", command)?;
+    redis.add_direct("pcall", |call| match command(call) {
         Err(Fail::Value(error)) => Ok(error),
         other => other,
     })?;
-    redis.add("acl_check_cmd", |call| {
+    redis.add_direct("acl_check_cmd", |call| {
         ask(call, Action::CheckRights, &|reply| match reply {
             Reply::Boolean(may) => Ok(Value::Boolean(*may)),
             _ => Err(raise(call, "Invalid command passed to redis.acl_check_cmd()")),
@@ -76,10 +77,6 @@ fn ask(call: &Call, action: Action, convert: &dyn Fn(&Reply) -> Outcome<Value>) 
     if call.state.session.borrow().registered.is_some() {
         return Err(raise(call, "a library can call commands only from its functions"));
     }
-    if call.args.is_empty() {
-        return Err(raise(call, "Please specify at least one argument for this redis lib call"));
-    }
-    call.spend(COMMAND)?;
     let (digest, served) = send(call, action)?;
     call.state.meter.earn(served.earned);
     let value = convert(&served.reply);
@@ -94,7 +91,11 @@ fn ask(call: &Call, action: Action, convert: &dyn Fn(&Reply) -> Outcome<Value>) 
 fn send(call: &Call, action: Action) -> Outcome<(u64, Served)> {
     let mut session = call.state.session.borrow_mut();
     session.request.begin(action);
-    call.args.iter().try_for_each(|value| push_word(call, value, &mut session.request))?;
+    copy_arguments(call.lua, &mut session.request, |request, it| admit(call, request, it))?;
+    if session.request.count() == 0 {
+        return Err(raise(call, "Please specify at least one argument for this redis lib call"));
+    }
+    call.spend(COMMAND + session.request.count() * VALUE / 2)?;
     let digest = session.request.digest();
     if session.journal.is_closed
         && let Some(recorded) = session.journal.requests.pop_front()
@@ -106,32 +107,34 @@ fn send(call: &Call, action: Action) -> Outcome<(u64, Served)> {
             Err(call.state.meter.stop(Stop::Diverged).into())
         };
     }
-    let bridge = session.bridge.clone().ok_or(Fail::Stopped)?;
-    drop(session);
-    bridge.call::<()>(())?;
-    Ok((digest, call.state.session.borrow_mut().served.take().ok_or(Fail::Stopped)?))
+    let served = call.state.bridge.ask(&session.request).ok_or(Fail::Stopped)?;
+    Ok((digest, served.map_err(|why| call.state.meter.stop(why))?))
 }
 
-/// Adds an argument. A number keeps all its digits, where Lua's own conversion keeps 14.
-fn push_word(call: &Call, value: &Value, request: &mut Request) -> Outcome<()> {
-    if let Some(number) = number(value) {
-        call.spend(if value.is_integer() { DECIMAL / 4 } else { DECIMAL })?;
-        match value.as_integer().filter(|integer| integer.unsigned_abs() < 1 << 53) {
-            Some(integer) => request.push(itoa::Buffer::new().format(integer).as_bytes()),
-            None => request.push(format_double(number + 0.0).as_bytes()), // -0 becomes 0
+/// Pays for an argument, and appends a number. That keeps all its digits, where Lua's own
+/// conversion keeps 14.
+#[inline]
+fn admit(call: &Call, request: &mut Request, argument: Argument) -> Outcome<()> {
+    match argument {
+        Argument::String { len } => {
+            // One copy for the request, and one that the command may store.
+            call.spend_bytes(2 * len)?;
+            if request.size() + len > call.state.meter.budget().memory {
+                return Err(call.state.meter.stop(Stop::Memory).into());
+            }
         }
-        return Ok(());
+        Argument::Number(number) => {
+            let is_integer = number as i64 as f64 == number;
+            call.spend(if is_integer { DECIMAL / 4 } else { DECIMAL })?;
+            match is_integer && (number as i64).unsigned_abs() < 1 << 53 {
+                true => request.push(itoa::Buffer::new().format(number as i64).as_bytes()),
+                false => request.push(format_double(number).as_bytes()),
+            }
+        }
+        Argument::Unfit => {
+            return Err(raise(call, "Lua redis lib command arguments must be strings or integers"));
+        }
     }
-    let Value::String(text) = value else {
-        return Err(raise(call, "Lua redis lib command arguments must be strings or integers"));
-    };
-    let text = text.as_bytes();
-    // One copy for the request, and one that the command may store.
-    call.spend_bytes(2 * text.len())?;
-    if request.size() + text.len() > call.state.meter.budget().memory {
-        return Err(call.state.meter.stop(Stop::Memory).into());
-    }
-    request.push(&text);
     Ok(())
 }
 

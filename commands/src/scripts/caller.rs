@@ -106,6 +106,9 @@ pub(super) fn permit(
     {
         return Err("No permissions to access a channel".into());
     }
+    if rights.patterns.is_none() {
+        return Ok(());
+    }
     match spec.keys(words).find(|place| !context.may_access(words[*place])) {
         Some(_) => Err("No permissions to access a key".into()),
         None => Ok(()),

@@ -12,7 +12,8 @@ use mlua::{Table, Value};
 
 /// A table with one field.
 pub(super) fn wrapped(call: &Call, field: &str, value: Value) -> Outcome<Value> {
-    let table = call.new_table()?;
+    call.spend(2 * VALUE)?;
+    let table = call.lua.create_table_with_capacity(0, 1)?;
     table.raw_set(field, value)?;
     Ok(Value::Table(table))
 }
@@ -39,9 +40,14 @@ fn without_line_breaks(mut text: &[u8]) -> &[u8] {
 pub(super) fn to_value(call: &Call, reply: &Reply, resp3: bool) -> Outcome<Value> {
     call.spend(VALUE)?;
     let list = |items: &mut dyn Iterator<Item = &Reply>| {
-        let list = call.new_table()?;
+        let list = call.new_list(items.size_hint().0)?;
         for (place, item) in (1..).zip(items) {
-            list.raw_seti(place, to_value(call, item, resp3)?)?;
+            if let Reply::Bulk(bytes) = item {
+                call.spend(VALUE)?;
+                call.set_text(&list, place, bytes)?;
+            } else {
+                list.raw_seti(place, to_value(call, item, resp3)?)?;
+            }
         }
         Ok(Value::Table(list))
     };
@@ -185,6 +191,7 @@ impl Replier<'_> {
             call.each(&set, |key, _| self.value(&key, depth).map(|item| items.push(item)))?;
             return Ok(Reply::Set(items));
         }
+        items.reserve(table.raw_len().min(64));
         loop {
             match table.raw_get(items.len() + 1)? {
                 Value::Nil => return Ok(Reply::Array(items)),

@@ -14,10 +14,11 @@
 //! free the chunk's name (CVE-2025-49844).
 
 use super::budget::{Budget, SMALL_MEMORY, earned_by_words};
-use super::meter::{HOOK_INTERVAL, Stop, Timer};
+use super::direct::Server;
+use super::meter::{Stop, Timer};
 use super::native::{Call, Outcome, SCRIPT, State};
 use super::sandbox::Sandbox;
-use super::session::{Journal, Registered, Request, Served};
+use super::session::{Journal, Registered};
 use super::{Inputs, convert, source};
 use crate::interrupts::Interrupt;
 use crate::limits::Limits;
@@ -66,9 +67,6 @@ pub(super) struct Job<'a> {
     /// Whether it gets no second attempt.
     pub is_brief: bool,
 }
-
-/// Answers a script's requests. An error ends the script.
-pub(super) type Server<'a> = dyn FnMut(&Request) -> Result<Served, Stop> + 'a;
 
 /// The reply, which may be the script's own error, and the steps that it took.
 pub(super) type Verdict = Result<(Reply, usize), Stop>;
@@ -182,17 +180,7 @@ impl Engine {
         state.session.borrow_mut().journal = std::mem::take(journal);
         state.random.set(job.seed);
         let call = Call { lua, state, args: MultiValue::new() };
-        // Only a scoped function can borrow the server. `redis.call` reaches it through Lua.
-        let reply = lua.scope(|scope| {
-            let bridge = scope.create_function_mut(|_, ()| {
-                let mut session = state.session.borrow_mut();
-                session.served = server(&session.request).map_err(|why| state.meter.stop(why)).ok();
-                Ok(())
-            })?;
-            state.session.borrow_mut().bridge = Some(bridge);
-            Ok(self.execute(&call, job, function))
-        });
-        let reply = reply.unwrap_or_else(|error| Err(error.into()));
+        let reply = state.bridge.lend(server, || self.execute(&call, job, function));
         let reply = reply.map_err(|fail| call.stop_for(fail));
         state.forget_script();
         *journal = state.session.take().journal;
@@ -206,11 +194,11 @@ impl Engine {
 
     fn execute(&self, call: &Call, job: &Job, function: Function) -> Outcome<Reply> {
         self.state.meter.check_time()?;
-        self.state.count_instructions(&self.lua, HOOK_INTERVAL)?;
-        for (name, words) in [("KEYS", job.inputs.0), ("ARGV", job.inputs.1)] {
-            let list = call.new_table()?;
+        self.state.count_instructions(&self.lua, self.state.meter.budget().hook_interval)?;
+        for (name, words) in self.sandbox.inputs.iter().zip([job.inputs.0, job.inputs.1]) {
+            let list = call.new_list(words.len())?;
             for (place, word) in (1..).zip(words) {
-                list.raw_seti(place, call.text(word)?)?;
+                call.set_text(&list, place, word)?;
             }
             self.sandbox.globals.raw_set(name, list)?;
         }

@@ -8,7 +8,7 @@
 //! table with keys of one hash, is slow and counts as one step. A limit on the thread's CPU time
 //! ends such scripts.
 
-use super::budget::{Budget, NANOS_PER_STEP, SLOW};
+use super::budget::{Budget, HOOK_INTERVAL, NANOS_PER_STEP, SLOW};
 use crate::error::Error;
 use crate::interrupts::{Interrupt, KillSwitch, Watched};
 use crate::stopwatch::Stopwatch;
@@ -17,9 +17,6 @@ use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
-
-/// Instructions between two calls of the hook.
-pub(super) const HOOK_INTERVAL: usize = 16;
 
 /// Memory that grows by this much between two checks may hold a new [slow](is_slow) string.
 const LEAP_BYTES: usize = 8 << 20;
@@ -152,6 +149,7 @@ impl Meter {
     }
 
     /// Ends the script. The first reason stands.
+    #[cold]
     pub fn stop(&self, why: Stop) -> Stopped {
         self.stop.borrow_mut().get_or_insert(why);
         Stopped
@@ -169,6 +167,7 @@ impl Meter {
         self.memory_limit.get()
     }
 
+    #[inline]
     pub fn spend(&self, lua: &Lua, steps: usize) -> Result<(), Stopped> {
         let left = self.steps.get().checked_sub(steps).ok_or_else(|| self.stop(Stop::Steps))?;
         self.steps.set(left);
@@ -177,6 +176,11 @@ impl Meter {
             self.unchecked_steps.set(unchecked);
             return Ok(());
         }
+        self.check(lua)
+    }
+
+    #[inline(never)]
+    fn check(&self, lua: &Lua) -> Result<(), Stopped> {
         self.unchecked_steps.set(0);
         self.check_memory(lua, 0)?;
         self.check_time()
@@ -186,7 +190,7 @@ impl Meter {
     /// have made a [slow](is_slow) string.
     pub fn tick(&self, lua: &Lua, instructions: usize) -> Result<bool, Stopped> {
         let grows = self.budget().grows;
-        let steps = if grows { instructions } else { HOOK_INTERVAL };
+        let steps = if grows { instructions } else { instructions.max(HOOK_INTERVAL) };
         let left = self.steps.get().checked_sub(steps).filter(|_| !self.is_stopped());
         self.steps.set(left.ok_or_else(|| self.stop(Stop::Steps))?);
         if grows {

@@ -4,6 +4,7 @@
 //! a table. So the function leaves the real value in [`State`], and whatever catches errors asks
 //! [`Call::caught`] for it. No script sees the userdata.
 
+use super::direct::Bridge;
 use super::json_settings;
 use super::meter::{Meter, Stop, Stopped, is_slow};
 use super::session::Session;
@@ -47,6 +48,9 @@ const MAX_CALLBACKS: usize = 24;
 /// How many values a function may take or return. This is Lua's own limit.
 pub(super) const MAX_VALUES: usize = 8000;
 
+/// Allocations of up to this size are left to the meter's regular checks.
+const SHORT_BYTES: usize = 1024;
+
 /// The size of a value on Lua's stack.
 const SLOT_BYTES: usize = 16;
 
@@ -70,6 +74,7 @@ pub(super) struct State {
     pub proxies: RefCell<BTreeMap<*const c_void, Table>>,
     /// The value of the error that a Rust function has raised.
     raised: Cell<Option<Value>>,
+    pub bridge: Bridge,
     pub session: RefCell<Session>,
     pub random: Cell<u64>,
     pub json: Cell<json_settings::Settings>,
@@ -86,6 +91,7 @@ impl State {
             callbacks: Cell::new(0),
             proxies: RefCell::default(),
             raised: Cell::new(None),
+            bridge: Bridge::default(),
             session: RefCell::default(),
             random: Cell::new(0),
             json: Cell::default(),
@@ -184,16 +190,29 @@ impl Library<'_> {
         })
     }
 
+    /// Adds a function that reads its arguments [directly](super::direct), and pays for them.
+    pub fn add_direct(
+        &self,
+        name: &'static str,
+        body: fn(&Call) -> Outcome<Value>,
+    ) -> mlua::Result<()> {
+        let state = Rc::clone(self.state);
+        let function = self.lua.create_function(move |lua, ()| {
+            Call { lua, state: &state, args: MultiValue::new() }.run(name, &body, |_| 1)
+        })?;
+        self.table.raw_set(name, function)
+    }
+
     fn add_boxed(&self, name: &'static str, body: Box<Body>) -> mlua::Result<()> {
         let state = Rc::clone(self.state);
         let function = self.lua.create_function(move |lua, args| {
-            Call { lua, state: &state, args }.run(name, &*body)
+            Call { lua, state: &state, args }.run(name, &*body, |values| values.len())
         })?;
         self.table.raw_set(name, function)
     }
 }
 
-type Body = dyn Fn(&Call) -> Outcome<MultiValue>;
+type Body<R = MultiValue> = dyn Fn(&Call) -> Outcome<R>;
 
 /// One call of a Rust function. Arguments are counted from 1, as in Lua's messages.
 pub(super) struct Call<'a> {
@@ -203,7 +222,7 @@ pub(super) struct Call<'a> {
 }
 
 impl Call<'_> {
-    fn run(&self, name: &str, body: &Body) -> mlua::Result<MultiValue> {
+    fn run<R>(&self, name: &str, body: &Body<R>, count: fn(&R) -> usize) -> mlua::Result<R> {
         let meter = &self.state.meter;
         if meter.is_stopped() {
             return Err(unwind());
@@ -214,7 +233,7 @@ impl Call<'_> {
         let result = catch_unwind(AssertUnwindSafe(|| {
             self.spend(CALL + self.args.len() * VALUE / 2)?;
             let values = body(self)?;
-            self.spend(values.len() * VALUE / 2)?;
+            self.spend(count(&values) * VALUE / 2)?;
             Ok(values)
         }));
         let result = result.unwrap_or_else(|panic| Err(meter.stop(Stop::Panic(panic)).into()));
@@ -353,11 +372,13 @@ impl Call<'_> {
         })
     }
 
+    #[inline]
     pub fn spend(&self, steps: usize) -> Outcome<()> {
         Ok(self.state.meter.spend(self.lua, steps)?)
     }
 
     /// Pays for copying bytes.
+    #[inline]
     pub fn spend_bytes(&self, bytes: usize) -> Outcome<()> {
         self.spend(VALUE + bytes / BYTES_PER_STEP)
     }
@@ -365,15 +386,34 @@ impl Call<'_> {
     /// Appends to a buffer that must fit into the script's memory.
     pub fn append(&self, buffer: &mut Vec<u8>, bytes: &[u8]) -> Outcome<()> {
         self.spend(1 + bytes.len() / BYTES_PER_STEP)?;
-        self.state.meter.check_memory(self.lua, buffer.len() + bytes.len())?;
+        if buffer.len() + bytes.len() > SHORT_BYTES {
+            self.state.meter.check_memory(self.lua, buffer.len() + bytes.len())?;
+        }
         buffer.extend_from_slice(bytes);
         Ok(())
     }
 
     /// Makes a Lua string.
     pub fn text(&self, bytes: impl AsRef<[u8]>) -> Outcome<Value> {
-        let bytes = bytes.as_ref();
+        self.pay_for_text(bytes.as_ref())?;
+        Ok(Value::String(self.lua.create_string(bytes.as_ref())?))
+    }
+
+    /// Puts a new string into a list.
+    pub fn set_text(&self, list: &Table, place: usize, bytes: &[u8]) -> Outcome<()> {
+        self.pay_for_text(bytes)?;
+        // `mlua` takes only a `str` without making a handle for it.
+        Ok(match (bytes.len() <= SHORT_BYTES).then(|| str::from_utf8(bytes)) {
+            Some(Ok(text)) => list.raw_seti(place, text),
+            _ => list.raw_seti(place, self.lua.create_string(bytes)?),
+        }?)
+    }
+
+    fn pay_for_text(&self, bytes: &[u8]) -> Outcome<()> {
         self.spend_bytes(bytes.len())?;
+        if bytes.len() <= SHORT_BYTES {
+            return Ok(());
+        }
         if bytes.len() > self.state.meter.budget().string_bytes {
             return Err(Fail::message("resulting string too large"));
         }
@@ -381,7 +421,15 @@ impl Call<'_> {
         if is_slow(bytes) {
             self.state.count_instructions(self.lua, 1)?;
         }
-        Ok(Value::String(self.lua.create_string(bytes)?))
+        Ok(())
+    }
+
+    /// Makes a table with the room that adding so many elements one by one would give it. The
+    /// length of a table with gaps depends on that.
+    pub fn new_list(&self, len: usize) -> Outcome<Table> {
+        self.spend(2 * VALUE)?;
+        let room = if len == 0 { 0 } else { len.min(SHORT_BYTES / SLOT_BYTES).next_power_of_two() };
+        Ok(self.lua.create_table_with_capacity(room, 0)?)
     }
 
     /// Makes an empty table.

@@ -55,6 +55,8 @@ pub(super) struct Sandbox {
     pub environment: Table,
     /// The table behind it, which takes `KEYS` and `ARGV`.
     pub globals: Table,
+    /// These two names.
+    pub inputs: [mlua::LuaString; 2],
     /// Lua's own `xpcall`.
     pub xpcall: Function,
     /// The handler for errors that a script does not catch.
@@ -112,7 +114,15 @@ impl Sandbox {
             convert::uncaught(&Call { lua, state: &state, args });
             Ok(())
         })?;
-        Ok(Sandbox { environment, globals, xpcall, handler, bind: native.table.raw_get("bind")? })
+        let inputs = [lua.create_string("KEYS")?, lua.create_string("ARGV")?];
+        Ok(Sandbox {
+            environment,
+            globals,
+            inputs,
+            xpcall,
+            handler,
+            bind: native.table.raw_get("bind")?,
+        })
     }
 }
 

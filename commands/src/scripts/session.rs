@@ -25,9 +25,14 @@ impl Request {
         self.bytes.reserve(512);
     }
 
+    #[inline]
     pub fn push(&mut self, word: &[u8]) {
         put_bytes(&mut self.bytes, word);
         self.count += 1;
+    }
+
+    pub fn count(&self) -> usize {
+        self.count
     }
 
     pub fn size(&self) -> usize {
@@ -79,10 +84,7 @@ pub(super) enum Action {
 /// The running script's connection to its entry.
 #[derive(Default)]
 pub(super) struct Session {
-    /// Answers `request` in `served`, unless it ends the script.
-    pub bridge: Option<Function>,
     pub request: Request,
-    pub served: Option<Served>,
     pub journal: Journal,
     /// Follows `redis.setresp`.
     pub resp3: bool,

@@ -177,3 +177,16 @@ fn no_script_catches_a_failure_of_the_store() {
         assert_eq!(eval("return 1"), "1");
     }
 }
+
+#[test]
+fn a_call_gets_exactly_its_arguments_wherever_it_is_made() {
+    for around in ["f()", "pcall(redis.call) f()", "coroutine.wrap(f)()", "('a'):gsub('a', f)"] {
+        let script = format!(
+            "local function f() redis.call('rpush', 'l', '\\0\\255', '', -0, 1.5, 2^53) end; \
+             {around} assert(redis.pcall(cjson.null, 'ping').err) \
+             return redis.call('lrange', 'l', 0, -1)"
+        );
+        let expected = r#"["\x00\xff", "", "0", "1.5", "9007199254740992"]"#;
+        assert_eq!(Store::packing().eval(&script), expected, "{around}");
+    }
+}

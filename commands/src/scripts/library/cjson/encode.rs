@@ -5,7 +5,7 @@ use crate::scripts::native::{Call, DECIMAL, Fail, Outcome, VALUE, number, type_n
 use mlua::{Table, Value};
 
 pub fn encode(call: &Call, settings: Settings) -> Outcome<Value> {
-    let mut encoder = Encoder { call, settings, out: Vec::new() };
+    let mut encoder = Encoder { call, settings, out: Vec::with_capacity(128) };
     encoder.value(call.arg(1), 0)?;
     call.text(encoder.out)
 }
@@ -46,7 +46,7 @@ impl Encoder<'_> {
         let digits = self.settings.encode_number_precision as usize;
         if number != 0.0 && number.fract() == 0.0 && number.abs() < 10_f64.powi(digits as i32) {
             self.call.spend(VALUE)?;
-            return self.put((number as i64).to_string());
+            return self.put(itoa::Buffer::new().format(number as i64));
         }
         if number.is_finite() {
             self.call.spend(2 * DECIMAL)?;
