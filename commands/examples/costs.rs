@@ -3,6 +3,8 @@
 //! A load is a name in [`LOADS`], or a file of commands in RESP that an application has sent. Files
 //! share one store. Under `valgrind --tool=callgrind --toggle-collect=costs::measured
 //! --dump-after=costs::report`, each load also leaves a profile of its instructions.
+//! Scripts then need `--features rustix/use-libc-auxv`.
+//!
 //! With the variable `FORMAT_5`, commands run as they do below feature level 2.
 
 use chainring_commands::limits::Limits;

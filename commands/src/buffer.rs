@@ -2,6 +2,7 @@
 
 mod cursor;
 mod pages;
+mod recent;
 
 pub(crate) use cursor::{Cursor, prefix_end};
 
@@ -10,6 +11,7 @@ use crate::layout::ROW_KEY_BYTES;
 use crate::limits::{Limits, ROW_BYTES, exceeded};
 use crate::rows::{Bytes, Order, Row, Rows, Table};
 use pages::{Page, Pages, Scan};
+use recent::Recent;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
@@ -63,8 +65,7 @@ pub(crate) struct Buffer<'a> {
     /// The number of the innermost mark that is in use.
     innermost: u64,
     pub messages: Vec<Vec<u8>>,
-    /// The last row that was read from `Strings` and from `Keys`, since a write asks for it again.
-    recent: [Option<(Vec<u8>, Option<Row>)>; 2],
+    recent: Recent,
     pages: Pages,
     /// How often [`read_ahead`](Self::read_ahead) was called.
     announced: usize,
@@ -104,7 +105,7 @@ impl<'a> Buffer<'a> {
             writes: Default::default(),
             undo: Vec::new(),
             messages: Vec::new(),
-            recent: [None, None],
+            recent: Recent::default(),
             pages: Pages::default(),
             announced: 0,
             bytes: 0,
@@ -150,6 +151,7 @@ impl<'a> Buffer<'a> {
         (self.work_limit, self.held_limit) = (usize::MAX, usize::MAX);
     }
 
+    #[inline]
     pub fn spend(&mut self, work: usize) -> Result<()> {
         self.work = self.work.saturating_add(work);
         let is_spent = self.work > self.work_limit || self.bytes > self.byte_limit;
@@ -184,11 +186,9 @@ impl<'a> Buffer<'a> {
     }
 
     pub fn get(&mut self, table: Table, key: &[u8]) -> Result<Option<Row>> {
-        let row = match self.writes[table as usize].get(key) {
-            Some(write) => {
-                write.value.clone().map(|value| Row { index: self.index.unwrap_or(0), value })
-            }
-            None => self.stored(table, key),
+        let row = match self.index {
+            Some(_) if table != Table::Parts => self.recent(table, key).clone(),
+            index => current((&self.writes, index), (self.rows, &mut self.in_store), table, key),
         };
         self.has_touched_data |= row.is_some();
         let bytes = row.as_ref().map_or(0, |row| row.value.len());
@@ -250,19 +250,11 @@ impl<'a> Buffer<'a> {
         result.map(drop)
     }
 
-    fn stored(&mut self, table: Table, key: &[u8]) -> Option<Row> {
-        if let Some(Some((known, row))) = self.recent.get(table as usize)
-            && known == key
-        {
-            return row.clone();
-        }
-        let row = self.ask(|rows| rows.get(table, key));
-        if let (Some(recent), Some(_)) = (self.recent.get_mut(table as usize), self.index) {
-            let recent = recent.get_or_insert_default();
-            key.clone_into(&mut recent.0);
-            recent.1.clone_from(&row);
-        }
-        row
+    /// Returns the entry's copy of a key's row, which a write has to update.
+    fn recent(&mut self, table: Table, key: &[u8]) -> &mut Option<Row> {
+        self.recent.entry(table, key, || {
+            current((&self.writes, self.index), (self.rows, &mut self.in_store), table, key)
+        })
     }
 
     /// A page of the stored rows, without the entry's writes.
@@ -294,7 +286,7 @@ impl<'a> Buffer<'a> {
 
     /// Writes a row, or deletes it if `value` is `None`.
     pub fn write(&mut self, table: Table, key: &[u8], value: Option<Bytes>) -> Result<()> {
-        self.index.ok_or(Error::NeedsWrite)?;
+        let index = self.index.ok_or(Error::NeedsWrite)?;
         assert!(table == Table::Strings || key.len() <= ROW_KEY_BYTES, "a row key is too long");
         let length = |value: &Option<Bytes>| value.as_ref().map_or(0, |value| value.len());
         if length(&value) > self.row_limit {
@@ -303,7 +295,12 @@ impl<'a> Buffer<'a> {
             ));
             return Err(Error::TooLarge);
         }
-        let (key, exists) = (Bytes::from(key), value.is_some());
+        if table != Table::Parts {
+            let new = value.clone().map(|value| Row { index, value });
+            let old = std::mem::replace(self.recent(table, key), new);
+            self.added_keys += i64::from(value.is_some()) - i64::from(old.is_some());
+        }
+        let key = Bytes::from(key);
         self.has_touched_data = true;
         self.bytes += length(&value);
         let before =
@@ -311,13 +308,6 @@ impl<'a> Buffer<'a> {
         match &before {
             Some(before) => self.bytes -= length(&before.value),
             None => self.bytes += key.len() + OVERHEAD,
-        }
-        if table != Table::Parts {
-            let existed = match &before {
-                Some(before) => before.value.is_some(),
-                None => self.stored(table, &key).is_some(),
-            };
-            self.added_keys += i64::from(exists) - i64::from(existed);
         }
         if before.as_ref().is_none_or(|before| before.marks < self.innermost) {
             self.undo.push((table, key, before));
@@ -351,6 +341,9 @@ impl<'a> Buffer<'a> {
     /// rewrites one row many times keeps one old value.
     pub fn release(&mut self, mark: Mark) {
         self.innermost = mark.outer;
+        if self.undo.len() == mark.undo {
+            return;
+        }
         let is_needless = |(.., before): &mut (Table, Bytes, Option<Write>)| {
             before.as_ref().is_some_and(|before| before.marks >= mark.outer)
         };
@@ -365,6 +358,7 @@ impl<'a> Buffer<'a> {
                 None => self.writes[table as usize].remove(&key),
             };
         }
+        self.recent.clear();
         self.messages.truncate(mark.messages);
         (self.bytes, self.added_keys) = (mark.bytes, mark.added_keys);
     }
@@ -379,4 +373,21 @@ impl<'a> Buffer<'a> {
         }
         all
     }
+}
+
+/// Reads a row from the writes of the entry with this index, or else from the store.
+fn current(
+    (writes, index): (&[Writes; 3], Option<u64>),
+    (rows, in_store): (&dyn Rows, &mut bool),
+    table: Table,
+    key: &[u8],
+) -> Option<Row> {
+    if let Some((write, index)) = writes[table as usize].get(key).zip(index) {
+        return write.value.clone().map(|value| Row { index, value });
+    }
+    assert!(!*in_store, "the store has failed");
+    *in_store = true;
+    let row = rows.get(table, key);
+    *in_store = false;
+    row
 }

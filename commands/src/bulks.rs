@@ -8,6 +8,9 @@ use crate::reply::{Reply, put_number};
 const USUAL_ELEMENT: u64 = 32;
 const MOST_RESERVED: u64 = 64 << 10;
 
+/// The bytes around a short element.
+const FRAME_BYTES: usize = 8;
+
 /// The memory that an element of a script's reply takes besides its bytes.
 const ITEM_BYTES: usize = 48;
 
@@ -35,7 +38,8 @@ pub(crate) struct Bulks {
 impl Bulks {
     /// Starts a reply of `count` elements. A pair counts as two.
     pub fn new(context: &Context, form: Form, count: u64) -> Bulks {
-        let (resp3, items) = (context.resp3, context.in_script.then(Vec::new));
+        let (resp3, items) =
+            (context.resp3, context.in_script.then(|| Vec::with_capacity(count.min(256) as usize)));
         let mut encoded = Vec::new();
         if items.is_none() {
             encoded.reserve(MOST_RESERVED.min((count + 1) * USUAL_ELEMENT) as usize);
@@ -50,8 +54,21 @@ impl Bulks {
         Bulks { form, resp3, encoded, held: 0, items, left: count }
     }
 
+    #[inline]
     pub fn push(&mut self, context: &mut Context, bytes: &[u8]) -> Result<()> {
         self.left -= 1;
+        let out = &mut self.encoded;
+        let end = out.len() + bytes.len() + FRAME_BYTES;
+        if end > out.capacity().min(self.held + MOST_RESERVED as usize) || self.form == Form::Pairs
+        {
+            return self.push_slowly(context, bytes);
+        }
+        put_element(out, bytes);
+        Ok(())
+    }
+
+    /// Adds an element for a script, to a pair, or beyond the memory that is there and paid for.
+    fn push_slowly(&mut self, context: &mut Context, bytes: &[u8]) -> Result<()> {
         if let Some(items) = &mut self.items {
             context.hold(bytes.len() + ITEM_BYTES)?;
             items.push(Reply::bulk(bytes));
@@ -66,16 +83,10 @@ impl Bulks {
         if self.form == Form::Pairs && self.left % 2 == 1 {
             out.extend_from_slice(b"*2\r\n");
         }
-        let digit = |number: usize| b'0' + (number % 10) as u8;
-        match bytes.len() {
-            len @ ..10 => out.extend_from_slice(&[b'$', digit(len), b'\r', b'\n']),
-            len @ ..100 => {
-                out.extend_from_slice(&[b'$', digit(len / 10), digit(len), b'\r', b'\n'])
-            }
-            len => put_number(out, b'$', len as i64),
-        }
-        out.extend_from_slice(bytes);
-        out.extend_from_slice(b"\r\n");
+        // The others are probably as long as this one.
+        let rest = self.left.saturating_mul((bytes.len() + FRAME_BYTES) as u64).min(MOST_RESERVED);
+        out.reserve(bytes.len() + FRAME_BYTES + rest as usize);
+        put_element(out, bytes);
         Ok(())
     }
 
@@ -110,4 +121,17 @@ impl Bulks {
             }
         }
     }
+}
+
+#[inline]
+fn put_element(out: &mut Vec<u8>, bytes: &[u8]) {
+    let digit = |unit: u16| b'0' + (bytes.len() as u16 / unit % 10) as u8;
+    match bytes.len() {
+        ..10 => out.extend_from_slice(&[b'$', digit(1), b'\r', b'\n']),
+        10..100 => out.extend_from_slice(&[b'$', digit(10), digit(1), b'\r', b'\n']),
+        100..1000 => out.extend_from_slice(&[b'$', digit(100), digit(10), digit(1), b'\r', b'\n']),
+        len => put_number(out, b'$', len as i64),
+    }
+    out.extend_from_slice(bytes);
+    out.extend_from_slice(b"\r\n");
 }

@@ -1,6 +1,24 @@
 //! Numbers and byte strings, as runs, answers and rows encode them. Numbers are big-endian.
 
 use crate::rows::Bytes;
+use smallvec::SmallVec;
+
+/// Bytes that are mostly few, and then need no allocation.
+pub(crate) type Short = SmallVec<[u8; 64]>;
+
+/// Concatenates byte strings that are mostly short.
+#[inline]
+pub(crate) fn short<const N: usize>(parts: [&[u8]; N]) -> Short {
+    let (mut bytes, mut len) = ([0; 64], 0);
+    for part in parts {
+        let Some(place) = bytes.get_mut(len..len + part.len()) else {
+            return parts.concat().into();
+        };
+        place.copy_from_slice(part);
+        len += part.len();
+    }
+    Short::from_buf_and_len(bytes, len)
+}
 
 /// Concatenates byte strings, with one allocation.
 pub(crate) fn joined(parts: &[&[u8]]) -> Bytes {
@@ -46,6 +64,7 @@ impl std::ops::Deref for Varint {
 }
 
 /// Appends `bytes` behind their length.
+#[inline]
 pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(&(bytes.len() as u32).to_be_bytes());
     out.extend_from_slice(bytes);
@@ -119,6 +138,7 @@ impl<'a> Reader<'a> {
         self.array().map(i64::from_be_bytes)
     }
 
+    #[inline]
     pub fn bytes(&mut self) -> Option<&'a [u8]> {
         let length = self.u32()? as usize;
         self.take(length)

@@ -16,11 +16,11 @@
 
 use crate::buffer::{Cursor, prefix_end};
 use crate::chunks::{self, Chunks};
-use crate::codec::{Reader, joined, put_bytes, put_sized, put_varint};
+use crate::codec::{Reader, Varint, joined, put_bytes};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::layout::{CHUNK, DETACHED, object_prefix};
-use crate::layout::{ELEMENT_PREFIX, Kind, Object, Value, element_row, garbage_row};
+use crate::layout::{ELEMENT_PREFIX, Kind, MainRow, Object, Value, element_row, garbage_row};
 use crate::limits::{ENTRY_TARGET_BYTES, VALUE_BYTES};
 use crate::long_string::last_chunk;
 use crate::rows::{Bytes, Order, Table};
@@ -126,36 +126,49 @@ impl Collection {
     }
 
     pub fn decode(key: &[u8], value: &Value) -> Result<Collection> {
+        Collection::of_row(key, &value.as_row())
+    }
+
+    pub fn of_row(key: &[u8], row: &MainRow) -> Result<Collection> {
         let decode = |mut reader: Reader| {
-            let mut it = Collection::empty(key, value.kind, reader.array()?, value.is_packed);
-            (it.deadline, it.field_deadline) = (value.deadline, value.field_deadline);
+            let mut it = Collection::empty(key, row.kind, reader.array()?, row.is_packed);
+            (it.deadline, it.field_deadline) = (row.deadline, row.field_deadline);
             if it.is_packed {
                 (it.unpacked_len, it.packed_len) = (reader.varint()?, reader.varint()?);
                 it.chunks.last = reader.varint()?;
-                (it.extra, it.roots) = (reader.sized()?.to_vec(), reader.0.to_vec());
+                it.extra = reader.sized()?.to_vec();
+                // The roots are written to the same place, and may have grown.
+                it.roots = Vec::with_capacity(reader.0.len() + 128);
+                it.roots.extend_from_slice(reader.0);
             } else {
                 (it.unpacked_len, it.extra) = (reader.u64()?, reader.0.to_vec());
             }
             Some(it)
         };
-        decode(Reader(&value.body)).ok_or(Error::CORRUPT)
+        decode(Reader(row.body)).ok_or(Error::CORRUPT)
     }
 
     pub fn value(&self) -> Value {
         let Collection { kind, deadline, field_deadline, is_packed, .. } = *self;
-        let mut body = Vec::with_capacity(32 + self.extra.len() + self.roots.len());
-        body.extend_from_slice(self.object());
-        if is_packed {
-            for number in [self.unpacked_len, self.packed_len, self.chunks.last] {
-                put_varint(&mut body, number);
-            }
-            put_sized(&mut body, &self.extra);
-            body.extend_from_slice(&self.roots);
-        } else {
-            body.extend_from_slice(&self.unpacked_len.to_be_bytes());
-            body.extend_from_slice(&self.extra);
+        Value { kind, deadline, field_deadline, is_packed, body: self.body_after(&[]) }
+    }
+
+    /// Returns the main row that replaces `old`, if the two differ only after the object number.
+    pub fn updated_row(&self, old: &[u8]) -> Result<Option<Bytes>> {
+        let MainRow { kind, deadline, field_deadline, is_packed, body, .. } = MainRow::decode(old)?;
+        let is_same = (kind, deadline, field_deadline, is_packed)
+            == (self.kind, self.deadline, self.field_deadline, self.is_packed)
+            && body.starts_with(self.object());
+        Ok(is_same.then(|| self.body_after(&old[..old.len() - body.len()])))
+    }
+
+    fn body_after(&self, head: &[u8]) -> Bytes {
+        let Collection { unpacked_len, packed_len, chunks, extra, roots, .. } = self;
+        if !self.is_packed {
+            return joined(&[head, self.object(), &unpacked_len.to_be_bytes(), extra]);
         }
-        Value { kind, deadline, field_deadline, is_packed, body: body.into() }
+        let numbers = Varint::of(*unpacked_len).and(*packed_len).and(chunks.last);
+        joined(&[head, self.object(), &numbers.and(extra.len() as u64), extra, roots])
     }
 
     /// No other collection has this number.

@@ -23,6 +23,7 @@
 //! has in Redis: the integers that a set started with ascend, and the rest is in insertion order.
 
 pub(crate) mod deadlines;
+mod hash;
 pub(crate) mod listing;
 mod packed;
 pub(crate) mod scan;
@@ -34,7 +35,7 @@ use crate::codec::{Reader, put_varint};
 use crate::collection::{Collection, Element, Walk};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::layout::{HASH_BITS, Kind, digest, hash_key, is_long};
+use crate::layout::{Kind, digest, hash_key, is_long};
 use crate::notify::Class;
 use crate::rows::{Bytes, Order};
 use crate::sample::{Drawn, Members};
@@ -60,14 +61,19 @@ pub(crate) struct Id(Vec<u8>);
 impl Id {
     pub fn of(context: &mut Context, name: &[u8]) -> Result<Id> {
         context.spend(1 + name.len() / 64)?;
+        if !is_long(name) {
+            return Ok(Id::new(hash::of_name(name), false, name));
+        }
         let digest = digest(name);
-        let hash = Reader(&digest).u64().unwrap_or(0) >> (64 - HASH_BITS);
-        let rest = if is_long(name) { &digest } else { name };
-        Ok(Id::new(hash, is_long(name), rest))
+        Ok(Id::new(hash::of_digest(&digest), true, &digest))
     }
 
     fn new(hash: u64, is_long: bool, rest: &[u8]) -> Id {
-        Id([&hash.to_be_bytes()[..], &[is_long.into()], rest].concat())
+        let mut id = Vec::with_capacity(ID_PREFIX + rest.len());
+        id.extend_from_slice(&hash.to_be_bytes());
+        id.push(is_long.into());
+        id.extend_from_slice(rest);
+        Id(id)
     }
 
     fn hash(&self) -> u64 {
@@ -141,7 +147,7 @@ pub(crate) struct Dictionary {
     tree: Tree,
     /// The entries with lower hashes are in the tree.
     boundary: u64,
-    deadlines: Deadlines,
+    deadlines: Option<Box<Deadlines>>,
     next_sequence: u64,
     /// The entries with a lower sequence number are integers that a set started with.
     integers: u64,
@@ -171,7 +177,8 @@ impl Dictionary {
         let (roots, object) = (&mut Reader(&collection.roots), *collection.object());
         let boundary = roots.varint().unwrap_or(0);
         let tree = Tree::read(roots, object, packed::SHAPE)?;
-        let deadlines = Deadlines::read(roots, object)?;
+        let deadlines =
+            (!roots.0.is_empty()).then(|| Deadlines::read(roots, object)).transpose()?;
         Ok(Dictionary { collection, tree, boundary, deadlines, next_sequence, integers })
     }
 
@@ -194,9 +201,11 @@ impl Dictionary {
         roots.clear();
         put_varint(roots, if *unpacked_len == 0 { 0 } else { self.boundary });
         self.tree.save(context, chunks, roots)?;
-        self.deadlines.save(context, &mut self.collection)?;
+        if let Some(deadlines) = &mut self.deadlines {
+            deadlines.save(context, &mut self.collection)?;
+        }
         let numbers = [self.next_sequence, self.integers].map(u64::to_be_bytes);
-        self.collection.extra = numbers.as_flattened().to_vec();
+        numbers.as_flattened().clone_into(&mut self.collection.extra);
         let class = if self.collection.kind == Kind::Set { Class::Set } else { Class::Hash };
         context.save_and_notify(&self.collection, class, event)
     }
@@ -228,6 +237,30 @@ impl Dictionary {
     pub fn get(&self, context: &mut Context, name: &[u8]) -> Result<Option<Entry>> {
         let id = Id::of(context, name)?;
         self.find(context, &id)
+    }
+
+    /// Reads the value of a name.
+    pub fn value_of(&self, context: &mut Context, name: &[u8]) -> Result<Option<Bytes>> {
+        let id = Id::of(context, name)?;
+        if !self.is_packed(&id) {
+            return self.find(context, &id)?.map(|entry| self.value(context, &entry)).transpose();
+        }
+        let Some(record) = self.locate(context, &id)?.1 else { return Ok(None) };
+        Record::decode(record)?.value.shared(context, self.collection.object()).map(Some)
+    }
+
+    /// Gives a field of a hash a value and no deadline.
+    pub fn set(&mut self, context: &mut Context, name: &[u8], value: &[u8]) -> Result<()> {
+        let id = Id::of(context, name)?;
+        if self.is_packed(&id) && self.deadlines.is_none() {
+            let before = self.len();
+            self.put_record(context, (&id, self.next_sequence), name, value)?;
+            self.next_sequence += self.len() - before;
+            return Ok(());
+        }
+        let old = self.find(context, &id)?;
+        self.put(context, (&id, old.as_ref()), name, value)?;
+        old.map_or(Ok(()), |old| self.set_deadline(context, &old, None))
     }
 
     pub fn find(&self, context: &mut Context, id: &Id) -> Result<Option<Entry>> {

@@ -119,12 +119,7 @@ fn set_fields(context: &mut Context, words: &[&[u8]], name: &str) -> Result<u64>
     let mut hash = Dictionary::open_or_new(context, words[1], Kind::Hash)?;
     let before = hash.len();
     for [field, value] in pairs {
-        let id = Id::of(context, field)?;
-        let old = hash.find(context, &id)?;
-        hash.put(context, (&id, old.as_ref()), field, value)?;
-        if let Some(old) = &old {
-            hash.set_deadline(context, old, None)?;
-        }
+        hash.set(context, field, value)?;
     }
     hash.save(context, "hset")?;
     Ok(hash.len() - before)
@@ -150,7 +145,7 @@ fn hsetnx(context: &mut Context, words: &[&[u8]]) -> Result {
 /// The value of a field, or nil.
 fn lookup(context: &mut Context, hash: Option<&Dictionary>, field: &[u8]) -> Result {
     let Some(hash) = hash else { return Ok(Reply::Nil) };
-    hash.get(context, field)?.map_or(Ok(Reply::Nil), |entry| value(context, hash, &entry))
+    hash.value_of(context, field).map(Reply::bulk_or_nil)
 }
 
 fn hget(context: &mut Context, words: &[&[u8]]) -> Result {
@@ -160,8 +155,11 @@ fn hget(context: &mut Context, words: &[&[u8]]) -> Result {
 
 fn hmget(context: &mut Context, words: &[&[u8]]) -> Result {
     let hash = open(context, words[1])?;
-    let values = words[2..].iter().map(|field| lookup(context, hash.as_ref(), field));
-    values.collect::<Result<_>>().map(Reply::Array)
+    let mut values = Vec::with_capacity(words.len() - 2);
+    for field in &words[2..] {
+        values.push(lookup(context, hash.as_ref(), field)?);
+    }
+    Ok(Reply::Array(values))
 }
 
 fn hdel(context: &mut Context, words: &[&[u8]]) -> Result {

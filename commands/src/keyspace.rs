@@ -5,7 +5,7 @@ use crate::collection::Collection;
 use crate::context::Context;
 use crate::error::{Error, Result, SEVERAL_KEYS};
 use crate::layout::{COUNTS, EXPIRED_ROW, Kind, MainRow, PLAIN_KEY_BYTES, Value};
-use crate::layout::{DEADLINE, FIELD_DEADLINE, deadline_row, deleted_row, is_long, main_row};
+use crate::layout::{DEADLINE, FIELD_DEADLINE, deadline_row, deleted_row, is_long, main_key};
 use crate::limits::{DATABASES, KEY_BYTES};
 use crate::notify::Class;
 use crate::register_layout::{self, Held, is_own_key};
@@ -47,7 +47,23 @@ impl Context<'_> {
 
     /// The collection at `key`, or `WRONGTYPE` for a key of another type.
     pub fn collection(&mut self, key: &[u8], kind: Kind) -> Result<Option<Collection>> {
+        if self.has_quick_path(key) {
+            let Some(row) = self.buffer.get(Table::Keys, &main_key(self.db, key))? else {
+                let is_plain = self.db == 0 && self.buffer.get(Table::Strings, key)?.is_some();
+                return if is_plain { Err(Error::WRONG_TYPE) } else { Ok(None) };
+            };
+            let row = MainRow::decode(&row.value)?;
+            if row.kind == kind && !self.is_due(row.deadline)? {
+                return Collection::of_row(key, &row).map(Some);
+            }
+        }
         self.find_kind(key, kind)?.map(|value| Collection::decode(key, &value)).transpose()
+    }
+
+    /// Says whether a collection may go straight to its main row. That counts as less work than in
+    /// release 0.1.8, whose entries would end elsewhere in a replay.
+    fn has_quick_path(&self, key: &[u8]) -> bool {
+        self.may_write_chunks() && !is_long(key)
     }
 
     /// Writes the main row, which every change of a collection must do, and which aborts `WATCH`.
@@ -56,6 +72,13 @@ impl Context<'_> {
     pub fn save(&mut self, collection: &Collection) -> Result<()> {
         let key = &collection.key;
         if collection.total() > 0 || collection.kind == Kind::Stream {
+            if self.has_quick_path(key)
+                && let row_key = main_key(self.db, key)
+                && let Some(old) = self.buffer.get(Table::Keys, &row_key)?
+                && let Some(new) = collection.updated_row(&old.value)?
+            {
+                return self.buffer.write(Table::Keys, &row_key, Some(new));
+            }
             self.store(key, &collection.value())
         } else if self.delete(key)? {
             self.notify(Class::Generic, "del", key)
@@ -148,7 +171,7 @@ impl Context<'_> {
         }
         // Hashing a long key is work too.
         self.spend(key.len() / 64)?;
-        let Some(row) = self.buffer.get(Table::Keys, &main_row(self.db, key))? else {
+        let Some(row) = self.buffer.get(Table::Keys, &main_key(self.db, key))? else {
             return Ok(None);
         };
         Ok(Some(Stored { value: MainRow::decode(&row.value)?.value(), index: row.index }))
@@ -182,7 +205,7 @@ impl Context<'_> {
         if old.is_none() && new.is_none() {
             return Ok(());
         }
-        let row = main_row(self.db, key);
+        let row = main_key(self.db, key);
         self.buffer.write(Table::Keys, &row, new.map(|new| new.encode(key)))?;
         let (before, after) = (old.and_then(|it| it.deadline), new.and_then(|it| it.deadline));
         let fields = [old, new].map(|it| it.and_then(|it| it.field_deadline));

@@ -44,7 +44,7 @@
 //! The value of a `g` row is empty if the collection is deleted. Otherwise it is the range of
 //! suffixes that stay: the first one and the one after the last, each behind its length (4).
 
-use crate::codec::{Reader, put_bytes};
+use crate::codec::{Reader, Short, joined, short};
 use crate::error::{Error, Result};
 use crate::rows::Bytes;
 use blake2::{Blake2s256, Digest};
@@ -153,10 +153,14 @@ impl Value {
         self.body.first_chunk().copied().filter(|_| self.kind != Kind::String || self.is_packed)
     }
 
+    pub fn as_row(&self) -> MainRow<'_> {
+        let Value { kind, deadline, field_deadline, is_packed, .. } = *self;
+        MainRow { kind, deadline, field_deadline, is_packed, name: None, body: &self.body }
+    }
+
     /// The value of the main row of `key`.
     pub fn encode(&self, key: &[u8]) -> Bytes {
-        let mut out = Vec::with_capacity(10 + self.body.len());
-        out.extend_from_slice(&[self.kind as u8, if self.is_packed { IS_PACKED } else { 0 }]);
+        let mut out = short([&[self.kind as u8, if self.is_packed { IS_PACKED } else { 0 }]]);
         for (flag, at) in [(HAS_DEADLINE, self.deadline), (HAS_FIELD_DEADLINE, self.field_deadline)]
         {
             if let Some(at) = at {
@@ -166,10 +170,10 @@ impl Value {
         }
         if is_long(key) {
             out[1] |= HAS_NAME;
-            put_bytes(&mut out, key);
+            out.extend_from_slice(&(key.len() as u32).to_be_bytes());
+            out.extend_from_slice(key);
         }
-        out.extend_from_slice(&self.body);
-        out.into()
+        joined(&[&out, &self.body])
     }
 }
 
@@ -177,11 +181,11 @@ impl Value {
 pub(crate) struct MainRow<'a> {
     pub kind: Kind,
     pub deadline: Option<i64>,
-    field_deadline: Option<i64>,
-    is_packed: bool,
+    pub field_deadline: Option<i64>,
+    pub is_packed: bool,
     /// The key, if it is long.
     name: Option<&'a [u8]>,
-    body: &'a [u8],
+    pub body: &'a [u8],
 }
 
 impl<'a> MainRow<'a> {
@@ -247,7 +251,12 @@ pub(crate) fn short_name(name: &[u8]) -> Cow<'_, [u8]> {
 /// The key of a key's row in [`Table::Keys`](crate::Table::Keys). Every change of a collection
 /// rewrites that row.
 pub fn main_row(db: u8, key: &[u8]) -> Vec<u8> {
-    [&[db], &*short_name(key)].concat()
+    main_key(db, key).into_vec()
+}
+
+/// Returns the same as [`main_row`], mostly without an allocation.
+pub(crate) fn main_key(db: u8, key: &[u8]) -> Short {
+    short([&[db], &short_name(key)])
 }
 
 /// `tag` is [`DEADLINE`] or [`FIELD_DEADLINE`].

@@ -364,7 +364,9 @@ impl<'a> Run<'a> {
             COMMAND => {
                 let (db, may_block, receivers) = (db(reader)?, reader.bool()?, reader.u32()?);
                 let start = self.words.len();
-                for _ in 0..reader.u32().filter(|count| *count > 0)? {
+                let count = reader.u32().filter(|count| *count > 0)?;
+                self.words.reserve(count.min(64) as usize);
+                for _ in 0..count {
                     self.words.push(reader.bytes()?);
                 }
                 Item::Command { db, words: start..self.words.len(), may_block, receivers }

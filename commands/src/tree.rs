@@ -61,6 +61,8 @@ pub(crate) struct Tree {
     len: u64,
     /// How many records the command has put.
     puts: u64,
+    /// The rank of the last of them, unless it was added at an end.
+    last_between: Option<u64>,
 }
 
 impl Tree {
@@ -71,7 +73,13 @@ impl Tree {
             [] => Node::default(),
             _ => Node::decode(bytes, shape.width).ok_or(Error::CORRUPT)?,
         };
-        Ok(Tree { nodes: Nodes { object, shape }, len: root.count(), root, puts: 0 })
+        Ok(Tree {
+            nodes: Nodes { object, shape },
+            len: root.count(),
+            root,
+            puts: 0,
+            last_between: None,
+        })
     }
 
     /// Writes the nodes that have changed, and appends the root to `roots`.
@@ -85,6 +93,7 @@ impl Tree {
             roots.push(0);
             return Ok(());
         }
+        self.split_scattered(context)?;
         save_below(context, chunks, &mut self.root)?;
         self.root.encode(|parts| {
             let len: usize = parts.iter().map(|part| part.len()).sum();
@@ -100,17 +109,32 @@ impl Tree {
     }
 
     /// Reads the record with this rank, if there is one.
-    pub fn get(&self, context: &mut Context, mut rank: u64) -> Result<Option<&[u8]>> {
+    pub fn get(&self, context: &mut Context, rank: u64) -> Result<Option<&[u8]>> {
         if rank >= self.len {
             return Ok(None);
         }
         context.spend(1)?;
+        self.leaf(context, rank).map(|(leaf, at)| Some(leaf.record(at)))
+    }
+
+    /// Finds the leaf that has a rank, and the place in it.
+    fn leaf(&self, context: &mut Context, mut rank: u64) -> Result<(&Node, usize)> {
         let mut node = &self.root;
         while node.height > 0 {
             let (at, within) = node.locate(rank);
             (node, rank) = (self.nodes.child(context, node, at)?, within);
         }
-        Ok(Some(node.record(rank as usize)))
+        Ok((node, rank as usize))
+    }
+
+    /// Reads all records of a small tree.
+    pub fn records(&self, context: &mut Context) -> Result<Vec<&[u8]>> {
+        let mut records = Vec::with_capacity(self.len as usize);
+        while records.len() < self.len as usize {
+            let (leaf, _) = self.leaf(context, records.len() as u64)?;
+            records.extend((0..leaf.len()).map(|at| leaf.record(at)));
+        }
+        context.spend(records.len()).map(|()| records)
     }
 
     /// Reads a record that must exist.
@@ -214,28 +238,32 @@ impl Nodes {
         order: Order,
         visitor: Visitor,
     ) -> Result<bool> {
-        let ((first, from), (last, to)) = match node.height {
-            0 => ((ranks.start as usize, 0), (ranks.end as usize - 1, 0)),
-            _ => (node.locate(ranks.start), node.locate(ranks.end - 1)),
+        let in_order = |first: usize, last: usize| {
+            (first..last + 1)
+                .map(move |at| if order == Order::Ascending { at } else { last + first - at })
         };
-        for step in 0..last + 1 - first {
-            let at = if order == Order::Ascending { first + step } else { last - step };
-            let goes_on = if let Some(child) = node.children.get(at) {
-                let start = if at == first { from } else { 0 };
-                let end = if at == last { to + 1 } else { child.count };
-                let below = match child.node.get() {
-                    Some(below) => &**below,
-                    None => &self.load_child(context, child, node.height - 1)?,
-                };
-                self.visit(context, below, start..end, order, visitor)?
-            } else {
-                visitor(context, node.record(at))?
+        if node.height == 0 {
+            for (step, at) in in_order(ranks.start as usize, ranks.end as usize - 1).enumerate() {
+                if !visitor(context, node.record(at))? {
+                    return context.spend(step).map(|()| false);
+                }
+            }
+            return context.spend((ranks.end - ranks.start) as usize).map(|()| true);
+        }
+        let ((first, from), (last, to)) = (node.locate(ranks.start), node.locate(ranks.end - 1));
+        for at in in_order(first, last) {
+            let child = &node.children[at];
+            let start = if at == first { from } else { 0 };
+            let end = if at == last { to + 1 } else { child.count };
+            let below = match child.node.get() {
+                Some(below) => &**below,
+                None => &self.load_child(context, child, node.height - 1)?,
             };
-            if !goes_on {
-                return context.spend(step).map(|()| false);
+            if !self.visit(context, below, start..end, order, visitor)? {
+                return Ok(false);
             }
         }
-        context.spend(last + 1 - first).map(|()| true)
+        Ok(true)
     }
 
     /// Deletes the chunks that belong to these records of a leaf.
@@ -250,7 +278,11 @@ impl Nodes {
 }
 
 fn save_below(context: &mut Context, chunks: &mut Chunks, parent: &mut Node) -> Result<()> {
-    for at in 0..parent.children.len() {
+    let mut next = 0;
+    while let Some(skipped) = parent.children[next..].iter().position(|it| it.node.get().is_some())
+    {
+        let at = next + skipped;
+        next = at + 1;
         let child = &mut parent.children[at];
         // A large command would otherwise hold each node twice.
         let Some(mut node) = child.node.take() else { continue };

@@ -25,9 +25,9 @@ pub(super) struct Deadlines {
 }
 
 impl Deadlines {
-    pub fn read(roots: &mut Reader, object: Object) -> Result<Deadlines> {
+    pub fn read(roots: &mut Reader, object: Object) -> Result<Box<Deadlines>> {
         let by_field = Tree::read(roots, object, BY_FIELD)?;
-        Ok(Deadlines { by_field, by_time: Tree::read(roots, object, BY_TIME)? })
+        Ok(Box::new(Deadlines { by_field, by_time: Tree::read(roots, object, BY_TIME)? }))
     }
 
     pub fn save(&mut self, context: &mut Context, collection: &mut Collection) -> Result<()> {
@@ -57,7 +57,7 @@ impl Deadlines {
 
 impl Dictionary {
     pub fn deadline(&self, context: &mut Context, entry: &Entry) -> Result<Option<i64>> {
-        Ok(self.deadlines.find(context, entry)?.1)
+        self.deadlines.as_ref().map_or(Ok(None), |it| Ok(it.find(context, entry)?.1))
     }
 
     /// Sets or clears a field's deadline, which is not negative.
@@ -67,8 +67,12 @@ impl Dictionary {
         entry: &Entry,
         new: Option<i64>,
     ) -> Result<()> {
-        let (place, old) = self.deadlines.find(context, entry)?;
-        let Deadlines { by_field, by_time } = &mut self.deadlines;
+        if self.deadlines.is_none() && new.is_some() {
+            self.deadlines = Some(Deadlines::read(&mut Reader(&[]), *self.collection.object())?);
+        }
+        let Some(deadlines) = self.deadlines.as_deref_mut() else { return Ok(()) };
+        let (place, old) = deadlines.find(context, entry)?;
+        let Deadlines { by_field, by_time } = deadlines;
         let record = |at: i64| [at as u64, entry.sequence, entry.id.hash()].map(u64::to_be_bytes);
         if let Some(old) = old.map(record) {
             let rank = by_time.below(context, old[..2].as_flattened())?;
@@ -89,7 +93,8 @@ impl Dictionary {
         context: &mut Context,
         is_enough: &dyn Fn(&Context) -> bool,
     ) -> Result<()> {
-        while let Some((deadline, sequence, hash)) = self.deadlines.first(context)?
+        while let Some(deadlines) = &self.deadlines
+            && let Some((deadline, sequence, hash)) = deadlines.first(context)?
             && context.is_due(Some(deadline))?
         {
             let mut walk = self.walk(context, hash, 1)?;

@@ -64,8 +64,8 @@ impl Dictionary {
             return self.tree.visit(context, 0..self.len(), Order::Ascending, each).map(drop);
         }
         let mut records = Vec::with_capacity(self.len() as usize);
-        for rank in 0..self.len() {
-            records.push(Record::decode(self.tree.at(context, rank)?)?);
+        for record in self.tree.records(context)? {
+            records.push(Record::decode(record)?);
         }
         let mut sorted =
             Vec::from_iter(records.iter().map(|it| (self.place(it.sequence, it.short), it)));

@@ -30,7 +30,7 @@ pub(super) struct Record<'a> {
 }
 
 impl<'a> Record<'a> {
-    #[inline]
+    #[inline(always)]
     pub fn decode(record: &'a [u8]) -> Result<Self> {
         let decode = || {
             let reader = &mut Reader(record.get(HASH_BYTES..)?);

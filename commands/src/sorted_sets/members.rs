@@ -6,6 +6,7 @@ use super::unpacked::{Member, Score};
 use crate::args::{float, is};
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::layout::Kind;
 use crate::reply::Reply;
 
 #[derive(Default)]
@@ -114,7 +115,7 @@ pub(super) fn zrem(context: &mut Context, words: &[&[u8]]) -> Result {
 }
 
 pub(super) fn zcard(context: &mut Context, words: &[&[u8]]) -> Result {
-    Ok(Reply::count(SortedSet::open(context, words[1])?.map_or(0, |set| set.len())))
+    Ok(Reply::count(context.collection(words[1], Kind::SortedSet)?.map_or(0, |it| it.total())))
 }
 
 fn score(context: &mut Context, set: Option<&SortedSet>, member: &[u8]) -> Result {

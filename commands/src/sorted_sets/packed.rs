@@ -15,7 +15,7 @@
 
 use super::unpacked::{CHUNK, Member, Score};
 use crate::chunks::{Cell, Chunks};
-use crate::codec::{Reader, put_varint};
+use crate::codec::{Reader, put_varint, short};
 use crate::collection::Collection;
 use crate::context::Context;
 use crate::error::{Error, Result};
@@ -107,7 +107,7 @@ impl Packed {
 
     /// Counts the members that come before this member with this score.
     pub fn rank(&self, context: &mut Context, score: Score, member: &[u8]) -> Result<u64> {
-        let key = [&score.0.to_be_bytes(), &member[..member.len().min(HEAD_BYTES)]].concat();
+        let key = short([&score.0.to_be_bytes(), &member[..member.len().min(HEAD_BYTES)]]);
         let mut low = self.order.below(context, &key)?;
         if member.len() <= HEAD_BYTES {
             return Ok(low);

@@ -1,7 +1,7 @@
 //! The IDs of entries.
 
 use crate::args::parse_integer;
-use crate::codec::Reader;
+use crate::codec::{Reader, joined};
 use crate::error::{Error, Result};
 use crate::reply::Reply;
 
@@ -45,7 +45,9 @@ impl Id {
     }
 
     pub fn reply(self) -> Reply {
-        Reply::text(self.text())
+        let [mut ms, mut sequence] = [itoa::Buffer::new(); 2];
+        let (ms, sequence) = (ms.format(self.ms()), sequence.format(self.0 as u64));
+        Reply::Bulk(joined(&[ms.as_bytes(), b"-", sequence.as_bytes()]))
     }
 
     /// `ms-sequence`, or `ms` with the sequence number 0.

@@ -2,7 +2,7 @@
 
 use super::id::Id;
 use crate::chunks::Cell;
-use crate::codec::{Reader, put_list, put_sized};
+use crate::codec::{Reader, put_list, put_sized, short};
 use crate::collection::{Collection, Element, Walk};
 use crate::context::Context;
 use crate::error::{Error, Result};
@@ -151,7 +151,7 @@ impl Stream {
         self.tree.save(context, &mut self.rows.chunks, &mut self.rows.roots)?;
         let ids = [self.first, self.last, self.max_deleted].map(Id::bytes);
         let (added, generation) = (self.added.to_be_bytes(), self.generation.to_be_bytes());
-        self.rows.extra = [ids.as_flattened(), &added, &generation].concat();
+        short([ids.as_flattened(), &added, &generation])[..].clone_into(&mut self.rows.extra);
         context.save(&self.rows)
     }
 
@@ -280,8 +280,10 @@ impl Stream {
 
     /// Puts an entry into the tree, at this rank.
     fn pack(&mut self, context: &mut Context, rank: u64, id: Id, words: &[&[u8]]) -> Result<()> {
-        let (mut fields, mut record) = (Vec::with_capacity(size(words)), id.bytes().to_vec());
+        let mut fields = Vec::with_capacity(size(words));
         words.iter().for_each(|word| put_sized(&mut fields, word));
+        let mut record = Vec::with_capacity(SHAPE.width + 2 + fields.len().min(INLINE_BYTES));
+        record.extend_from_slice(&id.bytes());
         self.rows.chunks.cell(context, &fields, INLINE_BYTES)?.put(&mut record);
         self.tree.insert(context, rank, &record)
     }

@@ -13,7 +13,10 @@ const LONGEST_CUT: u64 = 1024;
 /// A command that puts at most so many records, into the middle of a sorted tree that has more than
 /// so many, splits leaves at [`SCATTERED_BYTES`].
 const FEW_PUTS: u64 = 16;
-const MANY_RECORDS: u64 = 256;
+const MANY_RECORDS: u64 = 2048;
+
+/// A leaf of so few records would be split again by most insertions.
+const FEW_RECORDS: usize = 5;
 
 /// How a record enters a tree. Queues grow at an end, so a split there leaves a full node behind.
 #[derive(Clone, Copy, PartialEq)]
@@ -22,6 +25,8 @@ enum Put {
     Between,
     Last,
     Instead,
+    /// Adds nothing, and splits the leaf.
+    Split,
 }
 
 impl Tree {
@@ -41,15 +46,26 @@ impl Tree {
         self.put(context, rank, record, Put::Instead)
     }
 
+    /// Halves the leaf of a lone change in a large sorted tree, so that the next logs fewer bytes.
+    pub(super) fn split_scattered(&mut self, context: &mut Context) -> Result<()> {
+        if let Some(rank) = self.last_between.take().filter(|rank| *rank < self.len)
+            && self.nodes.shape.width > 0
+            && self.puts <= FEW_PUTS
+            && self.len > MANY_RECORDS
+            && let (leaf, _) = self.leaf(context, rank)?
+            && leaf.fill() > SCATTERED_BYTES
+            && leaf.len() > FEW_RECORDS
+        {
+            self.put(context, rank, &[], Put::Split)?;
+        }
+        Ok(())
+    }
+
     fn put(&mut self, context: &mut Context, rank: u64, record: &[u8], how: Put) -> Result<()> {
         context.spend(1)?;
         self.puts += 1;
+        self.last_between = matches!(how, Put::Between | Put::Instead).then_some(rank);
         let width = self.nodes.shape.width;
-        let is_scattered = matches!(how, Put::Between | Put::Instead)
-            && width > 0
-            && self.puts <= FEW_PUTS
-            && self.len > MANY_RECORDS;
-        let how = (how, if is_scattered { SCATTERED_BYTES } else { LEAF_BYTES });
         if let Some((separator, second)) =
             self.nodes.put(context, &mut self.root, rank, record, how)?
         {
@@ -107,7 +123,7 @@ impl Nodes {
         node: &mut Node,
         rank: u64,
         record: &[u8],
-        (how, leaf_bytes): (Put, usize),
+        how: Put,
     ) -> Result<Option<(Vec<u8>, Node)>> {
         let width = self.shape.width;
         if node.height == 0 {
@@ -115,32 +131,32 @@ impl Nodes {
             if how == Put::Instead {
                 self.free(context, node, at..at + 1)?;
                 node.replace(at, record);
-            } else {
+            } else if how != Put::Split {
                 node.insert(at, record);
             }
         } else {
             let (mut at, mut within) = node.locate(rank);
+            let adds = !matches!(how, Put::Instead | Put::Split);
             // The separator says which of two children takes a record between them.
-            if within == 0 && at > 0 && record < node.key(at, width) {
+            if adds && within == 0 && at > 0 && record < node.key(at, width) {
                 (at, within) = (at - 1, node.children[at - 1].count);
             }
             let below = self.child_mut(context, node, at)?;
-            let split = self.put(context, below, within, record, (how, leaf_bytes))?;
-            node.is_changed |= how != Put::Instead;
-            node.children[at].count += u64::from(how != Put::Instead);
+            let split = self.put(context, below, within, record, how)?;
+            node.is_changed |= adds;
+            node.children[at].count += u64::from(adds);
             let Some((separator, second)) = split else { return Ok(None) };
             node.children[at].count -= second.count();
             node.insert_child(at + 1, second, &separator, width);
         }
-        // A leaf of very few records would be split again by most insertions.
-        let most = if node.height == 0 && node.len() > 5 { leaf_bytes } else { LEAF_BYTES };
-        if node.fill() <= most || node.len() < 2 {
+        let is_full = node.fill() > LEAF_BYTES || (how == Put::Split && node.height == 0);
+        if !is_full || node.len() < 2 {
             return Ok(None);
         }
         let at = match how {
             Put::First => 1,
             Put::Last => node.len() - 1,
-            Put::Between | Put::Instead => node.middle(width),
+            Put::Between | Put::Instead | Put::Split => node.middle(width),
         };
         Ok(Some((node.separator(at, width).to_vec(), node.split_off(at))))
     }

@@ -36,7 +36,6 @@ fn change(context: &mut Context, tree: &mut Tree, model: &mut Vec<Vec<u8>>, grow
     assert_eq!(tree.find(context, &record), Ok((ranks.start, first)));
     // Short records at one end fill the small leaves of single changes.
     let longest = if at < model.len() / 4 { 40 } else { 1400 };
-    tree.puts %= 32;
     record.resize(32 + context.random_below(longest) as usize, context.random() as u8);
     if !ranks.is_empty() && context.random_below(8) == 0 {
         tree.replace(context, ranks.start, &record).unwrap();
@@ -63,6 +62,8 @@ fn a_tree_grows_and_shrinks_as_a_vector_does_and_leaves_no_chunk_behind() {
         let mut tree = Tree::read(&mut Reader(&roots), chunks.object, SHAPE).unwrap();
         for _ in 0..if round % 16 < 4 { 1200 } else { 200 } {
             change(&mut context, &mut tree, &mut model, round % 16 < 4);
+            tree.puts %= 32;
+            tree.split_scattered(&mut context).unwrap();
         }
         if round % 16 == 15 {
             tree.remove(&mut context, 1..u64::MAX).unwrap();

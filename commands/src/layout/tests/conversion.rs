@@ -112,7 +112,7 @@ fn a_long_element_converts_no_more_of_an_old_collection_than_a_short_one() {
         };
         lines.split("; ").chain([list]).for_each(|line| compare(&mut stores, line));
         assert!(stores[0].element_rows() > 200, "{add}");
-        (5000..5100).for_each(|n| compare(&mut stores, &format!("{add} {}", words(n))));
+        (20_000..20_150).for_each(|n| compare(&mut stores, &format!("{add} {}", words(n))));
         compare(&mut stores, list);
         assert_eq!(stores[0].element_rows(), 0, "{add}");
         let [old, new] = stores.map(|store| {

@@ -23,8 +23,8 @@ fn a_small_collection_is_one_row() {
     pin(
         &store,
         &[
-            ("HGETALL h", [2, 579, 0, 0]),
-            ("HSET h a b", [3, 579, 1, 595]),
+            ("HGETALL h", [1, 579, 0, 0]),
+            ("HSET h a b", [2, 579, 1, 595]),
             ("DEL h", [3, 579, 2, 5]),
         ],
     );
@@ -40,13 +40,13 @@ fn a_change_of_a_list_writes_one_path() {
     pin(
         &store,
         &[
-            ("RPUSH l a", [5, 421, 3, 469]),
-            ("LPOP l", [5, 2087, 3, 2123]),
-            ("LSET l 15000 a", [5, 2083, 2, 1952]),
-            ("LRANGE l 15000 15099", [4, 2083, 0, 0]),
-            ("LREM l 1 job:15000", [97, 173095, 3, 2115]),
-            ("LINSERT l AFTER job:15000 a", [97, 173095, 3, 2131]),
-            ("LTRIM l 29000 -1", [5, 2102, 39, 1335]),
+            ("RPUSH l a", [4, 421, 3, 469]),
+            ("LPOP l", [4, 2087, 3, 2123]),
+            ("LSET l 15000 a", [4, 2083, 2, 1952]),
+            ("LRANGE l 15000 15099", [3, 2083, 0, 0]),
+            ("LREM l 1 job:15000", [96, 173095, 3, 2115]),
+            ("LINSERT l AFTER job:15000 a", [96, 173095, 3, 2131]),
+            ("LTRIM l 29000 -1", [4, 2102, 39, 1335]),
             ("DEL l", [3, 38, 3, 18]),
         ],
     );
@@ -59,13 +59,13 @@ fn a_rank_reads_one_path_and_a_trim_writes_few_rows() {
     pin(
         &store,
         &[
-            ("ZRANK z job:14000", [6, 3488, 0, 0]),
-            ("ZCOUNT z 500 15000", [6, 4592, 0, 0]),
-            ("ZRANGE z 9000 9099", [5, 4226, 0, 0]),
-            ("ZADD z 20000 new", [7, 2984, 6, 3132]),
-            ("ZPOPMIN z", [9, 5778, 5, 3643]),
-            ("ZREMRANGEBYSCORE z 0 999", [13, 17446, 11, 707]),
-            ("ZREMRANGEBYSCORE z 0 14999", [460, 611124, 456, 143736]),
+            ("ZRANK z job:14000", [5, 3488, 0, 0]),
+            ("ZCOUNT z 500 15000", [5, 4592, 0, 0]),
+            ("ZRANGE z 9000 9099", [4, 4226, 0, 0]),
+            ("ZADD z 20000 new", [6, 2984, 6, 3132]),
+            ("ZPOPMIN z", [8, 5778, 5, 3643]),
+            ("ZREMRANGEBYSCORE z 0 999", [12, 17446, 11, 707]),
+            ("ZREMRANGEBYSCORE z 0 14999", [459, 611124, 456, 143736]),
         ],
     );
 }
@@ -92,9 +92,9 @@ fn a_trim_of_a_stream_writes_few_rows() {
     pin(
         &store,
         &[
-            ("XADD x MAXLEN 5000 * a b", [7, 3557, 5, 3636]),
-            ("XRANGE x 2000 + COUNT 10", [4, 2512, 0, 0]),
-            ("XTRIM x MINID 2500", [6, 2865, 43, 2127]),
+            ("XADD x MAXLEN 5000 * a b", [6, 3557, 5, 3636]),
+            ("XRANGE x 2000 + COUNT 10", [3, 2512, 0, 0]),
+            ("XTRIM x MINID 2500", [5, 2865, 43, 2127]),
         ],
     );
 }
@@ -114,7 +114,7 @@ fn a_command_on_a_long_string_touches_one_chunk_or_none() {
             ("EXPIRE page 9", [4, 22, 3, 67]),
             ("TTL page", [2, 22, 0, 0]),
             ("KEYS *", [1, 22, 0, 0]),
-            ("RENAME page other", [7, 44, 3, 36]),
+            ("RENAME page other", [5, 22, 3, 36]),
             ("DEL page", [3, 22, 51, 1037]),
         ],
     );
@@ -188,4 +188,15 @@ fn long_strings_are_told_from_keys_that_were_never_plain() {
     assert_eq!(crate::read_string(&store.rows, b"long").unwrap()[4999..], *b"\0v");
     store.run("EXPIRE long 9");
     assert_eq!(crate::long_strings(&store.rows), None);
+}
+
+#[test]
+fn single_additions_leave_small_leaves() {
+    let mut store = Store::packing();
+    store.fill("ZADD z", 0..3000, |n| format!("{n} job:{n}"));
+    let line = |n: usize| format!("ZADD z {} new:{n}", n * 997 % 3000);
+    let bytes = |store: &Store| (1..=50).map(|n| store.cost(&[&line(n)])[3]).sum::<usize>() / 50;
+    let before = bytes(&store);
+    (100..700).for_each(|n| drop(store.run(&line(n))));
+    assert!(bytes(&store) < before / 2, "{} bytes after {before}", bytes(&store));
 }
