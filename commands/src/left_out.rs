@@ -24,15 +24,9 @@ pub const GROUPS: &[Group] = &[
         names: &["RESTORE-ASKING", "MIGRATE"],
     },
     Group {
-        what: "monitoring and tracking of other clients",
-        instead: "Keyspace notifications tell of writes.",
-        names: &[
-            "MONITOR",
-            "CLIENT|TRACKING",
-            "CLIENT|TRACKINGINFO",
-            "CLIENT|CACHING",
-            "CLIENT|GETREDIR",
-        ],
+        what: "reports on Redis's allocator",
+        instead: "Data is on disk: see `INFO memory`, `MEMORY USAGE` and `chainring status`.",
+        names: &["MEMORY|DOCTOR", "MEMORY|MALLOC-STATS", "MEMORY|PURGE", "MEMORY|STATS"],
     },
     Group {
         what: "modules and the script debugger",
@@ -107,8 +101,8 @@ pub const GROUPS: &[Group] = &[
 
 /// The commands that scripts cannot call. Most are answered by a node.
 const OF_THE_NODE: &str = "ACL AUTH CHAINRING CLIENT CLUSTER COMMAND CONFIG DISCARD EXEC FCALL \
-    FCALL_RO FUNCTION HELLO IMPORT \
-    INFO MODULE MULTI PSUBSCRIBE PUBSUB PUNSUBSCRIBE QUIT READONLY READWRITE RESET ROLE SCRIPT \
+    FCALL_RO FUNCTION HELLO IMPORT INFO MODULE MONITOR \
+    MULTI PSUBSCRIBE PUBSUB PUNSUBSCRIBE QUIT READONLY READWRITE RESET ROLE SCRIPT \
     SENTINEL SLOWLOG SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE UNSUBSCRIBE UNWATCH WATCH";
 
 /// The text of the error reply to a command that is left out. `name` is in any case, and that of a

@@ -2,9 +2,10 @@
 //!
 //! Each connection holds a [`Registration`] in its server's [`Clients`], and keeps its [`Client`]
 //! up to date for other connections to read. `CLIENT LIST` prints all fields of Redis 7.2, because
-//! client libraries parse them by name and fail on a missing one. The fields for subscriptions,
-//! transactions and tracking are constant.
+//! client libraries parse them by name and fail on a missing one. The fields for subscriptions
+//! and transactions are constant.
 
+use super::pushes::{Inbox, Push};
 use super::users::{Rights, User};
 use super::wire::Protocol;
 use super::words::printable;
@@ -40,6 +41,7 @@ pub(super) struct Client {
     db: AtomicU8,
     /// Whether the connection is a subscriber that receives published messages.
     pub(super) listens: AtomicBool,
+    pub(super) inbox: Inbox,
     /// Notified when the connection must close.
     killed: Notify,
     buffers: BufferSizes,
@@ -69,6 +71,9 @@ struct Details {
     user: Option<Arc<User>>,
     no_evict: bool,
     no_touch: bool,
+    is_monitor: bool,
+    /// The flags of tracking, and the field `redir`.
+    tracking: (&'static str, i64),
     /// The last command and its subcommand, if any.
     last: Option<(&'static str, Option<&'static str>)>,
     /// When the last command arrived.
@@ -115,6 +120,8 @@ impl Clients {
             user: None,
             no_evict: false,
             no_touch: false,
+            is_monitor: false,
+            tracking: ("", -1),
             last: None,
             received: now,
         };
@@ -128,12 +135,18 @@ impl Clients {
             is_resp3: AtomicBool::new(false),
             db: AtomicU8::new(0),
             listens: AtomicBool::new(false),
+            inbox: Inbox::default(),
             killed: Notify::new(),
             buffers: BufferSizes::default(),
             details: Mutex::new(details),
         });
         self.all().insert(number, Arc::clone(&client));
         Registration { clients: Arc::clone(self), client }
+    }
+
+    /// Finds an open connection by its id.
+    pub(super) fn find(&self, number: u64) -> Option<Arc<Client>> {
+        self.all().get(&number).cloned()
     }
 
     /// Formats the reply to `CLIENT LIST`.
@@ -221,6 +234,24 @@ impl Client {
     /// Makes the connection close at once.
     pub(super) fn kill(&self) {
         self.killed.notify_one();
+    }
+
+    /// Queues a push behind this many replies. If too many wait, closes the connection and returns
+    /// `false`.
+    pub(super) fn push(&self, replies: u64, push: Push) -> bool {
+        let fits = self.inbox.put(replies, push);
+        if !fits {
+            self.kill();
+        }
+        fits
+    }
+
+    pub(super) fn show_tracking(&self, flags: &'static str, redirect: i64) {
+        self.details().tracking = (flags, redirect);
+    }
+
+    pub(super) fn show_monitoring(&self, is_monitor: bool) {
+        self.details().is_monitor = is_monitor;
     }
 
     /// Sets the connection's user and rights. `None` logs it out.
@@ -347,9 +378,12 @@ impl Client {
         let (input, room, output, held) = (load(input), load(room), load(output), load(held));
         let mut flags = String::new();
         let listens = self.listens.load(Ordering::Relaxed);
-        for (flag, is_set) in [('P', listens), ('e', details.no_evict), ('T', details.no_touch)] {
+        let Details { is_monitor, tracking: (tracks, redirect), no_evict, no_touch, .. } = *details;
+        for (flag, is_set) in
+            [("O", is_monitor), ("P", listens), (tracks, true), ("e", no_evict), ("T", no_touch)]
+        {
             if is_set {
-                flags.push(flag);
+                flags.push_str(flag);
             }
         }
         if flags.is_empty() {
@@ -373,8 +407,8 @@ impl Client {
              idle={idle} flags={flags} db={db} sub=0 psub=0 ssub=0 multi=-1 qbuf={input} \
              qbuf-free={room} argv-mem=0 multi-mem=0 rbs={output} rbp={output} obl={output} \
              oll=0 omem={held} tot-mem={total} \
-             events={events} cmd={command} user={user} redir=-1 resp={} lib-name={library} \
-             lib-ver={library_version}",
+             events={events} cmd={command} user={user} redir={redirect} resp={} \
+             lib-name={library} lib-ver={library_version}",
             self.protocol().number()
         );
     }

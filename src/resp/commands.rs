@@ -20,6 +20,7 @@ mod hello;
 pub(super) mod info;
 mod keys;
 mod module;
+mod monitor;
 mod ping;
 mod pubsub;
 mod quit;
@@ -31,6 +32,7 @@ mod select;
 mod sentinel;
 mod slowlog;
 mod subscribe;
+mod tracking;
 mod transaction;
 mod wait;
 
@@ -71,6 +73,7 @@ pub(super) const COMMANDS: &[&Command] = &[
     &command::COMMAND,
     &config::CONFIG,
     &module::MODULE,
+    &monitor::MONITOR,
     &slowlog::SLOWLOG,
 ];
 

@@ -2,6 +2,8 @@
 
 use super::chains::{Listener, Pages, Topic};
 use super::client::Client;
+use super::monitors::Monitoring;
+use super::tracking::Tracking;
 use super::users::User;
 use chainring_commands::glob::Pattern;
 use chainring_commands::{RunWriter, Version};
@@ -30,6 +32,8 @@ pub(super) struct Settings {
     pub(super) is_of_sentinel: bool,
     pub(super) subscriptions: Subscriptions,
     pub(super) transaction: Transaction,
+    pub(super) tracking: Option<Box<Tracking>>,
+    pub(super) monitoring: Option<Monitoring>,
     /// The backup that the client is reading.
     pub(super) backup: Option<Arc<tokio::sync::Mutex<Option<Pages>>>>,
 }

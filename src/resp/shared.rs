@@ -7,6 +7,7 @@ use super::cursor::Cursors;
 use super::guard::Authenticator;
 use super::info_cache::InfoCache;
 use super::large::Large;
+use super::monitors::Monitors;
 use super::stats::Stats;
 use super::tls::Tls;
 use super::wire::Bounds;
@@ -107,6 +108,7 @@ pub(super) struct Shared {
     /// Cached statistics for `INFO`, and master names for `SENTINEL`.
     pub(super) info_cache: InfoCache,
     pub(super) stats: Stats,
+    pub(super) monitors: Arc<Monitors>,
     /// Whether the server has been told to shut down.
     pub(super) is_stopping: AtomicBool,
     /// The memory budget of all connections.
@@ -172,6 +174,7 @@ impl Shared {
             tls,
             info_cache: InfoCache::default(),
             stats: Stats::default(),
+            monitors: Arc::default(),
             is_stopping: AtomicBool::new(false),
             budget: Arc::new(Budget::new(limits.memory_bytes, limits.reply_bytes)),
             slots: Arc::new(Semaphore::new(limits.connections)),

@@ -1,5 +1,6 @@
 //! `CLIENT`: inspects and manages this node's connections.
 
+use super::tracking::{CACHING, GETREDIR, TRACKING, TRACKINGINFO};
 use crate::resp::chains::Unblock;
 use crate::resp::client::{Filter, client_name};
 use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
@@ -18,7 +19,22 @@ pub(super) const CLIENT: Command = Command {
     since: "2.4.0",
     summary: "Inspects and manages the connections of this node.",
     subcommands: &[
-        GETNAME, ID, INFO, KILL, LIST, NO_EVICT, NO_TOUCH, REPLY, SETINFO, SETNAME, UNBLOCK, HELP,
+        CACHING,
+        GETNAME,
+        GETREDIR,
+        ID,
+        INFO,
+        KILL,
+        LIST,
+        NO_EVICT,
+        NO_TOUCH,
+        REPLY,
+        SETINFO,
+        SETNAME,
+        TRACKING,
+        TRACKINGINFO,
+        UNBLOCK,
+        HELP,
     ],
     ..ROW
 };

@@ -8,6 +8,7 @@ use crate::resp::users::Rights;
 use crate::resp::wire::Words;
 use crate::resp::words::{SYNTAX, few, pattern};
 use chainring_commands::Reply;
+use chainring_commands::key_specs::{self, Place};
 
 const ROW: Command = Command { flags: LOCAL, group: "server", since: "2.8.13", ..Command::NEW };
 
@@ -15,8 +16,8 @@ pub(super) const COMMAND: Command = Command {
     name: "COMMAND",
     arity: -1,
     summary: "Describes the commands.",
-    differs: Some(("COMMAND", "the commands in the table below; no key specifications")),
-    subcommands: &[COUNT, DOCS, INFO, GETKEYS, LIST, HELP],
+    differs: Some(("COMMAND", "the commands in the table below; no tips, and no notes on keys")),
+    subcommands: &[COUNT, DOCS, INFO, GETKEYS, GETKEYSANDFLAGS, LIST, HELP],
     run: |call| Ok(Action::Reply(info(call.table, &[]))),
     ..ROW
 };
@@ -56,8 +57,16 @@ const GETKEYS: Command = Command {
         Argument::new("command", Kind::Text),
         Argument::new("arg", Kind::Text).optional().many(),
     ],
-    run: |call| keys_of(call, &call.words[2..]).map(Action::Reply),
+    run: |call| Ok(Action::Reply(Reply::bulks(keys_of(call, &call.words[2..])?.1))),
     ..ROW
+};
+
+const GETKEYSANDFLAGS: Command = Command {
+    name: "GETKEYSANDFLAGS",
+    since: "7.0.0",
+    summary: "Returns the keys of a command, each with what the command does to it.",
+    run: keys_and_flags,
+    ..GETKEYS
 };
 
 const LIST: Command = Command {
@@ -134,8 +143,22 @@ fn list(call: &Call<'_>, filter: &Words<'_>) -> Result<Reply, Reply> {
     Ok(Reply::Array(chosen.into_iter().map(|(name, _)| Reply::text(&name)).collect()))
 }
 
-/// Answers `COMMAND GETKEYS command [arg …]`.
-fn keys_of(call: &Call<'_>, words: &Words<'_>) -> Result<Reply, Reply> {
+fn keys_and_flags(call: &mut Call<'_>) -> CommandResult {
+    let words = &call.words[2..];
+    let (command, keys) = keys_of(call, words)?;
+    let own = [command.own_key_flags(); 2];
+    let flags = command.spec.map_or(own, |spec| key_specs::flags(spec, words));
+    let pair = |(at, key): (usize, &[u8])| {
+        Reply::Array(vec![Reply::bulk(key), key_specs::flag_set(flags[at.min(1)])])
+    };
+    Ok(Action::Reply(Reply::Array(keys.into_iter().enumerate().map(pair).collect())))
+}
+
+/// Finds the command that `words` call, and its keys.
+fn keys_of<'a>(
+    call: &Call<'_>,
+    words: &Words<'a>,
+) -> Result<(&'static Command, Vec<&'a [u8]>), Reply> {
     let (command, _) =
         find_full(call.table, words[0]).ok_or(Reply::error("ERR Invalid command specified"))?;
     let found = match words.get(1).filter(|_| !command.subcommands.is_empty()) {
@@ -149,7 +172,10 @@ fn keys_of(call: &Call<'_>, words: &Words<'_>) -> Result<Reply, Reply> {
     if keys.is_empty() && !found.flag_words().contains(&"movablekeys") {
         return Err(Reply::error("ERR The command has no key arguments"));
     }
-    Ok(Reply::bulks(keys))
+    if keys.is_empty() && found.group != "scripting" {
+        return Err(Reply::error("ERR Invalid arguments specified for command"));
+    }
+    Ok((found, keys))
 }
 
 /// Answers `COMMAND INFO [name …]`, and plain `COMMAND`.
@@ -205,13 +231,26 @@ impl Command {
         CATEGORIES.into_iter().filter(|category| belongs(category)).collect()
     }
 
+    /// Returns the flags of the keys that only this entry names, and no [`spec`](Self::spec).
+    fn own_key_flags(&self) -> &'static str {
+        match self.group {
+            "pubsub" => "not_key",
+            "transactions" => "RO",
+            _ if self.flags.needs.has(Rights::WRITE) => "RW access update",
+            _ => "RO access",
+        }
+    }
+
     /// Builds the command's entry in `COMMAND` and `COMMAND INFO`.
     fn info(&self, container: Option<&str>) -> Reply {
         let (first, last, step) = self.keys;
         let categories = self.categories().into_iter();
         let categories =
             categories.map(|category| Reply::Simple(format!("@{category}").into())).collect();
-        let none = || Reply::Array(Vec::new());
+        let mut places = self.spec.map(key_specs::of).unwrap_or_default();
+        if places.is_empty() && first > 0 {
+            places.push((Place::Range(first, last, step), self.own_key_flags()));
+        }
         Reply::Array(vec![
             Reply::text(self.full_name(container)),
             Reply::Integer(self.arity.into()),
@@ -220,8 +259,8 @@ impl Command {
             Reply::Integer(last),
             Reply::Integer(step),
             Reply::Set(categories),
-            none(),
-            none(),
+            Reply::Array(Vec::new()),
+            Reply::Array(places.into_iter().map(|(place, flags)| place.describe(flags)).collect()),
             Reply::Array(self.subcommands.iter().map(|sub| sub.info(Some(self.name))).collect()),
         ])
     }

@@ -282,7 +282,7 @@ fn clients(shared: &Shared) -> Lines {
         line("total_blocking_keys", keys),
         line("total_blocking_keys_on_nokey", in_groups),
     ]);
-    all.push(line("tracking_clients", 0));
+    all.push(line("tracking_clients", trackers(shared)[0]));
     all.push(line("pubsub_clients", subscribers(shared)[0]));
     all.push(line("watching_clients", 0));
     all
@@ -353,7 +353,14 @@ fn stats(shared: &Shared) -> Lines {
     all.push(line("instantaneous_ops_per_sec", shared.info_cache.commands_a_second(commands)));
     let [_, channels, patterns] = subscribers(shared);
     all.extend([line("pubsub_channels", channels), line("pubsub_patterns", patterns)]);
+    let [_, keys, items, prefixes] = trackers(shared);
+    all.extend([line("tracking_total_keys", keys), line("tracking_total_items", items)]);
+    all.push(line("tracking_total_prefixes", prefixes));
     all
+}
+
+fn trackers(shared: &Shared) -> [usize; 4] {
+    shared.chains.as_ref().map_or([0; 4], |chains| chains.events().trackers.totals())
 }
 
 /// Returns the numbers of subscribers, subscribed channels and subscribed patterns.

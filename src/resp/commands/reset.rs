@@ -11,8 +11,8 @@ pub(super) const RESET: Command = Command {
     flags: OPEN,
     group: "connection",
     since: "6.2.0",
-    summary: "Clears the connection's name, user, transaction and subscriptions, and switches back \
-        to RESP2 and database 0.",
+    summary: "Clears the connection's name, user, transaction, subscriptions, tracking and \
+        monitoring, and switches back to RESP2 and database 0.",
     run: reset,
     ..Command::NEW
 };

@@ -1,0 +1,160 @@
+//! The connections of a node that have `CLIENT TRACKING` on, which are called *trackers*.
+//!
+//! The [`table`] decides on invalidations, from the entries that the local replica commits. All
+//! trackers are closed when [`Delivery`] finds that the node may have missed an entry.
+
+mod table;
+
+pub(in crate::resp) use table::overlap;
+
+use super::Chains;
+use crate::resp::client::Client;
+use crate::resp::pushes::Push;
+use chainring_commands::tracking::Change;
+use chainring_commands::{Bytes, Table as Rows};
+use chainring_model::front::delivery::{Barrier, Delivery, Member};
+use chainring_model::kv::{self, Effects};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use table::{Table, Tell};
+use tokio::sync::Notify;
+
+/// Maximum memory of the keys that a node remembers: about a million short ones.
+const TABLE_BYTES: usize = 128 << 20;
+
+/// Maximum time for which the reply to a write waits for its invalidations.
+const WRITE_WAIT: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+pub(in crate::resp) struct Trackers {
+    state: Mutex<State>,
+    has_clients: AtomicBool,
+    /// Notified when changes have been applied.
+    progress: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    table: Table,
+    /// The connection of each tracker, and the one to which it redirects.
+    clients: BTreeMap<u64, (Arc<Client>, Option<Arc<Client>>)>,
+    delivery: Delivery,
+}
+
+impl Trackers {
+    /// Adds a tracker, or changes its options.
+    pub fn enter(
+        &self,
+        tracker: u64,
+        clients: (Arc<Client>, Option<Arc<Client>>),
+        prefixes: &BTreeSet<Bytes>,
+    ) {
+        let mut state = self.state();
+        state.clients.insert(tracker, clients);
+        state.table.enter(tracker, prefixes);
+        self.has_clients.store(true, Relaxed);
+    }
+
+    pub fn leave(&self, tracker: u64) {
+        let mut state = self.state();
+        state.clients.remove(&tracker);
+        state.table.leave(tracker);
+        self.has_clients.store(!state.clients.is_empty(), Relaxed);
+        self.progress.notify_waiters();
+    }
+
+    /// Does [`Table::read`].
+    pub fn read(&self, tracker: u64, reply: u64, keys: &[&[u8]]) {
+        self.state().update(&|table, _| table.read(tracker, reply, keys));
+    }
+
+    /// Does [`Table::totals`].
+    pub fn totals(&self) -> [usize; 4] {
+        self.state().table.totals()
+    }
+
+    #[inline]
+    pub(super) fn has_clients(&self) -> bool {
+        self.has_clients.load(Relaxed)
+    }
+
+    pub(super) fn committed(&self, index: u64, effects: &Effects) {
+        let mut state = self.state();
+        if state.delivery.on_commit(index) {
+            state.close_all();
+        }
+        if !state.clients.is_empty() {
+            let changes = changes(effects);
+            state.update(&|table, tell| table.apply(&changes, tell));
+            self.progress.notify_waiters();
+        }
+    }
+
+    pub(super) fn poll(&self, member: Option<Member>) {
+        let mut state = self.state();
+        if state.delivery.on_poll(member) {
+            state.close_all();
+        }
+        self.progress.notify_waiters();
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        // No code that holds this lock can panic half way through a change.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    /// Changes the table, keeps it within its bound, and queues the invalidations.
+    fn update(&mut self, change: &dyn Fn(&mut Table, Tell)) {
+        let tell = &mut |tracker, replies, keys| {
+            if let Some((client, target)) = self.clients.get(&tracker)
+                && !client.push(replies, Push::Invalidation(keys))
+            {
+                target.iter().for_each(|target| target.kill());
+            }
+        };
+        change(&mut self.table, tell);
+        self.table.evict(TABLE_BYTES, tell);
+    }
+
+    fn close_all(&self) {
+        for (client, target) in self.clients.values() {
+            target.iter().chain([client]).for_each(|client| client.kill());
+        }
+    }
+}
+
+impl Chains {
+    /// Waits until the invalidations of the acknowledged writes to `chain` are queued. The tail
+    /// answers before other nodes learn of a commit, so without this wait a client would find the
+    /// old value in its cache after its own write.
+    pub(super) async fn await_invalidations(&self, chain: usize) {
+        let (trackers, mut barrier) = (&self.events().trackers, Barrier::default());
+        let wait = async {
+            while let Some(member) = self.node().member(chain).filter(|_| trackers.has_clients()) {
+                let progress = trackers.progress.notified();
+                if trackers.state().delivery.has_passed(&mut barrier, member) {
+                    return;
+                }
+                progress.await;
+            }
+        };
+        // The write has happened, so its reply must not wait for a failover.
+        let _ = tokio::time::timeout(WRITE_WAIT, wait).await;
+    }
+}
+
+fn changes(effects: &Effects) -> Vec<Change> {
+    let writes = &mut effects.writes.iter().map(|(key, value)| {
+        let table = match key.table() {
+            kv::Table::Plain => Rows::Strings,
+            kv::Table::Keys => Rows::Keys,
+            _ => Rows::Parts,
+        };
+        (table, &key[..], value.as_deref())
+    });
+    Change::of_entry(writes, effects.messages.last().map(|message| &message[..]))
+}

@@ -1,0 +1,78 @@
+//! Writes invalidations and the lines of `MONITOR` between a connection's replies.
+
+use super::Connection;
+use crate::resp::command::Call;
+use crate::resp::monitors;
+use crate::resp::pushes::{Keys, Push};
+use crate::resp::wire::Protocol;
+use chainring_commands::Reply;
+
+/// Shows a command to the monitors. Its reply has the number `reply`.
+#[cold]
+pub(super) fn show(call: &Call<'_>, reply: u64) {
+    // Unknown commands and settings may hold passwords, as `ACL SETUSER` does.
+    let is_unknown =
+        call.row.name.is_empty() || call.words.len() > 1 && !call.row.subcommands.is_empty();
+    let is_hidden = is_unknown
+        || call.row.flags.words.contains(&"admin")
+        || matches!(call.command.name, "CONFIG" | "SENTINEL" | "CHAINRING");
+    call.shared.monitors.show((call.client, reply), call.settings.db, call.words, is_hidden);
+}
+
+impl Connection {
+    /// Writes the pushes that are due until `out` has `max` bytes. Returns whether it wrote any.
+    #[cold]
+    pub(super) fn emit_pushes(&mut self, max: usize) -> bool {
+        let before = self.out.len();
+        while self.out.len() < max
+            && self.is_between_replies()
+            && !(self.closing && self.slots.is_empty())
+            && let Some(push) = self.client.inbox.take(self.first)
+        {
+            match push {
+                Push::Invalidation(keys) => self.route_invalidation(keys),
+                Push::Redirected(keys) => self.write_invalidation(keys),
+                Push::Line(_) if self.settings.monitoring.is_none() => {}
+                Push::Line(_) if !self.client.rights().has(monitors::NEEDS) => self.client.kill(),
+                Push::Line(line) => self.out.extend_from_slice(&line),
+            }
+        }
+        self.out.len() > before
+    }
+
+    fn route_invalidation(&mut self, keys: Keys) {
+        let Some(tracking) = &mut self.settings.tracking else { return };
+        let keys = keys.and_then(|keys| tracking.permitted(keys));
+        let is_resp3 = self.client.protocol() == Protocol::Resp3;
+        match &tracking.options.redirect {
+            _ if keys.as_ref().is_some_and(Vec::is_empty) => {}
+            None if is_resp3 => self.write_invalidation(keys),
+            None => {}
+            Some(target) if self.shared.clients.find(target.number).is_some() => {
+                if !target.push(0, Push::Redirected(keys)) {
+                    self.client.kill();
+                }
+            }
+            Some(_) => {
+                tracking.set_broken(true);
+                if is_resp3 {
+                    let kind = Reply::text("tracking-redir-broken");
+                    let push = Reply::Array(vec![kind, Reply::Integer(tracking.redirect())]);
+                    push.encode_push(true, &mut self.out);
+                }
+            }
+        }
+    }
+
+    fn write_invalidation(&mut self, keys: Keys) {
+        let is_resp3 = self.client.protocol() == Protocol::Resp3;
+        // In RESP2, only a subscriber expects what it has not asked for.
+        if is_resp3 || !self.settings.subscriptions.is_empty() {
+            let heading: &[_] =
+                if is_resp3 { &["invalidate"] } else { &["message", "__redis__:invalidate"] };
+            let parts = heading.iter().map(Reply::text);
+            let parts = parts.chain([keys.map_or(Reply::Nil, Reply::bulks)]);
+            Reply::Array(parts.collect()).encode_push(is_resp3, &mut self.out);
+        }
+    }
+}
