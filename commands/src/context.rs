@@ -1,6 +1,7 @@
 //! What a command runs in. Other modules add methods for keys, collections and notifications.
 
 use crate::buffer::Buffer;
+use crate::changes::Notes;
 use crate::clock::Clock;
 use crate::error::{Error, Result, Wait};
 use crate::glob::Pattern;
@@ -47,6 +48,8 @@ pub(crate) struct Context<'a> {
     pub watched: Option<Watched>,
     /// The error of the last command or script that was refused for lack of space.
     pub lacked_space: Option<String>,
+    /// What the entry tells clients that cache keys.
+    pub notes: Notes,
     /// The user's key patterns, once they have been compiled.
     patterns: Option<Vec<Pattern>>,
 }
@@ -74,6 +77,7 @@ impl<'a> Context<'a> {
             stopwatch: None,
             watched: None,
             lacked_space: None,
+            notes: Notes::default(),
             patterns: None,
         }
     }

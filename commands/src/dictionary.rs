@@ -159,6 +159,7 @@ impl Dictionary {
             }
             it.remove_due(context, &|_| false)?;
             if !hides {
+                context.notes.write(key, false);
                 it.save(context, "hexpired")?;
             }
         }

@@ -78,13 +78,16 @@ pub(crate) fn execute_in(
         // A register is one row, which the limit on values bounds.
         context.buffer.row_limit = usize::MAX;
     }
+    context.notes.has_no_loop =
+        runs.iter().flatten().flat_map(|run| &run.tags).any(|(_, tag)| tag.no_loop);
     let mut replies = vec![Vec::new(); runs.len()];
     // The bytes of the replies to earlier runs.
     let mut replied = 0;
     'entry: for (run, out) in runs.iter().zip(&mut replies) {
         let Some(run) = run else { continue };
         context.start_run(&run.header);
-        for item in &run.items {
+        for (place, item) in run.items.iter().enumerate() {
+            context.notes.tag = run.tags.iter().find(|it| it.0 == place).map(|it| it.1);
             let (start, before) = (out.len(), replied + out.len() + context.buffer.bytes);
             if before >= ENTRY_TARGET_BYTES || context.buffer.work >= ENTRY_TARGET_WORK {
                 break 'entry;
@@ -122,6 +125,7 @@ pub(crate) fn execute_in(
         replied += out.len();
     }
     let mut buffer = context.buffer;
+    buffer.messages.extend(context.notes.into_message());
     let (keys, messages) = (buffer.keys(), std::mem::take(&mut buffer.messages));
     Executed { writes: buffer.into_writes(), keys, replies, messages }
 }

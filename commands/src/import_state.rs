@@ -71,6 +71,7 @@ impl Context<'_> {
 
     /// Records that a client empties a database, after which an import must start again.
     pub fn note_client_flush(&mut self) -> Result<()> {
+        self.notes.has_flushed |= self.header.limits.is_some();
         self.import_state()?.map_or(Ok(()), |it| ImportState { lease_end: 0, ..it }.save(self))
     }
 

@@ -23,6 +23,9 @@ pub(crate) fn invoke(
         return Ok(Reply::Error(text.into()));
     }
     context.buffer.held = 0;
+    if context.notes.tag.is_some() && context.in_script && spec.is_read_only() {
+        spec.keys(words).for_each(|at| context.notes.read(words[at]));
+    }
     let result = undoing(context, |context| {
         words.iter().try_for_each(|word| context.check_value(word.len()))?;
         let reply = (spec.handler)(context, words)?;

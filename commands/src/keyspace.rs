@@ -111,6 +111,7 @@ impl Context<'_> {
     /// Deletes a due key that holds `old`.
     pub fn expire(&mut self, key: &[u8], old: &Value) -> Result<()> {
         self.remove(key, old)?;
+        self.notes.write(key, false);
         self.expired.push((self.db, key.to_vec()));
         let row = self.buffer.get(Table::Parts, EXPIRED_ROW)?;
         let count = row.and_then(|row| Reader(&row.value).u64()).unwrap_or(0).wrapping_add(1);
@@ -157,6 +158,7 @@ impl Context<'_> {
         if self.register.is_some() {
             return self.write_register(key, new);
         }
+        self.notes.write(key, true);
         let may_be_plain = self.may_be_plain(key);
         let is_plain = |it: &&Value| may_be_plain && it.object().is_none() && it.deadline.is_none();
         if new.is_none() {

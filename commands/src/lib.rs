@@ -23,6 +23,7 @@ mod answer;
 mod args;
 mod buffer;
 mod bulks;
+mod changes;
 #[doc(hidden)]
 pub mod channel;
 mod chunks;
@@ -40,6 +41,8 @@ pub mod glob;
 mod import_state;
 mod interrupts;
 mod invoke;
+#[doc(hidden)]
+pub mod key_specs;
 mod keyspace;
 mod layout;
 pub mod left_out;
@@ -64,6 +67,8 @@ mod stopwatch;
 mod table;
 #[cfg(test)]
 mod testing;
+#[doc(hidden)]
+pub mod tracking;
 mod transaction;
 mod tree;
 

@@ -1,5 +1,6 @@
 //! The encoding of a run: a header, then items.
 
+use crate::changes::Tag;
 use crate::channel;
 use crate::codec::{Reader, put_bytes, put_counted, put_list, put_optional};
 use crate::glob::Pattern;
@@ -20,6 +21,7 @@ const KEYSPACE: u8 = 8;
 const SIGNAL: u8 = 9;
 const SCRIPT: u8 = 10;
 const INDEX: u8 = 11;
+const TAG: u8 = 20;
 
 /// Stands for the database in a flush of all of them.
 const ALL_DATABASES: u8 = 255;
@@ -280,6 +282,13 @@ impl RunWriter {
         self.0.push(INDEX);
     }
 
+    /// Asks for notes on the next item. Release 0.1.8 cannot decode this.
+    #[doc(hidden)]
+    pub fn tag(&mut self, Tag { tracker, reply, no_loop }: Tag) {
+        self.0.extend_from_slice(&[TAG, no_loop.into(), reply.is_some().into()]);
+        self.0.extend([reply.unwrap_or(0), tracker].map(u64::to_be_bytes).as_flattened());
+    }
+
     /// The run so far.
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
@@ -321,14 +330,25 @@ pub(crate) struct Run<'a> {
     /// The words of all commands.
     pub words: Vec<&'a [u8]>,
     pub scripts: Vec<&'a [u8]>,
+    /// The tags, each with the place of its item.
+    pub tags: Vec<(usize, Tag)>,
 }
 
 impl<'a> Run<'a> {
     pub fn decode(bytes: &'a [u8]) -> Option<Self> {
         let reader = &mut Reader(bytes);
-        let (items, words, scripts) = Default::default();
-        let mut run = Run { header: header(reader)?, items, words, scripts };
+        Run::decode_items(header(reader)?, reader)
+    }
+
+    pub fn decode_items(header: Header<'a>, reader: &mut Reader<'a>) -> Option<Self> {
+        let (items, words, scripts, tags) = Default::default();
+        let mut run = Run { header, items, words, scripts, tags };
         while let Some(tag) = reader.u8() {
+            if tag == TAG {
+                let (no_loop, reply) = (reader.bool()?, reader.bool()?.then_some(reader.u64()?));
+                run.tags.push((run.items.len(), Tag { tracker: reader.u64()?, reply, no_loop }));
+                continue;
+            }
             if tag == SCRIPT {
                 run.scripts.push(reader.bytes()?);
                 continue;

@@ -76,7 +76,7 @@ impl Store {
         assert!(executed.writes.iter().flat_map(|it| &it.2).all(|row| row.len() <= ROW_BYTES));
         assert_eq!(executed.keys, self.rows.keys());
         for message in &executed.messages {
-            let Message { channel, payload, .. } = Message::decode(message).expect("a message");
+            let Some(Message { channel, payload, .. }) = Message::decode(message) else { continue };
             self.messages.push(format!("{} {}", channel.escape_ascii(), payload.escape_ascii()));
         }
         executed.replies.remove(0)

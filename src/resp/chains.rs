@@ -18,6 +18,7 @@ mod scripts;
 mod stamps;
 mod subscribers;
 mod time_wait;
+mod trackers;
 mod waiters;
 
 pub(crate) use backup::BackupSnapshot;
@@ -28,6 +29,7 @@ pub(super) use memory::{MemoryLimit, OVER_MEMORY};
 pub(super) use scripts::Scripts;
 pub(super) use stamps::Stamps;
 pub(super) use subscribers::{Listener, Start, Topic};
+pub(super) use trackers::overlap;
 pub(super) use waiters::{Moves, Purpose, Unblock, Waiter};
 
 use super::Registers;
@@ -47,6 +49,7 @@ use subscribers::Subscribers;
 use time_wait::{TimeWait, lacks_time};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep};
+use trackers::Trackers;
 use waiters::Waiters;
 
 /// A handle for executing batches of commands on a cluster's chains or ring. Only a node can create
@@ -190,6 +193,7 @@ pub(super) struct RunOptions<'a> {
 /// The blocked clients and subscribers that wait for the replica's commits.
 #[derive(Default)]
 pub(crate) struct Events {
+    pub(super) trackers: Trackers,
     pub(super) waiters: Waiters,
     pub(super) subscribers: Subscribers,
     census: Census,
@@ -199,6 +203,7 @@ pub(crate) struct Events {
 impl Events {
     /// Wakes blocked clients and delivers messages for the committed entry at `index`.
     pub(crate) fn committed(&self, index: u64, effects: &Effects) {
+        self.trackers.committed(index, effects);
         let rows = effects.writes.iter().filter(|(key, _)| key.table() == Table::Keys);
         self.waiters.wake(rows.map(|(key, value)| (&key[..], value.is_some())));
         let messages = effects.messages.iter().filter_map(|bytes| Message::decode(bytes));
@@ -210,6 +215,7 @@ impl Events {
     /// Disconnects all subscribers if the local replica has skipped log entries or is not a chain
     /// member.
     pub(crate) fn poll(&self, member: Option<Member>) {
+        self.trackers.poll(member);
         self.subscribers.poll(member);
     }
 }
@@ -309,7 +315,7 @@ impl Chains {
 
     /// Sends a request to its chain.
     pub(super) fn submit(&self, request: Request) -> impl Future<Output = RunResult> + use<> {
-        let (this, reads) = (self.clone(), request.reads);
+        let (this, reads, chain) = (self.clone(), request.reads, request.chain);
         let submit = move |chains: &Chains| {
             let (reply_to, answers) = oneshot::channel();
             let Request { chain, bytes, key, scripts, reads, is_persistent } = request.clone();
@@ -330,6 +336,9 @@ impl Chains {
         async move {
             loop {
                 let answers = pending.await.unwrap_or(Err(dropped))?;
+                if reads.is_none() && this.events().trackers.has_clients() {
+                    Box::pin(this.await_invalidations(chain)).await;
+                }
                 let mut retries =
                     |now| this.0.time_wait.retries(*refused_at.get_or_insert(now), now);
                 if !lacks_time(&answers) || !retries(Instant::now()) {

@@ -23,6 +23,7 @@ mod intake;
 mod mail;
 mod parts;
 mod pipeline;
+mod pushes;
 mod running;
 mod runs;
 mod switch;
@@ -302,6 +303,7 @@ impl Connection {
     /// Returns whether the connection has no work and no output until more input arrives.
     pub(super) fn is_at_rest(&self) -> bool {
         let has_left = self.full || self.paused || !self.slots.is_empty() || !self.out.is_empty();
+        let has_left = has_left || self.client.inbox.bytes() > 0;
         let is_ending = self.closing || self.ended;
         !has_left && !is_ending && self.mail() == 0 && matches!(self.permit, Permit::None)
     }
@@ -362,6 +364,7 @@ impl Connection {
         let backlog = self.backlog.as_ref().map_or(0, |backlog| backlog.bytes);
         let bytes = self.reader.capacity() + self.out.capacity() + backlog + self.held;
         let bytes = bytes + self.runs.bytes + self.settings.weight() + self.mail();
+        let bytes = bytes + self.client.inbox.bytes();
         let mut bytes =
             bytes + self.timing.weight() + self.deferred.as_ref().map_or(0, |it| it.bytes);
         let (mut large, reply) = (0, self.largest_reply());
@@ -410,7 +413,7 @@ impl Connection {
 
     /// Returns whether the client accepts stale reads, and so needs no majority.
     pub(super) fn stays_when_cut_off(&self) -> bool {
-        self.settings.reads == Reads::Eventual
+        self.settings.reads == Reads::Eventual && self.settings.tracking.is_none()
     }
 
     /// Stops executing commands, and queues `why` as the last reply.
@@ -620,6 +623,7 @@ impl Connection {
             any = true;
         }
         self.timing.finish(self.first, &self.shared.stats, &self.client);
+        any |= self.client.inbox.bytes() > 0 && self.emit_pushes(max);
         self.emit_mail(max) || any
     }
 
@@ -647,6 +651,9 @@ impl Connection {
         if self.settings.replies == Replies::SkipNext {
             self.settings.replies = Replies::On;
         }
+        if let Some(tracking) = &mut self.settings.tracking {
+            tracking.begin(words[0], self.settings.transaction.steps.is_some());
+        }
         let mut call = Call {
             command: &Command::NEW,
             row: &Command::NEW,
@@ -664,6 +671,9 @@ impl Connection {
             self.timing.begin(self.first + self.slots.len() as u64, self.began, &call);
             resolved.and_then(|()| (call.row.run)(&mut call))
         };
+        if self.shared.monitors.has_clients() {
+            pushes::show(&call, self.first + self.slots.len() as u64);
+        }
         let writes = call.command.flags.needs.has(Rights::WRITE);
         self.is_delivered &= matches!(done, Ok(Action::AfterDelivery { .. }));
         match done {

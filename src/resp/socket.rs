@@ -201,6 +201,7 @@ impl Socket<'_> {
                     self.wrote(bytes, &shared);
                 }
                 Some(finished) = connection.running.next(), if waits => connection.finish(finished),
+                () = poll_fn(|cx| client.inbox.poll(cx)) => {}
                 // Wait for readiness first, so that an idle connection needs no buffer. This is the
                 // socket's only reader, so it can poll without a list of waiters.
                 result = poll_fn(|cx| input.poll_read_ready(cx)), if reads => {

@@ -53,7 +53,7 @@ impl Ours {
         });
         assert!(is_of_format_5 || self.has_packed);
         assert_eq!(executed.keys, self.rows.keys());
-        for message in executed.messages.iter().map(|it| Message::decode(it).expect("a message")) {
+        for message in executed.messages.iter().filter_map(|it| Message::decode(it)) {
             self.messages.push(vec![message.channel.to_vec(), message.payload.to_vec()]);
         }
         executed.replies.remove(0)

@@ -190,6 +190,9 @@ impl Connection {
             item.chain = self.runs.queue_of_key(&item);
         }
         self.prepare_to_block(&item);
+        if let Some(tracking) = &self.settings.tracking {
+            tracking.prepare(slot, &mut item);
+        }
         let (runs, protocol) = (&mut self.runs, self.client.protocol());
         if runs.queues.len() <= item.chain {
             runs.queues.resize_with(item.chain + 1, || Queue::new(Rules::default()));
