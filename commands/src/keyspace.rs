@@ -77,6 +77,7 @@ impl Context<'_> {
                 && let Some(old) = self.buffer.get(Table::Keys, &row_key)?
                 && let Some(new) = collection.updated_row(&old.value)?
             {
+                self.notes.write(key, true);
                 return self.buffer.write(Table::Keys, &row_key, Some(new));
             }
             self.store(key, &collection.value())
