@@ -104,7 +104,9 @@ impl Store {
     fn run(&mut self, mut commands: &[Words], around: fn(&mut dyn FnMut())) -> [usize; 4] {
         let [mut allocations, mut rows, mut bytes] = [0; 3];
         let mut header = Header::default();
-        header.limits = std::env::var_os("FORMAT_5").is_none().then_some(Limits::CHAIN);
+        let mut limits = Limits::CHAIN;
+        limits.script_time *= 100; // for valgrind
+        header.limits = std::env::var_os("FORMAT_5").is_none().then_some(limits);
         while let [first, ..] = commands {
             let is_read = lookup(&first[0]).is_some_and(|it| it.flags().any(|it| it == "readonly"));
             let mut run = RunWriter::new(&header);
