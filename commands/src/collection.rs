@@ -9,14 +9,18 @@
 //! object number (12), and then the varints of the number of elements in rows, of the number of
 //! those in trees, and of the last chunk. The type's own bytes of format 5 follow, behind the
 //! varint of their length. The rest is the type's *roots*.
+//!
+//! While a hash or a set is being converted, a name, value or member of more than 1 MiB may belong
+//! among the element rows. Its row then has the first MiB. Each further one has a row whose suffix
+//! is `+`, its number from 1 on (4), and the suffix of the first.
 
 use crate::buffer::{Cursor, prefix_end};
 use crate::chunks::{self, Chunks};
-use crate::codec::{Reader, put_bytes, put_sized, put_varint};
+use crate::codec::{Reader, Varint, joined, put_bytes};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::layout::{CHUNK, DETACHED, object_prefix};
-use crate::layout::{ELEMENT_PREFIX, Kind, Object, Value, element_row, garbage_row};
+use crate::layout::{ELEMENT_PREFIX, Kind, MainRow, Object, Value, element_row, garbage_row};
 use crate::limits::{ENTRY_TARGET_BYTES, VALUE_BYTES};
 use crate::long_string::last_chunk;
 use crate::rows::{Bytes, Order, Table};
@@ -122,36 +126,49 @@ impl Collection {
     }
 
     pub fn decode(key: &[u8], value: &Value) -> Result<Collection> {
+        Collection::of_row(key, &value.as_row())
+    }
+
+    pub fn of_row(key: &[u8], row: &MainRow) -> Result<Collection> {
         let decode = |mut reader: Reader| {
-            let mut it = Collection::empty(key, value.kind, reader.array()?, value.is_packed);
-            (it.deadline, it.field_deadline) = (value.deadline, value.field_deadline);
+            let mut it = Collection::empty(key, row.kind, reader.array()?, row.is_packed);
+            (it.deadline, it.field_deadline) = (row.deadline, row.field_deadline);
             if it.is_packed {
                 (it.unpacked_len, it.packed_len) = (reader.varint()?, reader.varint()?);
                 it.chunks.last = reader.varint()?;
-                (it.extra, it.roots) = (reader.sized()?.to_vec(), reader.0.to_vec());
+                it.extra = reader.sized()?.to_vec();
+                // The roots are written to the same place, and may have grown.
+                it.roots = Vec::with_capacity(reader.0.len() + 128);
+                it.roots.extend_from_slice(reader.0);
             } else {
                 (it.unpacked_len, it.extra) = (reader.u64()?, reader.0.to_vec());
             }
             Some(it)
         };
-        decode(Reader(&value.body)).ok_or(Error::CORRUPT)
+        decode(Reader(row.body)).ok_or(Error::CORRUPT)
     }
 
     pub fn value(&self) -> Value {
         let Collection { kind, deadline, field_deadline, is_packed, .. } = *self;
-        let mut body = Vec::with_capacity(32 + self.extra.len() + self.roots.len());
-        body.extend_from_slice(self.object());
-        if is_packed {
-            for number in [self.unpacked_len, self.packed_len, self.chunks.last] {
-                put_varint(&mut body, number);
-            }
-            put_sized(&mut body, &self.extra);
-            body.extend_from_slice(&self.roots);
-        } else {
-            body.extend_from_slice(&self.unpacked_len.to_be_bytes());
-            body.extend_from_slice(&self.extra);
+        Value { kind, deadline, field_deadline, is_packed, body: self.body_after(&[]) }
+    }
+
+    /// Returns the main row that replaces `old`, if the two differ only after the object number.
+    pub fn updated_row(&self, old: &[u8]) -> Result<Option<Bytes>> {
+        let MainRow { kind, deadline, field_deadline, is_packed, body, .. } = MainRow::decode(old)?;
+        let is_same = (kind, deadline, field_deadline, is_packed)
+            == (self.kind, self.deadline, self.field_deadline, self.is_packed)
+            && body.starts_with(self.object());
+        Ok(is_same.then(|| self.body_after(&old[..old.len() - body.len()])))
+    }
+
+    fn body_after(&self, head: &[u8]) -> Bytes {
+        let Collection { unpacked_len, packed_len, chunks, extra, roots, .. } = self;
+        if !self.is_packed {
+            return joined(&[head, self.object(), &unpacked_len.to_be_bytes(), extra]);
         }
-        Value { kind, deadline, field_deadline, is_packed, body: body.into() }
+        let numbers = Varint::of(*unpacked_len).and(*packed_len).and(chunks.last);
+        joined(&[head, self.object(), &numbers.and(extra.len() as u64), extra, roots])
     }
 
     /// No other collection has this number.
@@ -170,15 +187,10 @@ impl Collection {
     }
 
     /// Starts a step of the conversion, if elements are left and the entry has room for that.
-    /// `longest` is the length of what is about to be put among the element rows. If a row cannot
-    /// hold that, the step takes all elements.
-    pub fn step(&mut self, context: &Context, longest: usize) -> Option<Step> {
+    pub fn step(&mut self, context: &Context) -> Option<Step> {
         self.is_packed |= context.has_new_layout();
         let work = CONVERSION_WORK.min(context.buffer.work + STEP_WORK);
-        let step = match longest {
-            ..=VALUE_BYTES => Step { work, bytes: ENTRY_TARGET_BYTES / 2 },
-            _ => Step { work: usize::MAX, bytes: usize::MAX },
-        };
+        let step = Step { work, bytes: ENTRY_TARGET_BYTES / 2 };
         (self.is_packed && self.unpacked_len > 0 && step.goes_on(context)).then_some(step)
     }
 
@@ -215,6 +227,14 @@ pub(crate) fn kept_range(garbage: &[u8]) -> Result<(&[u8], &[u8])> {
     reader.bytes().zip(reader.bytes()).ok_or(Error::CORRUPT)
 }
 
+/// Returns the suffix of a piece of a long element.
+fn piece_suffix(suffix: &[u8], number: usize) -> Vec<u8> {
+    match number {
+        0 => suffix.to_vec(),
+        _ => [&b"+"[..], &(number as u32).to_be_bytes(), suffix].concat(),
+    }
+}
+
 impl Context<'_> {
     /// An empty collection without a deadline. Saving it replaces whatever `key` holds.
     pub fn new_collection(&mut self, key: &[u8], kind: Kind) -> Result<Collection> {
@@ -239,6 +259,36 @@ impl Context<'_> {
 
     pub fn delete_element(&mut self, of: &Collection, suffix: &[u8]) -> Result<()> {
         self.buffer.write(Table::Parts, &element_row(of.object(), suffix), None)
+    }
+
+    /// Reads what [`put_pieces`](Self::put_pieces) has written.
+    pub fn pieces(&mut self, of: &Collection, suffix: &[u8]) -> Result<Bytes> {
+        let first = self.element(of, suffix)?.ok_or(Error::CORRUPT)?;
+        if first.len() < VALUE_BYTES || !of.is_packed {
+            return Ok(first);
+        }
+        let mut pieces = vec![first];
+        while let Some(piece) = self.element(of, &piece_suffix(suffix, pieces.len()))? {
+            pieces.push(piece);
+        }
+        Ok(joined(&Vec::from_iter(pieces.iter().map(|piece| &piece[..]))))
+    }
+
+    /// Writes bytes of any length as element rows, in place of `old_len` bytes. Empty bytes have no
+    /// row.
+    pub fn put_pieces(
+        &mut self,
+        of: &Collection,
+        suffix: &[u8],
+        old_len: usize,
+        bytes: &[u8],
+    ) -> Result<()> {
+        let mut pieces = bytes.chunks(VALUE_BYTES);
+        for number in 0..old_len.max(bytes.len()).div_ceil(VALUE_BYTES) {
+            let row = element_row(of.object(), &piece_suffix(suffix, number));
+            self.buffer.write(Table::Parts, &row, pieces.next().map(Bytes::from))?;
+        }
+        Ok(())
     }
 
     /// Leaves the element rows before `from`, and those from `to` on, to sweeps. As long as the

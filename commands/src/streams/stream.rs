@@ -2,7 +2,7 @@
 
 use super::id::Id;
 use crate::chunks::Cell;
-use crate::codec::{Reader, put_list, put_sized};
+use crate::codec::{Reader, put_list, put_sized, short};
 use crate::collection::{Collection, Element, Walk};
 use crate::context::Context;
 use crate::error::{Error, Result};
@@ -151,7 +151,7 @@ impl Stream {
         self.tree.save(context, &mut self.rows.chunks, &mut self.rows.roots)?;
         let ids = [self.first, self.last, self.max_deleted].map(Id::bytes);
         let (added, generation) = (self.added.to_be_bytes(), self.generation.to_be_bytes());
-        self.rows.extra = [ids.as_flattened(), &added, &generation].concat();
+        short([ids.as_flattened(), &added, &generation])[..].clone_into(&mut self.rows.extra);
         context.save(&self.rows)
     }
 
@@ -187,8 +187,7 @@ impl Stream {
     }
 
     pub fn entry(&self, context: &mut Context, id: Id) -> Result<Option<Entry>> {
-        let rank = self.tree.below(context, &id.bytes())?;
-        let record = self.tree.get(context, rank)?.filter(|it| it.starts_with(&id.bytes()));
+        let (_, record) = self.tree.find(context, &id.bytes())?;
         if record.is_some() || self.rows.unpacked_len == 0 {
             return record.map(Entry::of_record).transpose();
         }
@@ -281,15 +280,17 @@ impl Stream {
 
     /// Puts an entry into the tree, at this rank.
     fn pack(&mut self, context: &mut Context, rank: u64, id: Id, words: &[&[u8]]) -> Result<()> {
-        let (mut fields, mut record) = (Vec::with_capacity(size(words)), id.bytes().to_vec());
+        let mut fields = Vec::with_capacity(size(words));
         words.iter().for_each(|word| put_sized(&mut fields, word));
+        let mut record = Vec::with_capacity(SHAPE.width + 2 + fields.len().min(INLINE_BYTES));
+        record.extend_from_slice(&id.bytes());
         self.rows.chunks.cell(context, &fields, INLINE_BYTES)?.put(&mut record);
         self.tree.insert(context, rank, &record)
     }
 
     /// Takes a [step](Collection::step) of the conversion.
     fn convert(&mut self, context: &mut Context) -> Result<()> {
-        let Some(step) = self.rows.step(context, 0) else { return Ok(()) };
+        let Some(step) = self.rows.step(context) else { return Ok(()) };
         let mut newest = self.walk(self.first, Id::MAX, Descending, 8);
         while step.goes_on(context)
             && let Some(entry) = newest.next_row(context)?
