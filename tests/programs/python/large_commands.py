@@ -23,7 +23,9 @@ for key, elements in ("ids", names), ("jobs", [b"j" * 1000] * sized(14_000)):
     assert here.rpush(key, *elements) == len(elements)
     assert there.lrange(key, 0, -1) == elements
 
-here.eval("for n = 1, ARGV[1] do redis.call('XADD', KEYS[1], n, 'f', 'v') end", 1, "log", 2 * half)
+FILL = "for n = 1, ARGV[1] do redis.call('XADD', KEYS[1], '*', 'f', 'v') end"
+for left in range(2 * half, 0, -200_000):
+    here.eval(FILL, 1, "log", min(left, 200_000))
 assert there.xtrim("log", half, approximate=False) == half
 here.xadd("log", {"f": "v"}, maxlen=half, approximate=False)
 assert there.xlen("log") == half
