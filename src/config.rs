@@ -242,6 +242,8 @@ struct File {
     retain_bytes: Option<Spanned<u32>>,
     #[serde(default, rename = "hash-tags", skip_serializing_if = "Option::is_none")]
     hash_tags: Option<Spanned<bool>>,
+    #[serde(default, rename = "answer-as-redis", skip_serializing_if = "Option::is_none")]
+    answer_as_redis: Option<bool>,
     #[serde(default, alias = "encrypted", skip_serializing_if = "Option::is_none")]
     sealed: Option<Spanned<bool>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -357,6 +359,7 @@ impl Cluster {
             min_copies: self.min_copies.map(|copies| Spanned::new(unspanned.clone(), copies)),
             timeouts: timeouts.map(|timeouts| Spanned::new(unspanned.clone(), timeouts)),
             retain_bytes: self.retain_bytes.map(|bytes| Spanned::new(unspanned.clone(), bytes)),
+            answer_as_redis: tuning.answer_as_redis,
             hash_tags: tuning.hash_tags().map(|tags| Spanned::new(unspanned.clone(), tags)),
             sealed: (!self.sealed).then(|| Spanned::new(unspanned.clone(), false)),
             http: tuning.http,

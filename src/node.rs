@@ -494,6 +494,7 @@ impl<P: Operate> Running<P> {
         let address = self.resp;
         let failed = |source| NodeError::Resp { address, source };
         let server = Server::bind(address, front, options).await.map_err(failed)?;
+        server.answer_as_redis(context.members.tuning.answer_as_redis == Some(true));
         self.resp = server.local_addr().map_err(failed)?;
         self.http.attach(Arc::clone(context), server.monitor(), peers);
         self.server = Some(server.on(self.loops.handles.clone()));

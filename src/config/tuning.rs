@@ -45,6 +45,7 @@ pub struct Tuning {
     /// In milliseconds.
     busy: Option<u32>,
     hash_tags: Option<bool>,
+    pub(crate) answer_as_redis: Option<bool>,
     /// In bytes.
     socket_buffer: Option<u32>,
     /// Of the nodes whose [`NodeConfig`] does not say all.
@@ -64,8 +65,17 @@ impl Tuning {
     /// # Errors
     /// As of [`Cluster::parse`].
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
-        let File { timeouts, hash_tags, socket_buffer, limits, http, node, user, .. } =
-            File::parse(text)?;
+        let File {
+            timeouts,
+            hash_tags,
+            answer_as_redis,
+            socket_buffer,
+            limits,
+            http,
+            node,
+            user,
+            ..
+        } = File::parse(text)?;
         let TimeoutsTable { deadline, busy, .. } =
             timeouts.map(toml::Spanned::into_inner).unwrap_or_default();
         let tables = node.into_iter().map(toml::Spanned::into_inner);
@@ -79,6 +89,7 @@ impl Tuning {
             hash_tags: hash_tags.map(toml::Spanned::into_inner),
             socket_buffer: socket_buffer.map(toml::Spanned::into_inner),
             addresses,
+            answer_as_redis,
             limits: limits.map(toml::Spanned::into_inner),
             http,
             #[cfg(feature = "otlp")]

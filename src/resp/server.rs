@@ -73,6 +73,11 @@ impl<S: Service> Server<S> {
         Server { workers: runtimes, ..self }
     }
 
+    /// Sets whether `HELLO` and `INFO` report Redis 7.4.
+    pub(crate) fn answer_as_redis(&self, is_on: bool) {
+        self.shared.answers_as_redis.store(is_on, Ordering::Relaxed);
+    }
+
     /// Returns a handle that reads the server's statistics while it runs.
     pub(crate) fn monitor(&self) -> Monitor {
         Monitor(Arc::clone(&self.shared))

@@ -11,7 +11,7 @@ use super::monitors::Monitors;
 use super::stats::Stats;
 use super::tls::Tls;
 use super::wire::Bounds;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
@@ -111,6 +111,8 @@ pub(super) struct Shared {
     pub(super) monitors: Arc<Monitors>,
     /// Whether the server has been told to shut down.
     pub(super) is_stopping: AtomicBool,
+    /// The setting `answer-as-redis`.
+    pub(super) answers_as_redis: AtomicBool,
     /// The memory budget of all connections.
     pub(super) budget: Arc<Budget>,
     pub(super) large: Large,
@@ -175,6 +177,7 @@ impl Shared {
             info_cache: InfoCache::default(),
             stats: Stats::default(),
             monitors: Arc::default(),
+            answers_as_redis: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
             budget: Arc::new(Budget::new(limits.memory_bytes, limits.reply_bytes)),
             slots: Arc::new(Semaphore::new(limits.connections)),
@@ -202,6 +205,11 @@ impl Shared {
             bytes: own.bytes.max(limits.command_bytes / 4 * 5),
             arguments: own.arguments.max(limits.command_bytes / 32),
         })
+    }
+
+    /// Returns the version of Redis that the server claims to be, if it does.
+    pub(super) fn claimed_version(&self) -> Option<&'static str> {
+        self.answers_as_redis.load(Ordering::Relaxed).then_some("7.4.0")
     }
 
     /// Returns the number of databases.

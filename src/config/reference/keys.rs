@@ -77,6 +77,10 @@ fn top(cluster: &Cluster) -> Table {
                  as Redis Cluster does. `plan` and `cluster` set it. Stores record it, and a node \
                  refuses a file that says otherwise.",
             ),
+        key("answer-as-redis", "boolean", false).tried_with("true").means(
+            "Makes `HELLO` and `INFO` report Redis 7.4.0, which redis-py demands for its \
+             [cache](operating/caching.md).",
+        ),
         key("encrypted", "boolean", cluster.sealed)
             .rules(Must, FullStop)
             .tried_with("false")

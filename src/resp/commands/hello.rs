@@ -16,7 +16,10 @@ pub(super) const HELLO: Command = Command {
     group: "connection",
     since: "6.0.0",
     summary: "Switches to RESP2 or RESP3 and returns information about the server.",
-    differs: Some(("HELLO", "`server` is `chainring`, and `version` is Chainring's version")),
+    differs: Some((
+        "HELLO",
+        "`server` is `chainring`, and `version` is Chainring's version, without `answer-as-redis`",
+    )),
     arguments: &[
         Argument::new("protover", Kind::Integer).optional(),
         Argument::new(
@@ -51,6 +54,7 @@ const NO_AUTH: Reply = Reply::error(
 fn hello(call: &mut Call<'_>) -> CommandResult {
     // Parse all options first, so that none is applied if one is invalid.
     let HelloOptions { protocol, login, name } = HelloOptions::of(&call.words[1..])?;
+    let claimed = call.shared.claimed_version();
     let apply = move |client: &Client| {
         if let Some(name) = name {
             client.rename(name);
@@ -58,7 +62,7 @@ fn hello(call: &mut Call<'_>) -> CommandResult {
         if let Some(protocol) = protocol {
             client.set_protocol(protocol);
         }
-        about(client)
+        about(client, claimed)
     };
     match login {
         Some(login) => login.then(call, apply),
@@ -68,11 +72,11 @@ fn hello(call: &mut Call<'_>) -> CommandResult {
 }
 
 /// Builds the reply to `HELLO`.
-fn about(client: &Client) -> Reply {
+fn about(client: &Client, redis_version: Option<&str>) -> Reply {
     let pair = |name: &str, reply| (Reply::text(name), reply);
     Reply::Map(vec![
-        pair("server", Reply::text("chainring")),
-        pair("version", Reply::text(env!("CARGO_PKG_VERSION"))),
+        pair("server", Reply::text(redis_version.map_or("chainring", |_| "redis"))),
+        pair("version", Reply::text(redis_version.unwrap_or(env!("CARGO_PKG_VERSION")))),
         pair("proto", Reply::Integer(client.protocol().number())),
         pair("id", Reply::Integer(i64::try_from(client.number).unwrap_or(i64::MAX))),
         pair("mode", Reply::text("standalone")),

@@ -254,7 +254,7 @@ fn server(shared: &Shared, local: SocketAddr) -> Lines {
     let os = format!("{} {} {}", std::env::consts::OS, os.trim(), std::env::consts::ARCH);
     let executable = std::env::current_exe().unwrap_or_default();
     vec![
-        line("redis_version", REDIS_VERSION),
+        line("redis_version", shared.claimed_version().unwrap_or(REDIS_VERSION)),
         line("redis_mode", "standalone"),
         line("chainring_version", env!("CARGO_PKG_VERSION")),
         line("os", os),
