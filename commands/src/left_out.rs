@@ -40,7 +40,6 @@ pub const GROUPS: &[Group] = &[
         names: &[
             "ACL|DELUSER",
             "ACL|DRYRUN",
-            "ACL|GENPASS",
             "ACL|GETUSER",
             "ACL|LOAD",
             "ACL|LOG",

@@ -3,7 +3,7 @@
 use super::command::CATEGORIES;
 use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
-use crate::resp::words::printable;
+use crate::resp::words::{SYNTAX, printable};
 use chainring_commands::Reply;
 
 const ROW: Command = Command { flags: LOCAL, group: "server", since: "6.0.0", ..Command::NEW };
@@ -13,7 +13,7 @@ pub(super) const ACL: Command = Command {
     arity: -2,
     summary: "Shows users and their permissions.",
     differs: Some(("ACL", "read-only: users are defined in the cluster file")),
-    subcommands: &[CAT, LIST, USERS, WHOAMI, HELP],
+    subcommands: &[CAT, GENPASS, LIST, USERS, WHOAMI, HELP],
     ..ROW
 };
 
@@ -23,6 +23,15 @@ const CAT: Command = Command {
     summary: "Lists the command categories, or the commands in one category.",
     arguments: &[Argument::new("category", Kind::Text).optional()],
     run: cat,
+    ..ROW
+};
+
+const GENPASS: Command = Command {
+    name: "GENPASS",
+    arity: -2,
+    summary: "Returns a random password in hex digits, of 256 bits by default.",
+    arguments: &[Argument::new("bits", Kind::Integer).optional()],
+    run: random_password,
     ..ROW
 };
 
@@ -54,6 +63,24 @@ const WHOAMI: Command = Command {
     },
     ..ROW
 };
+
+fn random_password(call: &mut Call<'_>) -> CommandResult {
+    let bits = match call.words.len() {
+        2 => 256,
+        3 => call.integer(2)?,
+        _ => return Err(SYNTAX),
+    };
+    let Ok(bits @ 1..=4096) = usize::try_from(bits) else {
+        return Err(Reply::error(
+            "ERR ACL GENPASS argument must be the number of bits, from 1 to 4096",
+        ));
+    };
+    let mut digits = vec![0; bits.div_ceil(4)];
+    getrandom::fill(&mut digits)
+        .map_err(|_| Reply::error("ERR the system gave no random bytes"))?;
+    digits.iter_mut().for_each(|it| *it = b"0123456789abcdef"[usize::from(*it % 16)]);
+    Ok(Action::Reply(Reply::bulk(digits)))
+}
 
 fn cat(call: &mut Call<'_>) -> CommandResult {
     let names = match &call.words[2..] {
