@@ -818,11 +818,12 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
             return;
         }
         let counters = &self.shared.counters;
-        if !self.routes.contains(fragment.dst) {
+        let is_large = fragment.total as usize > self.shared.largest;
+        if !self.routes.contains(fragment.dst) && (is_large || !self.routes.is_beside(fragment.dst))
+        {
             add(&counters.nobody_here, 1);
             return;
         }
-        let is_large = fragment.total as usize > self.shared.largest;
         if is_large && (self.on_large.is_none() || fragment.total as usize > codec::MAX_LARGE_BYTES)
         {
             add(&counters.fragments_refused, 1);

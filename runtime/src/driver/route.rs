@@ -108,6 +108,11 @@ impl<Msg> Routes<Msg> {
         self.beside.get(&dst).map(|listener| listener(src, message)).is_some()
     }
 
+    /// Returns whether `dst` was added with [`beside`](Self::beside).
+    pub(crate) fn is_beside(&self, dst: Id) -> bool {
+        self.beside.contains_key(&dst)
+    }
+
     /// Delivers a message locally, or returns it as the error if `dst` is not in this process.
     /// `bytes` is the message's size in memory, or 0 if unknown.
     pub fn deliver(&self, src: Id, dst: Id, msg: Msg, bytes: usize) -> Result<(), Msg> {
