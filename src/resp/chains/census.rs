@@ -1,4 +1,4 @@
-//! Counts the subscribers of channels at all members of a chain.
+//! Counts the subscribers of channels at all members of a chain, below feature level 2.
 //!
 //! A node broadcasts a query for subscriber counts through the replicated log. Every other member
 //! receives the query when the entry commits, and sends its own counts through the log. Nothing is
@@ -71,8 +71,11 @@ impl Census {
 
 impl Chains {
     /// Counts this node's subscribers of each channel.
-    pub(in crate::resp) fn subscribers_here(&self, topic: Topic, channels: &[Vec<u8>]) -> Vec<u64> {
-        channels.iter().map(|name| self.events().subscribers.count(topic, name) as u64).collect()
+    fn subscribers_here(&self, topic: Topic, channels: &[Vec<u8>]) -> Vec<u64> {
+        channels
+            .iter()
+            .map(|name| self.events().subscribers.count_here(topic, name) as u64)
+            .collect()
     }
 
     /// Counts each channel's subscribers at all members of the cluster's only chain.

@@ -1,8 +1,13 @@
 //! A node's script cache. Clients load a script again when they get `NOSCRIPT`.
+//!
+//! Nodes send each other their scripts, with the number of flushes before them. So a node that has
+//! missed a `SCRIPT FLUSH` brings no script back.
 
+use super::lock;
+use super::updates::{Change, Updates};
 use chainring_model::kv::Value;
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// Capacity of the cache. The oldest scripts are evicted first.
 const MAX_BYTES: usize = 32 << 20;
@@ -13,15 +18,22 @@ const OVERHEAD: usize = 128;
 /// The SHA-1 of a script, in lowercase hex.
 type Sha = [u8; 40];
 
+/// What stands before the SHA-1 of a missing script.
+const MISSING: &[u8] = b"?";
+
 /// Scripts by SHA-1, each in the form used in batches: the SHA-1 followed by the text.
 #[derive(Default)]
-pub(in crate::resp) struct Scripts(Mutex<Cache>);
+pub(in crate::resp) struct Scripts {
+    cache: Mutex<Cache>,
+    updates: Arc<Updates>,
+}
 
 #[derive(Default)]
 struct Cache {
     by_sha: HashMap<Sha, (Value, Backoff)>,
     by_age: VecDeque<Sha>,
     bytes: usize,
+    flushes: u64,
 }
 
 /// The most calls of a script that go straight to the log after one has turned out to write.
@@ -55,6 +67,26 @@ impl Backoff {
 }
 
 impl Scripts {
+    pub fn new(updates: Arc<Updates>) -> Self {
+        Scripts { cache: Mutex::default(), updates }
+    }
+
+    /// Returns a placeholder for a script that this node lacks, unless `sha` is no SHA-1. The other
+    /// nodes are asked for it before its call is sent.
+    pub fn missing(sha: &[u8]) -> Option<Value> {
+        let is_sha = sha.len() == size_of::<Sha>() && sha.iter().all(u8::is_ascii_hexdigit);
+        is_sha.then(|| [MISSING, sha].concat().to_ascii_lowercase().into())
+    }
+
+    pub fn is_missing(script: &Value) -> bool {
+        script.starts_with(MISSING)
+    }
+
+    /// Returns the SHA-1 of a script or a placeholder.
+    pub fn sha(script: &Value) -> &[u8] {
+        &script.strip_prefix(MISSING).unwrap_or(script)[..size_of::<Sha>()]
+    }
+
     /// Counts a call of a cached script, and returns whether to try it as a read.
     pub fn tries_read(&self, script: &Value) -> bool {
         self.cache().backoff(script).is_some_and(Backoff::tries_read)
@@ -72,7 +104,7 @@ impl Scripts {
         self.cache().by_sha.get(&sha).map(|(script, _)| script.clone())
     }
 
-    /// Compiles a script and adds it to the cache.
+    /// Compiles a script and [adds](Self::add) it, unless it is known.
     ///
     /// # Errors
     /// The encoded error reply, if the script does not compile.
@@ -83,8 +115,14 @@ impl Scripts {
         }
         chainring_commands::check_script(text)?;
         let script = Value::from([&sha, text].concat());
-        self.cache().insert(sha, script.clone());
+        self.add(&script);
         Ok(script)
+    }
+
+    /// Adds a compiled script to the caches of all nodes.
+    pub fn add(&self, script: &Value) {
+        let flushes = self.cache().flushes;
+        self.share(flushes, Some(script.clone()));
     }
 
     /// Returns the number of cached scripts.
@@ -92,14 +130,39 @@ impl Scripts {
         self.cache().by_sha.len()
     }
 
-    /// Empties the cache.
+    /// Empties the caches of all nodes.
     pub fn flush(&self) {
-        *self.cache() = Cache::default();
+        let flushes = self.cache().flushes;
+        self.share(flushes.saturating_add(1), None);
+    }
+
+    fn share(&self, flushes: u64, script: Option<Value>) {
+        self.merge(flushes, script.clone());
+        self.updates.send(None, &Change::Scripts { flushes, script });
+    }
+
+    /// Applies a [`Change::Scripts`].
+    pub(super) fn merge(&self, flushes: u64, script: Option<Value>) {
+        let mut cache = self.cache();
+        if flushes > cache.flushes {
+            *cache = Cache { flushes, ..Cache::default() };
+        }
+        if let Some(script) = script.filter(|_| flushes == cache.flushes)
+            && let Some(&sha) = script.first_chunk()
+        {
+            cache.insert(sha, script);
+        }
+    }
+
+    /// Returns the changes that copy the cache to another node.
+    pub(super) fn as_changes(&self) -> Vec<Change> {
+        let Cache { by_sha, by_age, flushes, .. } = &*self.cache();
+        let scripts = by_age.iter().map(|sha| by_sha.get(sha).map(|it| it.0.clone()));
+        scripts.chain([None]).map(|script| Change::Scripts { flushes: *flushes, script }).collect()
     }
 
     fn cache(&self) -> MutexGuard<'_, Cache> {
-        // No code that holds this lock can panic half way through a change.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.cache)
     }
 }
 
@@ -110,12 +173,13 @@ impl Cache {
     }
 
     fn insert(&mut self, sha: Sha, script: Value) {
-        let bytes = script.len() + OVERHEAD;
-        let may_draw = script.windows(4).any(|it| it.eq_ignore_ascii_case(b"rand"));
-        if self.by_sha.insert(sha, (script, Backoff { may_draw, ..Backoff::default() })).is_none() {
-            self.by_age.push_back(sha);
-            self.bytes += bytes;
+        if self.by_sha.contains_key(&sha) {
+            return;
         }
+        self.bytes += script.len() + OVERHEAD;
+        let may_draw = script.windows(4).any(|it| it.eq_ignore_ascii_case(b"rand"));
+        self.by_sha.insert(sha, (script, Backoff { may_draw, ..Backoff::default() }));
+        self.by_age.push_back(sha);
         while self.bytes > MAX_BYTES
             && let Some(oldest) = self.by_age.pop_front()
         {
@@ -150,6 +214,18 @@ mod tests {
             tried.count()
         };
         assert_eq!((tries(1), tries(1000)), (28, 98_400));
+    }
+
+    #[test]
+    fn a_node_that_missed_a_flush_brings_no_script_back() {
+        let scripts = Scripts::default();
+        let script = scripts.load(b"return 1").unwrap();
+        scripts.flush();
+        for (flushes, script, count) in [(0, Some(&script), 0), (1, Some(&script), 1), (2, None, 0)]
+        {
+            scripts.merge(flushes, script.cloned());
+            assert_eq!(scripts.count(), count);
+        }
     }
 
     #[test]

@@ -3,19 +3,23 @@
 //! Messages come from the local replica, in log order. A connection that stays open receives each
 //! message exactly once. The connection is closed when this cannot be guaranteed: when log entries
 //! were skipped, when the replica is not a chain member, or when too many messages are queued.
-//! [`Delivery`] detects the first two cases.
+//! [`Delivery`] detects the first two cases. The [relay](super::relay) adds other chains' messages.
+//!
+//! A node also knows how many subscribers the other nodes have.
 
-use super::{Chains, encoded};
+use super::audience::{Audiences, Match, Topic};
+use super::updates::{Change, Updates};
+use super::{Chains, encoded, lock};
 use crate::resp::client::Client;
 use crate::resp::users::Rights;
 use crate::resp::wire::Protocol;
-use chainring_commands::glob::Pattern;
 use chainring_commands::{Message, MessageKind, Reply};
 use chainring_model::chain::Reads;
 use chainring_model::front::delivery::{Barrier, Delivery, Member};
-use std::collections::{BTreeMap, VecDeque};
+use stateright::actor::Id;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::timeout;
@@ -23,22 +27,21 @@ use tokio::time::timeout;
 /// Maximum bytes of messages queued for one connection, as in Redis.
 const MAX_BYTES: usize = 32 << 20;
 
-/// The kind of a subscription.
-#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
-pub(in crate::resp) enum Topic {
-    Channel,
-    Pattern,
-    Shard,
-}
+/// The longest channel whose subscribers the other nodes count.
+const SHARED_NAME: usize = 256 << 10;
 
 /// All subscribers of a node. Clones share their state.
 #[derive(Clone, Default)]
-pub(in crate::resp) struct Subscribers(Arc<Mutex<State>>);
+pub(in crate::resp) struct Subscribers {
+    state: Arc<Mutex<State>>,
+    pub(super) updates: Arc<Updates>,
+}
 
 #[derive(Default)]
 struct State {
-    /// For each [`Topic`], the subscribers by channel or pattern.
-    topics: [BTreeMap<Vec<u8>, Audience>; 3],
+    here: Audiences<Group>,
+    /// The numbers of subscribers at each other node.
+    elsewhere: BTreeMap<Id, Audiences<usize>>,
     /// All subscribers' mailboxes, by connection id.
     mailboxes: BTreeMap<u64, Arc<Mailbox>>,
     delivery: Delivery,
@@ -47,10 +50,8 @@ struct State {
     barriers: Vec<oneshot::Sender<()>>,
 }
 
-struct Audience {
-    pattern: Option<Pattern>,
-    mailboxes: BTreeMap<u64, (Arc<Mailbox>, Option<Start>)>,
-}
+/// The subscribers of one channel or pattern, by connection id.
+type Group = BTreeMap<u64, (Arc<Mailbox>, Option<Start>)>;
 
 /// The log position after which the subscriptions created by one command receive messages.
 pub(in crate::resp) type Start = Arc<Mutex<Barrier>>;
@@ -71,16 +72,14 @@ pub(in crate::resp) struct Listener {
 }
 
 impl Chains {
-    /// Waits until every message that was acknowledged before the call is in the mailboxes. Returns
-    /// `false` if the deadline passes first, or the node's replica is not a chain member.
-    pub(in crate::resp) async fn await_delivery(&self, deadline: Duration) -> bool {
-        let wait = async {
-            // After a process pause, the replica's status shows an expired lease until the replica
-            // handles an event. Send a read to make it handle one.
-            self.ask(0, Some(Reads::Any), &encoded(|run| run.literal(b"+OK\r\n"))).await.ok()?;
-            self.pass(&Mutex::default()).await
-        };
-        self.within(deadline, wait).await == Some(Some(()))
+    /// Waits until the local replica has committed every entry that was acknowledged before the
+    /// call. Returns `None` if it is not a chain member.
+    pub(super) async fn await_own_chain(&self) -> Option<()> {
+        // After a process pause, the replica's status shows an expired lease until the replica
+        // handles an event. Send a read to make it handle one.
+        let nothing = encoded(|run| run.literal(b"+OK\r\n"));
+        self.ask(self.node().own_chain(), Some(Reads::Any), &nothing).await.ok()?;
+        self.pass(&Mutex::default()).await
     }
 
     /// Waits for `work` until the deadline, and beyond it while a node is busy.
@@ -99,17 +98,17 @@ impl Chains {
     }
 
     /// Returns the log position at which a new subscription starts, or `None` if the subscription
-    /// cannot start yet.
+    /// cannot start yet. With several chains, their members have to be asked first.
     pub(in crate::resp) fn start_subscription(&self) -> Option<Start> {
-        let member = self.node().member(0)?;
-        lock(&self.events().subscribers.0).delivery.start(member).map(|it| Arc::new(it.into()))
+        let member = self.node().member(0).filter(|_| self.node().count() == 1)?;
+        lock(&self.events().subscribers.state).delivery.start(member).map(|it| Arc::new(it.into()))
     }
 
     /// Waits until messages have been delivered up to the log index in `barrier`. Returns `None` if
     /// the local replica is not a chain member.
     pub(in crate::resp) async fn pass(&self, barrier: &Mutex<Barrier>) -> Option<()> {
         while let Some(progress) =
-            self.events().subscribers.wait_at(barrier, self.node().member(0)?)
+            self.events().subscribers.wait_at(barrier, self.node().member(self.node().own_chain())?)
         {
             let _ = progress.await; // ends when its sender is dropped
         }
@@ -123,40 +122,33 @@ impl Subscribers {
         client.listens.store(true, Relaxed);
         let (client, mail) = (Arc::clone(client), Mutex::default());
         let mailbox = Arc::new(Mailbox { client, mail, has_mail: Notify::new() });
-        lock(&self.0).mailboxes.insert(mailbox.client.number, Arc::clone(&mailbox));
+        lock(&self.state).mailboxes.insert(mailbox.client.number, Arc::clone(&mailbox));
         Listener { all: self.clone(), mailbox, marked: AtomicUsize::new(0) }
     }
 
     pub(super) fn deliver<'a>(&self, index: u64, messages: impl Iterator<Item = Message<'a>>) {
-        let mut state = lock(&self.0);
+        let mut state = lock(&self.state);
         if state.delivery.on_commit(index) {
-            state.close_all();
+            state.close_all(&self.updates);
         }
         state.barriers.clear();
-        for Message { kind, channel, payload } in messages {
-            // Rights are checked for each message: a subscriber can log in as another user.
-            let may_get = |client: &Client| {
-                client.rights().has(Rights::READ) && client.may_use_channel(channel, Some(payload))
-            };
-            for (heading, audience) in state.audiences(kind, channel) {
-                let words = heading.into_iter().flatten().chain([channel, payload]);
-                let mut mail = Vec::new();
-                Protocol::Resp2.encode(&Reply::bulks(words), &mut mail);
-                let mail = Reply::encoded(&mail);
-                for (mailbox, start) in audience.mailboxes.values() {
-                    let reaches = |start: &Start| state.delivery.reaches(*lock(start));
-                    if start.as_ref().is_none_or(reaches) && may_get(&mailbox.client) {
-                        mailbox.put(&mail);
-                    }
-                }
-            }
-        }
+        messages.for_each(|message| state.deliver(message));
+    }
+
+    /// Delivers messages of another chain.
+    pub(super) fn relay<'a>(&self, messages: impl Iterator<Item = Message<'a>>) {
+        let state = lock(&self.state);
+        messages.for_each(|message| state.deliver(message));
+    }
+
+    pub(super) fn close_all(&self) {
+        lock(&self.state).close_all(&self.updates);
     }
 
     pub(super) fn poll(&self, member: Option<Member>) {
-        let mut state = lock(&self.0);
+        let mut state = lock(&self.state);
         if state.delivery.on_poll(member) {
-            state.close_all();
+            state.close_all(&self.updates);
         }
         state.barriers.clear();
     }
@@ -164,7 +156,7 @@ impl Subscribers {
     /// Returns `None` if messages have been delivered up to `barrier`. Otherwise returns a receiver
     /// that completes when the caller should check again.
     fn wait_at(&self, barrier: &Mutex<Barrier>, member: Member) -> Option<oneshot::Receiver<()>> {
-        let mut state = lock(&self.0);
+        let mut state = lock(&self.state);
         let has_passed = state.delivery.has_passed(&mut lock(barrier), member);
         (!has_passed).then(|| {
             let (sender, receiver) = oneshot::channel();
@@ -173,56 +165,121 @@ impl Subscribers {
         })
     }
 
-    /// Counts the subscriptions that a message to this channel would reach.
+    /// Counts this node's subscriptions that a message to this channel would reach.
+    pub fn receivers_here(&self, kind: MessageKind, channel: &[u8]) -> usize {
+        lock(&self.state).here.receivers(kind, channel, Group::len)
+    }
+
+    /// Counts all nodes' subscriptions that a message to this channel would reach.
     pub fn receivers(&self, kind: MessageKind, channel: &[u8]) -> usize {
-        lock(&self.0).audiences(kind, channel).map(|(_, audience)| audience.mailboxes.len()).sum()
+        let state = lock(&self.state);
+        let others = state.elsewhere.values().map(|it| it.receivers(kind, channel, |count| *count));
+        state.here.receivers(kind, channel, Group::len) + others.sum::<usize>()
     }
 
-    /// Counts the connections that have subscribed to the channel or pattern `name`.
+    /// Counts this node's connections that have subscribed to the channel or pattern `name`.
+    pub fn count_here(&self, topic: Topic, name: &[u8]) -> usize {
+        lock(&self.state).here.get(topic, name).map_or(0, Group::len)
+    }
+
+    /// Counts all nodes' connections that have subscribed to the channel or pattern `name`.
     pub fn count(&self, topic: Topic, name: &[u8]) -> usize {
-        lock(&self.0).topics[topic as usize].get(name).map_or(0, |it| it.mailboxes.len())
+        let here = self.count_here(topic, name);
+        here + lock(&self.state)
+            .elsewhere
+            .values()
+            .filter_map(|it| it.get(topic, name))
+            .sum::<usize>()
     }
 
-    /// Returns the channels or patterns that have a subscriber.
-    pub fn names(&self, topic: Topic) -> Vec<Vec<u8>> {
-        lock(&self.0).topics[topic as usize].keys().cloned().collect()
+    /// Returns the channels or patterns that have a subscriber at any node.
+    pub fn names(&self, topic: Topic) -> BTreeSet<Vec<u8>> {
+        let state = lock(&self.state);
+        let others = state.elsewhere.values().flat_map(|it| it.of(topic)).map(|it| it.0);
+        state.here.of(topic).map(|it| it.0).chain(others).map(Vec::from).collect()
     }
 
-    /// Returns the numbers of subscribers, channels and patterns.
+    /// Returns the numbers of this node's subscribers, channels and patterns.
     pub fn totals(&self) -> [usize; 3] {
-        let state = lock(&self.0);
-        let [channels, patterns, _] = &state.topics;
-        [state.mailboxes.len(), channels.len(), patterns.len()]
+        let State { mailboxes, here, .. } = &*lock(&self.state);
+        [mailboxes.len(), here.of(Topic::Channel).len(), here.of(Topic::Pattern).len()]
+    }
+
+    /// Applies a [`Change::Subscribers`] of another node.
+    pub(super) fn set_count(&self, node: Id, topic: Topic, name: &[u8], count: usize) {
+        let mut state = lock(&self.state);
+        let counts = state.elsewhere.entry(node).or_default();
+        match count {
+            0 => counts.remove(topic, name),
+            _ => *counts.entry(topic, name) = count,
+        }
+    }
+
+    /// Stops counting the subscribers of another node.
+    pub(super) fn forget(&self, node: Id) {
+        lock(&self.state).elsewhere.remove(&node);
+    }
+
+    /// Returns the changes that tell another node of all subscriptions.
+    pub(super) fn as_changes(&self) -> Vec<Change> {
+        let here = &lock(&self.state).here;
+        let of = |topic| here.of(topic).map(move |(name, group)| change(topic, name, group.len()));
+        Topic::ALL.into_iter().flat_map(of).collect()
     }
 }
 
+fn change(topic: Topic, name: &[u8], count: usize) -> Change {
+    if name.len() > SHARED_NAME {
+        return Change::Nothing;
+    }
+    Change::Subscribers { topic, name: name.into(), count: count as u32 }
+}
+
 impl State {
-    /// Returns each group of subscribers that a message reaches, with the prefix of their push
-    /// reply: the message type and, for `pmessage`, the pattern.
-    fn audiences<'a>(
-        &'a self,
-        kind: MessageKind,
-        channel: &'a [u8],
-    ) -> impl Iterator<Item = ([Option<&'a [u8]>; 2], &'a Audience)> {
-        let [channels, patterns, shards] = &self.topics;
-        let (word, named, patterns) = match kind {
-            MessageKind::Plain => ("message", channels, Some(patterns)),
-            MessageKind::Sharded => ("smessage", shards, None),
+    fn deliver(&self, Message { kind, channel, payload }: Message<'_>) {
+        // Rights are checked for each message: a subscriber can log in as another user.
+        let may_get = |client: &Client| {
+            client.rights().has(Rights::READ) && client.may_use_channel(channel, Some(payload))
         };
-        let matching = patterns.into_iter().flatten().filter(move |(_, audience)| {
-            audience.pattern.as_ref().is_some_and(|pattern| pattern.matches(channel))
-        });
-        let matching = matching.map(|(name, it)| ([Some(&b"pmessage"[..]), Some(&name[..])], it));
-        named.get(channel).map(|it| ([Some(word.as_bytes()), None], it)).into_iter().chain(matching)
+        for (how, group) in self.here.matching(kind, channel) {
+            let (word, pattern) = match (how, kind) {
+                (Match::Name, MessageKind::Plain) => ("message", None),
+                (Match::Name, MessageKind::Sharded) => ("smessage", None),
+                (Match::Pattern(pattern), _) => ("pmessage", Some(pattern)),
+                (Match::TooCostly, _) => {
+                    group.values().for_each(|(mailbox, _)| mailbox.close());
+                    continue;
+                }
+            };
+            let words = [word.as_bytes()].into_iter().chain(pattern).chain([channel, payload]);
+            let mut mail = Vec::new();
+            Protocol::Resp2.encode(&Reply::bulks(words), &mut mail);
+            let mail = Reply::encoded(&mail);
+            for (mailbox, start) in group.values() {
+                let reaches = |start: &Start| self.delivery.reaches(*lock(start));
+                if start.as_ref().is_none_or(reaches) && may_get(&mailbox.client) {
+                    mailbox.put(&mail);
+                }
+            }
+        }
     }
 
-    fn close_all(&mut self) {
-        self.topics = Default::default();
+    fn close_all(&mut self, updates: &Updates) {
+        let here = std::mem::take(&mut self.here);
+        for topic in Topic::ALL {
+            here.of(topic).for_each(|(name, _)| updates.send(None, &change(topic, name, 0)));
+        }
         std::mem::take(&mut self.mailboxes).values().for_each(|mailbox| mailbox.client.kill());
     }
 }
 
 impl Mailbox {
+    /// Closes the connection, and lets no later message follow one that it may have missed.
+    fn close(&self) {
+        *lock(&self.mail) = (VecDeque::new(), MAX_BYTES);
+        self.client.kill();
+    }
+
     fn put(&self, message: &Reply) {
         let (mail, bytes) = &mut *lock(&self.mail);
         *bytes += message.heap_bytes();
@@ -237,22 +294,23 @@ impl Mailbox {
 }
 
 impl Listener {
-    /// Adds a subscription unless it exists. For a pattern, `pattern` is its compiled form.
-    pub fn add(&self, topic: Topic, name: &[u8], pattern: Option<Pattern>, start: Option<&Start>) {
-        let mut state = lock(&self.all.0);
-        let audience = state.topics[topic as usize].entry(name.to_vec());
-        let audience = audience.or_insert(Audience { pattern, mailboxes: BTreeMap::new() });
-        let entry = audience.mailboxes.entry(self.mailbox.client.number);
+    /// Adds a subscription unless it exists.
+    pub fn add(&self, topic: Topic, name: &[u8], start: Option<&Start>) {
+        let mut state = lock(&self.all.state);
+        let group = state.here.entry(topic, name);
+        let entry = group.entry(self.mailbox.client.number);
         entry.or_insert_with(|| (Arc::clone(&self.mailbox), start.cloned()));
+        self.all.updates.send(None, &change(topic, name, group.len()));
     }
 
     /// Removes a subscription.
     pub fn remove(&self, topic: Topic, name: &[u8]) {
-        let audiences = &mut lock(&self.all.0).topics[topic as usize];
-        let Some(audience) = audiences.get_mut(name) else { return };
-        audience.mailboxes.remove(&self.mailbox.client.number);
-        if audience.mailboxes.is_empty() {
-            audiences.remove(name);
+        let here = &mut lock(&self.all.state).here;
+        let Some(group) = here.get_mut(topic, name) else { return };
+        group.remove(&self.mailbox.client.number);
+        self.all.updates.send(None, &change(topic, name, group.len()));
+        if group.is_empty() {
+            here.remove(topic, name);
         }
     }
 
@@ -289,13 +347,8 @@ impl Listener {
 
 impl Drop for Listener {
     fn drop(&mut self) {
-        lock(&self.all.0).mailboxes.remove(&self.mailbox.client.number);
+        lock(&self.all.state).mailboxes.remove(&self.mailbox.client.number);
         self.mailbox.client.listens.store(false, Relaxed);
         self.mailbox.has_mail.notify_one();
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // No code that holds one of these locks can panic half way through a change.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

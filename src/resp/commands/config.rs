@@ -43,7 +43,7 @@ const SET: Command = Command {
     name: "SET",
     arity: -4,
     summary: "Changes read-policy (tail, any, eventual) for this connection. An `admin` can \
-        change notify-keyspace-events for a cluster of one chain; and for a node until it \
+        change notify-keyspace-events for all chains; and for a node until it \
         restarts, slowlog-log-slower-than, slowlog-max-len, and on a chain maxmemory.",
     arguments: &[Argument::new(
         "data",
@@ -171,7 +171,7 @@ fn get(call: &mut Call<'_>) -> CommandResult {
     let mut pairs: Vec<_> = matching.map(pair).collect();
     let is_asked = patterns.iter().any(|pattern| pattern.matches(NOTIFY.as_bytes()));
     let Some(chains) =
-        one_chain(call).filter(|_| is_asked && !call.settings.transaction.is_running)
+        call.shared.chains.clone().filter(|_| is_asked && !call.settings.transaction.is_running)
     else {
         return Ok(Action::Reply(Reply::Map(pairs)));
     };
@@ -187,10 +187,6 @@ fn get(call: &mut Call<'_>) -> CommandResult {
 /// reading it in `CONFIG GET`.
 const NOTIFY: &str = "notify-keyspace-events";
 const NOTIFY_TIME: Duration = Duration::from_secs(1);
-
-fn one_chain(call: &Call<'_>) -> Option<Chains> {
-    call.shared.chains.clone().filter(|chains| chains.node().count() == 1)
-}
 
 async fn notifications(chains: &Chains) -> Option<Reply> {
     let item = encoded(|run| run.notifications(None));
@@ -208,10 +204,14 @@ fn set(call: &mut Call<'_>) -> CommandResult {
     if let [[name, flags]] = settings
         && name.eq_ignore_ascii_case(NOTIFY.as_bytes())
         && flags.len() <= u8::MAX.into()
-        && one_chain(call).is_some()
+        && let Some(chains) = &call.shared.chains
     {
         call.needs(Rights::ADMIN)?;
-        return Ok(Action::Run(Item::new(0, None, |run| run.notifications(Some(flags)))));
+        let item = Item::new(0, None, |run| run.notifications(Some(flags)));
+        return match chains.node().count() {
+            1 => Ok(Action::Run(item)),
+            _ => super::function::change_everywhere(call, item.bytes),
+        };
     }
     let (mut reads, mut is_set) = (call.settings.reads, false);
     let mut memory = None;

@@ -1,6 +1,5 @@
-//! Changes of the libraries of functions, of which each chain stores a copy.
+//! Changes of what each chain stores a copy of: functions, and `notify-keyspace-events`.
 
-use crate::resp::chains::encoded;
 use crate::resp::command::{Action, Call, CommandResult};
 use crate::resp::item::failed;
 use chainring_commands::{Answer, Answers, Reply, Spec};
@@ -15,9 +14,8 @@ pub(super) fn is_change(spec: &Spec) -> bool {
 
 /// Sends a change to each of several chains. Chain 0 answers and is last, so a change that was
 /// interrupted can be sent again, although the chains that have it refuse it.
-pub(super) fn change_everywhere(call: &Call<'_>) -> CommandResult {
-    let (chains, item) =
-        (call.chains()?.clone(), encoded(|run| run.command(0, call.words, false, 0)));
+pub(super) fn change_everywhere(call: &Call<'_>, item: Vec<u8>) -> CommandResult {
+    let chains = call.chains()?.clone();
     Action::exclusive(move |_, _| async move {
         let (mut last, first) = (IN_PART, chains.node().count() - 1);
         for chain in (0..=first).rev() {

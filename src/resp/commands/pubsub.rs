@@ -1,12 +1,13 @@
 //! `PUBSUB`: what clients have subscribed to.
 
-use crate::resp::chains::Topic;
+use crate::resp::chains::{Chains, Topic};
 use crate::resp::command::{Action, Call, Channels, Command, CommandResult, Flags, HELP, LOCAL};
 use crate::resp::item::{TOO_LARGE, failed};
 use crate::resp::syntax::{Argument, Kind, PATTERN};
 use crate::resp::users::Rights;
 use crate::resp::words::pattern;
 use chainring_commands::Reply;
+use std::sync::Arc;
 
 const ROW: Command = Command {
     arity: -2,
@@ -19,12 +20,7 @@ const ROW: Command = Command {
 pub(super) const PUBSUB: Command = Command {
     name: "PUBSUB",
     flags: LOCAL,
-    summary: "Describes the subscriptions.",
-    differs: Some((
-        "PUBSUB",
-        "NUMSUB and SHARDNUMSUB ask all members through the log, except in a transaction; the \
-         other subcommands describe this node only",
-    )),
+    summary: "Describes the subscriptions at all nodes.",
     subcommands: &[CHANNELS, NUMSUB, NUMPAT, SHARDCHANNELS, SHARDNUMSUB, HELP],
     ..ROW
 };
@@ -67,8 +63,9 @@ const NUMPAT: Command = Command {
     arity: 2,
     summary: "Returns the number of patterns that have subscribers.",
     run: |call| {
-        let [.., patterns] = call.chains()?.events().subscribers.totals();
-        Ok(Action::Reply(Reply::count(patterns)))
+        describe(call, |chains| {
+            Reply::count(chains.events().subscribers.names(Topic::Pattern).len())
+        })
     },
     ..ROW
 };
@@ -76,24 +73,47 @@ const NUMPAT: Command = Command {
 /// Maximum total size of the channel names in one subscriber-count query to the other nodes.
 const ASKED_BYTES: usize = 1 << 20;
 
+/// Replies once this node has the other nodes' changes. `EXEC` cannot wait for them.
+fn describe(
+    call: &Call<'_>,
+    reply: impl FnOnce(&Chains) -> Reply + Send + 'static,
+) -> CommandResult {
+    let chains = call.chains()?.clone();
+    if call.settings.transaction.is_running {
+        return Ok(Action::Reply(reply(&chains)));
+    }
+    Action::exclusive(|_, _| async move {
+        chains.catch_up(&|| false).await;
+        reply(&chains)
+    })
+}
+
 fn channels(call: &Call<'_>, topic: Topic) -> CommandResult {
     let wanted = match &call.words[2..] {
         [] => None,
         [text] => Some(pattern(text)?),
         _ => return Err(Reply::error("ERR unknown subcommand or wrong number of arguments")),
     };
-    let mut names = call.chains()?.events().subscribers.names(topic);
-    names.retain(|name| call.client.may_use_channel(name, None));
-    names.retain(|name| wanted.as_ref().is_none_or(|pattern| pattern.matches(name)));
-    Ok(Action::Reply(Reply::Array(names.into_iter().map(Reply::bulk).collect())))
+    let client = Arc::clone(call.client);
+    describe(call, move |chains| {
+        let mut names = chains.events().subscribers.names(topic);
+        names.retain(|name| client.may_use_channel(name, None));
+        names.retain(|name| wanted.as_ref().is_none_or(|pattern| pattern.matches(name)));
+        Reply::Array(names.into_iter().map(Reply::bulk).collect())
+    })
 }
 
 fn counts(call: &Call<'_>, topic: Topic) -> CommandResult {
     let chains = call.chains()?.clone();
     let names: Vec<_> = call.words[2..].iter().map(|name| name.to_vec()).collect();
-    let has_others = chains.node().count() == 1 && chains.node().members() > 1;
-    if !has_others || names.is_empty() || call.settings.transaction.is_running {
-        return Ok(Action::Reply(pairs(chains.subscribers_here(topic, &names), names)));
+    // A member of release 0.1.8 tells of its subscribers only when it is asked through the log.
+    let asks_log =
+        chains.limits().is_none() && chains.node().count() == 1 && chains.node().members() > 1;
+    if !asks_log || names.is_empty() || call.settings.transaction.is_running {
+        return describe(call, move |chains| {
+            let count = |name: &Vec<u8>| chains.events().subscribers.count(topic, name) as u64;
+            pairs(names.iter().map(count).collect(), names)
+        });
     }
     if names.iter().map(|name| name.len() + 8).sum::<usize>() > ASKED_BYTES {
         return Err(TOO_LARGE);

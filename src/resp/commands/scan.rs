@@ -26,9 +26,9 @@ pub(super) const SCAN: Command = Command {
         One page of a chain is a snapshot; several pages, and pages of a ring, are not.",
     differs: Some((
         "SCAN",
-        "cursors are random numbers, valid only on the node that issued them and until it \
-         restarts; a page examines up to COUNT keys, in the order of the store; a \
-         user with key patterns sees only matching keys",
+        "cursors are random numbers that all nodes keep in memory, for the newest 12,000 \
+         unfinished scans; a page examines up to COUNT keys, in the order of the store; a user \
+         with key patterns sees only matching keys",
     )),
     arguments: &[
         Argument::new("cursor", Kind::Integer),
@@ -83,9 +83,8 @@ impl KeyFilter {
 /// Maximum time spent filtering keys before yielding the thread.
 const SLICE: Duration = Duration::from_millis(2);
 
-const NO_CURSOR: Reply = Reply::error(
-    "ERR unknown cursor: it has expired or belongs to another node; start again with SCAN 0",
-);
+const NO_CURSOR: Reply =
+    Reply::error("ERR unknown cursor: it has expired; start again with SCAN 0");
 
 impl Page {
     fn of(call: &Call<'_>) -> Result<Self, Reply> {
@@ -123,6 +122,10 @@ impl Page {
     }
 
     async fn list(self, service: &dyn DynService, shared: &Shared) -> Reply {
+        let is_known = || self.cursor == 0 || shared.cursors().position(self.cursor).is_some();
+        if let Some(chains) = shared.executor().filter(|_| !is_known()) {
+            chains.catch_up(&is_known).await;
+        }
         let from = match self.cursor {
             0 => Position::default(),
             cursor => match shared.cursors().position(cursor) {
@@ -135,7 +138,9 @@ impl Page {
         let Some(page) = listing.page(from, self.count).await else {
             return UNAVAILABLE;
         };
+        shared.cursors().note_use(self.cursor);
         let next = page.next.clone().map_or(0, |at| shared.cursors().remember(at));
+        chains.inspect(|it| it.share_cursor(self.cursor, page.next.as_ref().map(|at| (next, at))));
         let mut keys = Vec::new();
         matching(&page, &self.wanted, &mut keys).await;
         Reply::Array(vec![Reply::text(next.to_string()), Reply::Array(keys)])

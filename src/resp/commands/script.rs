@@ -1,6 +1,6 @@
-//! `SCRIPT`, which manages this node's script cache, and script lookup for `EVAL` and `EVALSHA`.
+//! `SCRIPT`, which manages the nodes' script caches, and script lookup for `EVAL` and `EVALSHA`.
 
-use crate::resp::chains::Chains;
+use crate::resp::chains::{Chains, Scripts};
 use crate::resp::command::{Action, Call, Command, CommandResult, Flags, HELP, LOCAL};
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
@@ -10,10 +10,11 @@ use chainring_model::kv::Value;
 pub(super) const SCRIPT: Command = Command {
     name: "SCRIPT",
     arity: -2,
-    summary: "The scripts that this node remembers.",
+    summary: "The scripts that the nodes remember.",
     differs: Some((
         "SCRIPT",
-        "each node has a cache of its own, of 32 MiB, so EVALSHA may get `NOSCRIPT` at any time",
+        "all nodes keep the newest 32 MiB of scripts in memory, so EVALSHA may get `NOSCRIPT` for \
+         an older one, or after all nodes were down at once",
     )),
     subcommands: &[LOAD, EXISTS, FLUSH, KILL, HELP],
     ..ROW
@@ -24,24 +25,18 @@ const ROW: Command = Command { flags: LOCAL, group: "scripting", since: "2.6.0",
 const LOAD: Command = Command {
     name: "LOAD",
     arity: 3,
-    summary: "Compiles a script, remembers it, and returns its SHA-1.",
+    summary: "Compiles a script, gives it to all nodes, and returns its SHA-1.",
     arguments: &[Argument::new("script", Kind::Text)],
-    run: |call| {
-        Ok(Action::Reply(Reply::bulk(load(call.chains()?, call.words[2])?[..SHA].to_vec())))
-    },
+    run: load_everywhere,
     ..ROW
 };
 
 const EXISTS: Command = Command {
     name: "EXISTS",
     arity: -3,
-    summary: "Says of each SHA-1 whether this node has the script.",
+    summary: "Says of each SHA-1 whether the script is known.",
     arguments: &[Argument::new("sha1", Kind::Text).many()],
-    run: |call| {
-        let scripts = call.chains()?.scripts();
-        let known = call.words[2..].iter().map(|sha| scripts.get(sha).is_some());
-        Ok(Action::Reply(Reply::Array(known.map(|known| Reply::Integer(known.into())).collect())))
-    },
+    run: exists,
     ..ROW
 };
 
@@ -49,7 +44,7 @@ const FLUSH: Command = Command {
     name: "FLUSH",
     arity: -2,
     flags: Flags::new(LOCAL.words, Rights::WRITE),
-    summary: "Forgets the scripts of this node.",
+    summary: "Forgets the scripts at all nodes.",
     arguments: &[super::flush::FLUSH_MODE],
     run: flush,
     ..ROW
@@ -64,9 +59,6 @@ const KILL: Command = Command {
     ..ROW
 };
 
-/// How many hex digits a SHA-1 has.
-const SHA: usize = 40;
-
 pub(super) fn kill(call: &mut Call<'_>) -> CommandResult {
     const NOT_BUSY: Reply = Reply::error("NOTBUSY No scripts in execution right now.");
     let chains = call.chains()?.clone();
@@ -74,7 +66,7 @@ pub(super) fn kill(call: &mut Call<'_>) -> CommandResult {
         return Err(NOT_BUSY);
     }
     Action::exclusive(|_, _| async move {
-        if chains.node().kill_scripts().await { Reply::OK } else { NOT_BUSY }
+        if chains.kill_scripts().await { Reply::OK } else { NOT_BUSY }
     })
 }
 
@@ -82,8 +74,53 @@ fn flush(call: &mut Call<'_>) -> CommandResult {
     if !super::flush::is_flush_mode(&call.words[2..]) {
         return Err(Reply::error("ERR SCRIPT FLUSH only support SYNC|ASYNC option"));
     }
-    call.chains()?.scripts().flush();
-    Ok(Action::Reply(Reply::OK))
+    change(call, Scripts::flush, Reply::OK)
+}
+
+fn load_everywhere(call: &mut Call<'_>) -> CommandResult {
+    let script = load(call.chains()?, call.words[2])?;
+    let sha = Reply::bulk(Scripts::sha(&script));
+    change(call, move |scripts| scripts.add(&script), sha)
+}
+
+/// Changes the caches, and replies when the other nodes have the change. `EXEC` cannot wait.
+fn change(
+    call: &Call<'_>,
+    change: impl FnOnce(&Scripts) + Send + 'static,
+    reply: Reply,
+) -> CommandResult {
+    let chains = call.chains()?.clone();
+    if call.settings.transaction.is_running {
+        change(chains.scripts());
+        return Ok(Action::Reply(reply));
+    }
+    Action::exclusive(|_, _| async move {
+        // A flush that this node has missed would undo the change.
+        chains.catch_up(&|| false).await;
+        change(chains.scripts());
+        chains.updates().reach(None, chains.updates().mark()).await;
+        reply
+    })
+}
+
+fn exists(call: &mut Call<'_>) -> CommandResult {
+    let chains = call.chains()?.clone();
+    let shas: Vec<Option<[u8; 40]>> =
+        call.words[2..].iter().map(|&it| it.try_into().ok()).collect();
+    let known = move |chains: &Chains| {
+        Vec::from_iter(
+            shas.iter().map(|sha| sha.and_then(|it| chains.scripts().get(&it)).is_some()),
+        )
+    };
+    let reply = |known: Vec<bool>| Reply::Array(known.into_iter().map(Reply::count).collect());
+    let here = known(&chains);
+    if call.settings.transaction.is_running || !here.contains(&false) {
+        return Ok(Action::Reply(reply(here)));
+    }
+    Action::exclusive(move |_, _| async move {
+        chains.catch_up(&|| !known(&chains).contains(&false)).await;
+        reply(known(&chains))
+    })
 }
 
 fn load(chains: &Chains, text: &[u8]) -> Result<Value, Reply> {
@@ -94,7 +131,11 @@ fn load(chains: &Chains, text: &[u8]) -> Result<Value, Reply> {
 pub(super) fn called(chains: &Chains, spec: &Spec, words: &[&[u8]]) -> Result<Value, Reply> {
     if spec.name().starts_with("evalsha") {
         let unknown = Reply::error("NOSCRIPT No matching script. Please use EVAL.");
-        return chains.scripts().get(words[1]).ok_or(unknown);
+        return chains
+            .scripts()
+            .get(words[1])
+            .or_else(|| Scripts::missing(words[1]))
+            .ok_or(unknown);
     }
     load(chains, words[1])
 }
@@ -102,6 +143,7 @@ pub(super) fn called(chains: &Chains, spec: &Spec, words: &[&[u8]]) -> Result<Va
 /// Returns whether to try a call as a read. It goes to the log if it turns out to write.
 pub(super) fn tries_read(chains: &Chains, spec: &Spec, script: &Value) -> bool {
     chains.limits().is_some()
+        && !Scripts::is_missing(script)
         && (spec.name().ends_with("_ro") || chains.scripts().tries_read(script))
 }
 
@@ -112,5 +154,5 @@ pub(super) fn by_sha<'a>(
     words: &'a [&'a [u8]],
 ) -> impl Iterator<Item = &'a [u8]> + use<'a> {
     let name: &[u8] = if spec.name().ends_with("_ro") { b"EVALSHA_RO" } else { b"EVALSHA" };
-    [name, &script[..SHA]].into_iter().chain(words[2..].iter().copied())
+    [name, Scripts::sha(script)].into_iter().chain(words[2..].iter().copied())
 }

@@ -1,14 +1,13 @@
 //! `SUBSCRIBE` and the other commands that change subscriptions.
 //!
-//! Pub/sub requires a single-chain cluster, and this node must be a member of the chain. Otherwise
-//! a subscription is refused, since its client would never receive a message. A subscription starts
-//! or ends only after the messages that were acknowledged before the command are delivered.
+//! This node must be a member of its chain. Otherwise a subscription is refused, since its client
+//! would miss messages. A subscription starts or ends only after the messages that were
+//! acknowledged before the command are delivered, and is confirmed when the other nodes know of it.
 //!
 //! Every node accepts subscriptions to Sentinel's event channels. Sentinel clients subscribe to
 //! them, and some reconnect every few seconds if that fails. Only `+switch-master` has messages,
 //! which the [connection](crate::resp::connection) generates itself.
 
-use super::executed::SEVERAL_CHAINS;
 use crate::resp::chains::{Start, Topic};
 use crate::resp::command::{
     ALL_KEYS, Action, Call, Change, Channels, Command, CommandResult, Flags,
@@ -31,7 +30,7 @@ pub(super) const SUBSCRIBE: Command = Command {
         once, in the order of the log.",
     differs: Some((
         "SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE",
-        "need a cluster of one chain, and the right to read; a node that leaves the chain closes \
+        "need the right to read; a node that leaves its chain closes \
          its subscribers' connections; other commands remain allowed in RESP2; Sentinel event \
          channels are accepted everywhere, and only `+switch-master` has messages",
     )),
@@ -140,8 +139,8 @@ fn stop(call: &mut Call<'_>, change: Change) -> CommandResult {
 /// Returns whether the command subscribes to messages from the replicated log. Sentinel event
 /// channels do not count, because Sentinel clients must not wait for a chain that is failing over.
 fn starts_messages(call: &Call<'_>, topic: Topic) -> bool {
-    let chains = call.shared.chains.as_ref().filter(|chains| chains.node().count() == 1);
-    let Some(member) = chains.and_then(|chains| chains.node().member(0)) else { return false };
+    let node = call.shared.chains.as_ref().map(|chains| chains.node());
+    let Some(member) = node.and_then(|node| node.member(node.own_chain())) else { return false };
     let is_event = |name: &&[u8]| {
         (!member.has_lease || matches!(name, [b'+' | b'-', ..])) && is_of_sentinels(name, topic)
     };
@@ -161,7 +160,7 @@ fn subscribe(call: &mut Call<'_>, topic: Topic, from: Option<&Start>) -> Result<
         );
         return Err(Reply::Error(text.into()));
     }
-    let patterns = patterns.iter().map(|text| pattern(text)).collect::<Result<Vec<_>, _>>()?;
+    patterns.iter().try_for_each(|text| pattern(text).map(drop))?;
     if let Err(refusal) = listen(call) {
         let has = &call.settings.subscriptions;
         if names.len() + count(call, topic) > MAX_EVENTS {
@@ -180,10 +179,10 @@ fn subscribe(call: &mut Call<'_>, topic: Topic, from: Option<&Start>) -> Result<
             return Err(refusal);
         }
     }
-    let (mut confirmations, mut patterns) = (Vec::new(), patterns.into_iter());
+    let mut confirmations = Vec::new();
     for name in names {
         if let Some(listener) = call.settings.subscriptions.listener() {
-            listener.add(topic, name, patterns.next(), from);
+            listener.add(topic, name, from);
         }
         call.settings.subscriptions.add(topic, name);
         confirmations.push(confirmation(call, topic, Reply::bulk(*name)));
@@ -195,11 +194,8 @@ fn subscribe(call: &mut Call<'_>, topic: Topic, from: Option<&Start>) -> Result<
 fn listen(call: &mut Call<'_>) -> Result<(), Reply> {
     let chains = call.shared.chains.as_ref();
     let chains = chains.ok_or_else(|| left_out::needs_chain(call.command.name))?;
-    if chains.node().count() > 1 {
-        return Err(SEVERAL_CHAINS);
-    }
     call.needs(Rights::READ)?;
-    chains.node().member(0).ok_or(NO_MEMBER)?;
+    chains.node().member(chains.node().own_chain()).ok_or(NO_MEMBER)?;
     if call.settings.subscriptions.listener().is_none() {
         call.settings.subscriptions.listen(chains.events().subscribers.listen(call.client));
     }

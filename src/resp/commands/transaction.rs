@@ -7,7 +7,7 @@
 //! not hold up the node's other clients.
 
 use super::{executed, function, script};
-use crate::resp::chains::Chains;
+use crate::resp::chains::{Chains, Scripts};
 use crate::resp::command::{ALL_KEYS, Action, Call, Command, CommandResult, Flags, LOCAL};
 use crate::resp::item::{Item, TOO_LARGE, Then, check_size};
 use crate::resp::ring;
@@ -153,7 +153,7 @@ fn encode_early(call: &mut Call<'_>, spec: &Spec) -> Option<()> {
     Some(())
 }
 
-/// Encodes a step that the replicas execute. Fails with its reply if it calls an unknown script.
+/// Encodes a step that the replicas execute. Fails with its reply if its script is not valid.
 fn encode(
     chains: &Chains,
     spec: &Spec,
@@ -166,7 +166,9 @@ fn encode(
         let script = script::called(chains, spec, words)?;
         run.command(0, script::by_sha(spec, &script, words), false, 0);
         needs.is_logged = needs.is_logged || !script::tries_read(chains, spec, &script);
-        needs.add_script(script);
+        if !Scripts::is_missing(&script) || !needs.scripts.contains(&script) {
+            needs.add_script(script);
+        }
     } else {
         run.command(0, words, false, executed::receivers(chains, spec, words));
         needs.is_logged |= !spec.is_read_only();

@@ -19,11 +19,21 @@ pub(super) struct Deferred {
     pub(super) buffered: Option<usize>,
 }
 
+/// A change of subscriptions whose confirmation is held back.
+#[derive(Clone)]
+pub(super) struct Unconfirmed {
+    slot: u64,
+    start: Option<Start>,
+    /// The mark of the changes that the other nodes must have.
+    mark: u64,
+}
+
 impl Connection {
-    /// Holds back the subscription confirmation that is queued next, and all later data commands,
-    /// until messages have been delivered up to the log position `start`.
-    pub(super) fn confirm_after(&mut self, start: Start) {
-        self.unconfirmed.push_back((self.first + self.slots.len() as u64, start));
+    /// Holds back the confirmation in `slot`, and all later data commands, until the other nodes
+    /// know of the change, and messages have been delivered up to the log position `start`.
+    pub(super) fn confirm_after(&mut self, slot: u64, start: Option<Start>) {
+        let Some(chains) = &self.shared.chains else { return };
+        self.unconfirmed.push_back(Unconfirmed { slot, start, mark: chains.updates().mark() });
         if self.unconfirmed.len() == 1 {
             self.await_confirmation();
         }
@@ -43,14 +53,18 @@ impl Connection {
     /// Returns the reply slot of the oldest subscription confirmation that is held back, or else
     /// `u64::MAX`.
     pub(super) fn first_unconfirmed(&self) -> u64 {
-        self.unconfirmed.front().map_or(u64::MAX, |(slot, _)| *slot)
+        self.unconfirmed.front().map_or(u64::MAX, |it| it.slot)
     }
 
     fn await_confirmation(&mut self) {
-        let Some((_, start)) = self.unconfirmed.front().cloned() else { return };
+        let Some(Unconfirmed { start, mark, .. }) = self.unconfirmed.front().cloned() else {
+            return;
+        };
         let Some(chains) = self.shared.chains.clone() else { return };
         let (client, deadline) = (self.client(), self.service.deadline());
         self.running.push(Box::pin(async move {
+            chains.updates().reach(None, mark).await;
+            let Some(start) = start else { return Finished::Barrier(true) };
             let passed = chains.within(deadline, chains.pass(&start)).await;
             if passed == Some(None) {
                 client.kill();
@@ -102,7 +116,10 @@ impl Connection {
         // The user may have lost rights during the wait.
         let (Ok(reply) | Err(reply)) =
             call.resolve().and_then(|()| (deferred.change)(&mut call, None));
-        self.slots[0].silent &= !matches!(reply, Reply::Pushes(_));
+        if let Reply::Pushes(_) = reply {
+            self.slots[0].silent = false;
+            self.confirm_after(slot, None);
+        }
         reply
     }
 

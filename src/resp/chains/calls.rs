@@ -1,0 +1,117 @@
+//! Requests from one node to another, outside the log. A request is repeated until it is answered,
+//! so it must do no harm if it arrives twice or late.
+
+use super::backlog::{Page, Place};
+use super::lock;
+use super::updates::Change;
+use chainring_runtime::codec::encode;
+use serde::{Deserialize, Serialize};
+use stateright::actor::Id;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+/// How long each try waits for the response.
+pub(super) const PAUSE: Duration = Duration::from_millis(100);
+
+/// The number of tries after which a node counts as silent. Tries are counted instead of time, so
+/// that a node that was paused does not blame the others.
+pub(super) const TRIES: u32 = 15;
+
+/// The same for a request that its sender can do without.
+pub(super) const FEW_TRIES: u32 = 5;
+
+/// A node's way to the others.
+pub(crate) trait Network: Send + Sync {
+    /// Lists the other nodes with their chains, except those that are known to take no requests.
+    fn others(&self) -> Vec<(Id, usize)>;
+    /// Sends a message, which may be lost.
+    fn send(&self, to: &[Id], message: &[u8]);
+}
+
+#[derive(Deserialize, Serialize)]
+pub(super) enum Packet {
+    /// A request, with a random ticket that its response repeats.
+    Request(u64, Request),
+    Response(u64, Response),
+    /// A change whose order does not matter, ahead of its update.
+    Early(Change),
+}
+
+#[derive(Deserialize, Serialize)]
+pub(super) enum Request {
+    /// Ends the slow scripts. The response is `Killed`.
+    Kill,
+    /// Carries an [update](super::updates). The response is `Done` or `BeginAt`.
+    Update { number: Option<u64>, changes: Vec<Change> },
+    /// Asks for all changes so far. The response is `Done`, once they are acknowledged.
+    CatchUp,
+    /// Asks where the chain's acknowledged messages end. The response is `End`.
+    End,
+    /// Asks for the chain's messages. The response is `Page` or `Gone`.
+    Read(Place),
+}
+
+#[derive(Deserialize, Serialize)]
+pub(super) enum Response {
+    Killed { was_busy: bool },
+    Done,
+    BeginAt(u64),
+    End(u64),
+    Page { page: Page, has_lease: bool },
+    Gone,
+}
+
+/// The requests of this node that wait for their responses.
+#[derive(Default)]
+pub(super) struct Calls {
+    pub network: OnceLock<Arc<dyn Network>>,
+    waiting: Mutex<HashMap<u64, oneshot::Sender<Response>>>,
+}
+
+/// Forgets a request when it is dropped.
+struct Ticket<'a>(&'a Calls, u64);
+
+impl Calls {
+    /// Lists the other nodes of one chain, or of all.
+    pub fn others(&self, chain: Option<usize>) -> Vec<Id> {
+        let all = self.network.get().into_iter().flat_map(|network| network.others());
+        all.filter(|it| chain.is_none_or(|chain| chain == it.1)).map(|it| it.0).collect()
+    }
+
+    pub fn send(&self, to: &[Id], packet: &Packet) {
+        if let (Some(network), Ok(message)) = (self.network.get(), encode(packet)) {
+            network.send(to, &message);
+        }
+    }
+
+    /// Sends a request up to `tries` times, and returns its response.
+    pub async fn call(&self, to: Id, request: Request, tries: u32) -> Option<Response> {
+        let (ticket, (sender, mut response)) =
+            (Ticket(self, fastrand::u64(..)), oneshot::channel());
+        lock(&self.waiting).insert(ticket.1, sender);
+        let packet = Packet::Request(ticket.1, request);
+        for _ in 0..tries {
+            self.send(&[to], &packet);
+            if let Ok(response) = timeout(PAUSE, &mut response).await {
+                return response.ok();
+            }
+        }
+        None
+    }
+
+    /// Passes a response to its request, if that still waits.
+    pub fn finish(&self, ticket: u64, response: Response) {
+        if let Some(sender) = lock(&self.waiting).remove(&ticket) {
+            _ = sender.send(response);
+        }
+    }
+}
+
+impl Drop for Ticket<'_> {
+    fn drop(&mut self) {
+        lock(&self.0.waiting).remove(&self.1);
+    }
+}
