@@ -456,12 +456,11 @@ impl<P: Operate> Running<P> {
             full: Mutex::default(),
             cut_off: Mutex::default(),
             clocks: Clocks::new(time),
-            kills: heard.kills,
             http: http.address(),
         });
         actors.spawn(takeover::run(jobs, turns, Watchdog::new(&context, heartbeats, journal)));
         beside.spawn(watch_clocks(Arc::clone(&context), clocks));
-        let chains = start_tasks(&context, upgrade, &mut beside, is_led);
+        let chains = start_tasks(&context, upgrade, heard.calls, &mut beside, is_led);
         actors.spawn(audit(Arc::clone(&context), &inboxes, heard.audit));
         let (server, resp, stopping) = (None, node.resp, heard.stopping);
         let loops = Loops::start(cluster.loops).map_err(NodeError::Loops)?;
@@ -600,17 +599,20 @@ async fn open_stores<P: Protocol>(
 fn start_tasks<P: Operate>(
     context: &Arc<Context<P>>,
     upgrade: Upgrade,
+    calls: mpsc::Receiver<(Id, chainring_model::kv::Value)>,
     beside: &mut JoinSet<()>,
     is_led: bool,
 ) -> Option<Chains> {
     context.check_removals();
     beside.spawn(upgrade_stores(Arc::clone(context), upgrade));
     beside.spawn(links::watch(Arc::clone(context)));
-    beside.spawn(Arc::clone(context).answer_kills());
     beside.spawn(watch_disks(Arc::clone(context)));
     // A test scheduler replays a model's single-key operations, so disable command batches and the
     // background tasks that could interfere with the schedule.
     let chains = if is_led { None } else { P::chains(context, beside) };
+    if let Some(chains) = &chains {
+        chains.connect(Arc::clone(context) as _, calls, beside);
+    }
     if !is_led {
         beside.spawn(watch_contact(Arc::clone(context)));
         beside.spawn(watch_coordinators(Arc::clone(context)));

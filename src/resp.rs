@@ -99,7 +99,7 @@ mod wire;
 mod words;
 
 pub use chains::Chains;
-pub(crate) use chains::{Backend, BackupSnapshot, Events, ReadSnapshot};
+pub(crate) use chains::{Backend, BackupSnapshot, Events, Network, ReadSnapshot};
 #[doc(hidden)]
 pub use chains::{Failure, Run};
 pub use guard::Authenticator;

@@ -4,6 +4,7 @@
 //! stores it with the key's value. The next batch begins no earlier.
 
 use crate::interrupts::Interrupts;
+use crate::receivers::Receivers;
 use std::cell::Cell;
 
 /// The longest step back, in microseconds, that is waited out. A longer one is a correction of most
@@ -22,13 +23,15 @@ pub struct Clock {
     is_shown: Cell<bool>,
     /// When the batch's scripts are ended from outside.
     pub interrupts: Interrupts,
+    /// How many subscribers the batch's messages reach.
+    pub receivers: Receivers,
 }
 
 impl Clock {
     /// Creates the clock of a batch. `is_stored` says whether the batch may store its time.
     pub fn new(micros: Option<i64>, is_stored: bool) -> Self {
-        let (is_used, is_shown, interrupts) = Default::default();
-        Clock { micros: micros.into(), is_stored, is_used, is_shown, interrupts }
+        let (is_used, is_shown, interrupts, receivers) = Default::default();
+        Clock { micros: micros.into(), is_stored, is_used, is_shown, interrupts, receivers }
     }
 
     /// Returns the time that follows `last`, if the node's time is `now`.

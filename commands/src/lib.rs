@@ -51,6 +51,7 @@ mod notify;
 mod placement;
 #[doc(hidden)]
 pub mod rdb;
+mod receivers;
 mod recreate;
 pub mod register;
 mod register_layout;
@@ -107,6 +108,7 @@ pub use {
     error::NO_TIME,
     interrupts::{Interrupts, KillSwitch},
     layout::long_string_len,
+    receivers::{CountReceivers, Receivers},
     recreate::{long_strings, read_string},
     slices::by_name::list_start,
 };

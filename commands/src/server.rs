@@ -9,6 +9,8 @@ use crate::reply::Reply;
 use crate::spec::Spec;
 
 const PUBLISH: &str = "pubsub loading stale fast";
+const COUNTS: &str = "It counts the subscribers of all nodes; those of a failed node for about two \
+                      more seconds.";
 const FLUSH: &str = "In a transaction or a script, it must fit the limits of one command.";
 
 pub(crate) static COMMANDS: &[Spec] = &[
@@ -64,13 +66,13 @@ pub(crate) static COMMANDS: &[Spec] = &[
     Spec::new("pubsub", "publish", 3, PUBLISH, |it, words| publish(it, words, MessageKind::Plain))
         .no_keys()
         .doc("2.0.0", "channel message", "Sends a message to the subscribers of a channel.")
-        .differing("It returns the number of subscribers at its own node, and 0 in a script."),
+        .differing(COUNTS),
     Spec::new("pubsub", "spublish", 3, PUBLISH, |it, words| {
         publish(it, words, MessageKind::Sharded)
     })
     .no_keys()
     .doc("7.0.0", "shardchannel message", "Sends a message to a shard channel's subscribers.")
-    .differing("It returns the number of subscribers at its own node, and 0 in a script."),
+    .differing(COUNTS),
 ];
 
 fn ping(_: &mut Context, words: &[&[u8]]) -> Result {
@@ -107,5 +109,7 @@ fn waitaof(context: &mut Context, words: &[&[u8]]) -> Result {
 
 fn publish(context: &mut Context, words: &[&[u8]], kind: MessageKind) -> Result {
     context.publish(kind, words[1], words[2])?;
-    Ok(Reply::count(context.receivers))
+    let of_all = context.node_clock.map_or(0, |clock| clock.receivers.of(kind, words[1]));
+    // The client's node has counted its own subscribers, of which this node may not know yet.
+    Ok(Reply::count(of_all.max(context.receivers)))
 }

@@ -31,6 +31,9 @@ pub(crate) const STORED_TIME: u32 = 2;
 /// reads, and nodes pass `SCRIPT KILL` on.
 pub(crate) const LIMITS: u32 = 2;
 
+/// The feature level whose nodes answer each other's requests outside the log.
+pub(crate) const REQUESTS: u32 = 2;
+
 /// The feature level that every release of this wire version supports. A cluster starts with it.
 const OLDEST: u32 = 1;
 

@@ -2,10 +2,11 @@
 
 use super::activity::Activity;
 use super::http::{PeerMessages, peer_listener};
-use super::operate::{Kills, Stopping};
+use super::operate::Stopping;
 use super::shaper::Heartbeats;
-use super::topics::{CLOCKS, EXTENSIONS, FIGURES, KILLS, Listener, STOPPING};
+use super::topics::{CALLS, CLOCKS, EXTENSIONS, FIGURES, Listener, STOPPING};
 use chainring_model::extension::{Extension, Packet};
+use chainring_model::kv::Value;
 use chainring_model::witness;
 use chainring_runtime::codec;
 use stateright::actor::Id;
@@ -19,12 +20,16 @@ const AUDIT_QUEUE: usize = 32;
 /// Maximum size of an audit message, which holds two keys or one digest per hash bucket.
 const AUDIT_BYTES: usize = 4096;
 
+/// Capacity of the queue of other nodes' requests and responses, and the maximum size of one.
+const CALL_QUEUE: usize = 1024;
+const CALL_BYTES: usize = 512 << 10;
+
 /// The receiving ends of the topics.
 pub(super) struct Receivers {
     pub audit: mpsc::Receiver<(Id, Extension)>,
     pub peers: PeerMessages,
     pub stopping: Stopping,
-    pub kills: Kills,
+    pub calls: mpsc::Receiver<(Id, Value)>,
 }
 
 /// Returns the listener of each topic, and the receivers of those that it has created.
@@ -36,15 +41,28 @@ pub(super) fn listeners(
     let (of_extensions, audit) = extension_listener(Arc::clone(activity));
     let (of_peers, peers) = peer_listener();
     let (of_stops, stopping) = Stopping::listener(heartbeats.clone());
-    let (of_kills, kills) = Kills::listener();
+    let (of_calls, calls) = call_listener();
     let topics = [
         (EXTENSIONS, of_extensions),
         (CLOCKS, of_clocks),
         (FIGURES, of_peers),
         (STOPPING, of_stops),
-        (KILLS, of_kills),
+        (CALLS, of_calls),
     ];
-    (topics, Receivers { audit, peers, stopping, kills })
+    (topics, Receivers { audit, peers, stopping, calls })
+}
+
+/// Creates a listener that queues requests and responses, and the queue's receiver.
+fn call_listener() -> (Listener, mpsc::Receiver<(Id, Value)>) {
+    let (queue, heard) = mpsc::channel(CALL_QUEUE);
+    let listener = move |src, bytes: &[u8]| {
+        if bytes.len() <= CALL_BYTES
+            && let Ok(((CALLS, message), _)) = codec::decode_message(bytes)
+        {
+            _ = queue.try_send((src, message));
+        }
+    };
+    (Box::new(listener), heard)
 }
 
 /// Creates a listener that records busy messages and queues the audit's, and the queue's receiver.

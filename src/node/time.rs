@@ -4,13 +4,13 @@
 //! nodes, so each node passes its clock in a thread-local variable. A trace records every clock
 //! reading for replay.
 
-use chainring_commands::{Clock, Interrupts, KillSwitch};
+use chainring_commands::{Clock, CountReceivers, Interrupts, KillSwitch, Receivers};
 use chainring_model::clocks::Micros;
 use chainring_runtime::clock::{BootClock, Clock as _};
 use chainring_runtime::trace::{record_input, replayed_input};
 use std::cell::RefCell;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 
 /// The sentinel value of the clock offset while the nodes have not agreed on a time.
 const UNKNOWN: Micros = Micros::MIN;
@@ -31,6 +31,8 @@ pub(crate) struct Time {
     is_stored: AtomicBool,
     /// Ends the node's slow scripts.
     pub scripts: Arc<KillSwitch>,
+    /// Counts the cluster's subscribers for `PUBLISH`.
+    pub receivers: OnceLock<CountReceivers>,
 }
 
 impl Time {
@@ -40,6 +42,7 @@ impl Time {
             used: Micros::MIN.into(),
             is_stored: false.into(),
             scripts: Arc::default(),
+            receivers: OnceLock::new(),
         })
     }
 
@@ -75,6 +78,7 @@ impl Time {
         let is_stored = self.is_stored.load(Relaxed);
         let mut clock = Clock::new(micros, is_stored);
         clock.interrupts = Interrupts::by(Arc::clone(&self.scripts));
+        clock.receivers = Receivers::by(self.receivers.get().cloned());
         ((micros, is_stored), clock)
     }
 
@@ -90,7 +94,11 @@ impl Time {
             self.used.fetch_max(used, Relaxed); // another thread has executed commands meanwhile
         }
         if is_traced {
-            record_input(&(reading, clock.interrupts.into_recorded()));
+            record_input(&(
+                reading,
+                clock.interrupts.into_recorded(),
+                clock.receivers.into_recorded(),
+            ));
         }
         result
     }
@@ -107,9 +115,10 @@ pub(super) fn with_clock<T>(execute: impl FnOnce(Option<&Clock>) -> T) -> T {
     TIME.with_borrow(|own| match own {
         Some((time, is_traced)) => time.with_clock(*is_traced, execute),
         None => {
-            let clock = replayed_input().map(|((micros, is_stored), interrupts)| {
+            let clock = replayed_input().map(|((micros, is_stored), interrupts, receivers)| {
                 let mut clock = Clock::new(micros, is_stored);
                 clock.interrupts = Interrupts::replaying(interrupts);
+                clock.receivers = Receivers::replaying(receivers);
                 clock
             });
             execute(clock.as_ref())

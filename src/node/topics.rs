@@ -14,8 +14,8 @@ pub(super) const CLOCKS: u8 = 201;
 pub(super) const FIGURES: u8 = 210;
 /// The topic of a node's announcement that it is shutting down.
 pub(super) const STOPPING: u8 = 220;
-/// The topic of `SCRIPT KILL`.
-pub(super) const KILLS: u8 = 230;
+/// The topic of the requests with which nodes share subscriptions, scripts and cursors.
+pub(super) const CALLS: u8 = 231;
 
 /// A callback for one topic. It receives the sender and the message, including the topic byte, and
 /// must not block.

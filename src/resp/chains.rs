@@ -9,44 +9,59 @@
 //! A ring accepts these runs of commands too, but each run addresses the register of one key: see
 //! [`ring`](super::ring).
 
+mod audience;
+mod backlog;
 mod backup;
+mod calls;
 mod census;
 mod detached;
 mod large_reads;
 mod memory;
+mod peers;
+mod relay;
 mod scripts;
 mod stamps;
 mod subscribers;
 mod time_wait;
+mod updates;
 mod waiters;
 
+pub(super) use audience::Topic;
 pub(crate) use backup::BackupSnapshot;
 pub(super) use backup::Pages;
+pub(crate) use calls::Network;
 pub use chainring_model::front::resend::Failure;
 pub(crate) use large_reads::ReadSnapshot;
 pub(super) use memory::{MemoryLimit, OVER_MEMORY};
 pub(super) use scripts::Scripts;
 pub(super) use stamps::Stamps;
-pub(super) use subscribers::{Listener, Start, Topic};
+pub(super) use subscribers::{Listener, Start};
 pub(super) use waiters::{Moves, Purpose, Unblock, Waiter};
 
 use super::Registers;
+use super::cursor::Cursors;
 use super::users::User;
+use calls::Calls;
 use census::Census;
+use chainring_commands::CountReceivers;
 use chainring_commands::limits::{ENTRY_BYTES, Limits};
 use chainring_commands::{Answer, Answers, Header, Message, Placement, RunWriter, decode_signal};
 use chainring_model::chain::Reads;
 use chainring_model::front::delivery::Member;
 use chainring_model::kv::{Effects, Key, Table, Value};
 use futures_util::future::BoxFuture;
+use relay::Relay;
+use stateright::actor::Id;
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::iter::once;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use subscribers::Subscribers;
 use time_wait::{TimeWait, lacks_time};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep};
+use updates::{Session, Updates};
 use waiters::Waiters;
 
 /// A handle for executing batches of commands on a cluster's chains or ring. Only a node can create
@@ -61,6 +76,10 @@ struct Inner {
     queues: Vec<mpsc::UnboundedSender<Run>>,
     events: Arc<Events>,
     scripts: Scripts,
+    cursors: Mutex<Cursors>,
+    calls: Calls,
+    /// The sessions in which other nodes send their changes.
+    sessions: Mutex<BTreeMap<Id, Session>>,
     memory: MemoryLimit,
     time_wait: TimeWait,
     limits: OnceLock<Limits>,
@@ -99,9 +118,14 @@ pub(crate) trait Backend: Send + Sync {
         u64::MAX
     }
 
-    /// Ends the slow scripts of all nodes, and returns whether there were any.
-    fn kill_scripts(&self) -> BoxFuture<'_, bool> {
-        Box::pin(std::future::ready(false))
+    /// Ends this node's slow scripts, and returns whether there were any.
+    fn kill_scripts(&self) -> bool {
+        false
+    }
+
+    /// Returns the chain of the local replica.
+    fn own_chain(&self) -> usize {
+        0
     }
 
     /// Takes a snapshot after the local replica's next step, if that is a chain member.
@@ -193,6 +217,8 @@ pub(crate) struct Events {
     pub(super) waiters: Waiters,
     pub(super) subscribers: Subscribers,
     census: Census,
+    /// Set in a cluster of several chains.
+    relay: OnceLock<Relay>,
     is_backing_up: std::sync::atomic::AtomicBool,
 }
 
@@ -202,6 +228,7 @@ impl Events {
         let rows = effects.writes.iter().filter(|(key, _)| key.table() == Table::Keys);
         self.waiters.wake(rows.map(|(key, value)| (&key[..], value.is_some())));
         let messages = effects.messages.iter().filter_map(|bytes| Message::decode(bytes));
+        self.relay.get().inspect(|relay| relay.committed(index, &effects.messages));
         self.subscribers.deliver(index, messages);
         let signals = effects.messages.iter().filter_map(|bytes| decode_signal(bytes));
         signals.for_each(|signal| self.census.receive(signal));
@@ -210,7 +237,14 @@ impl Events {
     /// Disconnects all subscribers if the local replica has skipped log entries or is not a chain
     /// member.
     pub(crate) fn poll(&self, member: Option<Member>) {
+        self.relay.get().inspect(|relay| relay.poll(member));
         self.subscribers.poll(member);
+    }
+
+    /// Returns the function that counts a message's receivers at all nodes.
+    pub(crate) fn receivers(&self) -> CountReceivers {
+        let all = self.subscribers.clone();
+        Arc::new(move |kind, channel| all.receivers(kind, channel).try_into().unwrap_or(u32::MAX))
     }
 }
 
@@ -220,12 +254,19 @@ impl Chains {
         queues: Vec<mpsc::UnboundedSender<Run>>,
         events: Arc<Events>,
     ) -> Self {
-        let (scripts, memory, time_wait, limits) = Default::default();
+        let (cursors, calls, sessions, memory, time_wait, limits) = Default::default();
+        let scripts = Scripts::new(Arc::clone(&events.subscribers.updates));
+        if node.count() > 1 {
+            events.relay.get_or_init(|| Relay::new(node.count()));
+        }
         Chains(Arc::new(Inner {
             node: Box::new(node),
             queues,
             events,
             scripts,
+            cursors,
+            calls,
+            sessions,
             memory,
             time_wait,
             limits,
@@ -242,6 +283,14 @@ impl Chains {
 
     pub(super) fn scripts(&self) -> &Scripts {
         &self.0.scripts
+    }
+
+    pub(super) fn cursors(&self) -> &Mutex<Cursors> {
+        &self.0.cursors
+    }
+
+    pub(super) fn updates(&self) -> &Updates {
+        &self.0.events.subscribers.updates
     }
 
     pub(super) fn memory(&self) -> &MemoryLimit {
@@ -308,9 +357,9 @@ impl Chains {
     }
 
     /// Sends a request to its chain.
-    pub(super) fn submit(&self, request: Request) -> impl Future<Output = RunResult> + use<> {
+    pub(super) fn submit(&self, mut request: Request) -> impl Future<Output = RunResult> + use<> {
         let (this, reads) = (self.clone(), request.reads);
-        let submit = move |chains: &Chains| {
+        let submit = |chains: &Chains, request: &Request| {
             let (reply_to, answers) = oneshot::channel();
             let Request { chain, bytes, key, scripts, reads, is_persistent } = request.clone();
             // Sending fails only at shutdown, when the batching task has ended. The reply channel
@@ -326,8 +375,16 @@ impl Chains {
             answers
         };
         let dropped = if reads.is_some() { Failure::Unavailable } else { Failure::Unknown };
-        let (mut pending, mut refused_at) = (submit(self), None);
+        let is_whole = !request.scripts.iter().any(Scripts::is_missing);
+        let (sent, mut refused_at) = (is_whole.then(|| submit(self, &request)), None);
         async move {
+            let mut pending = match sent {
+                Some(pending) => pending,
+                None => {
+                    Box::pin(this.find_scripts(&mut request.scripts)).await;
+                    submit(&this, &request)
+                }
+            };
             loop {
                 let answers = pending.await.unwrap_or(Err(dropped))?;
                 let mut retries =
@@ -337,7 +394,7 @@ impl Chains {
                 }
                 // Boxing the rarely needed timer keeps the enclosing future small.
                 Box::pin(sleep(time_wait::PAUSE)).await;
-                pending = submit(&this);
+                pending = submit(&this, &request);
             }
         }
     }
@@ -387,6 +444,11 @@ pub(super) fn encoded(write: impl FnOnce(&mut RunWriter)) -> Vec<u8> {
     let mut items = RunWriter::without_header();
     write(&mut items);
     items.into_bytes()
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // No code that holds one of these locks can panic half way through a change.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl fmt::Debug for Chains {

@@ -30,7 +30,7 @@ mod timing;
 
 use self::blocking::Blocking;
 use self::intake::Intake;
-use self::mail::Deferred;
+use self::mail::{Deferred, Unconfirmed};
 use self::parts::Backlog;
 use self::pipeline::{Pipeline, invites_retry};
 use self::running::Running;
@@ -38,7 +38,7 @@ use self::runs::Runs;
 use self::switch::Switch;
 use self::timing::Timing;
 use super::budget::{BULK, Grant, ReadWindow};
-use super::chains::{Chains, RunResult, Start};
+use super::chains::{Chains, RunResult};
 use super::client::{Client, Registration};
 use super::command::{Action, Call, Command, Exclusive, NO_AUTH, Table};
 use super::item::UNAVAILABLE;
@@ -149,9 +149,7 @@ pub(super) struct Connection {
     awaits_mail: bool,
     /// Pending pub/sub messages are held back until all replies before this reply slot are written.
     mail_behind: Option<u64>,
-    /// The reply slot and starting log position of each active subscription whose confirmation is
-    /// still held back.
-    unconfirmed: VecDeque<(u64, Start)>,
+    unconfirmed: VecDeque<Unconfirmed>,
     deferred: Option<Box<Deferred>>,
     /// Whether the next subscription change can skip waiting for message delivery, because the
     /// command had already arrived when the previous wait began.
@@ -673,8 +671,8 @@ impl Connection {
                 let start = chains.and_then(Chains::start_subscription);
                 if self.is_delivered || start.is_some() {
                     let (Ok(reply) | Err(reply)) = change(&mut call, start.as_ref());
-                    if let (Some(start), Reply::Pushes(_)) = (start, &reply) {
-                        self.confirm_after(start);
+                    if let Reply::Pushes(_) = reply {
+                        self.confirm_after(self.first + self.slots.len() as u64, start);
                     }
                     self.push(reply);
                 } else if self.pipeline.sheds() {

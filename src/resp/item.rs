@@ -63,6 +63,8 @@ pub(super) enum Then {
     /// Delay the reply to a list push until these blocked moves (such as `BLMOVE`) have moved the
     /// element.
     Feed(Moves),
+    /// Nothing, but send this message only after the earlier commands for other chains.
+    Publish,
 }
 
 /// The error for a single command that exceeds the size limits.

@@ -130,7 +130,7 @@ impl Default for Limits {
             reply_bytes: 64 << 20,
             scan_page: 1_000,
             keys: 100_000,
-            cursors: 16_384,
+            cursors: Cursors::CAPACITY,
             exchange_tries: 64,
             exchange_time: Duration::from_secs(5),
             drain_time: Duration::from_secs(5),
@@ -175,7 +175,7 @@ impl Shared {
             is_stopping: AtomicBool::new(false),
             budget: Arc::new(Budget::new(limits.memory_bytes, limits.reply_bytes)),
             slots: Arc::new(Semaphore::new(limits.connections)),
-            cursors: Mutex::new(Cursors::new(limits.cursors)),
+            cursors: Mutex::default(),
             limits,
         }
     }
@@ -211,7 +211,10 @@ impl Shared {
     }
 
     pub(super) fn cursors(&self) -> MutexGuard<'_, Cursors> {
+        let cursors = self.executor().map_or(&self.cursors, Chains::cursors);
         // After a panic under the lock, at worst one cursor is lost.
-        self.cursors.lock().unwrap_or_else(PoisonError::into_inner)
+        let mut cursors = cursors.lock().unwrap_or_else(PoisonError::into_inner);
+        cursors.capacity = self.limits.cursors;
+        cursors
     }
 }

@@ -165,14 +165,14 @@ impl Source {
         }
     }
 
-    /// Only a cluster of one chain has the setting.
+    /// Restores `notify-keyspace-events`, which a ring lacks.
     fn set_notifications(&self, cluster: &Cluster) -> Result<(), String> {
         let flags = &self.archive.manifest.notifications;
         if flags.is_empty() {
             return Ok(());
         }
-        if cluster.protocol == Protocol::Ring || cluster.chains().count() > 1 {
-            say!("note: notify-keyspace-events was {flags:?}, and needs a cluster of one chain.");
+        if cluster.protocol == Protocol::Ring {
+            say!("note: notify-keyspace-events was {flags:?}, and needs a chain.");
             return Ok(());
         }
         let set = redis::cmd("CONFIG").arg("SET").arg("notify-keyspace-events").arg(flags).take();

@@ -1,6 +1,6 @@
 //! The state that a running node's tasks share, and its sections of `INFO`.
 
-use super::{Access, Clocks, Kills, Operate};
+use super::{Access, Clocks, Operate};
 use crate::config::{Cluster, NodeConfig};
 use crate::node::activity::Activity;
 use crate::node::level::{LIMITS, Level};
@@ -48,7 +48,6 @@ pub(crate) struct Context<P: Operate> {
     pub cut_off: Mutex<Option<BTreeSet<u32>>>,
     /// The time that the nodes have agreed on. See [`Context::now`].
     pub clocks: Clocks,
-    pub kills: Kills,
     /// The node's HTTP address, unless HTTP is off.
     pub http: Option<SocketAddr>,
 }

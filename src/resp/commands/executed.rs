@@ -4,7 +4,7 @@
 //! that stores its keys.
 
 use super::{function, script};
-use crate::resp::chains::{Chains, OVER_MEMORY};
+use crate::resp::chains::{Chains, OVER_MEMORY, encoded};
 use crate::resp::command::{Action, Call, Channels, Command, CommandResult, Flags};
 use crate::resp::item::{Item, Then, check_size};
 use crate::resp::ring;
@@ -28,8 +28,7 @@ pub(super) const CROSS_SLOT: Reply = Reply::error(
     "CROSSSLOT Keys in request don't hash to the same slot: they are in different chains",
 );
 
-/// The error for a command that needs all keys or all subscribers in one chain, in a cluster with
-/// several chains.
+/// The error for a command that needs all keys in one chain, in a cluster with several chains.
 pub(super) const SEVERAL_CHAINS: Reply =
     Reply::error("ERR this command needs a cluster of one chain, and this one has several");
 
@@ -63,7 +62,10 @@ pub(super) fn row(spec: &'static Spec) -> Command {
 
 fn change_functions(call: &mut Call<'_>) -> CommandResult {
     let routed = route(call)?;
-    if call.chains()?.node().count() == 1 { Ok(routed) } else { function::change_everywhere(call) }
+    if call.chains()?.node().count() == 1 {
+        return Ok(routed);
+    }
+    function::change_everywhere(call, encoded(|run| run.command(0, call.words, false, 0)))
 }
 
 /// Encodes a command as an [`Item`] for the replicas, or splits it by key.
@@ -100,6 +102,8 @@ fn route(call: &mut Call<'_>) -> CommandResult {
         && let Some(moves) = chains.events().waiters.moves_from(main_row(db, words[1]))
     {
         item.then = Then::Feed(moves);
+    } else if chain.is_none() && spec.group() == "pubsub" {
+        item.then = Then::Publish;
     }
     Ok(Action::Run(Item { stored, key, ..item }))
 }
@@ -161,7 +165,7 @@ pub(super) fn check_limits(call: &Call<'_>, chains: &Chains, spec: &Spec) -> Res
         }
     }
     let has_all_keys = spec.needs_admin() && spec.key_range().0 == 0;
-    if (spec.group() == "pubsub" || has_all_keys) && chains.node().count() > 1 {
+    if has_all_keys && chains.node().count() > 1 {
         return Err(SEVERAL_CHAINS);
     }
     // Skip this check during `EXEC`, where `maxmemory` applies to the transaction as a whole.
@@ -184,14 +188,14 @@ pub(super) fn place<'a>(
     if places.all(|place| Some(place) == first) { Ok(first) } else { Err(CROSS_SLOT) }
 }
 
-/// Returns the reply to `PUBLISH`: the number of this node's subscriptions that it reaches.
+/// Returns the least reply to `PUBLISH`: the number of this node's subscriptions that it reaches.
 pub(super) fn receivers(chains: &Chains, spec: &Spec, words: &[&[u8]]) -> u32 {
     let kind = match spec.name() {
         "publish" => MessageKind::Plain,
         "spublish" => MessageKind::Sharded,
         _ => return 0,
     };
-    u32::try_from(chains.events().subscribers.receivers(kind, words[1])).unwrap_or(u32::MAX)
+    u32::try_from(chains.events().subscribers.receivers_here(kind, words[1])).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]

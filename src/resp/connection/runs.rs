@@ -144,6 +144,14 @@ impl Runs {
         free
     }
 
+    /// Returns the slot of the first `PUBLISH` behind an unanswered command for another chain.
+    fn first_held_message(&self) -> Option<u64> {
+        let (first, others) = self.queues.split_first()?;
+        let oldest = others.iter().filter_map(|it| Some(it.commands().front()?.slot)).min()?;
+        let is_held = |it: &&Queued| it.slot > oldest && matches!(it.item.then, Then::Publish);
+        first.commands().iter().find(is_held).map(|it| it.slot)
+    }
+
     fn count_in(&mut self, item: &Item) {
         self.count += 1;
         self.bytes += item.memory();
@@ -215,7 +223,9 @@ impl Connection {
         // large value.
         let width = if self.shared.chains.is_none() { self.window.width() } else { usize::MAX };
         let mut reading = self.runs.queues.iter().filter(|queue| queue.is_reading()).count();
+        let held = self.shared.chains.as_ref().and_then(|_| self.runs.first_held_message());
         for chain in 0..self.runs.queues.len() {
+            let before = held.filter(|_| chain == 0).map_or(before, |held| held.min(before));
             if self.send_run(chain, before, reading < width) {
                 (any, reading) =
                     (true, reading + usize::from(self.runs.queues[chain].is_reading()));

@@ -68,6 +68,7 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
         listener.committed(index, effects);
     });
     let chains = Chains::new(node.clone(), queues, Arc::clone(&events));
+    _ = context.clocks.time.receivers.set(events.receivers());
     tasks.spawn(sweep(node.clone(), chains.clone(), was_large));
     tasks.spawn(chains.clone().answer_census());
     tasks.spawn(async move {
@@ -126,12 +127,16 @@ impl Backend for Node {
         self.context.limits()
     }
 
+    fn own_chain(&self) -> usize {
+        self.own()
+    }
+
     fn disk_room(&self) -> u64 {
         self.context.room.bytes()
     }
 
-    fn kill_scripts(&self) -> BoxFuture<'_, bool> {
-        Box::pin(self.context.kill_scripts())
+    fn kill_scripts(&self) -> bool {
+        self.context.clocks.time.scripts.kill()
     }
 
     fn micros(&self) -> Option<i64> {

@@ -77,8 +77,8 @@ impl Backend for Node {
         self.context.room.bytes()
     }
 
-    fn kill_scripts(&self) -> BoxFuture<'_, bool> {
-        Box::pin(self.context.kill_scripts())
+    fn kill_scripts(&self) -> bool {
+        self.context.clocks.time.scripts.kill()
     }
 
     fn micros(&self) -> Option<i64> {
