@@ -149,12 +149,12 @@ fn keys_expire_unread_and_survive_a_change_of_head_until_then() {
 }
 
 #[test]
-fn scripts_are_cached_by_each_node_and_keep_to_their_users_rights() {
+fn scripts_are_known_at_each_node_and_keep_to_their_users_rights() {
     let cluster = Cluster::start(2);
     let (mut one, mut other) = (Client::of(&cluster, 0), Client::of(&cluster, 1));
     let script = "return(redis.call('INCR',ARGV[1]))";
     let sha = one.ask(&format!("SCRIPT LOAD {script}"));
-    assert!(other.ask(&format!("EVALSHA {sha} 0 n")).starts_with("-NOSCRIPT"));
+    other.is(&format!("SCRIPT EXISTS {sha}"), "[1]");
     one.is(&format!("EVALSHA {sha} 0 n"), "1");
     other.is(&format!("EVAL {script} 0 n; MULTI; EVALSHA {sha} 0 n; EXEC"), "2; OK; QUEUED; [3]");
 
@@ -186,5 +186,5 @@ fn several_chains_split_plain_commands_and_refuse_atomic_work_across_them() {
     assert!(stray.contains("another chain"), "{stray}");
     assert_eq!(ask("RENAME a {a}b; EVAL return(redis.call('GET','{a}b')) 1 a"), "OK; 1");
     assert_eq!(ask("EXISTS {a}b @ a; DEL {a}b @ a"), "2; 2");
-    assert!(ask("SUBSCRIBE news").contains("one chain"));
+    assert!(ask("SWAPDB 0 1").contains("one chain"));
 }

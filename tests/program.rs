@@ -3,6 +3,7 @@
 //!
 //! One file of it: `cargo test --release --workspace --test program went_back`.
 
+mod any_node;
 mod backups;
 mod batches;
 mod bench;

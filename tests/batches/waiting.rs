@@ -134,7 +134,7 @@ fn subscribers_of_every_node_get_committed_messages_in_order() {
     middle.is("WATCH k; SET k 1; MULTI; PUBLISH news aborted; EXEC", "OK; OK; OK; QUEUED; nil");
     middle
         .ask("PUBLISH news 1; MULTI; PUBLISH news 2; EXEC; EVAL redis.call('PUBLISH','news',3) 0");
-    Client::of(&cluster, 0).is("PUBLISH news 4", "1");
+    Client::of(&cluster, 0).is("PUBLISH news 4", "2");
     for number in 1..=4 {
         head.hears(&format!("[message news {number}]"));
         tail.hears(&format!(">[pmessage n* news {number}]"));
@@ -155,7 +155,7 @@ fn a_node_that_has_missed_messages_closes_its_subscribers() {
     cluster.process(1).signal(Signal::STOP);
     let mut publisher = Client::of(&cluster, 0);
     eventually("the others go on", || publisher.ask("SET k v") == "OK");
-    publisher.is("PUBLISH news missed", "0");
+    eventually("it is not counted", || publisher.ask("PUBLISH news missed") == "0");
     cluster.process(1).signal(Signal::CONT);
     assert_eq!(subscriber.next(), None);
 }
@@ -170,7 +170,7 @@ fn a_subscription_has_exactly_the_messages_acknowledged_while_it_stood() {
         for _ in 0..20 {
             tail.is(&format!("{publish} c before"), "0");
             head.is(&format!("{prefix}subscribe c"), &format!("[{prefix}subscribe c 1]"));
-            tail.is(&format!("{publish} c during"), "0");
+            tail.is(&format!("{publish} c during"), "1");
             head.is(&format!("{prefix}unsubscribe"), &format!("[{heading} c during]"));
             head.hears(&format!("[{prefix}unsubscribe c 0]"));
         }

@@ -1,0 +1,148 @@
+//! Behind a load balancer each command may reach another node, which has to know the cursors,
+//! scripts and subscribers of the others.
+
+use crate::batches::client::Client;
+use crate::harness::{Cluster, Protocol, eventually, run};
+use crate::limits::await_limits;
+use rustix::process::Signal;
+
+/// Sends commands on a new connection, again while they get `TRYAGAIN`.
+fn ask(cluster: &Cluster, node: usize, line: &str) -> String {
+    let mut reply = String::new();
+    eventually(line, || {
+        reply = Client::of(cluster, node).ask(line);
+        !reply.contains("-TRYAGAIN")
+    });
+    reply
+}
+
+fn subscriber(cluster: &Cluster, node: usize, line: &str) -> Client {
+    let mut client = Client::of(cluster, node);
+    eventually(line, || client.ask(line) == format!("[{line} 1]"));
+    client
+}
+
+/// Scans with each page at the next node, and calls `between` with that node and the page's number.
+fn scan(cluster: &mut Cluster, command: &str, between: fn(&mut Cluster, usize, usize)) -> Vec<u32> {
+    let (mut cursor, mut names) = (0_u64, Vec::new());
+    for (page, node) in (0..cluster.resp.len()).cycle().enumerate() {
+        let reply = ask(cluster, node, &format!("{command} {cursor} MATCH k* COUNT 30"));
+        let mut words = reply.split([' ', '[', ']']).skip(1);
+        cursor = words.next().unwrap().parse().expect(&reply);
+        names.extend(words.filter_map(|word| word.strip_prefix('k')?.parse::<u32>().ok()));
+        if cursor == 0 {
+            assert!(page > 3, "{command}");
+            break;
+        }
+        between(cluster, node, page);
+    }
+    names.sort();
+    names
+}
+
+fn check_cursors_and_scripts(cluster: &mut Cluster) {
+    let keys = String::from_iter((0..200).map(|n| format!(" k{n} v")));
+    assert_eq!(ask(cluster, 0, &format!("MSET{keys}")), "OK");
+    let sha = ask(cluster, 0, "SCRIPT LOAD return~7");
+    let names = scan(cluster, "SCAN", |cluster, node, page| {
+        if page < 2 {
+            cluster.kill(node);
+            cluster.restart(node);
+            let line = "MULTI; EVALSHA 59b6ab2fbe0ee4b25733de0f62e6cda4899ef8e9 0; EXEC";
+            assert_eq!(ask(cluster, node, line), "OK; QUEUED; [7]");
+        }
+    });
+    assert_eq!(names, Vec::from_iter(0..200));
+    let call = format!("SCRIPT EXISTS {sha}; EVALSHA_RO {sha} 1 k1");
+    assert_eq!(ask(cluster, 1, &format!("{call}; SCRIPT FLUSH")), "[1]; 7; OK");
+    assert!(ask(cluster, 0, &call).starts_with("[0]; -NOSCRIPT"));
+    assert_eq!([ask(cluster, 0, "EVAL return~7 0"), ask(cluster, 1, &call)], ["7", "[1]; 7"]);
+}
+
+#[test]
+fn cursors_and_scripts_outlive_their_node_on_a_ring() {
+    check_cursors_and_scripts(&mut Cluster::of(Protocol::Ring, 3));
+}
+
+#[test]
+fn cursors_and_scripts_outlive_their_node_on_two_chains() {
+    let cluster = &mut Cluster::made(&["--nodes", "2", "--chains", "2"]);
+    check_cursors_and_scripts(cluster);
+    for (kind, before, after) in [("H", "", " 1"), ("S", "", ""), ("Z", " 1", "")] {
+        let add = if kind == "H" { "SET" } else { "ADD" };
+        let names = String::from_iter((0..600).map(|n| format!("{before} k{n}{after}")));
+        assert_eq!(ask(cluster, 0, &format!("{kind}{add} {kind}{names}")), "600");
+        let names = scan(cluster, &format!("{kind}SCAN {kind}"), |_, _, _| {});
+        assert_eq!(names, Vec::from_iter(0..600));
+    }
+}
+
+#[test]
+fn publish_counts_the_subscribers_of_live_nodes_and_replays() {
+    let mut cluster = Cluster::traced(Protocol::Chain, 3);
+    await_limits(&cluster);
+    let lines = [(0, "subscribe c"), (1, "ssubscribe c"), (2, "subscribe c"), (2, "psubscribe ?")];
+    let _subscribers = lines.map(|(node, line)| subscriber(&cluster, node, line));
+    let mut client = Client::of(&cluster, 1);
+    client.is("PUBLISH c m; SPUBLISH c m; PUBSUB NUMPAT; PUBSUB CHANNELS", "3; 1; 1; [c]");
+    client.is("MULTI; PUBLISH c m; PUBSUB NUMSUB c; EXEC", "OK; QUEUED; QUEUED; [3 [c 2]]");
+    client.is("EVAL return~redis.call('INCRBY','n',redis.call('PUBLISH','c','m')) 0", "3");
+    cluster.kill(2);
+    eventually("two are gone", || client.ask("PUBLISH c m; PUBSUB NUMSUB c") == "1; [c 1]");
+    cluster.restart(2);
+    assert_eq!(ask(&cluster, 2, "PUBSUB SHARDNUMSUB c"), "[c 1]");
+    cluster.stop();
+    let files = [0, 1, 2].map(|node| cluster.trace_file(node).to_str().unwrap().to_string());
+    assert!(run(&["replay", &files[0], &files[1], &files[2]]).status.success());
+}
+
+#[test]
+fn messages_and_notifications_cross_chains() {
+    let cluster = Cluster::made(&["--nodes", "2", "--chains", "2"]);
+    await_limits(&cluster);
+    let (mut client, mut other) = (Client::of(&cluster, 0), Client::of(&cluster, 1));
+    for (prefix, payload) in [("", "m".into()), ("s", "m".into()), ("", "m".repeat(600_000))] {
+        client.is(&format!("{prefix}publish c before"), "0");
+        other.is(&format!("{prefix}subscribe c"), &format!("[{prefix}subscribe c 1]"));
+        client.is(&format!("{prefix}publish c {payload}"), "1");
+        other.is(&format!("{prefix}unsubscribe"), &format!("[{prefix}message c {payload}]"));
+        other.hears(&format!("[{prefix}unsubscribe c 0]"));
+    }
+    client.is("CONFIG SET notify-keyspace-events E$", "OK");
+    other.is("CONFIG GET notify-*", "[notify-keyspace-events $E]");
+    let mut subscribers = [0, 1].map(|node| subscriber(&cluster, node, "psubscribe *:set"));
+    for key in [0, 1].map(key_of_chain) {
+        client.is(&format!("SET {key} v"), "OK");
+        let event = format!("[pmessage *:set __keyevent@0__:set {key}]");
+        subscribers.iter_mut().for_each(|subscriber| subscriber.hears(&event));
+    }
+    // A message waits for the pipeline's earlier writes to other chains.
+    cluster.process(1).signal(Signal::STOP);
+    client.send(&format!("PING; DEL {}; PUBLISH a:set second", key_of_chain(1)));
+    client.hears("PONG");
+    ask(&cluster, 0, "PUBLISH a:set first");
+    cluster.process(1).signal(Signal::CONT);
+    subscribers[1].hears("[pmessage *:set a:set first]");
+    subscribers[1].hears("[pmessage *:set a:set second]");
+}
+
+fn key_of_chain(chain: usize) -> String {
+    let is_there = |key: &String| chainring::node::shard::place(&key.as_str().into(), 2) == chain;
+    ('a'..='z').map(String::from).find(is_there).unwrap()
+}
+
+#[test]
+fn a_subscriber_is_closed_if_another_chain_has_forgotten_its_messages() {
+    let mut cluster = Cluster::made(&["--nodes", "2", "--chains", "2"]);
+    let mut client = subscriber(&cluster, 1, "subscribe c");
+    cluster.process(1).signal(Signal::STOP);
+    // By then no request for messages is waiting.
+    eventually("it is found silent", || ask(&cluster, 0, "PUBSUB NUMSUB c") == "[c 0]");
+    ask(&cluster, 0, "PUBLISH c missed");
+    ask(&cluster, 0, "PUBLISH other m");
+    cluster.kill(0);
+    cluster.restart(0);
+    cluster.process(1).signal(Signal::CONT);
+    ask(&cluster, 0, "PUBLISH c later");
+    assert_eq!(client.next(), None);
+}
