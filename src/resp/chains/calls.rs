@@ -4,6 +4,7 @@
 use super::backlog::{Page, Place};
 use super::lock;
 use super::updates::Change;
+use chainring_model::kv::Value;
 use chainring_runtime::codec::encode;
 use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
@@ -52,6 +53,8 @@ pub(super) enum Request {
     End,
     /// Asks for the chain's messages. The response is `Page` or `Gone`.
     Read(Place),
+    /// Asks for the chain's changed keys after an index. The response is `Changes` or `Gone`.
+    Changes(Option<u64>),
 }
 
 #[derive(Deserialize, Serialize)]
@@ -62,6 +65,7 @@ pub(super) enum Response {
     End(u64),
     Page { page: Page, has_lease: bool },
     Gone,
+    Changes { last: u64, changes: Value },
 }
 
 /// The requests of this node that wait for their responses.

@@ -1,13 +1,15 @@
 //! The connections of a node that have `CLIENT TRACKING` on, which are called *trackers*.
 //!
-//! The [`table`] decides on invalidations, from the entries that the local replica commits. All
-//! trackers are closed when [`Delivery`] finds that the node may have missed an entry.
+//! The [`table`] decides on invalidations, from the entries that the local replica commits and those
+//! of [`other_chains`]. All trackers are closed when the node may have missed an entry.
 
+mod other_chains;
+mod recent;
 mod table;
 
 pub(in crate::resp) use table::overlap;
 
-use super::Chains;
+use super::{Chains, lock};
 use crate::resp::client::Client;
 use crate::resp::pushes::Push;
 use chainring_commands::tracking::Change;
@@ -16,7 +18,7 @@ use chainring_model::front::delivery::{Barrier, Delivery, Member};
 use chainring_model::kv::{self, Effects};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use table::{Table, Tell};
 use tokio::sync::Notify;
@@ -41,6 +43,9 @@ struct State {
     /// The connection of each tracker, and the one to which it redirects.
     clients: BTreeMap<u64, (Arc<Client>, Option<Arc<Client>>)>,
     delivery: Delivery,
+    recent: recent::Recent,
+    /// The other chains for which a task runs, each with its source once that has answered.
+    sources: BTreeMap<usize, Option<other_chains::Source>>,
 }
 
 impl Trackers {
@@ -85,24 +90,27 @@ impl Trackers {
         if state.delivery.on_commit(index) {
             state.close_all();
         }
-        if !state.clients.is_empty() {
-            let changes = changes(effects);
-            state.update(&|table, tell| table.apply(&changes, tell));
-            self.progress.notify_waiters();
+        if state.clients.is_empty() && !state.recent.is_wanted() {
+            return state.recent.skip_to(index);
         }
+        let changes = changes(effects);
+        state.update(&|table, tell| table.apply(&changes, tell));
+        state.recent.push(index, &changes);
+        self.progress.notify_waiters();
     }
 
     pub(super) fn poll(&self, member: Option<Member>) {
         let mut state = self.state();
+        state.recent.poll();
         if state.delivery.on_poll(member) {
+            state.recent.skip_to(member.map_or(0, |member| member.committed));
             state.close_all();
         }
         self.progress.notify_waiters();
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // No code that holds this lock can panic half way through a change.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 }
 
@@ -134,6 +142,9 @@ impl Chains {
     pub(super) async fn await_invalidations(&self, chain: usize) {
         let (trackers, mut barrier) = (&self.events().trackers, Barrier::default());
         let wait = async {
+            if chain != self.node().own_chain() {
+                self.await_changes(chain).await;
+            }
             while let Some(member) = self.node().member(chain).filter(|_| trackers.has_clients()) {
                 let progress = trackers.progress.notified();
                 if trackers.state().delivery.has_passed(&mut barrier, member) {

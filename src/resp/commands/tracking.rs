@@ -127,10 +127,25 @@ fn turn_on(call: &mut Call<'_>, mut new: Options, prefixes: &[Bytes]) -> Command
     if new.is_broadcast {
         new.prefixes = joined(&old.unwrap_or(&new).prefixes, prefixes)?;
     }
-    (0..chains.node().count()).find_map(|chain| chains.node().member(chain)).ok_or(NO_MEMBER)?;
+    chains.node().member(chains.node().own_chain()).ok_or(NO_MEMBER)?;
+    let may_wait = old.is_none() && chains.node().count() > 1;
+    if may_wait && chains.limits().is_none() {
+        return Err(Reply::error(
+            "TRYAGAIN this needs feature level 2: upgrade and start all nodes",
+        ));
+    } else if may_wait && call.settings.transaction.is_running {
+        return refuse("with several chains, send CLIENT TRACKING ON outside of a transaction");
+    }
     let create = || Box::new(Tracking::new(chains, call.client));
     call.settings.tracking.get_or_insert_with(create).set(new);
-    Ok(Action::Reply(Reply::OK))
+    if !may_wait {
+        return Ok(Action::Reply(Reply::OK));
+    }
+    let chains = chains.clone();
+    Action::exclusive(|_, _| async move {
+        chains.await_other_chains().await;
+        Reply::OK
+    })
 }
 
 /// Adds prefixes to those that a connection has. Adding none stands for all keys.
