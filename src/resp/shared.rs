@@ -11,7 +11,7 @@ use super::monitors::Monitors;
 use super::stats::Stats;
 use super::tls::Tls;
 use super::wire::Bounds;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
@@ -111,6 +111,8 @@ pub(super) struct Shared {
     pub(super) monitors: Arc<Monitors>,
     /// Whether the server has been told to shut down.
     pub(super) is_stopping: AtomicBool,
+    /// The setting `answer-as-redis`.
+    pub(super) answers_as_redis: AtomicBool,
     /// The memory budget of all connections.
     pub(super) budget: Arc<Budget>,
     pub(super) large: Large,
@@ -132,7 +134,7 @@ impl Default for Limits {
             reply_bytes: 64 << 20,
             scan_page: 1_000,
             keys: 100_000,
-            cursors: 16_384,
+            cursors: Cursors::CAPACITY,
             exchange_tries: 64,
             exchange_time: Duration::from_secs(5),
             drain_time: Duration::from_secs(5),
@@ -175,10 +177,11 @@ impl Shared {
             info_cache: InfoCache::default(),
             stats: Stats::default(),
             monitors: Arc::default(),
+            answers_as_redis: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
             budget: Arc::new(Budget::new(limits.memory_bytes, limits.reply_bytes)),
             slots: Arc::new(Semaphore::new(limits.connections)),
-            cursors: Mutex::new(Cursors::new(limits.cursors)),
+            cursors: Mutex::default(),
             limits,
         }
     }
@@ -204,6 +207,11 @@ impl Shared {
         })
     }
 
+    /// Returns the version of Redis that the server claims to be, if it does.
+    pub(super) fn claimed_version(&self) -> Option<&'static str> {
+        self.answers_as_redis.load(Ordering::Relaxed).then_some("7.4.0")
+    }
+
     /// Returns the number of databases.
     pub(super) fn databases(&self) -> u8 {
         if self.executor().is_some() { chainring_commands::limits::DATABASES } else { 1 }
@@ -214,7 +222,10 @@ impl Shared {
     }
 
     pub(super) fn cursors(&self) -> MutexGuard<'_, Cursors> {
+        let cursors = self.executor().map_or(&self.cursors, Chains::cursors);
         // After a panic under the lock, at worst one cursor is lost.
-        self.cursors.lock().unwrap_or_else(PoisonError::into_inner)
+        let mut cursors = cursors.lock().unwrap_or_else(PoisonError::into_inner);
+        cursors.capacity = self.limits.cursors;
+        cursors
     }
 }
