@@ -98,8 +98,9 @@ fn status_calls_a_chain_healthy_whose_writes_wait_for_a_busy_tail() {
     let cluster = start(Protocol::Chain, false);
     let (mut reader, mut writer) = (cluster.connect(2), cluster.connect(0));
     let code = "#!lua name=l\nredis.register_function{function_name = 'f', flags = {'no-writes'}, \
-                callback = function() while true do redis.call('GET', 'n') end end}";
+                callback = function() while true do redis.call('GET', 'k') end end}";
     redis::cmd("FUNCTION").arg(("LOAD", code)).exec(&mut reader).unwrap();
+    let () = writer.set("k", 1).unwrap();
     // Such a read runs on the replica, and not on a snapshot.
     send::<()>(&mut reader, "CONFIG SET read-policy eventual").unwrap();
     let script = spawn(move || send(&mut reader, "FCALL_RO f 0"));

@@ -114,6 +114,8 @@ fn any_node_kills_a_script_and_the_trace_replays() {
     for protocol in [Protocol::Chain, Protocol::Ring] {
         let mut cluster = start(protocol, true);
         let kill = |node| cmd("SCRIPT").arg("KILL").exec(&mut cluster.connect(node));
+        // A loop that reads an absent key would soon end by itself.
+        let () = cluster.connect(0).set("n", 0).unwrap();
         for (verb, killer) in [("incr", 0), ("incr", 2), ("get", 1), ("get", 2)] {
             assert_eq!(kill(killer).unwrap_err().code(), Some("NOTBUSY"));
             let script = format!("while true do redis.call('{verb}', KEYS[1]) end");
@@ -124,7 +126,7 @@ fn any_node_kills_a_script_and_the_trace_replays() {
             let why = refusal(running.join().unwrap());
             assert!(why.contains("killed by SCRIPT KILL"), "{why}");
         }
-        assert_eq!(cluster.connect(0).exists("n"), Ok(false));
+        assert_eq!(cluster.connect(0).get("n"), Ok(0));
         cluster.stop();
         let files = [0, 1, 2].map(|node| cluster.trace_file(node).display().to_string());
         let out = run(&["replay", &files[0], &files[1], &files[2]]);

@@ -191,7 +191,7 @@ impl Tuning {
     }
 
     /// Lists the settings that a node reads only at its start, and whether a `file` changes each.
-    pub(crate) fn changes(&self, file: &Tuning) -> [(&'static str, bool); 5] {
+    pub(crate) fn changes(&self, file: &Tuning) -> [(&'static str, bool); 6] {
         // A program may have set what the file does not.
         let differs = |own, new: Option<u32>| new.is_some() && own != new;
         [
@@ -199,6 +199,7 @@ impl Tuning {
             ("`socket-buffer`", differs(self.socket_buffer, file.socket_buffer)),
             ("`busy`", self.busy() != file.busy()),
             ("`http`", file.http.is_some() && self.http != file.http),
+            ("`answer-as-redis`", self.answer_as_redis != file.answer_as_redis),
             ("[limits]", self.limits.unwrap_or_default() != file.limits.unwrap_or_default()),
         ]
     }
