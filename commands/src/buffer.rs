@@ -199,6 +199,7 @@ impl<'a> Buffer<'a> {
     fn is_overdue(&mut self) -> bool {
         let Some((limits, interrupts)) = self.limits.zip(self.interrupts) else { return false };
         let stopwatch = self.stopwatch.get_or_insert_with(Stopwatch::start);
+        stopwatch.used();
         interrupts.count_check(stopwatch.elapsed() >= limits.time)
     }
 

@@ -83,6 +83,8 @@ pub(crate) enum Interrupt {
     EntryFull = 4,
     /// The item has reached the limit on time.
     Overdue = 5,
+    /// The same has happened between two calls of a script.
+    ScriptOverdue = 6,
 }
 
 /// The interrupts of one batch.
@@ -114,9 +116,9 @@ impl Interrupts {
 
     /// Counts a call. Fails if a replayed script ends after it.
     pub(crate) fn count_call(&self) -> Result<(), Interrupt> {
-        use Interrupt::{Idle, Killed, NotBrief, OutOfTime};
+        use Interrupt::{Idle, Killed, NotBrief, OutOfTime, ScriptOverdue};
         self.calls.set(self.calls.get() + 1);
-        let mut kinds = [Killed, OutOfTime, Idle, NotBrief].into_iter();
+        let mut kinds = [Killed, OutOfTime, Idle, NotBrief, ScriptOverdue].into_iter();
         kinds.find(|kind| self.is_replay && self.has(*kind)).map_or(Ok(()), Err)
     }
 

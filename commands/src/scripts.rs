@@ -283,6 +283,10 @@ fn error(context: &mut Context, budget: Budget, stop: Stop) -> Error {
         Stop::Interrupt(Interrupt::Idle) => {
             over(format!("{} ms of CPU time{more}", budget.idle_time.as_millis()), "script-time")
         }
+        Stop::Interrupt(Interrupt::ScriptOverdue) => {
+            context.buffer.exceeded = Some(context.limits().time_error());
+            return Error::TooLarge;
+        }
         Stop::Interrupt(_) => {
             over(format!("{} ms of CPU time", budget.time.as_millis()), "script-time")
         }

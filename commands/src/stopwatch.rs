@@ -23,9 +23,9 @@ impl Stopwatch {
         Stopwatch { started, next_reading, first_reading: None, used: Duration::ZERO }
     }
 
-    /// Returns the time since the start, also that in which the thread did not run.
+    /// Returns the wall-clock time from the start to the last reading of [`used`](Self::used).
     pub fn elapsed(&self) -> Duration {
-        self.started.elapsed()
+        self.next_reading - CPU_TIME_INTERVAL - self.started
     }
 
     pub fn used(&mut self) -> Duration {

@@ -165,8 +165,10 @@ fn an_interrupted_script_changes_nothing_and_is_replayed_alike() {
         (endless, 50, "50 ms of CPU time (`script-time`"),
         (endless, 4_000_000, "SCRIPT KILL"),
         (&search, 10, "10 ms of CPU time"),
+        (&search, 10_000, "10 ms (two thirds of `busy`"),
     ] {
-        let store = store(Limits { script_time: Duration::from_millis(millis), ..USUAL });
+        let time = if why.contains("`busy`") { Duration::from_millis(10) } else { USUAL.time };
+        let store = store(Limits { script_time: Duration::from_millis(millis), time, ..USUAL });
         let run = run_of(&store, &["SET a 1", script]);
         let rows = Killing(Arc::default());
         let execute = |interrupts| {

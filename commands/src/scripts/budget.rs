@@ -41,6 +41,8 @@ pub(super) struct Budget {
     pub idle_time: Duration,
     /// The CPU time of its entry, from the first script on.
     pub time: Duration,
+    /// The same by the wall clock, which runs faster on an overloaded machine.
+    pub wall_time: Duration,
     /// Bytes beyond those that the Lua state held at the start.
     pub memory: usize,
     /// The longest string that a library function makes.
@@ -54,12 +56,13 @@ pub(super) struct Budget {
 impl Budget {
     /// Returns the budget of a script in a run with these limits.
     pub fn of(limits: Option<Limits>) -> Budget {
-        let Limits { script_time, script_bytes, command_bytes, .. } =
+        let Limits { script_time, script_bytes, command_bytes, time, .. } =
             limits.unwrap_or(Limits::FIXED);
         let fixed = Budget {
             steps: FIXED_STEPS,
             idle_time: script_time * SLOWNESS,
             time: script_time * SLOWNESS,
+            wall_time: Duration::MAX,
             memory: script_bytes,
             string_bytes: 8 << 20,
             reply_bytes: command_bytes,
@@ -72,6 +75,7 @@ impl Budget {
             steps: scale.as_micros().try_into().unwrap_or(usize::MAX),
             idle_time: scale / 50 * SLOWNESS,
             time: script_time,
+            wall_time: time,
             string_bytes: usize::MAX,
             grows: true,
             ..fixed

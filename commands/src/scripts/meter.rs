@@ -87,6 +87,8 @@ impl Timer {
             Err(Interrupt::OutOfTime)
         } else if used > self.began + budget.get().idle_time + earned {
             Err(Interrupt::Idle)
+        } else if self.stopwatch.elapsed() > budget.get().wall_time {
+            Err(Interrupt::ScriptOverdue)
         } else {
             Ok(())
         }
