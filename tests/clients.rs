@@ -7,6 +7,7 @@
 //! The programs that are called `counts` lose the node that they talk to. What they say is in the
 //! directory of their cluster, whose logs a test shows that fails.
 
+mod caching;
 mod deadline;
 mod failover;
 mod pressure;

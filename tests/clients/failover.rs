@@ -12,8 +12,8 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// Three nodes whose links can be cut.
-fn linked(protocol: Protocol) -> (Cluster, Links) {
+/// Three nodes whose links can be cut. `settings` go at the top of their files.
+pub(super) fn linked(protocol: Protocol, settings: &str) -> (Cluster, Links) {
     let mut cluster = Cluster::of(protocol, 3);
     let file = File::read(&cluster.file()).expect("a file of ours");
     let links = Links::new(1).expect("a thread");
@@ -21,14 +21,14 @@ fn linked(protocol: Protocol) -> (Cluster, Links) {
     cluster.stop();
     for node in 0..3 {
         let own = links.file_of(node as u32 + 1, &file).expect("links to all");
-        cluster.give_file(node, |_| own);
+        cluster.give_file(node, |_| format!("{settings}\n{own}"));
     }
     cluster.restart_all();
     (cluster, links)
 }
 
 /// The links from the other nodes to this one, and from it to them.
-fn links_of(node: usize) -> [Vec<(u32, u32)>; 2] {
+pub(super) fn links_of(node: usize) -> [Vec<(u32, u32)>; 2] {
     let node = node as u32 + 1;
     let others = (1..=3).filter(|other| *other != node);
     [others.clone().map(|it| (it, node)).collect(), others.map(|it| (node, it)).collect()]
@@ -48,7 +48,7 @@ fn said(cluster: &Cluster, node: usize, line: &str) -> String {
 
 /// The first node can still hear the others, and they do not hear it.
 fn a_node_without_a_majority_sends_clients_away(protocol: Protocol) {
-    let (cluster, links) = linked(protocol);
+    let (cluster, links) = linked(protocol, "");
     eventually("it serves", || cluster.connect(0).set::<_, _, ()>("key", "value").is_ok());
     let mut idle = TcpStream::connect(cluster.resp[0]).expect("it listens");
     idle.set_read_timeout(Some(PATIENCE)).expect("a socket");
@@ -125,7 +125,7 @@ pub(super) fn count_through_faults(programs: impl Fn() -> Vec<Command> + Sync) {
 }
 
 fn count_through(protocol: Protocol, fault: Fault, programs: Vec<Command>) {
-    let (mut cluster, links) = linked(protocol);
+    let (mut cluster, links) = linked(protocol, "");
     // The lowest address is the master of cluster mode, and the first of the sentinels.
     let (doors, first) = in_order(&cluster);
     let mut clients = Vec::new();
@@ -156,7 +156,7 @@ fn count_through(protocol: Protocol, fault: Fault, programs: Vec<Command>) {
     clients.iter_mut().for_each(|(client, log)| until_it_says(client, log, "counted"));
 }
 
-fn until_it_says(client: &mut Process, log: &Path, word: &str) {
+pub(super) fn until_it_says(client: &mut Process, log: &Path, word: &str) {
     eventually(&format!("a client says {word}"), || {
         let ended = client.0.try_wait().expect("it was started");
         let has_said = fs::read_to_string(log).is_ok_and(|said| said.lines().any(|it| it == word));

@@ -4,13 +4,9 @@ DIFFERS = "Differences on purpose"
 UNSUPPORTED = "Tests that need what is not supported"
 UNEXPLAINED = "Failures without a known reason"
 
-# The reason of the scripting tests that the suite runs a second time as functions.
-FUNCTIONS = "`FUNCTION`"
-
 # The first row whose pattern is found in "NAME: ERROR" gives the reason. A test that has no row and
 # was refused an unsupported command is listed under that command.
 REASONS = [
-    (UNSUPPORTED, r"unsupported: (FUNCTION|FCALL)", FUNCTIONS),
     (UNSUPPORTED, r"'repl-ping-replica-period'", "Redis's replication stream"),
     (
         UNSUPPORTED,

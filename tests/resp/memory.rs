@@ -91,10 +91,10 @@ impl State {
         let scripts: Vec<_> = run.scripts.iter().map(|script| &script[..]).collect();
         let done = execute(&[&run.bytes], &scripts, self.index, &self.rows);
         self.rows.apply(self.index, &done.writes);
-        // Only the main rows of keys wake blocked clients.
-        let rows = done.writes.into_iter().filter(|(table, ..)| *table == Table::Keys);
-        let rows =
-            rows.map(|(_, key, value)| (Key::of(kv::Table::Keys, key), value.map(Value::of)));
+        // Only the rows of keys matter to blocked and tracking clients.
+        let rows = done.writes.into_iter().filter(|(table, ..)| *table != Table::Parts);
+        let of = |table| if table == Table::Keys { kv::Table::Keys } else { kv::Table::Plain };
+        let rows = rows.map(|(table, key, value)| (Key::of(of(table), key), value.map(Value::of)));
         let mut effects = Effects::new(rows.collect(), done.keys, Vec::new());
         effects.messages = done.messages.into_iter().map(Value::from).collect();
         commit(self.index, &effects);

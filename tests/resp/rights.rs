@@ -47,7 +47,8 @@ async fn leaks(users: Vec<User>) -> BTreeSet<String> {
     const ARGUMENTS: &str =
         ",*,0,-1,K,K 0,K 0 -1,K f,K - +,K 0 9,K v GET,1 K,1 K LEFT,1 K MIN,STREAMS K 0";
     // These change the connection or the evidence. Subscriptions have their own test.
-    const SKIPPED: [&str; 9] = [
+    const SKIPPED: [&str; 10] = [
+        "monitor",
         "quit",
         "reset",
         "auth",
@@ -206,4 +207,30 @@ async fn a_script_cannot_pass_its_error_off_as_an_outage() {
     assert!(piped.starts_with("+OK -UNKNOWN in a pipeline"), "{piped}");
     let counts = client.ask("INFO errorstats").await.replace("errorstat_", "");
     assert!(counts.ends_with("Errorstats ERR:count=1 OTHER:count=3 UNKNOWN:count=1"), "{counts}");
+}
+
+#[tokio::test]
+async fn a_broadcast_names_only_the_keys_that_its_user_may_read() {
+    let (server, ..) = start(users(ALL, "app:*", "*")).await;
+    let (mut owner, mut client) = (server.connect().await, app(&server).await);
+    let redirect = format!("CLIENT TRACKING ON REDIRECT {}", &owner.ask("CLIENT ID").await[1..]);
+    assert!(client.ask(&redirect).await.ends_with("does not exist"));
+    client.ask("HELLO 3\nCLIENT TRACKING ON BCAST").await;
+    owner.ask("SET hidden 1\nMSET app:1 1 hidden 2").await;
+    client.expect(b">2\r\n$10\r\ninvalidate\r\n*1\r\n$5\r\napp:1\r\n").await;
+}
+
+#[tokio::test]
+async fn a_monitor_needs_to_read_everything_for_as_long_as_it_runs() {
+    for (may, keys, channels) in
+        [(&ALL[..2], "*", "*"), (&ALL[1..], "*", "*"), (ALL, "a*", "*"), (ALL, "*", "a*")]
+    {
+        let (server, guard, _) = start(users(ALL, "*", "*")).await;
+        let mut monitor = app(&server).await;
+        monitor.send(b"MONITOR\r\n").await;
+        monitor.expect(b"+OK\r\n").await;
+        guard.replace(users(may, keys, channels));
+        assert!(app(&server).await.ask("MONITOR").await.starts_with("-NOPERM"));
+        assert_eq!(monitor.rest().await, b"");
+    }
 }
