@@ -42,6 +42,8 @@ pub(super) struct Client {
     /// Whether the connection is a subscriber that receives published messages.
     pub(super) listens: AtomicBool,
     pub(super) inbox: Inbox,
+    /// Whether the connection has ended, although its socket may linger.
+    pub(super) is_closing: AtomicBool,
     /// Notified when the connection must close.
     killed: Notify,
     buffers: BufferSizes,
@@ -136,6 +138,7 @@ impl Clients {
             db: AtomicU8::new(0),
             listens: AtomicBool::new(false),
             inbox: Inbox::default(),
+            is_closing: AtomicBool::new(false),
             killed: Notify::new(),
             buffers: BufferSizes::default(),
             details: Mutex::new(details),
@@ -146,7 +149,7 @@ impl Clients {
 
     /// Finds an open connection by its id.
     pub(super) fn find(&self, number: u64) -> Option<Arc<Client>> {
-        self.all().get(&number).cloned()
+        self.all().get(&number).filter(|it| !it.is_closing.load(Ordering::Relaxed)).cloned()
     }
 
     /// Formats the reply to `CLIENT LIST`.

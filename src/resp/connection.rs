@@ -621,7 +621,11 @@ impl Connection {
             any = true;
         }
         self.timing.finish(self.first, &self.shared.stats, &self.client);
-        any |= self.client.inbox.bytes() > 0 && self.emit_pushes(max);
+        if self.closing && self.slots.is_empty() {
+            self.client.is_closing.store(true, Ordering::Relaxed);
+            (self.settings.tracking, self.settings.monitoring) = (None, None);
+        }
+        any |= self.client.inbox.bytes() > 0 && self.emit_pushes(max, any);
         self.emit_mail(max) || any
     }
 

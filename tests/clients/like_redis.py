@@ -71,10 +71,8 @@ def play(lines: list[str], here: Address, elsewhere: Address) -> list[Any]:
         name, text = line.replace("$r", str(target)).replace("$long", "k" * 600).split(" ", 1)
         replies = [clients[name].ask(*shlex.split(command)) for command in text.split("; ")]
         if text == "QUIT":
-            assert not clients[name].input.read()
-            clients.pop(name).socket.shutdown(socket.SHUT_WR)
-            while "id=" in fence.ask("CLIENT", "LIST", "ID", str(target)):
-                time.sleep(0.01)
+            lingering = clients.pop(name)
+            assert not lingering.input.read()
         while text.startswith("PEXPIRE") and fence.ask("DBSIZE"):
             time.sleep(0.01)
         if text in ("CLIENT INFO", "INFO"):

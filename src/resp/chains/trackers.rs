@@ -1,7 +1,7 @@
 //! The connections of a node that have `CLIENT TRACKING` on, which are called *trackers*.
 //!
-//! The [`table`] decides on invalidations, from the entries that the local replica commits and those
-//! of [`other_chains`]. All trackers are closed when the node may have missed an entry.
+//! The [`table`] decides on invalidations, from the entries that the local replica commits and
+//! those of [`other_chains`]. All trackers are closed when the node may have missed an entry.
 
 mod other_chains;
 mod recent;

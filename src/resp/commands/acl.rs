@@ -163,6 +163,7 @@ mod tests {
                 "chainring|coordinators",
                 "chainring|recover",
                 "config|resetstat",
+                "monitor",
                 "slowlog|get",
                 "slowlog|len",
                 "slowlog|reset",

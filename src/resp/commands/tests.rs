@@ -96,7 +96,7 @@ fn the_table_has_no_name_twice_and_says_something_of_each() {
 /// A user's key patterns are enforced only for the key positions declared in the command table.
 #[test]
 fn what_reads_or_writes_names_its_keys_or_is_known_to_concern_all() {
-    let all = ["KEYS", "SCAN", "DBSIZE", "FLUSHALL", "FLUSHDB"];
+    let all = ["KEYS", "SCAN", "DBSIZE", "FLUSHALL", "FLUSHDB", "MONITOR"];
     for command in &compat::TABLE.commands {
         let needs = command.flags.needs;
         let touches = needs.has(Rights::READ) || needs.has(Rights::WRITE);

@@ -22,7 +22,12 @@ pub(super) fn show(call: &Call<'_>, reply: u64) {
 impl Connection {
     /// Writes the pushes that are due until `out` has `max` bytes. Returns whether it wrote any.
     #[cold]
-    pub(super) fn emit_pushes(&mut self, max: usize) -> bool {
+    pub(super) fn emit_pushes(&mut self, max: usize, has_replied: bool) -> bool {
+        // As in Redis, the reply to a write precedes its invalidations, unless it may never come.
+        let is_writing = self.slots.front().is_some_and(|slot| slot.writes);
+        if is_writing && !has_replied && self.blocking.is_none() {
+            return false;
+        }
         let before = self.out.len();
         while self.out.len() < max
             && self.is_between_replies()
