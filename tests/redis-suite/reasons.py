@@ -18,9 +18,35 @@ REASONS = [
     ),
     (UNSUPPORTED, r"^CONFIG [^:]*: .*(CONFIG SET|dict exists)", "`CONFIG` of Redis's settings"),
     (UNSUPPORTED, r"'maxmemory-policy'", "Eviction"),
-    (UNSUPPORTED, r"'lua-time-limit'", "Long scripts, `lua-time-limit` and `SCRIPT KILL`"),
-    (UNSUPPORTED, r"unsupported: (DUMP|RESTORE)|can't read \"dump\"", "`DUMP`, `RESTORE`"),
-    (UNSUPPORTED, r"unsupported: SORT|^SORT .*Unknown Redis command", "`SORT`"),
+    (UNSUPPORTED, r"'(lua-time-limit|busy-reply-threshold)'", "Redis's settings for long scripts"),
+    (UNSUPPORTED, r"'hll-sparse-max-bytes'", "`CONFIG` of Redis's settings"),
+    (UNSUPPORTED, r"^command stats for (MULTI|scripts)", "Some counters of `INFO`"),
+    (
+        UNSUPPORTED,
+        r"^Loading from legacy .*entries-read",
+        "Estimating `entries-read` for a group that Redis 6 has dumped",
+    ),
+    (UNSUPPORTED, r"^MIGRATE cached connections", "`MIGRATE`"),
+    (
+        DIFFERS,
+        r"^(LIBRARIES|FUNCTION) - .*attempted to access nonexistent global variable",
+        "A library sees more of Lua and of `redis` while it loads, but cannot call commands.",
+    ),
+    (
+        DIFFERS,
+        r"^(LIBRARIES|FUNCTION) - .*(Expected|to equal or match) 'ERR ",
+        "A bad library or `FUNCTION` command is refused in other words.",
+    ),
+    (
+        DIFFERS,
+        r"^S?PUBLISH/\w+ after P?UNSUBSCRIBE without arguments: .*'0' to be equal to '1'",
+        "A subscription counts until its end is confirmed, for which the test does not wait.",
+    ),
+    (
+        DIFFERS,
+        r"^MONITOR can log commands issued by",
+        "`MONITOR` does not show the commands that a script calls.",
+    ),
     (
         UNSUPPORTED,
         r"\$dirty|used_memory_lua|^Consistent eval error reporting: .*(cmdrstat|errorrstat)",
@@ -28,16 +54,18 @@ REASONS = [
     ),
     (
         UNSUPPORTED,
-        r"'getkeysandflags'|config\|rewrite|is marked with movablekeys",
-        "`COMMAND` about unsupported commands, `COMMAND GETKEYSANDFLAGS`",
+        r"config\|rewrite|is marked with movablekeys",
+        "`COMMAND` about unsupported commands",
     ),
     (
         DIFFERS,
-        r"^EVAL - cmsgpack pack/unpack smoke test: (ERR the script exceeded its limit|UNKNOWN)",
-        (
-            "A script has a budget of steps and CPU time. On a busy machine, one that spends it "
-            "can hold up the head until it is replaced, and the reply is then `UNKNOWN`."
-        ),
+        r"^EVAL - cmsgpack pack/unpack smoke test: ERR the script exceeded its limit",
+        "A script has a budget of steps and CPU time.",
+    ),
+    (
+        DIFFERS,
+        r"^Unblocked BLMOVE gets notification after response: .*'invalidate",
+        "An invalidation does not wait for the reply to a blocking command.",
     ),
     (DIFFERS, r"pattern of \d+ bytes is longer", "A pattern has at most 1,024 bytes."),
     (DIFFERS, r"nonexistent global variable 'loadstring'", "A script cannot load code."),
