@@ -4,13 +4,9 @@ DIFFERS = "Differences on purpose"
 UNSUPPORTED = "Tests that need what is not supported"
 UNEXPLAINED = "Failures without a known reason"
 
-# The reason of the scripting tests that the suite runs a second time as functions.
-FUNCTIONS = "`FUNCTION`"
-
 # The first row whose pattern is found in "NAME: ERROR" gives the reason. A test that has no row and
 # was refused an unsupported command is listed under that command.
 REASONS = [
-    (UNSUPPORTED, r"unsupported: (FUNCTION|FCALL)", FUNCTIONS),
     (UNSUPPORTED, r"'repl-ping-replica-period'", "Redis's replication stream"),
     (
         UNSUPPORTED,
@@ -22,9 +18,35 @@ REASONS = [
     ),
     (UNSUPPORTED, r"^CONFIG [^:]*: .*(CONFIG SET|dict exists)", "`CONFIG` of Redis's settings"),
     (UNSUPPORTED, r"'maxmemory-policy'", "Eviction"),
-    (UNSUPPORTED, r"'lua-time-limit'", "Long scripts, `lua-time-limit` and `SCRIPT KILL`"),
-    (UNSUPPORTED, r"unsupported: (DUMP|RESTORE)|can't read \"dump\"", "`DUMP`, `RESTORE`"),
-    (UNSUPPORTED, r"unsupported: SORT|^SORT .*Unknown Redis command", "`SORT`"),
+    (UNSUPPORTED, r"'(lua-time-limit|busy-reply-threshold)'", "Redis's settings for long scripts"),
+    (UNSUPPORTED, r"'hll-sparse-max-bytes'", "`CONFIG` of Redis's settings"),
+    (UNSUPPORTED, r"^command stats for (MULTI|scripts)", "Some counters of `INFO`"),
+    (
+        UNSUPPORTED,
+        r"^Loading from legacy .*entries-read",
+        "Estimating `entries-read` for a group that Redis 6 has dumped",
+    ),
+    (UNSUPPORTED, r"^MIGRATE cached connections", "`MIGRATE`"),
+    (
+        DIFFERS,
+        r"^(LIBRARIES|FUNCTION) - .*attempted to access nonexistent global variable",
+        "A library sees more of Lua and of `redis` while it loads, but cannot call commands.",
+    ),
+    (
+        DIFFERS,
+        r"^(LIBRARIES|FUNCTION) - .*(Expected|to equal or match) 'ERR ",
+        "A bad library or `FUNCTION` command is refused in other words.",
+    ),
+    (
+        DIFFERS,
+        r"^S?PUBLISH/\w+ after P?UNSUBSCRIBE without arguments: .*'0' to be equal to '1'",
+        "A subscription counts until its end is confirmed, for which the test does not wait.",
+    ),
+    (
+        DIFFERS,
+        r"^MONITOR can log commands issued by",
+        "`MONITOR` does not show the commands that a script calls.",
+    ),
     (
         UNSUPPORTED,
         r"\$dirty|used_memory_lua|^Consistent eval error reporting: .*(cmdrstat|errorrstat)",
@@ -32,16 +54,18 @@ REASONS = [
     ),
     (
         UNSUPPORTED,
-        r"'getkeysandflags'|config\|rewrite|is marked with movablekeys",
-        "`COMMAND` about unsupported commands, `COMMAND GETKEYSANDFLAGS`",
+        r"config\|rewrite|is marked with movablekeys",
+        "`COMMAND` about unsupported commands",
     ),
     (
         DIFFERS,
-        r"^EVAL - cmsgpack pack/unpack smoke test: (ERR the script exceeded its limit|UNKNOWN)",
-        (
-            "A script has a budget of steps and CPU time. On a busy machine, one that spends it "
-            "can hold up the head until it is replaced, and the reply is then `UNKNOWN`."
-        ),
+        r"^EVAL - cmsgpack pack/unpack smoke test: ERR the script exceeded its limit",
+        "A script has a budget of steps and CPU time.",
+    ),
+    (
+        DIFFERS,
+        r"^Unblocked BLMOVE gets notification after response: .*'invalidate",
+        "An invalidation does not wait for the reply to a blocking command.",
     ),
     (DIFFERS, r"pattern of \d+ bytes is longer", "A pattern has at most 1,024 bytes."),
     (DIFFERS, r"nonexistent global variable 'loadstring'", "A script cannot load code."),
