@@ -89,7 +89,8 @@ fn all_types_and_deadlines_of_several_chains_are_restored_into_a_running_cluster
     let writes = format!(
         "SET s v; SET {long} v PXAT 99999999999999; SELECT 7; RPUSH l a b a; HSET h f v; \
          SADD set m; ZADD z 1.5 m; XADD x 1-1 f v; XGROUP CREATE x g 0; \
-         XREADGROUP GROUP g c STREAMS x >; PEXPIREAT h 88888888888888"
+         XREADGROUP GROUP g c STREAMS x >; PEXPIREAT h 88888888888888; \
+         CONFIG SET notify-keyspace-events Ex"
     );
     let mut client = Client::of(&old, 0);
     eventually("both chains serve", || client.ask("DBSIZE") == "0");
@@ -102,7 +103,7 @@ fn all_types_and_deadlines_of_several_chains_are_restored_into_a_running_cluster
     run_in(dir, &restore).unwrap();
     let reads = format!(
         "SELECT 0; GET s; PEXPIRETIME {long}; SELECT 7; LRANGE l 0 -1; HGETALL h; PEXPIRETIME h; \
-         SMEMBERS set; ZSCORE z m; XRANGE x - +; XPENDING x g; DBSIZE"
+         SMEMBERS set; ZSCORE z m; XRANGE x - +; XPENDING x g; DBSIZE; CONFIG GET notify-*"
     );
     assert_eq!(Client::of(&new, 0).ask(&reads), client.ask(&reads));
     assert!(run_in(dir, &restore).unwrap_err().contains("the cluster has keys"));

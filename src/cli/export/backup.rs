@@ -55,8 +55,9 @@ pub fn run(args: &BackupArgs) -> Result<ExitCode, String> {
             let nodes: Vec<_> = cluster.nodes_of(chain).filter(is_meant).collect();
             let (mut connection, index) = begin(&cluster, chain, &nodes)?;
             manifest.chains.push(Moment { chain, index, at: time() });
-            if cluster.chains().count() == 1 {
-                manifest.notifications = notifications(&mut connection)?;
+            if manifest.chains.len() == 1 {
+                let has_several = cluster.chains().count() > 1;
+                manifest.notifications = notifications(&mut connection, has_several)?;
             }
             copy(&mut connection, &mut export).map_err(|it| it.explain(explain))?;
         }
@@ -129,13 +130,18 @@ fn strange() -> Failure {
 }
 
 /// The one setting that a chain stores. `CONFIG GET` leaves it out if the chain is slow to answer.
-fn notifications(connection: &mut Connection) -> Result<String, String> {
+/// With several chains, release 0.1.8 lacks it, and answers without that second of waiting.
+fn notifications(connection: &mut Connection, has_several: bool) -> Result<String, String> {
     let began = Instant::now();
     while began.elapsed() < RETRYING {
+        let asked = Instant::now();
         let pairs = redis::cmd("CONFIG").arg("GET").arg("notify-keyspace-events").query(connection);
         let mut pairs: Vec<String> = pairs.map_err(|error| explain(&error))?;
         if let Some(flags) = pairs.pop() {
             return Ok(flags);
+        }
+        if has_several && asked.elapsed() < Duration::from_secs(1) {
+            return Ok(String::new());
         }
         std::thread::sleep(RETRYING / 50);
     }
