@@ -24,9 +24,10 @@ fn subscriber(cluster: &Cluster, node: usize, line: &str) -> Client {
 
 /// Scans with each page at the next node, and calls `between` with that node and the page's number.
 fn scan(cluster: &mut Cluster, command: &str, between: fn(&mut Cluster, usize, usize)) -> Vec<u32> {
+    let count = if command == "SCAN" { 6 } else { 100 };
     let (mut cursor, mut names) = (0_u64, Vec::new());
     for (page, node) in (0..cluster.resp.len()).cycle().enumerate() {
-        let reply = ask(cluster, node, &format!("{command} {cursor} MATCH k* COUNT 30"));
+        let reply = ask(cluster, node, &format!("{command} {cursor} MATCH k* COUNT {count}"));
         let mut words = reply.split([' ', '[', ']']).skip(1);
         cursor = words.next().unwrap().parse().expect(&reply);
         names.extend(words.filter_map(|word| word.strip_prefix('k')?.parse::<u32>().ok()));
@@ -41,7 +42,7 @@ fn scan(cluster: &mut Cluster, command: &str, between: fn(&mut Cluster, usize, u
 }
 
 fn check_cursors_and_scripts(cluster: &mut Cluster) {
-    let keys = String::from_iter((0..200).map(|n| format!(" k{n} v")));
+    let keys = String::from_iter((0..40).map(|n| format!(" k{n} v")));
     assert_eq!(ask(cluster, 0, &format!("MSET{keys}")), "OK");
     let sha = ask(cluster, 0, "SCRIPT LOAD return~7");
     let names = scan(cluster, "SCAN", |cluster, node, page| {
@@ -52,7 +53,7 @@ fn check_cursors_and_scripts(cluster: &mut Cluster) {
             assert_eq!(ask(cluster, node, line), "OK; QUEUED; [7]");
         }
     });
-    assert_eq!(names, Vec::from_iter(0..200));
+    assert_eq!(names, Vec::from_iter(0..40));
     let call = format!("SCRIPT EXISTS {sha}; EVALSHA_RO {sha} 1 k1");
     assert_eq!(ask(cluster, 1, &format!("{call}; SCRIPT FLUSH")), "[1]; 7; OK");
     assert!(ask(cluster, 0, &call).starts_with("[0]; -NOSCRIPT"));
@@ -132,9 +133,16 @@ fn key_of_chain(chain: usize) -> String {
 }
 
 #[test]
-fn a_subscriber_is_closed_if_another_chain_has_forgotten_its_messages() {
+fn a_subscriber_is_closed_only_if_another_chain_has_forgotten_its_messages() {
     let mut cluster = Cluster::made(&["--nodes", "2", "--chains", "2"]);
+    await_limits(&cluster);
     let mut client = subscriber(&cluster, 1, "subscribe c");
+    ask(&cluster, 0, "PUBLISH c first");
+    client.hears("[message c first]");
+    cluster.kill(0);
+    cluster.restart(0);
+    assert_eq!(ask(&cluster, 0, "PUBLISH c heard"), "1");
+    client.hears("[message c heard]");
     cluster.process(1).signal(Signal::STOP);
     // By then no request for messages is waiting.
     eventually("it is found silent", || ask(&cluster, 0, "PUBSUB NUMSUB c") == "[c 0]");

@@ -18,7 +18,8 @@ pub(crate) enum Error {
     /// The item exceeds a bound on bytes or work. All of it is undone, and no script may catch it.
     TooLarge,
     /// The item needs the time, and the clocks cannot be trusted. All of it is undone, no script
-    /// may catch that, and its reply is [`Error::TRY_AGAIN`].
+    /// may catch that, and its reply is [`Error::TRY_AGAIN`]. `PUBLISH` at a head that has just
+    /// started waits in the same way for the counts of subscribers.
     NoTime,
     /// The item is being read, and wants to write.
     NeedsWrite,

@@ -244,7 +244,7 @@ impl Events {
     /// Returns the function that counts a message's receivers at all nodes.
     pub(crate) fn receivers(&self) -> CountReceivers {
         let all = self.subscribers.clone();
-        Arc::new(move |kind, channel| all.receivers(kind, channel).try_into().unwrap_or(u32::MAX))
+        Arc::new(move |kind, channel| all.receivers(kind, channel).map(|count| count as u32))
     }
 }
 

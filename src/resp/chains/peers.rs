@@ -23,6 +23,9 @@ use tokio::time::{sleep, timeout};
 /// The interval between empty updates, which find silent nodes, for every ten nodes.
 const HEARTBEAT: Duration = Duration::from_millis(500);
 
+/// The longest that a head delays messages after its start, to learn the others' subscribers.
+const START: Duration = Duration::from_millis(800);
+
 /// The most requests that are answered at once. Further ones are dropped, and come again.
 const REQUESTS: usize = 4096;
 
@@ -42,6 +45,11 @@ impl Chains {
         tasks.spawn(self.clone().serve(inbox));
         tasks.spawn(self.clone().update_all());
         tasks.spawn(self.clone().relay());
+        let this = self.clone();
+        tasks.spawn(async move {
+            _ = timeout(START, this.catch_up(&|| false)).await;
+            this.events().subscribers.start_counting();
+        });
     }
 
     /// Waits for the changes of each node that answers, or until `is_enough`.

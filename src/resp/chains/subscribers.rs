@@ -42,6 +42,8 @@ struct State {
     here: Audiences<Group>,
     /// The numbers of subscribers at each other node.
     elsewhere: BTreeMap<Id, Audiences<usize>>,
+    /// Whether the other nodes have had the time to send those numbers since this one started.
+    is_counting: bool,
     /// All subscribers' mailboxes, by connection id.
     mailboxes: BTreeMap<u64, Arc<Mailbox>>,
     delivery: Delivery,
@@ -170,11 +172,16 @@ impl Subscribers {
         lock(&self.state).here.receivers(kind, channel, Group::len)
     }
 
-    /// Counts all nodes' subscriptions that a message to this channel would reach.
-    pub fn receivers(&self, kind: MessageKind, channel: &[u8]) -> usize {
+    pub(super) fn start_counting(&self) {
+        lock(&self.state).is_counting = true;
+    }
+
+    /// Counts all nodes' subscriptions that a message would reach, once they are known.
+    pub fn receivers(&self, kind: MessageKind, channel: &[u8]) -> Option<usize> {
         let state = lock(&self.state);
         let others = state.elsewhere.values().map(|it| it.receivers(kind, channel, |count| *count));
-        state.here.receivers(kind, channel, Group::len) + others.sum::<usize>()
+        let here = state.here.receivers(kind, channel, Group::len);
+        state.is_counting.then(|| here + others.sum::<usize>())
     }
 
     /// Counts this node's connections that have subscribed to the channel or pattern `name`.
