@@ -238,20 +238,19 @@ impl Nodes {
         order: Order,
         visitor: Visitor,
     ) -> Result<bool> {
-        let in_order = |first: usize, last: usize| {
-            (first..last + 1)
-                .map(move |at| if order == Order::Ascending { at } else { last + first - at })
-        };
         if node.height == 0 {
-            for (step, at) in in_order(ranks.start as usize, ranks.end as usize - 1).enumerate() {
+            let mut left = ranks.start as usize..ranks.end as usize;
+            let count = left.len();
+            while let Some(at) = next_in(&mut left, order) {
                 if !visitor(context, node.record(at))? {
-                    return context.spend(step).map(|()| false);
+                    return context.spend(count - left.len()).map(|()| false);
                 }
             }
-            return context.spend((ranks.end - ranks.start) as usize).map(|()| true);
+            return context.spend(count).map(|()| true);
         }
         let ((first, from), (last, to)) = (node.locate(ranks.start), node.locate(ranks.end - 1));
-        for at in in_order(first, last) {
+        let mut left = first..last + 1;
+        while let Some(at) = next_in(&mut left, order) {
             let child = &node.children[at];
             let start = if at == first { from } else { 0 };
             let end = if at == last { to + 1 } else { child.count };
@@ -275,6 +274,11 @@ impl Nodes {
         }
         Ok(())
     }
+}
+
+#[inline]
+fn next_in(places: &mut Range<usize>, order: Order) -> Option<usize> {
+    if order == Order::Ascending { places.next() } else { places.next_back() }
 }
 
 fn save_below(context: &mut Context, chunks: &mut Chunks, parent: &mut Node) -> Result<()> {

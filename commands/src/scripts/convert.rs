@@ -192,12 +192,10 @@ impl Replier<'_> {
             return Ok(Reply::Set(items));
         }
         items.reserve(table.raw_len().min(64));
-        loop {
-            match table.raw_get(items.len() + 1)? {
-                Value::Nil => return Ok(Reply::Array(items)),
-                item => items.push(self.value(&item, depth)?),
-            }
+        for item in table.sequence_values::<Value>() {
+            items.push(self.value(&item?, depth)?);
         }
+        Ok(Reply::Array(items))
     }
 }
 

@@ -29,7 +29,9 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-/// How much garbage the thread's state may gather between two collections.
+/// The thread's state gathers as much garbage as it keeps, within these bounds. Little garbage stays
+/// in the processor's cache, which saves more than the further collections cost.
+const LEAST_GARBAGE_BYTES: usize = 128 << 10;
 const GARBAGE_BYTES: usize = 1 << 20;
 
 /// The thread's state is dropped when it keeps more than this, with the bodies of its scripts.
@@ -141,7 +143,8 @@ impl Engine {
 
     /// Collects garbage when it is due, and gives up a state that has grown too large.
     fn tidied(mut self: Box<Self>) -> Option<Box<Self>> {
-        if self.lua.used_memory() > self.live_bytes + GARBAGE_BYTES {
+        let garbage = self.live_bytes.clamp(LEAST_GARBAGE_BYTES, GARBAGE_BYTES);
+        if self.lua.used_memory() > self.live_bytes + garbage {
             self.lua.gc_collect().ok()?;
             self.lua.gc_stop();
             self.live_bytes = self.lua.used_memory();

@@ -46,7 +46,7 @@ pub(super) struct Packed {
 }
 
 /// Decodes a record of the order.
-#[inline]
+#[inline(always)]
 fn decode(record: &[u8]) -> Result<(Score, Cell<'_>)> {
     let Some((score, rest)) = record.split_first_chunk() else { return Err(Error::CORRUPT) };
     let member = match rest {

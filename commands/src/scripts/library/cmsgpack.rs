@@ -171,8 +171,16 @@ impl<'a> Unpacker<'a> {
             return Err(Fail::message("Too many nested data structures in input."));
         }
         let table = self.call.new_table()?;
-        for place in 1..=count as i64 {
-            let key = if is_map { self.value(depth + 1)? } else { Value::Integer(place) };
+        for place in 1..=count {
+            if !is_map {
+                table.raw_seti(place as usize, self.value(depth + 1)?)?;
+                continue;
+            }
+            if let Some(name) = self.short_name()? {
+                table.raw_set(name, self.value(depth + 1)?)?;
+                continue;
+            }
+            let key = self.value(depth + 1)?;
             let value = self.value(depth + 1)?;
             match key {
                 Value::Nil => return Err(Fail::Value(self.call.text("table index is nil")?)),
@@ -183,6 +191,18 @@ impl<'a> Unpacker<'a> {
             }
         }
         Ok(Value::Table(table))
+    }
+
+    /// Takes a short string in UTF-8 if one is next. As a key, that needs no handle.
+    fn short_name(&mut self) -> Outcome<Option<&'a str>> {
+        let [tag @ 0xa0..=0xbf, rest @ ..] = self.rest else { return Ok(None) };
+        let Some(Ok(name)) = rest.get(..usize::from(tag & 31)).map(str::from_utf8) else {
+            return Ok(None);
+        };
+        self.call.spend(2 * VALUE)?;
+        self.call.spend_bytes(name.len())?;
+        self.rest = &rest[name.len()..];
+        Ok(Some(name))
     }
 
     fn scalar(&mut self, tag: u8) -> Outcome<Value> {
