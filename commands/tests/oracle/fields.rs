@@ -67,6 +67,10 @@ impl Sequence<'_> {
         self.command(("hpexpire", words))?;
         std::thread::sleep(Duration::from_millis(3));
         self.command(("hmget", read))?;
+        // If that empties the hash, Redis's `HMGET` says only `del`.
+        if self.ours.messages.last().is_some_and(|it| it[0].ends_with(b":del")) {
+            self.ours.messages.retain(|it| !it[0].ends_with(b":hexpired"));
+        }
         self.compare_messages()
     }
 

@@ -74,7 +74,8 @@ fn an_approximate_trim_takes_the_same_entries_in_every_layout() {
 /// Compares an old collection with a packed one. A capital letter stands for a long element.
 #[test]
 fn a_long_element_converts_no_more_of_an_old_collection_than_a_short_one() {
-    let cases: [(_, fn(usize) -> String, _, _); 4] = [
+    type Words = fn(usize) -> String;
+    let cases: [(_, Words, _, _); 4] = [
         (
             "rpush k",
             |n| n.to_string(),
