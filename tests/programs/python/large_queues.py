@@ -42,7 +42,8 @@ def due_jobs() -> None:
 
 
 def backlog() -> None:
-    queue, half = Queue("backlog", connection=here), min(sized(100_000), 500_000)
+    # `empty` is one script with three commands for each job. A million jobs exceed `script-time`.
+    queue, half = Queue("backlog", connection=here), min(sized(100_000), 200_000)
     finished = queue.enqueue(len, "abc")
     Worker([queue.name], connection=there).work(burst=True, logging_level="WARNING")
     here.rpush(queue.key, *ids(half))
