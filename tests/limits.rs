@@ -186,8 +186,8 @@ fn pops_with_large_replies_wait_for_memory_and_lose_nothing() {
         client
     }));
     eventually("unread replies fill half of the memory", || length() <= 7);
-    // Pops that did not wait would be ahead of this write.
-    let () = cluster.connect(0).set("later", 1).unwrap();
+    // Pops that did not wait would take turns with these writes.
+    (0..24).for_each(|round| cluster.connect(0).set("later", round).unwrap());
     assert!(length() > 0);
     let readers = Vec::from_iter(clients.into_iter().map(|mut client| {
         std::thread::spawn(move || {
