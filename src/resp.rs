@@ -82,7 +82,9 @@ mod large;
 mod left_out;
 mod manual;
 mod monitor;
+mod monitors;
 mod password;
+mod pushes;
 mod rare;
 mod ring;
 mod server;
@@ -94,13 +96,14 @@ mod split;
 mod stats;
 mod syntax;
 mod tls;
+mod tracking;
 mod users;
 mod window;
 mod wire;
 mod words;
 
 pub use chains::Chains;
-pub(crate) use chains::{Backend, BackupSnapshot, Events, ReadSnapshot};
+pub(crate) use chains::{Backend, BackupSnapshot, Events, Network, ReadSnapshot};
 #[doc(hidden)]
 pub use chains::{Failure, Run};
 pub use guard::Authenticator;

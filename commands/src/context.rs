@@ -1,6 +1,7 @@
 //! What a command runs in. Other modules add methods for keys, collections and notifications.
 
 use crate::buffer::Buffer;
+use crate::changes::Notes;
 use crate::clock::Clock;
 use crate::error::{Error, Result, Wait};
 use crate::glob::Pattern;
@@ -47,6 +48,8 @@ pub(crate) struct Context<'a> {
     pub watched: Option<Watched>,
     /// The error of the last command or script that was refused for lack of space.
     pub lacked_space: Option<String>,
+    /// What the entry tells clients that cache keys.
+    pub notes: Notes,
     /// The user's key patterns, once they have been compiled.
     patterns: Option<Vec<Pattern>>,
 }
@@ -74,6 +77,7 @@ impl<'a> Context<'a> {
             stopwatch: None,
             watched: None,
             lacked_space: None,
+            notes: Notes::default(),
             patterns: None,
         }
     }
@@ -82,6 +86,7 @@ impl<'a> Context<'a> {
         (self.header, self.resp3, self.patterns) = (header, header.resp3, None);
         (self.answered, self.scanned) = (0, None);
         self.buffer.limits = header.limits;
+        self.buffer.interrupts = self.node_clock.map(|clock| &clock.interrupts);
         self.random = self.random.wrapping_add(header.seed.wrapping_mul(0xda94_2042_e4dd_58b5));
     }
 
@@ -91,6 +96,10 @@ impl<'a> Context<'a> {
         self.buffer.limits =
             self.header.limits.map(|it| if self.is_brief { it.brief() } else { it });
         self.buffer.start_item();
+        if self.register.is_some() && !self.is_brief {
+            // Even `GETRANGE` reads a whole register, which may be older than a lowered limit.
+            self.buffer.raise_held_limit(Limits::RING.command_bytes);
+        }
     }
 
     /// The limits of the running item.

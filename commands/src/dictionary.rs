@@ -23,6 +23,7 @@
 //! has in Redis: the integers that a set started with ascend, and the rest is in insertion order.
 
 pub(crate) mod deadlines;
+mod hash;
 pub(crate) mod listing;
 mod packed;
 pub(crate) mod scan;
@@ -34,7 +35,7 @@ use crate::codec::{Reader, put_varint};
 use crate::collection::{Collection, Element, Walk};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::layout::{HASH_BITS, Kind, digest, hash_key, is_long};
+use crate::layout::{Kind, digest, hash_key, is_long};
 use crate::notify::Class;
 use crate::rows::{Bytes, Order};
 use crate::sample::{Drawn, Members};
@@ -60,14 +61,19 @@ pub(crate) struct Id(Vec<u8>);
 impl Id {
     pub fn of(context: &mut Context, name: &[u8]) -> Result<Id> {
         context.spend(1 + name.len() / 64)?;
+        if !is_long(name) {
+            return Ok(Id::new(hash::of_name(name), false, name));
+        }
         let digest = digest(name);
-        let hash = Reader(&digest).u64().unwrap_or(0) >> (64 - HASH_BITS);
-        let rest = if is_long(name) { &digest } else { name };
-        Ok(Id::new(hash, is_long(name), rest))
+        Ok(Id::new(hash::of_digest(&digest), true, &digest))
     }
 
     fn new(hash: u64, is_long: bool, rest: &[u8]) -> Id {
-        Id([&hash.to_be_bytes()[..], &[is_long.into()], rest].concat())
+        let mut id = Vec::with_capacity(ID_PREFIX + rest.len());
+        id.extend_from_slice(&hash.to_be_bytes());
+        id.push(is_long.into());
+        id.extend_from_slice(rest);
+        Id(id)
     }
 
     fn hash(&self) -> u64 {
@@ -141,7 +147,7 @@ pub(crate) struct Dictionary {
     tree: Tree,
     /// The entries with lower hashes are in the tree.
     boundary: u64,
-    deadlines: Deadlines,
+    deadlines: Option<Box<Deadlines>>,
     next_sequence: u64,
     /// The entries with a lower sequence number are integers that a set started with.
     integers: u64,
@@ -159,6 +165,7 @@ impl Dictionary {
             }
             it.remove_due(context, &|_| false)?;
             if !hides {
+                context.notes.write(key, false);
                 it.save(context, "hexpired")?;
             }
         }
@@ -171,7 +178,8 @@ impl Dictionary {
         let (roots, object) = (&mut Reader(&collection.roots), *collection.object());
         let boundary = roots.varint().unwrap_or(0);
         let tree = Tree::read(roots, object, packed::SHAPE)?;
-        let deadlines = Deadlines::read(roots, object)?;
+        let deadlines =
+            (!roots.0.is_empty()).then(|| Deadlines::read(roots, object)).transpose()?;
         Ok(Dictionary { collection, tree, boundary, deadlines, next_sequence, integers })
     }
 
@@ -188,15 +196,17 @@ impl Dictionary {
 
     /// Writes the main row, or deletes the key if nothing is left, and notifies `event`.
     pub fn save(&mut self, context: &mut Context, event: &str) -> Result<()> {
-        self.convert(context, 0)?;
+        self.convert(context)?;
         let Collection { chunks, roots, unpacked_len, packed_len, .. } = &mut self.collection;
         *packed_len = self.tree.len();
         roots.clear();
         put_varint(roots, if *unpacked_len == 0 { 0 } else { self.boundary });
         self.tree.save(context, chunks, roots)?;
-        self.deadlines.save(context, &mut self.collection)?;
+        if let Some(deadlines) = &mut self.deadlines {
+            deadlines.save(context, &mut self.collection)?;
+        }
         let numbers = [self.next_sequence, self.integers].map(u64::to_be_bytes);
-        self.collection.extra = numbers.as_flattened().to_vec();
+        numbers.as_flattened().clone_into(&mut self.collection.extra);
         let class = if self.collection.kind == Kind::Set { Class::Set } else { Class::Hash };
         context.save_and_notify(&self.collection, class, event)
     }
@@ -230,6 +240,30 @@ impl Dictionary {
         self.find(context, &id)
     }
 
+    /// Reads the value of a name.
+    pub fn value_of(&self, context: &mut Context, name: &[u8]) -> Result<Option<Bytes>> {
+        let id = Id::of(context, name)?;
+        if !self.is_packed(&id) {
+            return self.find(context, &id)?.map(|entry| self.value(context, &entry)).transpose();
+        }
+        let Some(record) = self.locate(context, &id)?.1 else { return Ok(None) };
+        Record::decode(record)?.value.shared(context, self.collection.object()).map(Some)
+    }
+
+    /// Gives a field of a hash a value and no deadline.
+    pub fn set(&mut self, context: &mut Context, name: &[u8], value: &[u8]) -> Result<()> {
+        let id = Id::of(context, name)?;
+        if self.is_packed(&id) && self.deadlines.is_none() {
+            let before = self.len();
+            self.put_record(context, (&id, self.next_sequence), name, value)?;
+            self.next_sequence += self.len() - before;
+            return Ok(());
+        }
+        let old = self.find(context, &id)?;
+        self.put(context, (&id, old.as_ref()), name, value)?;
+        old.map_or(Ok(()), |old| self.set_deadline(context, &old, None))
+    }
+
     pub fn find(&self, context: &mut Context, id: &Id) -> Result<Option<Entry>> {
         if self.is_packed(id) {
             return self.locate(context, id)?.1.map(Entry::of_record).transpose();
@@ -259,7 +293,7 @@ impl Dictionary {
     }
 
     fn own_row(&self, context: &mut Context, entry: &Entry, row: u8) -> Result<Bytes> {
-        context.element(&self.collection, &entry.id.suffix(row))?.ok_or(Error::CORRUPT)
+        context.pieces(&self.collection, &entry.id.suffix(row))
     }
 
     /// Gives `name` a value, and keeps its deadline. `old` is what [`find`](Self::find) returns.
@@ -276,7 +310,7 @@ impl Dictionary {
             self.next_sequence += 1;
         }
         if !self.is_packed(id) {
-            self.convert(context, name.len().max(value.len()))?;
+            self.convert(context)?;
         }
         if self.is_packed(id) {
             return self.put_record(context, (id, sequence), name, value);
@@ -284,7 +318,7 @@ impl Dictionary {
         if old.is_none() {
             self.collection.unpacked_len += 1;
             if is_long(name) {
-                context.put_element(&self.collection, &id.suffix(NAME), name)?;
+                context.put_pieces(&self.collection, &id.suffix(NAME), 0, name)?;
             }
         }
         let mut row = Vec::with_capacity(16 + value.len().min(SHORT_VALUE));
@@ -295,14 +329,10 @@ impl Dictionary {
         if !value.is_empty() {
             row.extend_from_slice(&(value.len() as u32).to_be_bytes());
         }
-        if value.len() > SHORT_VALUE {
-            context.put_element(&self.collection, &id.suffix(VALUE), value)?;
-        } else {
-            row.extend_from_slice(value);
-            if old.is_some_and(|old| old.value_len > SHORT_VALUE) {
-                context.delete_element(&self.collection, &id.suffix(VALUE))?;
-            }
-        }
+        let (short, long) = value.split_at(if value.len() > SHORT_VALUE { 0 } else { value.len() });
+        let old_len = old.map(|old| old.value_len).filter(|len| *len > SHORT_VALUE);
+        context.put_pieces(&self.collection, &id.suffix(VALUE), old_len.unwrap_or(0), long)?;
+        row.extend_from_slice(short);
         context.put_element(&self.collection, &id.suffix(ENTRY), row)
     }
 
@@ -326,10 +356,10 @@ impl Dictionary {
 
     fn remove_rows(&mut self, context: &mut Context, entry: &Entry) -> Result<()> {
         if entry.id.name().is_none() {
-            context.delete_element(&self.collection, &entry.id.suffix(NAME))?;
+            context.put_pieces(&self.collection, &entry.id.suffix(NAME), entry.name_len, &[])?;
         }
         if entry.value_len > SHORT_VALUE {
-            context.delete_element(&self.collection, &entry.id.suffix(VALUE))?;
+            context.put_pieces(&self.collection, &entry.id.suffix(VALUE), entry.value_len, &[])?;
         }
         self.collection.unpacked_len =
             self.collection.unpacked_len.checked_sub(1).ok_or(Error::CORRUPT)?;

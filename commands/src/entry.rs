@@ -10,7 +10,9 @@ use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::invoke::undoing;
 use crate::layout::TIME_ROW;
-use crate::limits::{ENTRY_BYTES, ENTRY_TARGET_BYTES, ENTRY_TARGET_WORK, READ_REPLY_BYTES};
+use crate::limits::{
+    BRIEF_BYTES, ENTRY_BYTES, ENTRY_TARGET_BYTES, ENTRY_TARGET_WORK, READ_REPLY_BYTES,
+};
 use crate::message::encode_signal;
 use crate::reply::Reply;
 use crate::rows::{Bytes, Rows, Table};
@@ -78,13 +80,16 @@ pub(crate) fn execute_in(
         // A register is one row, which the limit on values bounds.
         context.buffer.row_limit = usize::MAX;
     }
+    context.notes.has_no_loop =
+        runs.iter().flatten().flat_map(|run| &run.tags).any(|(_, tag)| tag.no_loop);
     let mut replies = vec![Vec::new(); runs.len()];
     // The bytes of the replies to earlier runs.
     let mut replied = 0;
     'entry: for (run, out) in runs.iter().zip(&mut replies) {
         let Some(run) = run else { continue };
         context.start_run(&run.header);
-        for item in &run.items {
+        for (place, item) in run.items.iter().enumerate() {
+            context.notes.tag = run.tags.iter().find(|it| it.0 == place).map(|it| it.1);
             let (start, before) = (out.len(), replied + out.len() + context.buffer.bytes);
             if before >= ENTRY_TARGET_BYTES || context.buffer.work >= ENTRY_TARGET_WORK {
                 break 'entry;
@@ -92,7 +97,9 @@ pub(crate) fn execute_in(
             // A read that begins its run is here because it has to delete a due key.
             context.start_item(start > 0 && run.header.is_brief && only_reads(run, item));
             let mark = context.buffer.mark();
-            let most = answer_bytes(&context, ENTRY_BYTES);
+            let usual = answer_bytes(&context, ENTRY_BYTES);
+            let is_brief = run.header.is_brief && register.is_none();
+            let most = if is_brief { usual.min(BRIEF_BYTES + FRAME_BYTES) } else { usual };
             let outcome = answer(&mut context, run, item, out, start + most);
             let after = replied + out.len() + context.buffer.bytes;
             let fits = run.header.limits.is_some() || after <= most;
@@ -116,12 +123,15 @@ pub(crate) fn execute_in(
             if before > 0 && may_fit_alone {
                 break 'entry;
             }
+            // The sender of a write with a large reply sends it again when it has the memory.
+            context.is_brief |= most < usual && context.buffer.exceeded.is_none();
             refuse(&mut context, out);
             break;
         }
         replied += out.len();
     }
     let mut buffer = context.buffer;
+    buffer.messages.extend(context.notes.into_message());
     let (keys, messages) = (buffer.keys(), std::mem::take(&mut buffer.messages));
     Executed { writes: buffer.into_writes(), keys, replies, messages }
 }

@@ -23,6 +23,7 @@ mod answer;
 mod args;
 mod buffer;
 mod bulks;
+mod changes;
 #[doc(hidden)]
 pub mod channel;
 mod chunks;
@@ -40,6 +41,8 @@ pub mod glob;
 mod import_state;
 mod interrupts;
 mod invoke;
+#[doc(hidden)]
+pub mod key_specs;
 mod keyspace;
 mod layout;
 pub mod left_out;
@@ -51,6 +54,7 @@ mod notify;
 mod placement;
 #[doc(hidden)]
 pub mod rdb;
+mod receivers;
 mod recreate;
 pub mod register;
 mod register_layout;
@@ -64,6 +68,8 @@ mod stopwatch;
 mod table;
 #[cfg(test)]
 mod testing;
+#[doc(hidden)]
+pub mod tracking;
 mod transaction;
 mod tree;
 
@@ -107,6 +113,7 @@ pub use {
     error::NO_TIME,
     interrupts::{Interrupts, KillSwitch},
     layout::long_string_len,
+    receivers::{CountReceivers, Receivers},
     recreate::{long_strings, read_string},
     slices::by_name::list_start,
 };

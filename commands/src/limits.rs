@@ -33,6 +33,9 @@ pub const ITEM_WORK: usize = 140_000;
 /// An entry, or a run that is read, takes no further item after this much work.
 pub const ENTRY_TARGET_WORK: usize = 50_000;
 
+/// The longest reply in a [brief](crate::Header::is_brief) run, in bytes.
+pub(crate) const BRIEF_BYTES: usize = 4 << 20;
+
 /// The limits of one command, transaction or script. Beyond any of them it changes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -47,6 +50,8 @@ pub struct Limits {
     pub script_time: Duration,
     /// The most memory of a script, in bytes.
     pub script_bytes: usize,
+    /// The longest time for which a node executes it, in whole milliseconds.
+    pub time: Duration,
 }
 
 impl Limits {
@@ -57,6 +62,7 @@ impl Limits {
         work: ITEM_WORK,
         script_time: Duration::from_millis(150),
         script_bytes: 32 << 20,
+        time: Duration::from_secs(20),
     };
 
     /// A chain's default limits.
@@ -66,6 +72,7 @@ impl Limits {
         work: 100_000_000,
         script_time: Duration::from_secs(10),
         script_bytes: 512 << 20,
+        time: Duration::from_secs(20),
     };
 
     /// A ring's default limits.
@@ -74,7 +81,7 @@ impl Limits {
     /// Returns the lower limits of a [brief](crate::Header::is_brief) read.
     pub(crate) fn brief(self) -> Limits {
         Limits {
-            command_bytes: self.command_bytes.min(4 << 20),
+            command_bytes: self.command_bytes.min(BRIEF_BYTES),
             work: self.work.min(ENTRY_TARGET_WORK),
             ..self
         }
@@ -87,6 +94,15 @@ impl Limits {
             "ERR value of {bytes} bytes is longer than the limit of {} bytes (`value-size` in \
              [limits]); nothing was stored",
             self.value_bytes
+        )
+    }
+
+    /// Returns the text of the error reply to a command that takes too long.
+    pub(crate) fn time_error(&self) -> String {
+        format!(
+            "ERR the command exceeds the limit of {} ms (two thirds of `busy` in [timeouts]); \
+             nothing was changed",
+            self.time.as_millis()
         )
     }
 

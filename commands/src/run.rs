@@ -1,5 +1,6 @@
 //! The encoding of a run: a header, then items.
 
+use crate::changes::Tag;
 use crate::channel;
 use crate::codec::{Reader, put_bytes, put_counted, put_list, put_optional};
 use crate::glob::Pattern;
@@ -20,6 +21,7 @@ const KEYSPACE: u8 = 8;
 const SIGNAL: u8 = 9;
 const SCRIPT: u8 = 10;
 const INDEX: u8 = 11;
+const TAG: u8 = 20;
 
 /// Stands for the database in a flush of all of them.
 const ALL_DATABASES: u8 = 255;
@@ -50,7 +52,7 @@ pub struct Header<'a> {
     /// Release 0.1.8 can decode neither such a run nor the rows that it writes.
     pub limits: Option<Limits>,
     /// With `limits`: whether a read that is long or large gets `TooLarge` well below them, so that
-    /// its sender can run it where it delays nobody.
+    /// its sender can run it where it delays nobody. So does a chain's write with a large reply.
     pub is_brief: bool,
 }
 
@@ -155,11 +157,13 @@ impl RunWriter {
             out.extend([placement.chains, *chain].iter().flat_map(|number| number.to_be_bytes()));
             out.push(placement.hash_tags.into());
         }
-        if let Some(Limits { value_bytes, command_bytes, work, script_time, script_bytes }) =
+        if let Some(Limits { value_bytes, command_bytes, work, script_time, script_bytes, time }) =
             *limits
         {
-            let millis = script_time.as_millis().try_into().unwrap_or(usize::MAX);
-            for figure in [value_bytes, command_bytes, work, millis, script_bytes] {
+            let millis = |time: Duration| time.as_millis().try_into().unwrap_or(usize::MAX);
+            for figure in
+                [value_bytes, command_bytes, work, millis(script_time), script_bytes, millis(time)]
+            {
                 out.extend_from_slice(&u32::try_from(figure).unwrap_or(u32::MAX).to_be_bytes());
             }
             out.push((*is_brief).into());
@@ -280,6 +284,13 @@ impl RunWriter {
         self.0.push(INDEX);
     }
 
+    /// Asks for notes on the next item. Release 0.1.8 cannot decode this.
+    #[doc(hidden)]
+    pub fn tag(&mut self, Tag { tracker, reply, no_loop }: Tag) {
+        self.0.extend_from_slice(&[TAG, no_loop.into(), reply.is_some().into()]);
+        self.0.extend([reply.unwrap_or(0), tracker].map(u64::to_be_bytes).as_flattened());
+    }
+
     /// The run so far.
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
@@ -321,14 +332,25 @@ pub(crate) struct Run<'a> {
     /// The words of all commands.
     pub words: Vec<&'a [u8]>,
     pub scripts: Vec<&'a [u8]>,
+    /// The tags, each with the place of its item.
+    pub tags: Vec<(usize, Tag)>,
 }
 
 impl<'a> Run<'a> {
     pub fn decode(bytes: &'a [u8]) -> Option<Self> {
         let reader = &mut Reader(bytes);
-        let (items, words, scripts) = Default::default();
-        let mut run = Run { header: header(reader)?, items, words, scripts };
+        Run::decode_items(header(reader)?, reader)
+    }
+
+    pub fn decode_items(header: Header<'a>, reader: &mut Reader<'a>) -> Option<Self> {
+        let (items, words, scripts, tags) = Default::default();
+        let mut run = Run { header, items, words, scripts, tags };
         while let Some(tag) = reader.u8() {
+            if tag == TAG {
+                let (no_loop, reply) = (reader.bool()?, reader.bool()?.then_some(reader.u64()?));
+                run.tags.push((run.items.len(), Tag { tracker: reader.u64()?, reply, no_loop }));
+                continue;
+            }
             if tag == SCRIPT {
                 run.scripts.push(reader.bytes()?);
                 continue;
@@ -364,7 +386,9 @@ impl<'a> Run<'a> {
             COMMAND => {
                 let (db, may_block, receivers) = (db(reader)?, reader.bool()?, reader.u32()?);
                 let start = self.words.len();
-                for _ in 0..reader.u32().filter(|count| *count > 0)? {
+                let count = reader.u32().filter(|count| *count > 0)?;
+                self.words.reserve(count.min(64) as usize);
+                for _ in 0..count {
                     self.words.push(reader.bytes()?);
                 }
                 Item::Command { db, words: start..self.words.len(), may_block, receivers }
@@ -446,5 +470,6 @@ fn limits(reader: &mut Reader) -> Option<Limits> {
         work: reader.u32()? as usize,
         script_time: Duration::from_millis(reader.u32()?.into()),
         script_bytes: reader.u32()? as usize,
+        time: Duration::from_millis(reader.u32()?.into()),
     })
 }

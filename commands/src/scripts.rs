@@ -10,12 +10,13 @@
 //! | `register` | how a library registers its functions |
 //! | `caller` | runs the commands that a script calls |
 //! | `session`, `json_settings` | what lasts for one script |
-//! | `native` | the frame for functions that are written in Rust |
+//! | `native`, `direct` | the frame for functions that are written in Rust |
 
 mod api;
 mod budget;
 mod caller;
 mod convert;
+mod direct;
 mod engine;
 mod json_settings;
 mod library;
@@ -241,9 +242,10 @@ fn caller(context: &mut Context, flags: Option<Flags>, read_only: bool) -> Resul
 fn serve(context: &mut Context, caller: &mut Caller, request: &Request) -> Result<Served> {
     request.with_words(|words| {
         let before = context.buffer.work + CALL_WORK;
+        context.buffer.has_touched_data = false;
         let reply = answer(context, caller, request.action, words)?;
         let earned = match context.buffer.work.saturating_sub(before) {
-            0 => 0,
+            _ if !context.buffer.has_touched_data => 0,
             work => work * STEPS_PER_ELEMENT + earned_by_words(words) + earned_by_reply(&reply),
         };
         Ok(Served { reply, earned })
@@ -280,6 +282,10 @@ fn error(context: &mut Context, budget: Budget, stop: Stop) -> Error {
         Stop::Interrupt(Interrupt::Killed) => "was killed by SCRIPT KILL".into(),
         Stop::Interrupt(Interrupt::Idle) => {
             over(format!("{} ms of CPU time{more}", budget.idle_time.as_millis()), "script-time")
+        }
+        Stop::Interrupt(Interrupt::ScriptOverdue) => {
+            context.buffer.exceeded = Some(context.limits().time_error());
+            return Error::TooLarge;
         }
         Stop::Interrupt(_) => {
             over(format!("{} ms of CPU time", budget.time.as_millis()), "script-time")

@@ -45,6 +45,7 @@ pub struct Tuning {
     /// In milliseconds.
     busy: Option<u32>,
     hash_tags: Option<bool>,
+    pub(crate) answer_as_redis: Option<bool>,
     /// In bytes.
     socket_buffer: Option<u32>,
     /// Of the nodes whose [`NodeConfig`] does not say all.
@@ -64,8 +65,17 @@ impl Tuning {
     /// # Errors
     /// As of [`Cluster::parse`].
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
-        let File { timeouts, hash_tags, socket_buffer, limits, http, node, user, .. } =
-            File::parse(text)?;
+        let File {
+            timeouts,
+            hash_tags,
+            answer_as_redis,
+            socket_buffer,
+            limits,
+            http,
+            node,
+            user,
+            ..
+        } = File::parse(text)?;
         let TimeoutsTable { deadline, busy, .. } =
             timeouts.map(toml::Spanned::into_inner).unwrap_or_default();
         let tables = node.into_iter().map(toml::Spanned::into_inner);
@@ -79,6 +89,7 @@ impl Tuning {
             hash_tags: hash_tags.map(toml::Spanned::into_inner),
             socket_buffer: socket_buffer.map(toml::Spanned::into_inner),
             addresses,
+            answer_as_redis,
             limits: limits.map(toml::Spanned::into_inner),
             http,
             #[cfg(feature = "otlp")]
@@ -177,6 +188,20 @@ impl Tuning {
     /// Returns how long a node may work on one step before it counts as hung.
     pub(crate) fn busy(&self) -> Duration {
         Duration::from_millis(self.busy.unwrap_or(30_000).into())
+    }
+
+    /// Lists the settings that a node reads only at its start, and whether a `file` changes each.
+    pub(crate) fn changes(&self, file: &Tuning) -> [(&'static str, bool); 6] {
+        // A program may have set what the file does not.
+        let differs = |own, new: Option<u32>| new.is_some() && own != new;
+        [
+            ("`deadline`", differs(self.deadline, file.deadline)),
+            ("`socket-buffer`", differs(self.socket_buffer, file.socket_buffer)),
+            ("`busy`", self.busy() != file.busy()),
+            ("`http`", file.http.is_some() && self.http != file.http),
+            ("`answer-as-redis`", self.answer_as_redis != file.answer_as_redis),
+            ("[limits]", self.limits.unwrap_or_default() != file.limits.unwrap_or_default()),
+        ]
     }
 
     /// The deadline, if it is set.

@@ -23,6 +23,7 @@ mod intake;
 mod mail;
 mod parts;
 mod pipeline;
+mod pushes;
 mod running;
 mod runs;
 mod switch;
@@ -30,7 +31,7 @@ mod timing;
 
 use self::blocking::Blocking;
 use self::intake::Intake;
-use self::mail::Deferred;
+use self::mail::{Deferred, Unconfirmed};
 use self::parts::Backlog;
 use self::pipeline::{Pipeline, invites_retry};
 use self::running::Running;
@@ -38,7 +39,7 @@ use self::runs::Runs;
 use self::switch::Switch;
 use self::timing::Timing;
 use super::budget::{BULK, Grant, ReadWindow};
-use super::chains::{Chains, RunResult, Start};
+use super::chains::{Chains, RunResult};
 use super::client::{Client, Registration};
 use super::command::{Action, Call, Command, Exclusive, NO_AUTH, Table};
 use super::item::UNAVAILABLE;
@@ -147,9 +148,7 @@ pub(super) struct Connection {
     awaits_mail: bool,
     /// Pending pub/sub messages are held back until all replies before this reply slot are written.
     mail_behind: Option<u64>,
-    /// The reply slot and starting log position of each active subscription whose confirmation is
-    /// still held back.
-    unconfirmed: VecDeque<(u64, Start)>,
+    unconfirmed: VecDeque<Unconfirmed>,
     deferred: Option<Box<Deferred>>,
     /// Whether the next subscription change can skip waiting for message delivery, because the
     /// command had already arrived when the previous wait began.
@@ -302,6 +301,7 @@ impl Connection {
     /// Returns whether the connection has no work and no output until more input arrives.
     pub(super) fn is_at_rest(&self) -> bool {
         let has_left = self.full || self.paused || !self.slots.is_empty() || !self.out.is_empty();
+        let has_left = has_left || self.client.inbox.bytes() > 0;
         let is_ending = self.closing || self.ended;
         !has_left && !is_ending && self.mail() == 0 && matches!(self.permit, Permit::None)
     }
@@ -362,6 +362,7 @@ impl Connection {
         let backlog = self.backlog.as_ref().map_or(0, |backlog| backlog.bytes);
         let bytes = self.reader.capacity() + self.out.capacity() + backlog + self.held;
         let bytes = bytes + self.runs.bytes + self.settings.weight() + self.mail();
+        let bytes = bytes + self.client.inbox.bytes();
         let mut bytes =
             bytes + self.timing.weight() + self.deferred.as_ref().map_or(0, |it| it.bytes);
         let (mut large, reply) = (0, self.largest_reply());
@@ -410,7 +411,7 @@ impl Connection {
 
     /// Returns whether the client accepts stale reads, and so needs no majority.
     pub(super) fn stays_when_cut_off(&self) -> bool {
-        self.settings.reads == Reads::Eventual
+        self.settings.reads == Reads::Eventual && self.settings.tracking.is_none()
     }
 
     /// Stops executing commands, and queues `why` as the last reply.
@@ -620,6 +621,11 @@ impl Connection {
             any = true;
         }
         self.timing.finish(self.first, &self.shared.stats, &self.client);
+        if self.closing && self.slots.is_empty() {
+            self.client.is_closing.store(true, Ordering::Relaxed);
+            (self.settings.tracking, self.settings.monitoring) = (None, None);
+        }
+        any |= self.client.inbox.bytes() > 0 && self.emit_pushes(max, any);
         self.emit_mail(max) || any
     }
 
@@ -647,6 +653,9 @@ impl Connection {
         if self.settings.replies == Replies::SkipNext {
             self.settings.replies = Replies::On;
         }
+        if let Some(tracking) = &mut self.settings.tracking {
+            tracking.begin(words[0], self.settings.transaction.steps.is_some());
+        }
         let mut call = Call {
             command: &Command::NEW,
             row: &Command::NEW,
@@ -664,6 +673,9 @@ impl Connection {
             self.timing.begin(self.first + self.slots.len() as u64, self.began, &call);
             resolved.and_then(|()| (call.row.run)(&mut call))
         };
+        if self.shared.monitors.has_clients() {
+            pushes::show(&call, self.first + self.slots.len() as u64);
+        }
         let writes = call.command.flags.needs.has(Rights::WRITE);
         self.is_delivered &= matches!(done, Ok(Action::AfterDelivery { .. }));
         match done {
@@ -673,8 +685,8 @@ impl Connection {
                 let start = chains.and_then(Chains::start_subscription);
                 if self.is_delivered || start.is_some() {
                     let (Ok(reply) | Err(reply)) = change(&mut call, start.as_ref());
-                    if let (Some(start), Reply::Pushes(_)) = (start, &reply) {
-                        self.confirm_after(start);
+                    if let Reply::Pushes(_) = reply {
+                        self.confirm_after(self.first + self.slots.len() as u64, start);
                     }
                     self.push(reply);
                 } else if self.pipeline.sheds() {

@@ -30,7 +30,7 @@ pub(super) struct Record<'a> {
 }
 
 impl<'a> Record<'a> {
-    #[inline]
+    #[inline(always)]
     pub fn decode(record: &'a [u8]) -> Result<Self> {
         let decode = || {
             let reader = &mut Reader(record.get(HASH_BYTES..)?);
@@ -83,13 +83,14 @@ impl Dictionary {
     /// Finds the rank that an id has or would have, and its record.
     pub(super) fn locate(&self, context: &mut Context, id: &Id) -> Result<(u64, Option<&[u8]>)> {
         let key = hash_key(id.hash());
-        let mut rank = self.tree.below(context, &key)?;
-        while let Some(bytes) = self.tree.get(context, rank)?.filter(|it| it.starts_with(&key)) {
+        let (mut rank, mut next) = self.tree.find(context, &key)?;
+        while let Some(bytes) = next {
             let record = Record::decode(bytes)?;
             if record.is_long() == id.name().is_none() && *record.short == id.0[ID_PREFIX..] {
                 return Ok((rank, Some(bytes)));
             }
             rank += 1;
+            next = self.tree.get(context, rank)?.filter(|it| it.starts_with(&key));
         }
         Ok((rank, None))
     }
@@ -122,8 +123,8 @@ impl Dictionary {
     }
 
     /// Takes a [step](crate::collection::Collection::step) of the conversion.
-    pub(super) fn convert(&mut self, context: &mut Context, longest: usize) -> Result<()> {
-        let Some(step) = self.collection.step(context, longest) else { return Ok(()) };
+    pub(super) fn convert(&mut self, context: &mut Context) -> Result<()> {
+        let Some(step) = self.collection.step(context) else { return Ok(()) };
         let mut rows = self.rows_from(self.boundary);
         while let Some(entry) = rows.next(context)?.map(Entry::of_row).transpose()?
             && (step.goes_on(context) || entry.id.hash() < self.boundary)

@@ -165,8 +165,10 @@ fn an_interrupted_script_changes_nothing_and_is_replayed_alike() {
         (endless, 50, "50 ms of CPU time (`script-time`"),
         (endless, 4_000_000, "SCRIPT KILL"),
         (&search, 10, "10 ms of CPU time"),
+        (&search, 10_000, "10 ms (two thirds of `busy`"),
     ] {
-        let store = store(Limits { script_time: Duration::from_millis(millis), ..USUAL });
+        let time = if why.contains("`busy`") { Duration::from_millis(10) } else { USUAL.time };
+        let store = store(Limits { script_time: Duration::from_millis(millis), time, ..USUAL });
         let run = run_of(&store, &["SET a 1", script]);
         let rows = Killing(Arc::default());
         let execute = |interrupts| {
@@ -180,6 +182,24 @@ fn an_interrupted_script_changes_nothing_and_is_replayed_alike() {
         assert_eq!((done.writes.len(), rows.0.kill()), (1, false));
         assert_eq!(execute(Interrupts::replaying(recorded)).0, done);
     }
+}
+
+#[test]
+fn an_overdue_command_changes_nothing_and_is_replayed_alike() {
+    let mut store = store(USUAL);
+    let mut execute = |time, interrupts| {
+        store.header.limits = Some(Limits { time, ..USUAL });
+        let run = run_of(&store, &["SET a 1", &format!("MSET{}", " k v".repeat(50_000))]);
+        let mut clock = Clock::new(None, true);
+        clock.interrupts = interrupts;
+        let done = execute_at(Some(&clock), &[run.as_bytes()], &[], 1, &store.rows);
+        (done, clock.interrupts.into_recorded())
+    };
+    let (done, recorded) = execute(Duration::ZERO, Interrupts::default());
+    assert!(show(&done.replies[0]).contains("limit of 0 ms (two thirds of `busy`"));
+    assert_eq!(done.writes.len(), 1);
+    assert_eq!(execute(USUAL.time, Interrupts::replaying(recorded)).0.writes, done.writes);
+    assert_eq!(execute(Duration::ZERO, Interrupts::replaying(Vec::new())).0.writes.len(), 2);
 }
 
 #[test]
@@ -208,7 +228,16 @@ fn a_brief_read_leaves_large_work_to_its_sender() {
         execute_at(None, &[run_of(&store, lines).as_bytes()], &[], 9, &store.rows).replies.remove(0)
     };
     assert_eq!(show(&logged(&["SET a 1", long, large])), "OK; nil; TooLarge");
-    assert!(logged(&[large]).len() > 5_000_000);
+}
+
+#[test]
+fn a_brief_write_with_a_large_reply_changes_nothing() {
+    let mut store = store(USUAL);
+    store.header.is_brief = true;
+    store.check(&[("SETRANGE k 4999999 v", "5000000"), ("GETDEL k", "TooLarge")]);
+    assert_eq!(exec(&mut store, &["INCR n", "GET k"]), "TooLarge");
+    store.header.is_brief = false;
+    assert!(exec(&mut store, &["INCR n", "GETDEL k"]).starts_with("[1, \""));
 }
 
 #[test]

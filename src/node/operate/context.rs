@@ -1,6 +1,6 @@
 //! The state that a running node's tasks share, and its sections of `INFO`.
 
-use super::{Access, Clocks, Kills, Operate};
+use super::{Access, Clocks, Operate};
 use crate::config::{Cluster, NodeConfig};
 use crate::node::activity::Activity;
 use crate::node::level::{LIMITS, Level};
@@ -48,7 +48,6 @@ pub(crate) struct Context<P: Operate> {
     pub cut_off: Mutex<Option<BTreeSet<u32>>>,
     /// The time that the nodes have agreed on. See [`Context::now`].
     pub clocks: Clocks,
-    pub kills: Kills,
     /// The node's HTTP address, unless HTTP is off.
     pub http: Option<SocketAddr>,
 }
@@ -109,8 +108,9 @@ impl<P: Operate> Context<P> {
     pub fn limits(&self) -> (Limits, bool) {
         let table = self.members.tuning.limits.unwrap_or_default();
         let mut limits = self.with_roster(|cluster| table.of(cluster));
-        // A script that outlasted `busy` would cost each head in turn its place.
+        // A command that outlasted `busy` would cost each head in turn its place.
         limits.script_time = limits.script_time.min(self.members.tuning.busy() / 2);
+        limits.time = self.members.tuning.busy() * 2 / 3;
         (limits, self.level.get().in_use >= LIMITS)
     }
 

@@ -19,7 +19,7 @@ use chainring_model::front::queue::{self, Command, Queue};
 use chainring_model::front::rules::Rules;
 use chainring_model::kv::Value;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Maximum size of a group of commands sent together, including the known sizes of the values that
 /// they read.
@@ -144,6 +144,14 @@ impl Runs {
         free
     }
 
+    /// Returns the slot of the first `PUBLISH` behind an unanswered command for another chain.
+    fn first_held_message(&self) -> Option<u64> {
+        let (first, others) = self.queues.split_first()?;
+        let oldest = others.iter().filter_map(|it| Some(it.commands().front()?.slot)).min()?;
+        let is_held = |it: &&Queued| it.slot > oldest && matches!(it.item.then, Then::Publish);
+        first.commands().iter().find(is_held).map(|it| it.slot)
+    }
+
     fn count_in(&mut self, item: &Item) {
         self.count += 1;
         self.bytes += item.memory();
@@ -190,6 +198,9 @@ impl Connection {
             item.chain = self.runs.queue_of_key(&item);
         }
         self.prepare_to_block(&item);
+        if let Some(tracking) = &self.settings.tracking {
+            tracking.prepare(slot, &mut item);
+        }
         let (runs, protocol) = (&mut self.runs, self.client.protocol());
         if runs.queues.len() <= item.chain {
             runs.queues.resize_with(item.chain + 1, || Queue::new(Rules::default()));
@@ -215,7 +226,9 @@ impl Connection {
         // large value.
         let width = if self.shared.chains.is_none() { self.window.width() } else { usize::MAX };
         let mut reading = self.runs.queues.iter().filter(|queue| queue.is_reading()).count();
+        let held = self.shared.chains.as_ref().and_then(|_| self.runs.first_held_message());
         for chain in 0..self.runs.queues.len() {
+            let before = held.filter(|_| chain == 0).map_or(before, |held| held.min(before));
             if self.send_run(chain, before, reading < width) {
                 (any, reading) =
                     (true, reading + usize::from(self.runs.queues[chain].is_reading()));
@@ -249,16 +262,14 @@ impl Connection {
         let (is_logged, began) = (options.reads.is_none(), self.began);
         let (room, deadline) = (room.filter(|_| !is_logged), self.service.deadline());
         let of = if self.shared.ring.is_some() { 0 } else { chain };
-        if let Some(chains) = self.shared.executor().filter(|_| !is_logged && !options.is_brief) {
+        if let Some(chains) = self.shared.executor().filter(|_| !options.is_brief) {
             let items = &mut items.map(|item| &item.bytes[..]);
             let request = chains.request(of, options, items, scripts, &mut self.runs.stamps);
             let (shared, chains) = (Arc::clone(&self.shared), chains.clone());
+            let blocking = self.blocking.as_ref().filter(|_| run.is_persistent);
+            let left = blocking.map(|it| [Duration::ZERO, deadline].map(|wait| it.abandoned(wait)));
             self.running.push_operation(Box::pin(async move {
-                let turn = shared.large.turn(&shared.budget).await;
-                let result = match shared.budget.has_stalled(began) {
-                    true => Err(Failure::Unavailable),
-                    false => chains.read_large(request, turn).await,
-                };
+                let result = shared.large.run(&shared.budget, &chains, request, began, left).await;
                 Finished::Run(chain, result, began)
             }));
         } else if let Some(bytes) = expects.filter(|_| !is_logged && room.is_none()) {
@@ -348,7 +359,7 @@ impl Connection {
     }
 
     /// Learns from a command that was not executed. Returns whether it stays first in its queue, to
-    /// be sent again as a large read.
+    /// be sent again as a large one.
     fn note_refusal(&mut self, chain: usize, answer: &Answer) -> bool {
         let chains = self.shared.executor().filter(|chains| chains.limits().is_some());
         let Some((chains, Queued { item, .. })) = chains.zip(self.runs.queues[chain].first_mut())

@@ -3,7 +3,7 @@
 from datetime import UTC, datetime
 from uuid import uuid4
 
-from common import OTHER_URL, URL, sized
+from common import OTHER_URL, URL, patient, sized
 from huey import RedisHuey
 from redis import Redis
 from rq import Queue, SimpleWorker
@@ -42,7 +42,8 @@ def due_jobs() -> None:
 
 
 def backlog() -> None:
-    queue, half = Queue("backlog", connection=here), min(sized(100_000), 500_000)
+    # `empty` is one script with three commands for each job. A million jobs exceed `script-time`.
+    queue, half = Queue("backlog", connection=here), min(sized(100_000), 200_000)
     finished = queue.enqueue(len, "abc")
     Worker([queue.name], connection=there).work(burst=True, logging_level="WARNING")
     here.rpush(queue.key, *ids(half))
@@ -56,7 +57,7 @@ def backlog() -> None:
 
 
 def huey_schedule() -> None:
-    huey = RedisHuey(url=URL)
+    huey = RedisHuey(url=patient(URL))
     task = huey.task(name="work")(lambda: None)
     due = {huey.serialize_task(task.s()): 1 for _ in range(sized(30_000))}
     there.zadd(huey.storage.schedule_key, due)
