@@ -351,11 +351,11 @@ fn stats(shared: &Shared) -> Lines {
     let mut all = counters::stats(shared);
     let commands = shared.commands.load(Ordering::Relaxed);
     all.push(line("instantaneous_ops_per_sec", shared.info_cache.commands_a_second(commands)));
-    let [_, channels, patterns] = subscribers(shared);
-    all.extend([line("pubsub_channels", channels), line("pubsub_patterns", patterns)]);
     let [_, keys, items, prefixes] = trackers(shared);
     all.extend([line("tracking_total_keys", keys), line("tracking_total_items", items)]);
     all.push(line("tracking_total_prefixes", prefixes));
+    let [_, channels, patterns] = subscribers(shared);
+    all.extend([line("pubsub_channels", channels), line("pubsub_patterns", patterns)]);
     all
 }
 
