@@ -1,7 +1,7 @@
 //! The table `redis`.
 
 use super::convert::{self, error_table};
-use super::direct::{Argument, copy_arguments};
+use super::direct::{Argument, copy_arguments, count_arguments};
 use super::meter::Stop;
 use super::native::{Call, DECIMAL, Fail, Library, Outcome, VALUE, before_nul, truncate};
 use super::session::{Action, Request, Served};
@@ -91,11 +91,12 @@ fn ask(call: &Call, action: Action, convert: &dyn Fn(&Reply) -> Outcome<Value>) 
 fn send(call: &Call, action: Action) -> Outcome<(u64, Served)> {
     let mut session = call.state.session.borrow_mut();
     session.request.begin(action);
-    copy_arguments(call.lua, &mut session.request, |request, it| admit(call, request, it))?;
-    if session.request.count() == 0 {
+    let count = count_arguments(call.lua);
+    if count == 0 {
         return Err(raise(call, "Please specify at least one argument for this redis lib call"));
     }
-    call.spend(COMMAND + session.request.count() * VALUE / 2)?;
+    call.spend(COMMAND + count * VALUE / 2)?;
+    copy_arguments(call.lua, &mut session.request, |request, it| admit(call, request, it))?;
     let digest = session.request.digest();
     if session.journal.is_closed
         && let Some(recorded) = session.journal.requests.pop_front()

@@ -20,9 +20,9 @@ pub(super) const FIXED_STEPS: usize = 3_000_000;
 /// call stack to the limit, where the depth reached would depend on earlier scripts.
 pub(super) const SMALL_MEMORY: usize = 512 << 10;
 
-/// Instructions between two calls of the hook. Within [`SMALL_MEMORY`] none is very slow.
+/// Instructions between two calls of the hook. All attempts must count alike, since their steps
+/// become the entry's work.
 pub(super) const HOOK_INTERVAL: usize = 16;
-pub(super) const SMALL_HOOK_INTERVAL: usize = 64;
 
 /// Stretches the times that no setting gives. Builds with debug assertions are often not optimized,
 /// and the tests of the other budgets must not depend on the speed of the machine.
@@ -48,7 +48,6 @@ pub(super) struct Budget {
     /// The longest string that a library function makes.
     pub string_bytes: usize,
     pub reply_bytes: usize,
-    pub hook_interval: usize,
     /// Whether it earns steps, and its garbage is collected.
     pub grows: bool,
 }
@@ -66,7 +65,6 @@ impl Budget {
             memory: script_bytes,
             string_bytes: 8 << 20,
             reply_bytes: command_bytes,
-            hook_interval: HOOK_INTERVAL,
             grows: false,
         };
         // By default a script that touches no data has 10 million steps and 200 ms.
@@ -84,15 +82,7 @@ impl Budget {
 
     /// Returns the budget of the first attempt, in the thread's long-lived state.
     pub fn small(self) -> Budget {
-        // A run without limits counts its steps as release 0.1.8 does.
-        let hook_interval = if self.grows { SMALL_HOOK_INTERVAL } else { HOOK_INTERVAL };
-        Budget {
-            steps: 250_000,
-            hook_interval,
-            memory: SMALL_MEMORY.min(self.memory),
-            grows: false,
-            ..self
-        }
+        Budget { steps: 250_000, memory: SMALL_MEMORY.min(self.memory), grows: false, ..self }
     }
 }
 

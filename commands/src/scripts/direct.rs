@@ -77,3 +77,11 @@ pub(super) fn copy_arguments<E>(
     }
     Ok(())
 }
+
+/// Counts the arguments of the running Rust function.
+pub(super) fn count_arguments(lua: &Lua) -> usize {
+    let stack = lua.exec_raw_lua(|lua| lua.state());
+    // SAFETY: as in `copy_arguments`. Both calls only read.
+    let (top, first) = unsafe { (ffi::lua_gettop(stack), ffi::lua_type(stack, 1)) };
+    top as usize - usize::from(first == ffi::LUA_TUSERDATA)
+}

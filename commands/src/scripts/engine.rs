@@ -13,7 +13,7 @@
 //! scripts, and by the meter. Neither happens while a chunk is compiled, when a collection could
 //! free the chunk's name (CVE-2025-49844).
 
-use super::budget::{Budget, SMALL_MEMORY, earned_by_words};
+use super::budget::{Budget, HOOK_INTERVAL, SMALL_MEMORY, earned_by_words};
 use super::direct::Server;
 use super::meter::{Stop, Timer};
 use super::native::{Call, Outcome, SCRIPT, State};
@@ -197,7 +197,7 @@ impl Engine {
 
     fn execute(&self, call: &Call, job: &Job, function: Function) -> Outcome<Reply> {
         self.state.meter.check_time()?;
-        self.state.count_instructions(&self.lua, self.state.meter.budget().hook_interval)?;
+        self.state.count_instructions(&self.lua, HOOK_INTERVAL)?;
         for (name, words) in self.sandbox.inputs.iter().zip([job.inputs.0, job.inputs.1]) {
             let list = call.new_list(words.len())?;
             for (place, word) in (1..).zip(words) {

@@ -192,7 +192,7 @@ impl Meter {
     /// have made a [slow](is_slow) string.
     pub fn tick(&self, lua: &Lua, instructions: usize) -> Result<bool, Stopped> {
         let grows = self.budget().grows;
-        let steps = if grows { instructions } else { instructions.max(HOOK_INTERVAL) };
+        let steps = if grows { instructions } else { HOOK_INTERVAL };
         let left = self.steps.get().checked_sub(steps).filter(|_| !self.is_stopped());
         self.steps.set(left.ok_or_else(|| self.stop(Stop::Steps))?);
         if grows {

@@ -31,10 +31,6 @@ impl Request {
         self.count += 1;
     }
 
-    pub fn count(&self) -> usize {
-        self.count
-    }
-
     pub fn size(&self) -> usize {
         self.bytes.len()
     }

@@ -1,6 +1,6 @@
 //! Lua's global functions, and the helpers of `sandbox.lua`.
 
-use crate::scripts::budget::SMALL_HOOK_INTERVAL;
+use crate::scripts::budget::HOOK_INTERVAL;
 use crate::scripts::meter::Stop;
 use crate::scripts::native::{Call, Fail, Library, MAX_VALUES, Outcome, type_name};
 use mlua::{Function, MultiValue, Table, Value};
@@ -29,7 +29,7 @@ pub fn open_pairs(globals: &Library, own: Function) -> mlua::Result<()> {
 
 pub fn open_coroutine(coroutine: &Library) -> mlua::Result<()> {
     // Each coroutine counts its own instructions, and may end before its first call of the hook.
-    coroutine.guard("create", |_| Ok(SMALL_HOOK_INTERVAL))
+    coroutine.guard("create", |_| Ok(4 * HOOK_INTERVAL))
 }
 
 pub fn open_helpers(native: &Library) -> mlua::Result<()> {
