@@ -102,7 +102,7 @@ fn route(call: &mut Call<'_>) -> CommandResult {
         && let Some(moves) = chains.events().waiters.moves_from(main_row(db, words[1]))
     {
         item.then = Then::Feed(moves);
-    } else if chain.is_none() && spec.group() == "pubsub" {
+    } else if chain.is_none() && matches!(spec.group(), "pubsub" | "scripting") {
         item.then = Then::Publish;
     }
     Ok(Action::Run(Item { stored, key, ..item }))

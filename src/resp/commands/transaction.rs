@@ -24,6 +24,9 @@ use rustix::time::{ClockId, clock_gettime};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+/// The number of scripts from which a transaction asks other nodes for no further unknown one.
+const MAX_FETCHED_SCRIPTS: usize = 256;
+
 const ROW: Command = Command { flags: LOCAL, group: "transactions", ..Command::NEW };
 
 pub(super) const MULTI: Command = Command {
@@ -166,7 +169,9 @@ fn encode(
         let script = script::called(chains, spec, words)?;
         run.command(0, script::by_sha(spec, &script, words), false, 0);
         needs.is_logged = needs.is_logged || !script::tries_read(chains, spec, &script);
-        if !Scripts::is_missing(&script) || !needs.scripts.contains(&script) {
+        if !Scripts::is_missing(&script)
+            || needs.scripts.len() < MAX_FETCHED_SCRIPTS && !needs.scripts.contains(&script)
+        {
             needs.add_script(script);
         }
     } else {
@@ -282,7 +287,8 @@ fn exec(call: &mut Call<'_>) -> CommandResult {
     call.settings.transaction.is_running = false;
     added?;
     let Steps { db, needs: Needs { scripts, writes, is_logged }, .. } = made;
-    let then = if db == call.settings.db { Then::Nothing } else { Then::Select(db) };
+    let usual = if chain.is_none() { Then::Publish } else { Then::Nothing };
+    let then = if db == call.settings.db { usual } else { Then::Select(db) };
     let (reads, inner) = ((!is_logged).then_some(Reads::Any), (user, scripts));
     let item = Item { key, reads, writes, inner: Some(Box::new(inner)), then, ..item };
     check_size(chains.limits(), item.size()).map(|()| Action::Run(item))
