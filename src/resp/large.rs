@@ -51,8 +51,8 @@ impl Large {
         }
     }
 
-    /// Executes a request that was too large to be brief, when it is its turn. A blocking pop has
-    /// two futures, which end when its client has `left`, and a deadline later.
+    /// Executes a request that was too large to be brief, when it is its turn. A write has two
+    /// futures: the first ends the wait for its turn, and the second the wait for its result.
     pub async fn run(
         &self,
         ordinary: &Budget,

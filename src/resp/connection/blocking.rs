@@ -57,7 +57,9 @@ impl Blocking {
         let mut has_ended = self.has_ended.subscribe();
         Box::pin(async move {
             let _ = has_ended.wait_for(|it| *it).await; // the sender outlives each attempt
-            sleep(deadline).await;
+            if !deadline.is_zero() {
+                sleep(deadline).await;
+            }
         })
     }
 }

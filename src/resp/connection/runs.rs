@@ -18,6 +18,7 @@ use chainring_model::chain::Reads;
 use chainring_model::front::queue::{self, Command, Queue};
 use chainring_model::front::rules::Rules;
 use chainring_model::kv::Value;
+use futures_util::FutureExt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -268,6 +269,9 @@ impl Connection {
             let (shared, chains) = (Arc::clone(&self.shared), chains.clone());
             let blocking = self.blocking.as_ref().filter(|_| run.is_persistent);
             let left = blocking.map(|it| [Duration::ZERO, deadline].map(|wait| it.abandoned(wait)));
+            // A write must not begin after its client may have given up.
+            let late = || [tokio::time::sleep(deadline).boxed(), std::future::pending().boxed()];
+            let left = left.or_else(|| is_logged.then(late));
             self.running.push_operation(Box::pin(async move {
                 let result = shared.large.run(&shared.budget, &chains, request, began, left).await;
                 Finished::Run(chain, result, began)
@@ -369,6 +373,8 @@ impl Connection {
         if *answer == Answer::NeedsWrite {
             item.scripts().iter().for_each(|script| chains.scripts().note_write(script));
         }
+        // Another client has taken the large element.
+        item.is_large &= !matches!(answer, Answer::Blocked(_));
         *answer == Answer::TooLarge && !std::mem::replace(&mut item.is_large, true)
     }
 
