@@ -414,6 +414,12 @@ impl Connection {
         self.settings.reads == Reads::Eventual && self.settings.tracking.is_none()
     }
 
+    /// Closes the connection, and the one that gets its invalidations.
+    pub(super) fn close_as_cut_off(&mut self) {
+        self.closing = true;
+        self.settings.tracking.iter().flat_map(|it| &it.options.redirect).for_each(|it| it.kill());
+    }
+
     /// Stops executing commands, and queues `why` as the last reply.
     pub(super) fn close(&mut self, why: String) {
         self.push(Reply::Error(why.into()));

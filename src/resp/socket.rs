@@ -197,7 +197,8 @@ impl Socket<'_> {
                 biased;
                 goes_on = &mut stopped, if stoppable => match goes_on {
                     Some(again) if connection.stays_when_cut_off() => stopped = Rare::new(signal(again)),
-                    _ => connection.closing = true,
+                    Some(_) => connection.close_as_cut_off(),
+                    None => connection.closing = true,
                 },
                 result = self.encryption.write(&mut self.output, &connection.out[self.written..]),
                     if writes || has_tls_output =>

@@ -38,6 +38,9 @@ fn lack(name: &str, protocol: Protocol) -> Option<String> {
         let is_administration = group.names.iter().any(|it| matches!(*it, "PSYNC" | "ACL|SETUSER"));
         return (!is_administration).then(|| format!("is left out. {}", group.instead));
     }
+    if protocol == Protocol::Ring && matches!(name, "client|tracking" | "client|caching") {
+        return Some("needs a chain".into());
+    }
     let is_common =
         matches!(name, "scan" | "keys" | "dbsize" | "flushall" | "flushdb" | "memory|usage");
     match chainring_commands::lookup(command.as_bytes()) {

@@ -53,8 +53,13 @@ impl Connection {
             _ if keys.as_ref().is_some_and(Vec::is_empty) => {}
             None if is_resp3 => self.write_invalidation(keys),
             None => {}
-            Some(target) if self.shared.clients.find(target.number).is_some() => {
-                if !target.push(0, Push::Redirected(keys)) {
+            Some(target)
+                if self.shared.clients.find(target.number).is_some()
+                    && target.user().as_ref().map(|it| it.name())
+                        == self.client.user().as_ref().map(|it| it.name()) =>
+            {
+                let is_queued = target.push(0, Push::Redirected(keys));
+                if !is_queued {
                     self.client.kill();
                 }
             }
