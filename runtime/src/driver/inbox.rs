@@ -220,10 +220,10 @@ mod tests {
         let (mut batch, mut stopped) = (VecDeque::new(), Vec::new());
         shared.take(&mut batch, 1, &mut stopped);
         let first = batch.pop_front().unwrap();
-        assert_eq!((first.index, first.src, first.msg, first.bytes), (0, id, 'a', 60));
+        assert_eq!((first.index, first.src, *first.msg, first.bytes), (0, id, 'a', 60));
         assert!(inbox.try_deliver_sized(id, 'g', 60));
         shared.take(&mut batch, 9, &mut stopped);
-        let order: String = batch.drain(..).map(|waiting| waiting.msg).collect();
+        let order: String = batch.drain(..).map(|waiting| *waiting.msg).collect();
         assert_eq!(order, "deg");
 
         assert!(!shared.is_ready(Waker::noop()));

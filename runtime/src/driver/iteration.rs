@@ -165,17 +165,17 @@ mod tests {
         let mut held = Held::new();
         let id = Id::from(0);
         for (after, msg) in [(2, 'b'), (1, 'a'), (2, 'c'), (4, 'd')] {
-            held.keep(Outgoing { after, src: id, dst: id, msg });
+            held.keep(Outgoing { after, src: id, dst: id, msg: Box::new(msg) });
         }
         let mut went = String::new();
-        held.release(0, |outgoing| went.push(outgoing.msg));
+        held.release(0, |outgoing| went.push(*outgoing.msg));
         assert_eq!((&*went, held.count), ("", 4));
-        held.release(3, |outgoing| went.push(outgoing.msg));
+        held.release(3, |outgoing| went.push(*outgoing.msg));
         assert_eq!((&*went, held.count), ("abc", 1));
-        held.keep(Outgoing { after: 5, src: id, dst: id, msg: 'e' });
-        held.release(9, |outgoing| went.push(outgoing.msg));
-        held.keep(Outgoing { after: 10, src: id, dst: id, msg: 'f' });
-        held.release(10, |outgoing| went.push(outgoing.msg));
+        held.keep(Outgoing { after: 5, src: id, dst: id, msg: Box::new('e') });
+        held.release(9, |outgoing| went.push(*outgoing.msg));
+        held.keep(Outgoing { after: 10, src: id, dst: id, msg: Box::new('f') });
+        held.release(10, |outgoing| went.push(*outgoing.msg));
         assert_eq!((&*went, held.count), ("abcdef", 0));
     }
 }
