@@ -195,7 +195,8 @@ mod tests {
         let blocks: Vec<_> = (0..10).map(|_| vec![1_u8; LARGEST]).collect();
         let last_kept = blocks[MAX_BYTES / LARGEST - 1].as_ptr();
         drop(blocks);
-        assert_eq!(Vec::<u8>::with_capacity(LARGEST - 1).as_ptr(), last_kept);
+        let reused = Vec::<u8>::with_capacity(LARGEST - 1);
+        assert_eq!(reused.as_ptr(), last_kept);
         drop(cache);
         drop(std::hint::black_box(Vec::<u8>::with_capacity(100)));
         assert!((0..CLASSES).all(|class| pop(class).is_none()));
