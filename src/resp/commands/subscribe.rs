@@ -107,6 +107,10 @@ const NO_MEMBER: Reply = Reply::error(
     "TRYAGAIN this node gets no messages while it is no member of the chain; nothing was changed",
 );
 
+const OLD_CHAIN: Reply = Reply::error(
+    "TRYAGAIN with several chains, subscribing needs upgraded nodes in each; nothing was changed",
+);
+
 fn is_of_sentinels(name: &[u8], topic: Topic) -> bool {
     let channels =
         SENTINEL_EVENTS.iter().flat_map(|event| ["", "+", "-"].map(|sign| [sign, event].concat()));
@@ -139,7 +143,7 @@ fn stop(call: &mut Call<'_>, change: Change) -> CommandResult {
 /// Returns whether the command subscribes to messages from the replicated log. Sentinel event
 /// channels do not count, because Sentinel clients must not wait for a chain that is failing over.
 fn starts_messages(call: &Call<'_>, topic: Topic) -> bool {
-    let node = call.shared.chains.as_ref().map(|chains| chains.node());
+    let node = call.shared.chains.as_ref().filter(|it| !it.has_old_chain()).map(|it| it.node());
     let Some(member) = node.and_then(|node| node.member(node.own_chain())) else { return false };
     let is_event = |name: &&[u8]| {
         (!member.has_lease || matches!(name, [b'+' | b'-', ..])) && is_of_sentinels(name, topic)
@@ -194,6 +198,9 @@ fn subscribe(call: &mut Call<'_>, topic: Topic, from: Option<&Start>) -> Result<
 fn listen(call: &mut Call<'_>) -> Result<(), Reply> {
     let chains = call.shared.chains.as_ref();
     let chains = chains.ok_or_else(|| left_out::needs_chain(call.command.name))?;
+    if chains.has_old_chain() {
+        return Err(OLD_CHAIN);
+    }
     call.needs(Rights::READ)?;
     chains.node().member(chains.node().own_chain()).ok_or(NO_MEMBER)?;
     if call.settings.subscriptions.listener().is_none() {
