@@ -1,5 +1,4 @@
-//! Runs `chainring bench` with the options behind each published figure. The machine has to be
-//! idle.
+//! Runs `chainring bench` with a wide set of loads. The machine has to be idle.
 //!
 //! ```sh
 //! cargo xtask measure speed [--out DIRECTORY] [--into FILE] [PART...]
