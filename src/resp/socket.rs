@@ -196,9 +196,7 @@ impl Socket<'_> {
             tokio::select! {
                 biased;
                 goes_on = &mut stopped, if stoppable => match goes_on {
-                    Some(again) if connection.stays_when_cut_off() => {
-                        stopped = Rare::new(signal(again));
-                    }
+                    Some(it) if connection.stays_when_cut_off() => stopped = Rare::new(signal(it)),
                     Some(_) => connection.close_as_cut_off(),
                     None => connection.closing = true,
                 },
