@@ -154,6 +154,11 @@ impl Node<'_> {
     pub fn signal(&self, signal: rustix::process::Signal) {
         let pid = rustix::process::Pid::from_child(self.0);
         rustix::process::kill_process(pid, signal).expect("the process is there");
+        if signal == rustix::process::Signal::STOP {
+            // Its other threads go on until the main thread has taken the signal.
+            use rustix::process::{WaitId, WaitIdOptions as Wait, waitid};
+            waitid(WaitId::Pid(pid), Wait::STOPPED | Wait::EXITED | Wait::NOWAIT).expect("a child");
+        }
     }
 }
 

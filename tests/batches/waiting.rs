@@ -214,9 +214,10 @@ fn a_lapsed_lease_closes_no_subscriber() {
 fn a_subscription_starts_before_it_is_confirmed() {
     let cluster = never_failing_over();
     let [mut subscriber, mut other] = [0, 0].map(|node| Client::of(&cluster, node));
-    eventually("the chain serves", || other.ask("SET k old") == "OK");
+    eventually("the chain serves", || other.ask("SET k old; PUBLISH b old") == "OK; 0");
     cluster.process(1).signal(Signal::STOP);
-    assert!(other.ask("SET k new; PUBLISH b before").starts_with("-UNKNOWN"));
+    let stalled = other.ask("SET k new; PUBLISH b before");
+    assert!(stalled.starts_with("-UNKNOWN"), "{stalled}");
     eventually("both have started", || {
         subscriber = Client::of(&cluster, 0);
         let name = subscriber.ask("CLIENT ID");
