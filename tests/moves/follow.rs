@@ -97,10 +97,12 @@ fn an_idle_source_is_asked_more_often_than_the_cluster_is_written_to() {
     let _import = Import::start(&redis, &cluster, "--follow").says("lag: none");
     let committed = || field(&cluster, 0, "committed").unwrap().parse::<u64>().unwrap();
     let before = committed();
-    redis.ask::<()>("CONFIG SET slowlog-log-slower-than 0").unwrap();
+    redis.ask::<()>("CONFIG RESETSTAT").unwrap();
+    let mut own_calls = 0..;
     eventually("the lag has been measured ten times", || {
-        let log = format!("{:?}", redis.ask::<redis::Value>("SLOWLOG GET 128").unwrap());
-        log.matches("INFO").count() >= 10
+        let stats: String = redis.ask("INFO commandstats").unwrap();
+        let calls = stats.split_once("cmdstat_info:calls=").and_then(|it| it.1.split(',').next());
+        calls.map_or(0, |it| it.parse().unwrap()) >= own_calls.next().unwrap() + 10
     });
     assert!(committed() < before + 5);
 }
