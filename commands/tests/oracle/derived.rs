@@ -94,6 +94,10 @@ impl Sequence<'_> {
             let (first, count) = (self.draw.below(5000), 1 << self.draw.below(13));
             words.extend((first..first + count).map(|it| word(&format!("visitor {it}"))));
         }
+        if words[0].starts_with(b"SORT") {
+            // Redis's `SORT` fails if an earlier command left ERANGE in `errno`. This clears it.
+            assert!(self.redis.ask(&["INCRBYFLOAT", "absent", "no number"]).is_error());
+        }
         match lookup(&words[0]).map(Spec::name) {
             Some("function") if !self.ours.packs => Ok(()),
             name => self.command((name.expect("a command"), words)),

@@ -368,6 +368,7 @@ fn compare_sequences(server: &Server, sequences: u64, steps: Steps, mut expected
             if how.starts_with("here:  -TooLarge") && last.contains("lcs ") {
                 continue;
             }
+            println!("seed {seed} differs in {name}");
             differences
                 .entry(name)
                 .or_insert(format!("seed {seed}, {name}, after\n  {last}\n{how}"));
