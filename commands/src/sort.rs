@@ -4,6 +4,7 @@ use crate::args::{integer, is, parse_float};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::layout::Kind;
+use crate::limits::KEY_BYTES;
 use crate::nested;
 use crate::notify::Class;
 use crate::reply::Reply;
@@ -162,6 +163,9 @@ fn look_up(context: &mut Context, pattern: &[u8], element: &Bytes) -> Result<Opt
     let rest = &pattern[star + 1..];
     let arrow = memchr::memmem::find(rest, b"->").filter(|at| at + 2 < rest.len());
     let key = [&pattern[..star], element, &rest[..arrow.unwrap_or(rest.len())]].concat();
+    if key.len() > KEY_BYTES {
+        return context.spend(key.len() / 512).map(|()| None);
+    }
     if !context.may_access(&key) {
         return Err(Error::fixed("NOPERM No permissions to access a key"));
     }
@@ -177,5 +181,18 @@ fn look_up(context: &mut Context, pattern: &[u8], element: &Bytes) -> Result<Opt
             Ok(nested::bytes(nested::call(context, &[b"HGET", &key, &rest[at + 2..]])?).ok())
         }
         _ => Ok(None),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::limits::KEY_BYTES;
+    use crate::testing::Store;
+
+    #[test]
+    fn a_pattern_finds_nothing_where_the_name_is_too_long_for_a_key() {
+        let mut store = Store::packing();
+        store.run(&format!("RPUSH l {}", "x".repeat(KEY_BYTES)));
+        store.check(&[("SORT l BY w* GET h*->f", "[nil]")]);
     }
 }
