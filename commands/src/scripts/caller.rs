@@ -77,7 +77,9 @@ fn admit(
     if let Some((placement, chain)) = context.header.home
         && (spec.keys(words).any(|place| placement.place(words[place]) != chain)
             || spec.needs_admin()
-            || matches!(spec.name(), "keys" | "scan" | "dbsize" | "publish" | "spublish"))
+            || matches!(spec.name(), "keys" | "scan" | "dbsize")
+            // Nodes of release 0.1.8 pass no messages to other chains.
+            || spec.group() == "pubsub" && !context.has_new_layout())
     {
         return Err("ERR Script attempted to access a key of another chain, or all chains".into());
     }
