@@ -8,10 +8,14 @@
 
 #![allow(unsafe_code)]
 
-use std::alloc::{GlobalAlloc, Layout};
+mod coloring;
+
+use coloring::{Colored, relocate};
+use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::marker::PhantomData;
-use std::ptr::{copy_nonoverlapping, null_mut};
+use std::mem::ManuallyDrop;
+use std::ptr::dangling_mut;
 
 /// The alignment of cached blocks, and the size of the smallest.
 const ALIGN: usize = 16;
@@ -24,20 +28,23 @@ const MAX_BYTES: usize = 256 << 10;
 
 thread_local! {
     /// Has no destructor, so that using it never allocates.
-    static LISTS: [FreeList; CLASSES] = const {
-        [const { FreeList { first: Cell::new(null_mut()), room: Cell::new(0) } }; CLASSES]
-    };
+    static LISTS: [Cell<FreeList>; CLASSES] = const { [const { Cell::new(CLOSED) }; CLASSES] };
 }
 
-/// The free blocks of one size class. Each begins with the address of the next.
+/// The free blocks of one size class: the parts of a `Vec` of their addresses. A list that ran
+/// through the blocks would have to read each one, which often misses the CPU's caches.
+#[derive(Clone, Copy)]
 struct FreeList {
-    first: Cell<*mut u8>,
-    /// How many more blocks the list takes.
-    room: Cell<usize>,
+    blocks: *mut *mut u8,
+    len: usize,
+    capacity: usize,
 }
+
+/// A list that takes no blocks.
+const CLOSED: FreeList = FreeList { blocks: dangling_mut(), len: 0, capacity: 0 };
 
 /// Wraps a program's global allocator.
-pub struct Caching<A>(A);
+pub struct Caching<A>(Colored<A>);
 
 /// Makes the current thread cache blocks until it is dropped. It has no effect unless the global
 /// allocator is [`Caching`].
@@ -47,7 +54,7 @@ impl<A> Caching<A> {
     /// # Safety
     /// The result must be used only as the global allocator.
     pub const unsafe fn new(inner: A) -> Self {
-        Caching(inner)
+        Caching(Colored(inner))
     }
 }
 
@@ -55,7 +62,11 @@ impl ThreadCache {
     pub fn enable() -> Self {
         for class in 0..CLASSES {
             let blocks = MAX_BLOCKS.min(MAX_BYTES / layout_of(class).size());
-            LISTS.with(|lists| lists[class].room.set(blocks));
+            let mut list = ManuallyDrop::new(Vec::with_capacity(blocks));
+            replace(
+                class,
+                FreeList { blocks: list.as_mut_ptr(), len: 0, capacity: list.capacity() },
+            );
         }
         ThreadCache(PhantomData)
     }
@@ -63,14 +74,31 @@ impl ThreadCache {
 
 impl Drop for ThreadCache {
     fn drop(&mut self) {
-        for class in 0..CLASSES {
-            let close = || LISTS.with(|lists| lists[class].room.set(0));
-            close();
-            while let Some(block) = pop(class) {
-                close();
-                // SAFETY: the global allocator made the block for this class, and nobody uses it.
-                unsafe { std::alloc::dealloc(block, layout_of(class)) };
-            }
+        (0..CLASSES).for_each(|class| replace(class, CLOSED));
+    }
+}
+
+/// Replaces a list, and frees the old one with its blocks.
+fn replace(class: usize, list: FreeList) {
+    let FreeList { blocks, len, capacity } = LISTS.with(|lists| lists[class].replace(list));
+    // SAFETY: these are the parts of a `Vec`. The global allocator made its blocks for this class,
+    // and nobody uses them.
+    unsafe {
+        for block in Vec::from_raw_parts(blocks, len, capacity) {
+            std::alloc::dealloc(block, layout_of(class));
+        }
+    }
+}
+
+/// Makes glibc's `malloc` keep twice `bytes` of freed memory, as it does once a block of that size
+/// was freed. LMDB would otherwise fault in fresh pages for the large rows of each transaction.
+pub(crate) fn keep_malloc_memory(bytes: usize) {
+    let Ok(layout) = Layout::array::<u8>(bytes.max(1)) else { return };
+    // SAFETY: the size is not 0, and the block is freed with its layout.
+    unsafe {
+        let block = std::hint::black_box(System.alloc(layout));
+        if !block.is_null() {
+            System.dealloc(block, layout);
         }
     }
 }
@@ -105,14 +133,7 @@ unsafe impl<A: GlobalAlloc> GlobalAlloc for Caching<A> {
             match (class(old), class(new)) {
                 (None, None) => self.0.realloc(block, old, size),
                 (before, after) if before == after => block,
-                _ => {
-                    let moved = self.alloc(new);
-                    if !moved.is_null() {
-                        copy_nonoverlapping(block, moved, size.min(old.size()));
-                        self.dealloc(block, old);
-                    }
-                    moved
-                }
+                _ => relocate(self, block, old, new),
             }
         }
     }
@@ -121,12 +142,11 @@ unsafe impl<A: GlobalAlloc> GlobalAlloc for Caching<A> {
 #[inline]
 fn pop(class: usize) -> Option<*mut u8> {
     LISTS.with(|lists| {
-        let FreeList { first, room } = lists.get(class)?;
-        let block = Some(first.get()).filter(|block| !block.is_null())?;
+        let list = lists.get(class)?;
+        let len = list.get().len.checked_sub(1)?;
+        list.set(FreeList { len, ..list.get() });
         // SAFETY: `push` wrote an address there.
-        first.set(unsafe { block.cast::<*mut u8>().read() });
-        room.set(room.get() + 1);
-        Some(block)
+        Some(unsafe { list.get().blocks.add(len).read() })
     })
 }
 
@@ -137,10 +157,13 @@ fn pop(class: usize) -> Option<*mut u8> {
 #[inline]
 unsafe fn push(class: usize, block: *mut u8) -> bool {
     LISTS.with(|lists| {
-        let Some(list) = lists.get(class).filter(|list| list.room.get() > 0) else { return false };
-        unsafe { block.cast::<*mut u8>().write(list.first.replace(block)) };
-        list.room.set(list.room.get() - 1);
-        true
+        let Some(list) = lists.get(class) else { return false };
+        let FreeList { blocks, len, capacity } = list.get();
+        if len < capacity {
+            list.set(FreeList { blocks, len: len + 1, capacity });
+            unsafe { blocks.add(len).write(block) };
+        }
+        len < capacity
     })
 }
 
@@ -174,7 +197,6 @@ fn layout_of(class: usize) -> Layout {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::alloc::System;
 
     // SAFETY: it is the global allocator.
     #[global_allocator]

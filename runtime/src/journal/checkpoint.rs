@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 
 use super::file::{Header, JournalFile};
 use super::{FreeSpace, JournalOptions};
+use crate::allocator::keep_malloc_memory;
 use crate::disk::{Disk, DiskError};
 use crate::store::{JournalPosition, LmdbDisk, LmdbStore, UNSLICED};
 
@@ -285,6 +286,7 @@ where
         // Wake the disk thread however this thread exits, even by a panic.
         let shared = Arc::clone(&self.shared);
         let mut fails = FailsWhenDropped { shared: &shared, error: None };
+        keep_malloc_memory(self.options.most / 4);
         loop {
             let work = self.wait();
             let ends = work.ends;

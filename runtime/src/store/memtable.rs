@@ -47,8 +47,8 @@ const CAPACITY: usize = FULL + 2 * SMALL;
 /// this pool the allocator would unmap their buffers, and the next memtable would fault in every
 /// page.
 static SPARE: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
-/// The number of memtables that one journal file fills.
-const MAX_SPARE: usize = 4;
+/// The number of memtables that the two journal files fill.
+const MAX_SPARE: usize = 8;
 
 /// Size of the length and checksum fields at the start of an encoded write.
 const HEAD: usize = 8;
