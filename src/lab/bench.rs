@@ -64,6 +64,10 @@ pub struct BenchArgs {
     /// write, and a chain when all have it.
     #[arg(long, conflicts_with = "preset")]
     no_wait: bool,
+    /// Connect all clients to the first node, as an application with one address does. In a chain
+    /// that is the head.
+    #[arg(long, conflicts_with = "preset")]
+    one_address: bool,
     /// Before measuring, write to each chain until its retained log is full, as it is in a cluster
     /// that has run for a while.
     #[arg(long, conflicts_with = "preset")]
@@ -316,6 +320,9 @@ fn start(args: &BenchArgs, dir: &Path) -> Result<Vec<System>, String> {
         system.fill(args.keys, args.value as usize)?;
         if args.no_wait {
             system.stop_waiting();
+        }
+        if args.one_address {
+            system.use_one_address();
         }
         if args.fill_log {
             progress(format_args!("{}: filling the retained log", system.name));

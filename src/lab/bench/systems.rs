@@ -284,6 +284,14 @@ impl System {
         }
     }
 
+    /// Makes all clients connect to the first node.
+    pub fn use_one_address(&mut self) {
+        if self.doors.len() > 1 {
+            self.doors.truncate(1);
+            self.what += "; all clients use the first node";
+        }
+    }
+
     /// Writes the collection that a load reads or pops, and returns the load to measure.
     fn prepare(&self, load: &Load) -> Result<Load, String> {
         if let Some(read) = load.command.filter(|it| it.is_read()) {
