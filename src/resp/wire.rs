@@ -25,6 +25,8 @@ const MAX_HEADER_BYTES: usize = 32;
 
 /// Minimum spare capacity of the input buffer for each read from the socket.
 const READ_BYTES: usize = 16 << 10;
+/// Capacity of the [`SPARE`] buffer. A pipeline that is read at once is committed at once.
+const SPARE_BYTES: usize = 128 << 10;
 
 thread_local! {
     /// An idle input buffer for the next connection that reads, so that most commands reuse memory
@@ -122,8 +124,9 @@ impl Reader {
             self.buffer.drain(..self.start);
             self.start = 0;
         }
-        if self.buffer.capacity() == 0 {
+        if self.buffer.capacity() == 0 && self.bounds.bytes > SPARE_BYTES {
             self.buffer = SPARE.take();
+            self.buffer.reserve_exact(SPARE_BYTES);
         }
         // Grow by a quarter instead of doubling, since capacity counts against the memory budget.
         let length = self.buffer.len();
@@ -138,12 +141,13 @@ impl Reader {
         self.buffer.capacity() - self.buffer.len()
     }
 
-    /// Releases the buffer if it is empty, or shrinks it after a long command.
+    /// Releases the buffer if it is empty, or shrinks it if most of it is unused.
     pub(super) fn rest(&mut self) {
-        if self.start == self.buffer.len() {
-            let mut buffer = std::mem::take(&mut self.buffer);
-            self.start = 0;
-            if buffer.capacity() == READ_BYTES {
+        let is_spare = self.buffer.capacity() == SPARE_BYTES;
+        if self.waiting() == 0 || is_spare && self.waiting() < SPARE_BYTES / 2 {
+            let rest = self.buffer[std::mem::take(&mut self.start)..].to_vec();
+            let mut buffer = std::mem::replace(&mut self.buffer, rest);
+            if is_spare {
                 buffer.clear();
                 SPARE.set(buffer);
             }
@@ -282,7 +286,7 @@ fn malformed<T>(text: &'static str) -> Result<T, WireError> {
 
 /// Parses the header line at offset `at`. Returns its number (`None` if invalid) and the offset
 /// after the line, or `Ok(None)` if the line is incomplete.
-#[inline]
+#[inline(always)]
 fn header(
     bytes: &[u8],
     at: usize,
@@ -296,7 +300,7 @@ fn header(
 }
 
 /// Parses the usual header of a few digits. Returns its number, and its length including CRLF.
-#[inline]
+#[inline(always)]
 fn short_number(line: &[u8]) -> Option<(i64, usize)> {
     let mut number = 0;
     for (place, byte) in line.iter().enumerate().take(10) {
@@ -328,7 +332,7 @@ fn any_header(
 }
 
 fn is_empty_array(frame: &[u8]) -> bool {
-    !frame.contains(&b'$')
+    !matches!(frame, [_, b'1'..=b'9', ..]) && !frame.contains(&b'$')
 }
 
 /// Splits a validated frame into its arguments.
