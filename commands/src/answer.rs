@@ -66,10 +66,10 @@ impl<'a> Answers<'a> {
         Answers(Reader(reply))
     }
 
+    /// Decodes an answer that is no reply.
     fn decode(&mut self) -> Option<Answer<'a>> {
         let reader = &mut self.0;
         Some(match reader.u8()? {
-            REPLY => Answer::Reply(reader.bytes()?),
             WATCHED => {
                 let versions = (0..reader.u32()?).map(|_| reader.u64().map(Version));
                 Answer::Watched(versions.collect::<Option<_>>()?)
@@ -91,7 +91,14 @@ impl<'a> Answers<'a> {
 impl<'a> Iterator for Answers<'a> {
     type Item = Answer<'a>;
 
+    #[inline]
     fn next(&mut self) -> Option<Answer<'a>> {
+        if let (&REPLY, rest) = self.0.0.split_first()? {
+            let mut reader = Reader(rest);
+            let reply = reader.bytes()?;
+            self.0 = reader;
+            return Some(Answer::Reply(reply));
+        }
         let answer = self.decode();
         if answer.is_none() {
             self.0 = Reader(&[]);

@@ -112,24 +112,29 @@ pub(crate) fn put_list(out: &mut Vec<u8>, list: impl IntoIterator<Item = impl As
 pub(crate) struct Reader<'a>(pub &'a [u8]);
 
 impl<'a> Reader<'a> {
+    #[inline]
     pub fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
         let (first, rest) = self.0.split_first_chunk()?;
         self.0 = rest;
         Some(*first)
     }
 
+    #[inline]
     pub fn u8(&mut self) -> Option<u8> {
         self.array().map(u8::from_be_bytes)
     }
 
+    #[inline]
     pub fn bool(&mut self) -> Option<bool> {
         self.u8().filter(|byte| *byte < 2).map(|byte| byte == 1)
     }
 
+    #[inline]
     pub fn u32(&mut self) -> Option<u32> {
         self.array().map(u32::from_be_bytes)
     }
 
+    #[inline]
     pub fn u64(&mut self) -> Option<u64> {
         self.array().map(u64::from_be_bytes)
     }
@@ -144,7 +149,7 @@ impl<'a> Reader<'a> {
         self.take(length)
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn varint(&mut self) -> Option<u64> {
         let number;
         (number, self.0) = match self.0 {
@@ -157,7 +162,7 @@ impl<'a> Reader<'a> {
         Some(number)
     }
 
-    #[inline]
+    #[inline(never)]
     fn long_varint(&mut self) -> Option<u64> {
         let (mut number, mut shift) = (0, 0);
         loop {

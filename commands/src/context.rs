@@ -120,12 +120,17 @@ impl<'a> Context<'a> {
     }
 
     /// Refuses a string, element, field or member of this many bytes if it is too long.
+    #[inline]
     pub fn check_value(&self, bytes: usize) -> Result<()> {
-        let limit = self.limits().value_bytes;
+        let limit = self.header.limits.as_ref().unwrap_or(&Limits::FIXED).value_bytes;
+        if bytes <= limit { Ok(()) } else { Err(self.value_error(bytes, limit)) }
+    }
+
+    #[cold]
+    fn value_error(&self, bytes: usize, limit: usize) -> Error {
         match self.header.limits {
-            _ if bytes <= limit => Ok(()),
-            Some(limits) => Err(Error::new(limits.value_error(bytes))),
-            None => Err(Error::too_long("value", bytes, limit)),
+            Some(limits) => Error::new(limits.value_error(bytes)),
+            None => Error::too_long("value", bytes, limit),
         }
     }
 

@@ -76,11 +76,18 @@ impl Reply {
     }
 
     /// Estimates the bytes that the reply holds on the heap.
+    #[inline]
     pub fn heap_bytes(&self) -> usize {
-        let element = |reply: &Reply| size_of::<Reply>() + reply.heap_bytes();
         match self {
             Reply::Bulk(bytes) | Reply::Verbatim(_, bytes) => bytes.len(),
             Reply::Encoded(_, part) => part.len(),
+            _ => self.bytes_of_elements(),
+        }
+    }
+
+    fn bytes_of_elements(&self) -> usize {
+        let element = |reply: &Reply| size_of::<Reply>() + reply.heap_bytes();
+        match self {
             Reply::Array(items) | Reply::Set(items) | Reply::Pushes(items) => {
                 items.iter().map(element).sum()
             }

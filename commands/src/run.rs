@@ -161,22 +161,23 @@ impl RunWriter {
             *limits
         {
             let millis = |time: Duration| time.as_millis().try_into().unwrap_or(usize::MAX);
-            for figure in
-                [value_bytes, command_bytes, work, millis(script_time), script_bytes, millis(time)]
-            {
-                out.extend_from_slice(&u32::try_from(figure).unwrap_or(u32::MAX).to_be_bytes());
-            }
+            let figures =
+                [value_bytes, command_bytes, work, millis(script_time), script_bytes, millis(time)];
+            let figures = figures.map(|it| u32::try_from(it).unwrap_or(u32::MAX).to_be_bytes());
+            out.extend_from_slice(figures.as_flattened());
             out.push((*is_brief).into());
         }
         RunWriter(out)
     }
 
     /// Starts items that are [appended](Self::append) to a run later.
+    #[inline]
     pub fn without_header() -> Self {
         RunWriter(Vec::with_capacity(192))
     }
 
     /// Adds the items that a writer [without a header](Self::without_header) has written.
+    #[inline]
     pub fn append(&mut self, items: &[u8]) {
         self.0.extend_from_slice(items);
     }
@@ -343,7 +344,10 @@ impl<'a> Run<'a> {
     }
 
     pub fn decode_items(header: Header<'a>, reader: &mut Reader<'a>) -> Option<Self> {
-        let (items, words, scripts, tags) = Default::default();
+        // A short command takes about 32 bytes.
+        let count = (reader.0.len() / 32).min(16);
+        let (items, words) = (Vec::with_capacity(count), Vec::with_capacity(3 * count));
+        let (scripts, tags) = Default::default();
         let mut run = Run { header, items, words, scripts, tags };
         while let Some(tag) = reader.u8() {
             if tag == TAG {

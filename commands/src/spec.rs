@@ -141,12 +141,14 @@ impl Spec {
 
     /// Whether the command is worth giving to [`read`](crate::read): it is no script, and neither
     /// writes nor publishes.
+    #[inline]
     pub fn is_read_only(&self) -> bool {
         self.bits & WRITE == 0 && !matches!(self.group, "scripting" | "pubsub")
     }
 
     /// Whether the command is `EVAL` or one of its variants, whose script is no stored function.
     #[doc(hidden)]
+    #[inline]
     pub fn is_eval(&self) -> bool {
         self.name.starts_with("eval")
     }
@@ -167,6 +169,7 @@ impl Spec {
     }
 
     /// Whether the command with these words needs the right to read.
+    #[inline]
     pub fn needs_read(&self, words: &[&[u8]]) -> bool {
         self.bits & (READ_ONLY | ALSO_READS) != 0 || self.reads_if.is_some_and(|test| test(words))
     }
@@ -178,6 +181,7 @@ impl Spec {
 
     /// Whether the command changes whole databases. It then needs an administrator who may use
     /// every key.
+    #[inline]
     pub fn needs_admin(&self) -> bool {
         self.bits & WRITE != 0 && self.group == "server"
     }
@@ -243,6 +247,7 @@ impl Spec {
     }
 
     /// The places of the keys in `words`. There are none if the number of words is wrong.
+    #[inline]
     pub fn keys(&self, words: &[&[u8]]) -> impl Iterator<Item = usize> + use<> {
         let (count, (first, last, step)) = (words.len(), self.key_range);
         let (fixed, found) = match self.key_finder {

@@ -2,23 +2,33 @@
 //! that would make their node count as hung.
 
 use rustix::time::{ClockId, clock_gettime};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// How often the CPU time is read, which takes a system call.
 const CPU_TIME_INTERVAL: Duration = Duration::from_millis(2);
 
+/// Scripts read this clock every few instructions, and need only milliseconds.
+#[cfg(target_os = "linux")]
+const WALL_CLOCK: ClockId = ClockId::MonotonicCoarse;
+#[cfg(not(target_os = "linux"))]
+const WALL_CLOCK: ClockId = ClockId::Monotonic;
+
+fn read(clock: ClockId) -> Duration {
+    Duration::try_from(clock_gettime(clock)).unwrap_or_default()
+}
+
 /// Measures the CPU time of an entry's scripts.
 #[derive(Clone, Copy)]
 pub(crate) struct Stopwatch {
-    started: Instant,
-    next_reading: Instant,
+    started: Duration,
+    next_reading: Duration,
     first_reading: Option<Duration>,
     used: Duration,
 }
 
 impl Stopwatch {
     pub fn start() -> Self {
-        let started = Instant::now();
+        let started = read(WALL_CLOCK);
         let next_reading = started + CPU_TIME_INTERVAL;
         Stopwatch { started, next_reading, first_reading: None, used: Duration::ZERO }
     }
@@ -29,11 +39,10 @@ impl Stopwatch {
     }
 
     pub fn used(&mut self) -> Duration {
-        let now = Instant::now();
+        let now = read(WALL_CLOCK);
         if now >= self.next_reading {
             self.next_reading = now + CPU_TIME_INTERVAL;
-            let total =
-                Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
+            let total = read(ClockId::ThreadCPUTime);
             self.used = total.saturating_sub(*self.first_reading.get_or_insert(total));
         }
         self.used

@@ -321,7 +321,7 @@ impl ReadWindow {
     /// Target for the total reply bytes of one connection's reads in flight.
     const BYTES: usize = 2 << 20;
     /// Size above which a reply counts as large.
-    const LARGE: usize = 32 << 10;
+    pub(super) const LARGE: usize = 32 << 10;
     /// Initial number of reads allowed in flight.
     const FIRST: usize = 2;
 

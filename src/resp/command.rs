@@ -110,7 +110,7 @@ pub(super) enum Action {
     /// The command is split into one command per key.
     Split(Split),
     /// The encoded command is sent to a chain or the ring for execution.
-    Run(Item),
+    Run(Box<Item>),
     /// This work starts once all earlier commands are answered, and later commands wait for it.
     Exclusive(Exclusive),
     /// The connection applies this subscription change in order with published messages: previously
@@ -263,7 +263,8 @@ impl<'a> Call<'a> {
     /// Returns the handle to the chains or the ring, or an error reply if this server is not a
     /// cluster node.
     pub(super) fn chains(&self) -> Result<&'a Chains, Reply> {
-        self.shared.executor().ok_or(words::NO_NODE)
+        let Some(chains) = self.shared.executor() else { return Err(words::NO_NODE) };
+        Ok(chains)
     }
 
     /// Looks the command up in the table, and checks its arity and the client's rights.

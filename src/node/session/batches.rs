@@ -127,15 +127,21 @@ fn queue_of(run: &Run) -> usize {
 /// Builds a batch from the front of `waiting`, including each Lua script only once. The batch is
 /// read-only if all of its commands are.
 pub(crate) fn take_batch(waiting: &mut Runs) -> (Op, Runs) {
-    let (mut runs, mut scripts, mut bytes) = (Vec::new(), Vec::<Value>::new(), 0);
+    let (mut runs, mut scripts, mut bytes) =
+        (Vec::with_capacity(waiting.len().min(64)), Vec::<Value>::new(), 0);
     for (run, _) in &*waiting {
-        let is_new = |script: &&Value| scripts.iter().all(|it| it.as_ptr() != script.as_ptr());
-        let new: Vec<_> = run.scripts.iter().filter(is_new).cloned().collect();
-        bytes += run.bytes.len() + new.iter().map(|script| script.len()).sum::<usize>();
+        let known = scripts.len();
+        for script in &run.scripts {
+            if scripts.iter().all(|it| it.as_ptr() != script.as_ptr()) {
+                bytes += script.len();
+                scripts.push(script.clone());
+            }
+        }
+        bytes += run.bytes.len();
         if bytes > BATCH_BYTES && !runs.is_empty() {
+            scripts.truncate(known);
             break;
         }
-        scripts.extend(new);
         runs.push(run.bytes.clone());
     }
     let taken = if runs.len() == waiting.len() {

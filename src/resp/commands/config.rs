@@ -209,7 +209,7 @@ fn set(call: &mut Call<'_>) -> CommandResult {
         call.needs(Rights::ADMIN)?;
         let item = Item::new(0, None, |run| run.notifications(Some(flags)));
         return match chains.node().count() {
-            1 => Ok(Action::Run(item)),
+            1 => Ok(Action::Run(item.into())),
             _ => super::function::change_everywhere(call, item.bytes),
         };
     }

@@ -16,9 +16,9 @@ pub(super) const DBSIZE: Command = Command {
         let db = call.settings.db;
         if call.shared.chains.as_ref().is_some_and(|chains| chains.node().count() == 1) {
             let reads = Some(call.settings.reads);
-            return Ok(Action::Run(Item::new(0, reads, |run| {
-                run.command(db, call.words, false, 0)
-            })));
+            return Ok(Action::Run(
+                Item::new(0, reads, |run| run.command(db, call.words, false, 0)).into(),
+            ));
         }
         Action::exclusive(move |service, shared| async move {
             let size = match shared.executor() {

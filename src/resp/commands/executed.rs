@@ -15,6 +15,7 @@ use chainring_commands::limits::{KEY_BYTES, VALUE_BYTES};
 use chainring_commands::{MessageKind, Reply, Spec, main_row};
 use chainring_model::chain::Reads;
 use chainring_model::kv::Key;
+use std::iter::once;
 
 /// Maximum size of an atomic `MSET`, `MGET`, `DEL` or `EXISTS`, counting its arguments and the
 /// known sizes of the values that it reads. At feature level 1 a larger command is split by key.
@@ -54,6 +55,7 @@ pub(super) fn row(spec: &'static Spec) -> Command {
         run: match spec.name() {
             "function|kill" => script::kill,
             _ if function::is_change(spec) => change_functions,
+            _ if has_one_key(spec) => route_one_key,
             _ => route,
         },
         ..Command::NEW
@@ -68,6 +70,31 @@ fn change_functions(call: &mut Call<'_>) -> CommandResult {
     function::change_everywhere(call, encoded(|run| run.command(0, call.words, false, 0)))
 }
 
+/// Returns whether a command uses only the key after its name, and concerns no blocked client.
+fn has_one_key(spec: &Spec) -> bool {
+    spec.key_range() == (1, 1, 1)
+        && spec.flags().all(|flag| !matches!(flag, "movablekeys" | "blocking"))
+        && !matches!(spec.name(), "lpush" | "rpush")
+}
+
+/// Does what [`route`] does, for the commands that clients send most.
+fn route_one_key(call: &mut Call<'_>) -> CommandResult {
+    let (chains, Some(spec)) = (call.chains()?, call.row.spec) else { return Err(NO_NODE) };
+    let (db, words) = (call.settings.db, call.words);
+    check_limits(call, chains, spec)?;
+    check_size(chains.limits(), words.iter().map(|word| word.len()).sum())?;
+    let chain = place(chains, once(words[1]))?.unwrap_or(0);
+    let reads = spec.is_read_only().then_some(call.settings.reads);
+    let mut item = Box::new(Item::new(chain, reads, |run| run.command(db, words, false, 0)));
+    if call.shared.ring.is_some() {
+        item.key = ring::register(chains, once((db, words[1])))?;
+    }
+    if spec.name() == "get" {
+        item.stored = chains.node().size_hint(words[1]);
+    }
+    Ok(Action::Run(item))
+}
+
 /// Encodes a command as an [`Item`] for the replicas, or splits it by key.
 fn route(call: &mut Call<'_>) -> CommandResult {
     let (chains, spec, words) = (call.chains()?, call.row.spec.ok_or(NO_NODE)?, call.words);
@@ -76,7 +103,7 @@ fn route(call: &mut Call<'_>) -> CommandResult {
     let register = ring::register(chains, keys().map(|key| (call.settings.db, key)));
     let chain = register.and_then(|key| Ok((place(chains, keys())?, key)));
     let bytes: usize = words.iter().map(|word| word.len()).sum();
-    let fetches = matches!(spec.name(), "get" | "mget");
+    let fetches = spec.name() == "mget";
     let stored = if fetches { keys().map(|key| chains.node().size_hint(key)).sum() } else { 0 };
     let (db, kind) = (call.settings.db, Kind::of(spec.name()).filter(|_| words.len() > 2));
     let limits = chains.limits();
@@ -105,7 +132,7 @@ fn route(call: &mut Call<'_>) -> CommandResult {
     } else if chain.is_none() && matches!(spec.group(), "pubsub" | "scripting") {
         item.then = Then::Publish;
     }
-    Ok(Action::Run(Item { stored, key, ..item }))
+    Ok(Action::Run(Item { stored, key, ..item }.into()))
 }
 
 /// Returns whether an `XREADGROUP` has the option `BLOCK`.

@@ -230,7 +230,7 @@ fn watch(call: &mut Call<'_>) -> CommandResult {
     // On a ring, only a Paxos proposer sees a key's version, so `WATCH` takes the write path.
     let item = Item::new(chain, key.is_none().then_some(Reads::Any), |run| run.watch(db, keys));
     let then = Then::Watch(db, keys.iter().map(|key| Key::from(*key)).collect());
-    Ok(Action::Run(Item { then, key, writes: false, ..item }))
+    Ok(Action::Run(Item { then, key, writes: false, ..item }.into()))
 }
 
 fn exec(call: &mut Call<'_>) -> CommandResult {
@@ -291,7 +291,7 @@ fn exec(call: &mut Call<'_>) -> CommandResult {
     let then = if db == call.settings.db { usual } else { Then::Select(db) };
     let (reads, inner) = ((!is_logged).then_some(Reads::Any), (user, scripts));
     let item = Item { key, reads, writes, inner: Some(Box::new(inner)), then, ..item };
-    check_size(chains.limits(), item.size()).map(|()| Action::Run(item))
+    check_size(chains.limits(), item.size()).map(|()| Action::Run(item.into()))
 }
 
 /// Lists the keys of a transaction that starts in `db`, each with its database.

@@ -74,7 +74,7 @@ impl Request {
         if !self.op.is_read() {
             check_space(&*self.service, &self.key)?;
         }
-        Ok(Action::Run(self.into_item()))
+        Ok(Action::Run(self.into_item().into()))
     }
 
     fn into_item(self) -> Item {

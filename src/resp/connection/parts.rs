@@ -69,7 +69,7 @@ impl Connection {
             && self.runs.has_room_for_part(self.shared.limits.operations)
         {
             match (backlog.slot, backlog.next()) {
-                (slot, Some(item)) => self.enqueue(slot, item),
+                (slot, Some(item)) => self.enqueue(slot, item.into()),
                 (_, None) => self.backlog = None,
             }
             any = true;

@@ -9,6 +9,7 @@
 
 use super::{Connection, Finished, Permit, SlotState};
 use crate::resp::Share;
+use crate::resp::budget::ReadWindow;
 use crate::resp::chains::{Failure, RunOptions, RunResult, Stamps};
 use crate::resp::item::{self, Item, TOO_LARGE, Then, UNAVAILABLE};
 use crate::resp::split::{Kind, Split};
@@ -194,7 +195,7 @@ fn next_run(queue: &Queue<Queued>, before: u64) -> Option<(queue::Run, RunOption
 
 impl Connection {
     /// Queues a command, or one part of a split command, for its chain. The reply goes to `slot`.
-    pub(super) fn enqueue(&mut self, slot: u64, mut item: Item) {
+    pub(super) fn enqueue(&mut self, slot: u64, mut item: Box<Item>) {
         if self.shared.chains.is_none() {
             item.chain = self.runs.queue_of_key(&item);
         }
@@ -208,7 +209,7 @@ impl Connection {
         }
         runs.count_in(&item);
         runs.is_held_up = item.holds_up();
-        runs.queues[item.chain].push(Queued { slot, item: Box::new(item), protocol });
+        runs.queues[item.chain].push(Queued { slot, item, protocol });
     }
 
     /// Sends the next group of commands to each chain that has no request in flight. Returns
@@ -253,7 +254,9 @@ impl Connection {
         }
         let items = queue.commands().range(..run.count).map(|queued| &*queued.item);
         let stored: usize = items.clone().map(|item| item.stored).sum();
-        let expects = self.window.expects().max(Some(stored).filter(|stored| *stored > 0));
+        // A chain's reads are mostly local, so only their memory counts.
+        let free = if self.shared.chains.is_some() { ReadWindow::LARGE } else { 0 };
+        let expects = self.window.expects().max(Some(stored).filter(|stored| *stored > free));
         let mut scripts: Vec<Value> = Vec::new();
         for script in items.clone().flat_map(Item::scripts) {
             if !scripts.iter().any(|known| known.as_ptr() == script.as_ptr()) {

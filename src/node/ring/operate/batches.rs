@@ -15,7 +15,7 @@ use crate::resp::{LARGE, Run};
 use chainring_commands::{Answer, Answers};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Outcome};
-use futures_util::future::OptionFuture;
+use futures_util::future::{FutureExt, OptionFuture};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -70,17 +70,17 @@ pub(super) async fn gather(
         let due = queues.paces.iter().filter_map(Pace::due).min();
         tokio::select! {
             biased;
-            Some(ended) = in_flight.next() => {
-                let Ended { key, batch, outcome, pace, group, may_rest } = ended;
-                queues.paces[pace].end(group);
-                queues.settle(&key, batch, &outcome);
-                if may_rest && group.elapsed() > SLOW {
-                    resting.push(async move {
-                        sleep(REST).await;
-                        key
-                    });
-                } else {
-                    queues.go_on(key);
+            Some(first) = in_flight.next() => {
+                let others = std::iter::from_fn(|| in_flight.next().now_or_never()?);
+                for ended in [first].into_iter().chain(others) {
+                    let Ended { key, batch, outcome, pace, group, may_rest } = ended;
+                    queues.paces[pace].end(group);
+                    queues.settle(&key, batch, &outcome);
+                    if may_rest && group.elapsed() > SLOW {
+                        resting.push(sleep(REST).map(|()| key));
+                    } else {
+                        queues.go_on(key);
+                    }
                 }
             }
             Some(key) = resting.next() => queues.go_on(key),
