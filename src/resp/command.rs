@@ -114,8 +114,8 @@ pub(super) enum Action {
     /// This work starts once all earlier commands are answered, and later commands wait for it.
     Exclusive(Exclusive),
     /// The connection applies this subscription change in order with published messages: previously
-    /// acknowledged messages are delivered first.
-    AfterDelivery { change: Change, subscribes: bool },
+    /// acknowledged messages are delivered first. If that `is_optional`, it is tried only briefly.
+    AfterDelivery { change: Change, subscribes: bool, is_optional: bool },
 }
 
 /// Changes a connection's subscriptions, and returns the confirmations. New subscriptions get the

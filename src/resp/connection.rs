@@ -685,7 +685,7 @@ impl Connection {
         let writes = call.command.flags.needs.has(Rights::WRITE);
         self.is_delivered &= matches!(done, Ok(Action::AfterDelivery { .. }));
         match done {
-            Ok(Action::AfterDelivery { change, subscribes }) => {
+            Ok(Action::AfterDelivery { change, subscribes, is_optional }) => {
                 let may_start = subscribes && !self.is_delivered && self.runs.is_empty();
                 let chains = self.shared.chains.as_ref().filter(|_| may_start);
                 let start = chains.and_then(Chains::start_subscription);
@@ -695,10 +695,10 @@ impl Connection {
                         self.confirm_after(self.first + self.slots.len() as u64, start);
                     }
                     self.push(reply);
-                } else if self.pipeline.sheds() {
+                } else if self.pipeline.sheds() && !is_optional {
                     self.push(UNAVAILABLE);
                 } else {
-                    self.defer(words, change);
+                    self.defer(words, change, is_optional);
                 }
             }
             Ok(Action::Reply(reply)) | Err(reply) => self.push(reply),

@@ -11,6 +11,7 @@ use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use tokio::task::JoinSet;
 
 /// Bytes charged per subscription or watched key, in addition to its name.
 const OVERHEAD: usize = 128;
@@ -61,6 +62,8 @@ pub(super) struct Subscriptions {
     pub(super) has_new: bool,
     /// The receiver of published messages. Sentinel events need none.
     listener: Option<Listener>,
+    /// The task that will close the connection, because a subscription may miss messages.
+    pub(super) closer: Option<JoinSet<()>>,
 }
 
 /// A connection's queued commands and watched keys.
@@ -140,6 +143,7 @@ impl Subscriptions {
     /// close the connection.
     pub(super) fn stop_if_empty(&mut self) {
         self.listener.take_if(|_| self.bytes == 0);
+        self.closer.take_if(|_| self.bytes == 0);
     }
 
     pub(super) fn names(&self, topic: Topic) -> &BTreeSet<Vec<u8>> {
