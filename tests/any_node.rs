@@ -112,14 +112,14 @@ fn messages_and_notifications_cross_chains() {
     client.is("CONFIG SET notify-keyspace-events E$", "OK");
     other.is("CONFIG GET notify-*", "[notify-keyspace-events $E]");
     let mut subscribers = [0, 1].map(|node| subscriber(&cluster, node, "psubscribe *:set"));
-    for key in [0, 1].map(key_of_chain) {
+    for key in [0, 1].map(|chain| key_of_chain(chain, 2)) {
         client.is(&format!("SET {key} v"), "OK");
         let event = format!("[pmessage *:set __keyevent@0__:set {key}]");
         subscribers.iter_mut().for_each(|subscriber| subscriber.hears(&event));
     }
     // A message waits for the pipeline's earlier writes to other chains.
     cluster.process(1).signal(Signal::STOP);
-    client.send(&format!("PING; DEL {}; PUBLISH a:set second", key_of_chain(1)));
+    client.send(&format!("PING; DEL {}; PUBLISH a:set second", key_of_chain(1, 2)));
     client.hears("PONG");
     ask(&cluster, 0, "PUBLISH a:set first");
     cluster.process(1).signal(Signal::CONT);
@@ -127,8 +127,9 @@ fn messages_and_notifications_cross_chains() {
     subscribers[1].hears("[pmessage *:set a:set second]");
 }
 
-fn key_of_chain(chain: usize) -> String {
-    let is_there = |key: &String| chainring::node::shard::place(&key.as_str().into(), 2) == chain;
+fn key_of_chain(chain: usize, chains: usize) -> String {
+    let is_there =
+        |key: &String| chainring::node::shard::place(&key.as_str().into(), chains) == chain;
     ('a'..='z').map(String::from).find(is_there).unwrap()
 }
 
@@ -153,4 +154,37 @@ fn a_subscriber_is_closed_only_if_another_chain_has_forgotten_its_messages() {
     cluster.process(1).signal(Signal::CONT);
     ask(&cluster, 0, "PUBLISH c later");
     assert_eq!(client.next(), None);
+}
+
+/// Starts three chains of one node each. The loss of one leaves a majority, so none is cut off.
+fn three_chains() -> Cluster {
+    let cluster = Cluster::made(&["--nodes", "3", "--chains", "3"]);
+    await_limits(&cluster);
+    cluster
+}
+
+#[test]
+fn sentinel_clients_subscribe_while_another_chain_is_down() {
+    let mut cluster = three_chains();
+    // Only the second node has begun to read the other chains' messages.
+    drop(subscriber(&cluster, 1, "subscribe c"));
+    cluster.process(2).signal(Signal::STOP);
+    let [mut events, mut early, mut relayed] = [0, 0, 1].map(|node| Client::of(&cluster, node));
+    for (prefix, name) in [("", "+sdown"), ("", "switch-master"), ("p", "*")] {
+        events.is(&format!("{prefix}subscribe {name}"), &format!("[{prefix}subscribe {name} 1]"));
+        events.is(&format!("{prefix}unsubscribe"), &format!("[{prefix}unsubscribe {name} 0]"));
+    }
+    events.is("SUBSCRIBE +sdown", "[subscribe +sdown 1]");
+    early.is("PSUBSCRIBE *", "[psubscribe * 1]");
+    relayed.is("PSUBSCRIBE *", "[psubscribe * 1]");
+    ask(&cluster, 0, "PUBLISH c during");
+    early.hears("[pmessage * c during]");
+    relayed.hears("[pmessage * c during]");
+
+    cluster.process(2).signal(Signal::CONT);
+    assert_eq!(early.next(), None, "it may have missed the third chain's messages");
+    ask(&cluster, 2, &format!("MULTI; DEL {}; PUBLISH c after; EXEC", key_of_chain(2, 3)));
+    relayed.hears("[pmessage * c after]");
+    cluster.kill(2);
+    events.is("UNSUBSCRIBE", "[unsubscribe +sdown 0]");
 }

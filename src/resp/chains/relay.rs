@@ -53,9 +53,28 @@ impl Chains {
     /// Waits until every message that was acknowledged before the call is in the mailboxes. Returns
     /// `false` if the deadline passes first, or the node's replica is not a chain member.
     pub(in crate::resp) async fn await_delivery(&self, deadline: Duration) -> bool {
-        let others = self.other_chains().map(|(chain, progress)| self.await_chain(chain, progress));
-        let passed = self.within(deadline, join(self.await_own_chain(), join_all(others))).await;
-        passed.is_some_and(|(own, others)| own.is_some() && !others.contains(&None))
+        self.within(deadline, self.await_chains(&|_| true)).await == Some(true)
+    }
+
+    /// Does the same, but waits for no chain whose nodes are all silent, and never beyond `limit`.
+    pub(in crate::resp) async fn await_live_chains(&self, limit: Duration) -> bool {
+        let live = self.updates().live();
+        let is_live = |chain| self.0.calls.others(Some(chain)).iter().any(|it| live.contains(it));
+        timeout(limit, self.await_chains(&is_live)).await == Ok(true)
+    }
+
+    /// Waits for the own chain and the chosen others. Returns whether every chain has delivered.
+    async fn await_chains(&self, is_chosen: &(dyn Fn(usize) -> bool + Sync)) -> bool {
+        let others = self.other_chains().map(|(chain, progress)| async move {
+            is_chosen(chain) && self.await_chain(chain, progress).await.is_some()
+        });
+        let (own, others) = join(self.await_own_chain(), join_all(others)).await;
+        own.is_some() && !others.contains(&false)
+    }
+
+    /// Returns whether the node has a place in each other chain's messages, and so notices a gap.
+    pub(in crate::resp) fn is_relaying(&self) -> bool {
+        self.other_chains().all(|(_, progress)| progress.borrow().is_some())
     }
 
     /// Returns whether some other chain has only nodes of release 0.1.8, which pass on no messages.

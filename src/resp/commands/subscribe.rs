@@ -7,8 +7,12 @@
 //! Every node accepts subscriptions to Sentinel's event channels. Sentinel clients subscribe to
 //! them, and some reconnect every few seconds if that fails. Only `+switch-master` has messages,
 //! which the [connection](crate::resp::connection) generates itself.
+//!
+//! Some of them use `PSUBSCRIBE *`, as an ordinary subscriber may. With several chains, that is
+//! accepted even if a chain is down. If it may then miss messages, its connection is closed once a
+//! new one would miss none.
 
-use crate::resp::chains::{Start, Topic};
+use crate::resp::chains::{Chains, Start, Topic};
 use crate::resp::command::{
     ALL_KEYS, Action, Call, Change, Channels, Command, CommandResult, Flags,
 };
@@ -17,7 +21,11 @@ use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
 use crate::resp::words::pattern;
 use chainring_commands::Reply;
-use chainring_commands::channel::SENTINEL_EVENTS;
+use chainring_commands::channel::{SENTINEL_EVENTS, is_reserved};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
 
 pub(super) const SUBSCRIBE: Command = Command {
     name: "SUBSCRIBE",
@@ -103,6 +111,9 @@ const MAX_BYTES: usize = 16 << 20;
 /// pattern.
 const MAX_PATTERNS: usize = 1024;
 
+/// The interval at which a subscriber that may miss messages checks whether all chains are back.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
 const NO_MEMBER: Reply = Reply::error(
     "TRYAGAIN this node gets no messages while it is no member of the chain; nothing was changed",
 );
@@ -123,11 +134,30 @@ fn is_of_sentinels(name: &[u8], topic: Topic) -> bool {
         }
 }
 
+/// Returns whether there are several chains, and the connection's subscriptions and the `new` ones
+/// may all be meant for Sentinel's events. No chain's failure may refuse such a client.
+fn may_be_sentinel_client(call: &Call<'_>, topic: Topic, new: &[&[u8]]) -> bool {
+    let has_only_events = |topic| {
+        call.settings.subscriptions.names(topic).iter().all(|name| is_of_sentinels(name, topic))
+    };
+    call.shared.chains.as_ref().is_some_and(|chains| chains.node().count() > 1)
+        && new.len() + count(call, topic) <= MAX_EVENTS
+        && new.iter().all(|name| is_of_sentinels(name, topic))
+        && Topic::ALL.into_iter().all(has_only_events)
+}
+
+/// Returns whether a published message can reach the command's subscriptions.
+fn can_get_messages(call: &Call<'_>, topic: Topic) -> bool {
+    call.client.rights().has(Rights::READ)
+        && !(topic == Topic::Channel && call.words[1..].iter().all(|name| is_reserved(name)))
+}
+
 /// Starts a subscription. If it can receive messages from the replicated log, orders it after the
 /// delivery of earlier messages.
 fn start(call: &mut Call<'_>, topic: Topic, change: Change) -> CommandResult {
-    if starts_messages(call, topic) {
-        return Ok(Action::AfterDelivery { change, subscribes: true });
+    let is_optional = may_be_sentinel_client(call, topic, &call.words[1..]);
+    if can_get_messages(call, topic) && (is_optional || starts_messages(call, topic)) {
+        return Ok(Action::AfterDelivery { change, subscribes: true, is_optional });
     }
     change(call, None).map(Action::Reply)
 }
@@ -135,7 +165,8 @@ fn start(call: &mut Call<'_>, topic: Topic, change: Change) -> CommandResult {
 /// Unsubscribes after the acknowledged messages are delivered, except in `EXEC`, which cannot wait.
 fn stop(call: &mut Call<'_>, change: Change) -> CommandResult {
     if call.settings.subscriptions.listener().is_some() && !call.settings.transaction.is_running {
-        return Ok(Action::AfterDelivery { change, subscribes: false });
+        let is_optional = may_be_sentinel_client(call, Topic::Channel, &[]);
+        return Ok(Action::AfterDelivery { change, subscribes: false, is_optional });
     }
     change(call, None).map(Action::Reply)
 }
@@ -145,11 +176,10 @@ fn stop(call: &mut Call<'_>, change: Change) -> CommandResult {
 fn starts_messages(call: &Call<'_>, topic: Topic) -> bool {
     let node = call.shared.chains.as_ref().filter(|it| !it.has_old_chain()).map(|it| it.node());
     let Some(member) = node.and_then(|node| node.member(node.own_chain())) else { return false };
-    let is_event = |name: &&[u8]| {
-        (!member.has_lease || matches!(name, [b'+' | b'-', ..])) && is_of_sentinels(name, topic)
-    };
-    call.client.rights().has(Rights::READ)
-        && !(topic == Topic::Channel && call.words[1..].iter().all(is_event))
+    member.has_lease
+        || node.is_some_and(|node| node.count() > 1)
+        || topic != Topic::Channel
+        || !call.words[1..].iter().all(|name| is_of_sentinels(name, topic))
 }
 
 fn subscribe(call: &mut Call<'_>, topic: Topic, from: Option<&Start>) -> Result<Reply, Reply> {
@@ -165,7 +195,11 @@ fn subscribe(call: &mut Call<'_>, topic: Topic, from: Option<&Start>) -> Result<
         return Err(Reply::Error(text.into()));
     }
     patterns.iter().try_for_each(|text| pattern(text).map(drop))?;
-    if let Err(refusal) = listen(call) {
+    if may_be_sentinel_client(call, topic, names) {
+        if can_get_messages(call, topic) {
+            listen_or_close_later(call, call.chains()?);
+        }
+    } else if let Err(refusal) = listen(call) {
         let has = &call.settings.subscriptions;
         if names.len() + count(call, topic) > MAX_EVENTS {
             let text = format!("ERR a connection can have at most {MAX_EVENTS} subscriptions");
@@ -202,11 +236,31 @@ fn listen(call: &mut Call<'_>) -> Result<(), Reply> {
         return Err(OLD_CHAIN);
     }
     call.needs(Rights::READ)?;
+    listen_as_member(call, chains)
+}
+
+fn listen_as_member(call: &mut Call<'_>, chains: &Chains) -> Result<(), Reply> {
     chains.node().member(chains.node().own_chain()).ok_or(NO_MEMBER)?;
     if call.settings.subscriptions.listener().is_none() {
         call.settings.subscriptions.listen(chains.events().subscribers.listen(call.client));
     }
     Ok(())
+}
+
+/// Registers the connection for the messages that the node gets. Unless those are all, closes it
+/// when every chain delivers, so that its client notices the gap and subscribes again.
+fn listen_or_close_later(call: &mut Call<'_>, chains: &Chains) {
+    if listen_as_member(call, chains).is_ok() && chains.is_relaying() {
+        return;
+    }
+    let (chains, client, limit) =
+        (chains.clone(), Arc::clone(call.client), call.service.deadline());
+    call.settings.subscriptions.closer.insert(JoinSet::new()).spawn(async move {
+        while !chains.await_live_chains(limit).await {
+            sleep(POLL_INTERVAL).await;
+        }
+        client.kill();
+    });
 }
 
 fn unsubscribe(call: &mut Call<'_>, topic: Topic) -> Result<Reply, Reply> {

@@ -7,11 +7,17 @@ use crate::resp::command::{Call, Change, Command};
 use crate::resp::item::UNAVAILABLE;
 use crate::resp::wire::{Protocol, Words};
 use chainring_commands::Reply;
+use std::time::Duration;
+
+/// How long a change of subscriptions waits for earlier messages, if that is optional.
+const BRIEF_WAIT: Duration = Duration::from_millis(500);
 
 /// A change of subscriptions that waits until earlier messages are delivered.
 pub(super) struct Deferred {
     words: Vec<Vec<u8>>,
     change: Change,
+    /// Whether the change is made even if the wait fails.
+    is_optional: bool,
     /// The memory that `words` holds.
     pub(super) bytes: usize,
     /// The number of input bytes buffered after this command when it began to wait for message
@@ -76,17 +82,20 @@ impl Connection {
 
     /// Makes a command wait for the connection's earlier commands, and then for the delivery of all
     /// acknowledged messages. No later command is read meanwhile.
-    pub(super) fn defer(&mut self, words: &Words<'_>, change: Change) {
+    pub(super) fn defer(&mut self, words: &Words<'_>, change: Change, is_optional: bool) {
         let bytes = words.iter().map(|word| size_of::<Vec<u8>>() + word.len()).sum();
         let words = words.iter().map(|word| word.to_vec()).collect();
-        self.deferred = Some(Box::new(Deferred { words, change, bytes, buffered: None }));
+        self.deferred =
+            Some(Box::new(Deferred { words, change, is_optional, bytes, buffered: None }));
         self.queue(SlotState::Exclusive, false);
-        self.exclusive = Some(Box::new(|service, shared| {
+        self.exclusive = Some(Box::new(move |service, shared| {
             Box::pin(async move {
-                match &shared.chains {
-                    Some(chains) if chains.await_delivery(service.deadline()).await => Reply::OK,
-                    _ => UNAVAILABLE,
-                }
+                let has_passed = match &shared.chains {
+                    Some(chains) if is_optional => chains.await_live_chains(BRIEF_WAIT).await,
+                    Some(chains) => chains.await_delivery(service.deadline()).await,
+                    None => false,
+                };
+                if has_passed { Reply::OK } else { UNAVAILABLE }
             })
         }));
     }
@@ -96,12 +105,14 @@ impl Connection {
     pub(super) fn resume(&mut self, slot: u64, reply: Reply) -> Reply {
         let is_its_slot = slot == self.first && self.is_listing();
         let Some(deferred) = self.deferred.take_if(|_| is_its_slot) else { return reply };
-        if reply != Reply::OK {
+        let has_passed = reply == Reply::OK;
+        if !has_passed && !deferred.is_optional {
             self.shed();
             self.leave_if_cut_off();
             return reply;
         }
-        self.is_delivered = !self.stalled && deferred.buffered == Some(self.reader.waiting());
+        self.is_delivered =
+            has_passed && !self.stalled && deferred.buffered == Some(self.reader.waiting());
         let words: Vec<_> = deferred.words.iter().map(Vec::as_slice).collect();
         let mut call = Call {
             command: &Command::NEW,
@@ -118,7 +129,9 @@ impl Connection {
             call.resolve().and_then(|()| (deferred.change)(&mut call, None));
         if let Reply::Pushes(_) = reply {
             self.slots[0].silent = false;
-            self.confirm_after(slot, None);
+            if has_passed {
+                self.confirm_after(slot, None);
+            }
         }
         reply
     }
