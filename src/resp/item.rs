@@ -22,6 +22,8 @@ pub(super) struct Item {
     pub(super) writes: bool,
     /// Whether the command blocks until an element is available and then consumes it.
     pub(super) is_blocking_pop: bool,
+    /// Whether the command may publish, and so waits for earlier commands for other chains.
+    pub(super) may_publish: bool,
     /// The known size of the values that the command reads, if they are large.
     pub(super) stored: usize,
     /// Whether the command has turned out to be too long or too large for a brief read.
@@ -63,8 +65,6 @@ pub(super) enum Then {
     /// Delay the reply to a list push until these blocked moves (such as `BLMOVE`) have moved the
     /// element.
     Feed(Moves),
-    /// Nothing, but send this message only after the earlier commands for other chains.
-    Publish,
 }
 
 /// The error for a single command that exceeds the size limits.
@@ -98,6 +98,7 @@ impl Item {
             reads,
             writes,
             is_blocking_pop: false,
+            may_publish: false,
             stored: 0,
             is_large: false,
             inner: None,

@@ -106,6 +106,7 @@ pub(super) struct Needs {
     pub(super) writes: bool,
     /// Whether one of them is not worth trying as a read.
     pub(super) is_logged: bool,
+    pub(super) may_publish: bool,
 }
 
 impl Needs {

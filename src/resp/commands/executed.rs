@@ -102,10 +102,13 @@ fn route(call: &mut Call<'_>) -> CommandResult {
         && let Some(moves) = chains.events().waiters.moves_from(main_row(db, words[1]))
     {
         item.then = Then::Feed(moves);
-    } else if chain.is_none() && matches!(spec.group(), "pubsub" | "scripting") {
-        item.then = Then::Publish;
     }
-    Ok(Action::Run(Item { stored, key, ..item }))
+    Ok(Action::Run(Item { stored, key, may_publish: may_publish(spec), ..item }))
+}
+
+/// Returns whether a command may publish a message other than a keyspace notification.
+pub(super) fn may_publish(spec: &Spec) -> bool {
+    matches!(spec.group(), "pubsub" | "scripting")
 }
 
 /// Returns whether an `XREADGROUP` has the option `BLOCK`.

@@ -165,6 +165,7 @@ fn encode(
     needs: &mut Needs,
 ) -> Result<(), Reply> {
     needs.writes |= !spec.is_read_only();
+    needs.may_publish |= executed::may_publish(spec);
     if spec.is_eval() {
         let script = script::called(chains, spec, words)?;
         run.command(0, script::by_sha(spec, &script, words), false, 0);
@@ -286,11 +287,10 @@ fn exec(call: &mut Call<'_>) -> CommandResult {
     });
     call.settings.transaction.is_running = false;
     added?;
-    let Steps { db, needs: Needs { scripts, writes, is_logged }, .. } = made;
-    let usual = if chain.is_none() { Then::Publish } else { Then::Nothing };
-    let then = if db == call.settings.db { usual } else { Then::Select(db) };
+    let Steps { db, needs: Needs { scripts, writes, is_logged, may_publish }, .. } = made;
+    let then = if db == call.settings.db { Then::Nothing } else { Then::Select(db) };
     let (reads, inner) = ((!is_logged).then_some(Reads::Any), (user, scripts));
-    let item = Item { key, reads, writes, inner: Some(Box::new(inner)), then, ..item };
+    let item = Item { key, reads, writes, may_publish, inner: Some(Box::new(inner)), then, ..item };
     check_size(chains.limits(), item.size()).map(|()| Action::Run(item))
 }
 
@@ -363,6 +363,7 @@ impl Steps {
         run.append(items.as_bytes());
         self.needs.writes |= needs.writes;
         self.needs.is_logged |= needs.is_logged;
+        self.needs.may_publish |= needs.may_publish;
         needs.scripts.into_iter().for_each(|script| self.needs.add_script(script));
     }
 

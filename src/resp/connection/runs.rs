@@ -145,12 +145,13 @@ impl Runs {
         free
     }
 
-    /// Returns the slot of the first `PUBLISH` behind an unanswered command for another chain.
-    fn first_held_message(&self) -> Option<u64> {
-        let (first, others) = self.queues.split_first()?;
-        let oldest = others.iter().filter_map(|it| Some(it.commands().front()?.slot)).min()?;
-        let is_held = |it: &&Queued| it.slot > oldest && matches!(it.item.then, Then::Publish);
-        first.commands().iter().find(is_held).map(|it| it.slot)
+    /// Returns the slot of the first command for `chain` that may publish, and is behind an
+    /// unanswered command for another chain. Its message may announce that command's write.
+    fn first_held_message(&self, chain: usize) -> Option<u64> {
+        let others = self.queues.iter().enumerate().filter(|(other, _)| *other != chain);
+        let oldest = others.filter_map(|(_, it)| Some(it.commands().front()?.slot)).min()?;
+        let is_held = |it: &&Queued| it.slot > oldest && it.item.may_publish;
+        self.queues[chain].commands().iter().find(is_held).map(|it| it.slot)
     }
 
     fn count_in(&mut self, item: &Item) {
@@ -227,9 +228,10 @@ impl Connection {
         // large value.
         let width = if self.shared.chains.is_none() { self.window.width() } else { usize::MAX };
         let mut reading = self.runs.queues.iter().filter(|queue| queue.is_reading()).count();
-        let held = self.shared.chains.as_ref().and_then(|_| self.runs.first_held_message());
+        let spans_chains = self.runs.queues.len() > 1 && self.shared.chains.is_some();
         for chain in 0..self.runs.queues.len() {
-            let before = held.filter(|_| chain == 0).map_or(before, |held| held.min(before));
+            let held = if spans_chains { self.runs.first_held_message(chain) } else { None };
+            let before = held.map_or(before, |held| held.min(before));
             if self.send_run(chain, before, reading < width) {
                 (any, reading) =
                     (true, reading + usize::from(self.runs.queues[chain].is_reading()));
