@@ -117,14 +117,35 @@ fn messages_and_notifications_cross_chains() {
         let event = format!("[pmessage *:set __keyevent@0__:set {key}]");
         subscribers.iter_mut().for_each(|subscriber| subscriber.hears(&event));
     }
-    // A message waits for the pipeline's earlier writes to other chains.
-    cluster.process(1).signal(Signal::STOP);
-    client.send(&format!("PING; DEL {}; PUBLISH a:set second", key_of_chain(1, 2)));
-    client.hears("PONG");
-    ask(&cluster, 0, "PUBLISH a:set first");
-    cluster.process(1).signal(Signal::CONT);
-    subscribers[1].hears("[pmessage *:set a:set first]");
-    subscribers[1].hears("[pmessage *:set a:set second]");
+}
+
+#[test]
+fn a_message_waits_for_earlier_commands_for_other_chains() {
+    let cluster = three_chains();
+    let publish = "redis.call('PUBLISH','c','last')";
+    let library = format!("#!lua~name=l\nredis.register_function('f',function()~{publish}~end)");
+    assert_eq!(ask(&cluster, 0, &format!("FUNCTION LOAD REPLACE {library}")), "l");
+    let mut subscriber = subscriber(&cluster, 0, "subscribe c");
+    let keys = [0, 1, 2].map(|chain| key_of_chain(chain, 3));
+    for (chain, line) in [
+        (0, "PUBLISH c last".into()),
+        (0, "MULTI; SELECT 1; PUBLISH c last; EXEC".into()),
+        (1, format!("MULTI; DEL {}; PUBLISH c last; EXEC", keys[1])),
+        (1, format!("EVAL {publish} 1 {}", keys[1])),
+        (1, format!("FCALL f 1 {}", keys[1])),
+    ] {
+        cluster.process(2).signal(Signal::STOP);
+        let mut client = Client::of(&cluster, 0);
+        client.send(&format!("PING; DEL {}; {line}", keys[2]));
+        client.hears("PONG");
+        // A script takes two rounds if it is first tried as a read.
+        for _ in 0..2 {
+            ask(&cluster, 0, &format!("MULTI; DEL {}; PUBLISH c first; EXEC", keys[chain]));
+            assert_eq!(subscriber.next().unwrap(), "[message c first]", "{line}");
+        }
+        cluster.process(2).signal(Signal::CONT);
+        subscriber.hears("[message c last]");
+    }
 }
 
 fn key_of_chain(chain: usize, chains: usize) -> String {
