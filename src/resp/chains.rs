@@ -387,7 +387,7 @@ impl Chains {
             let mut pending = match sent {
                 Some(pending) => pending,
                 None => {
-                    Box::pin(this.find_scripts(&mut request.scripts)).await;
+                    Box::pin(this.find_scripts(&mut request.scripts, request.bytes.len())).await?;
                     submit(&this, &request)
                 }
             };

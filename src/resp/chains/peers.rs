@@ -6,8 +6,9 @@
 use super::calls::{FEW_TRIES, Network, PAUSE, Packet, Request, Response, TRIES};
 use super::scripts::Scripts;
 use super::updates::{Arrival, Change};
-use super::{Chains, lock};
+use super::{Chains, Failure, lock};
 use crate::resp::Position;
+use chainring_commands::limits::ENTRY_BYTES;
 use chainring_model::kv::{Key, Value};
 use chainring_runtime::codec::decode_message;
 use futures_util::future::join_all;
@@ -60,7 +61,12 @@ impl Chains {
     }
 
     /// Replaces [missing](Scripts::missing) scripts with other nodes' copies, or else drops them.
-    pub(super) async fn find_scripts(&self, scripts: &mut Vec<Value>) {
+    /// Fails if they make a run too large, whose commands have `bytes`.
+    pub(super) async fn find_scripts(
+        &self,
+        scripts: &mut Vec<Value>,
+        bytes: usize,
+    ) -> Result<(), Failure> {
         let find = |script: &Value| match Scripts::is_missing(script) {
             true => self.scripts().get(Scripts::sha(script)),
             false => Some(script.clone()),
@@ -69,6 +75,10 @@ impl Chains {
         let mut seen = HashSet::new();
         let distinct = scripts.iter().filter_map(|it| Some((Scripts::sha(it), find(it)?)));
         *scripts = distinct.filter(|it| seen.insert(it.0)).map(|it| it.1).collect();
+        let bytes = bytes + scripts.iter().map(|script| script.len()).sum::<usize>();
+        // A run of several commands may exceed a low limit for one.
+        let limit = self.limits().map_or(0, |it| it.command_bytes).max(ENTRY_BYTES);
+        if bytes <= limit { Ok(()) } else { Err(Failure::TooLarge) }
     }
 
     /// Ends the slow scripts of all nodes that answer, and returns whether there were any.

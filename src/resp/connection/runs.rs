@@ -9,7 +9,7 @@
 
 use super::{Connection, Finished, Permit, SlotState};
 use crate::resp::Share;
-use crate::resp::chains::{Failure, RunOptions, RunResult, Stamps};
+use crate::resp::chains::{Failure, RunOptions, RunResult, Scripts, Stamps};
 use crate::resp::item::{self, Item, TOO_LARGE, Then, UNAVAILABLE};
 use crate::resp::split::{Kind, Split};
 use crate::resp::wire::Protocol;
@@ -173,12 +173,15 @@ impl Runs {
 fn next_run(queue: &Queue<Queued>, before: u64) -> Option<(queue::Run, RunOptions<'_>)> {
     let first = queue.commands().front().filter(|first| first.slot < before)?;
     let (mut user, mut bytes) = (None, 0);
+    // The size of a missing script is not known, so only the first command may bring one.
+    let is_counted = |it: &Value| !Scripts::is_missing(it) || first.item.scripts().contains(it);
     let run = queue.next_run(|next @ Queued { slot, item, protocol }| {
         let its = item.inner.as_ref().and_then(|inner| inner.0.as_ref());
         let fits = std::ptr::eq(next, first)
             || bytes + item.size() + item.stored <= RUN_BYTES
                 && !first.item.is_large
                 && item.operation.is_none()
+                && item.scripts().iter().all(is_counted)
                 && *slot < before
                 && *protocol == first.protocol
                 && user.zip(its).is_none_or(|(user, its)| Arc::ptr_eq(user, its));
