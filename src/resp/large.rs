@@ -39,6 +39,20 @@ pub(super) struct Large {
     has_timed_out: AtomicBool,
 }
 
+/// The futures that end the waits of a large request. By default they never do.
+pub(super) struct Timeouts {
+    /// Ends the wait for its turn. Nothing was changed then.
+    pub turn: BoxFuture<'static, ()>,
+    /// Ends the wait for its result, which is then unknown.
+    pub result: BoxFuture<'static, ()>,
+}
+
+impl Default for Timeouts {
+    fn default() -> Self {
+        Timeouts { turn: pending().boxed(), result: pending().boxed() }
+    }
+}
+
 impl Large {
     /// Makes room for one command of this size and the replies to [`READS`] reads, with slack.
     pub fn new(command_bytes: usize) -> Self {
@@ -51,20 +65,18 @@ impl Large {
         }
     }
 
-    /// Executes a request that was too large to be brief, when it is its turn. A write has two
-    /// futures: the first ends the wait for its turn, and the second the wait for its result.
+    /// Executes a request that was too large to be brief, when it is its turn.
     pub async fn run(
         &self,
         ordinary: &Budget,
         chains: &Chains,
         request: Request,
         began: std::time::Instant,
-        left: Option<[BoxFuture<'static, ()>; 2]>,
+        timeouts: Timeouts,
     ) -> RunResult {
-        let [left, abandoned] = left.unwrap_or_else(|| [pending().boxed(), pending().boxed()]);
         let turn = tokio::select! {
             biased;
-            () = left => return Err(Failure::Unavailable),
+            () = timeouts.turn => return Err(Failure::Unavailable),
             turn = self.turn(ordinary) => turn,
         };
         if ordinary.has_stalled(began) {
@@ -73,7 +85,7 @@ impl Large {
         tokio::select! {
             biased;
             result = chains.run_large(request, turn) => result,
-            () = abandoned => Err(Failure::Unknown),
+            () = timeouts.result => Err(Failure::Unknown),
         }
     }
 

@@ -11,6 +11,7 @@ use super::{Connection, Finished, Permit, SlotState};
 use crate::resp::Share;
 use crate::resp::chains::{Failure, RunOptions, RunResult, Scripts, Stamps};
 use crate::resp::item::{self, Item, TOO_LARGE, Then, UNAVAILABLE};
+use crate::resp::large::Timeouts;
 use crate::resp::split::{Kind, Split};
 use crate::resp::wire::Protocol;
 use chainring_commands::{Answer, Answers, Reply};
@@ -272,13 +273,17 @@ impl Connection {
             let items = &mut items.map(|item| &item.bytes[..]);
             let request = chains.request(of, options, items, scripts, &mut self.runs.stamps);
             let (shared, chains) = (Arc::clone(&self.shared), chains.clone());
-            let blocking = self.blocking.as_ref().filter(|_| run.is_persistent);
-            let left = blocking.map(|it| [Duration::ZERO, deadline].map(|wait| it.abandoned(wait)));
-            // A write must not begin after its client may have given up.
-            let late = || [tokio::time::sleep(deadline).boxed(), std::future::pending().boxed()];
-            let left = left.or_else(|| is_logged.then(late));
+            let mut timeouts = Timeouts::default();
+            if let Some(blocking) = self.blocking.as_ref().filter(|_| run.is_persistent) {
+                timeouts.turn = blocking.abandoned(Duration::ZERO);
+                timeouts.result = blocking.abandoned(deadline);
+            } else if is_logged {
+                // A write must not begin after its client may have given up.
+                timeouts.turn = tokio::time::sleep(deadline).boxed();
+            }
             self.running.push_operation(Box::pin(async move {
-                let result = shared.large.run(&shared.budget, &chains, request, began, left).await;
+                let result =
+                    shared.large.run(&shared.budget, &chains, request, began, timeouts).await;
                 Finished::Run(chain, result, began)
             }));
         } else if let Some(bytes) = expects.filter(|_| !is_logged && room.is_none()) {
