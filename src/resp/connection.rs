@@ -464,7 +464,9 @@ impl Connection {
     /// the client tries another node.
     fn leave_if_cut_off(&mut self) {
         self.is_sent_away |= !self.stays_when_cut_off() && self.service.is_cut_off();
-        self.closing |= self.is_sent_away;
+        if self.is_sent_away {
+            self.close_as_cut_off();
+        }
     }
 
     /// Returns the reply queue entry with sequence number `slot`, unless its reply has been
