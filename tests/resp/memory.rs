@@ -56,6 +56,8 @@ pub struct State {
     pub most_by_key: usize,
     /// Pages listed.
     pub scans: usize,
+    /// Whether the server says that it reaches no majority.
+    pub is_cut_off: bool,
 }
 
 impl State {
@@ -196,6 +198,10 @@ impl Service for Memory {
     /// A slow service takes all the time that it may.
     fn deadline(&self) -> Duration {
         if self.delay.is_zero() { TIMEOUT } else { self.delay }
+    }
+
+    fn is_cut_off(&self) -> bool {
+        self.state().is_cut_off
     }
 
     fn full(&self, key: &Key) -> Option<String> {

@@ -5,6 +5,7 @@ use chainring::resp::{Guard, May, PasswordHash, Terms, User};
 use chainring_commands::{Spec, lookup};
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
+use std::time::Duration;
 
 const ALL: &[May] = &[May::Read, May::Write, May::Admin];
 const NO_CHANNEL: &str = "No permissions to access a channel";
@@ -218,6 +219,44 @@ async fn a_broadcast_names_only_the_keys_that_its_user_may_read() {
     client.ask("HELLO 3\nCLIENT TRACKING ON BCAST").await;
     owner.ask("SET hidden 1\nMSET app:1 1 hidden 2").await;
     client.expect(b">2\r\n$10\r\ninvalidate\r\n*1\r\n$5\r\napp:1\r\n").await;
+}
+
+/// Connects a tracking client, and the target of its invalidations. Nothing but the redirect makes
+/// a server that is cut off close that target.
+async fn redirecting(server: &TestServer) -> (Client, Client) {
+    let (mut client, mut target) = (server.connect().await, server.connect().await);
+    let id = target.ask("CLIENT ID").await;
+    assert!(target.ask("HELLO 3\nCONFIG SET read-policy eventual").await.ends_with("+OK"));
+    let lines = format!("HELLO 3\nCLIENT TRACKING ON BCAST REDIRECT {}", &id[1..]);
+    assert!(client.ask(&lines).await.ends_with("+OK"));
+    (client, target)
+}
+
+#[tokio::test]
+async fn a_redirect_ends_when_its_target_logs_in_as_another_user() {
+    let (server, ..) = start(users(ALL, "app:*", "*")).await;
+    let (mut client, mut target) = redirecting(&server).await;
+    client.ask("SET k 1").await;
+    target.expect(b">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n").await;
+    assert_eq!(target.ask("AUTH app p").await, "+OK");
+    server.connect().await.ask("SET hidden 1").await;
+    client.expect(b">2\r\n$21\r\ntracking-redir-broken\r\n").await;
+    target.send(b"PING\r\nQUIT\r\n").await;
+    assert_eq!(target.rest().await, b"+PONG\r\n+OK\r\n");
+}
+
+#[tokio::test]
+async fn a_server_that_is_cut_off_closes_the_target_of_a_redirect() {
+    let memory = Memory::slow(Path::Chains(1), Duration::from_millis(20));
+    let server = TestServer::open(memory.clone(), Terms::default()).await;
+    // The second client comes too late to be closed with the others, and misses a deadline.
+    for line in ["", "GET away:k\r\n"] {
+        let (mut client, mut target) = redirecting(&server).await;
+        memory.state().is_cut_off = true;
+        client.send(line.as_bytes()).await;
+        client.rest().await;
+        assert_eq!(target.rest().await, b"");
+    }
 }
 
 #[tokio::test]
