@@ -1,5 +1,6 @@
 //! The limits of `[limits]`, large reads and long scripts, on real clusters.
 
+use crate::batches::client::Client;
 use crate::harness::{Cluster, Protocol, Setup, answer, eventually, run};
 use redis::{Commands, RedisResult, cmd};
 use std::collections::BTreeSet;
@@ -22,12 +23,22 @@ pub fn await_limits(cluster: &Cluster) {
     }
 }
 
+/// Gives a cluster file a long deadline, and further tables.
+fn extend(file: &Path, tables: &str) {
+    let text = fs::read_to_string(file).unwrap().replace("deadline = 5000", "deadline = 60000");
+    fs::write(file, format!("{text}\n{tables}\n")).unwrap();
+}
+
+fn one_node(protocol: Protocol, change: fn(&Path)) -> Cluster {
+    let (options, before_start) = (&["--nodes", "1"], Some(change));
+    let cluster = Cluster::set_up(Setup { protocol, options, before_start, ..Setup::default() });
+    await_limits(&cluster);
+    cluster
+}
+
 fn start(protocol: Protocol, trace: bool) -> Cluster {
-    let limit = |file: &Path| {
-        let text = fs::read_to_string(file).unwrap().replace("deadline = 5000", "deadline = 60000");
-        let limits = "[limits]\nvalue-size = '3 MiB'\ncommand-size = '20 MiB'";
-        fs::write(file, format!("{text}\n{limits}\n")).unwrap();
-    };
+    let limit =
+        |file: &Path| extend(file, "[limits]\nvalue-size = '3 MiB'\ncommand-size = '20 MiB'");
     let cluster =
         Cluster::set_up(Setup { protocol, trace, before_start: Some(limit), ..Setup::default() });
     await_limits(&cluster);
@@ -169,14 +180,8 @@ fn lowered_limits_ask_for_a_restart_and_hide_nothing_from_an_export() {
 
 #[test]
 fn pops_with_large_replies_wait_for_memory_and_lose_nothing() {
-    let little_memory = |file: &Path| {
-        let text = fs::read_to_string(file).unwrap().replace("deadline = 5000", "deadline = 60000");
-        fs::write(file, text + "\n[clients]\nmemory-mib = 64\nbuffer-mib = 16\n").unwrap();
-    };
-    let options = &["--nodes", "1"];
-    let cluster =
-        Cluster::set_up(Setup { options, before_start: Some(little_memory), ..Setup::default() });
-    await_limits(&cluster);
+    let little_memory = |file: &Path| extend(file, "[clients]\nmemory-mib = 64\nbuffer-mib = 16");
+    let cluster = one_node(Protocol::Chain, little_memory);
     let length = || answer(|| cluster.connect(0).llen::<_, u8>("jobs"));
     (0..12).for_each(|job: u8| cluster.connect(0).rpush("jobs", vec![job; 7 * MIB]).unwrap());
     let pops = ["LPOP jobs\r\nQUIT\r\n", "BLPOP jobs 0\r\nQUIT\r\n"].repeat(6);
@@ -198,4 +203,22 @@ fn pops_with_large_replies_wait_for_memory_and_lose_nothing() {
     }));
     let jobs = BTreeSet::from_iter(readers.into_iter().map(|reader| reader.join().unwrap()));
     assert!(jobs.into_iter().eq(0..12));
+}
+
+#[test]
+fn scripts_that_are_found_late_count_for_the_size_of_a_transaction() {
+    let cluster =
+        one_node(Protocol::Chain, |file| extend(file, "[limits]\ncommand-size = '6 MiB'"));
+    let (mut client, mut other) = (Client::of(&cluster, 0), Client::of(&cluster, 0));
+    let scripts = Vec::from_iter((0..7).map(|n| format!("--{n}{}", "x".repeat(1_000_000))));
+    // A long transaction looks its scripts up as their calls arrive.
+    client.is(&format!("MULTI; SET k {}", scripts[0]), "OK; QUEUED");
+    for script in &scripts {
+        let sha = chainring_commands::script_sha(script.as_bytes()).escape_ascii().to_string();
+        client.is(&format!("EVALSHA {sha} 0"), "QUEUED");
+        other.is(&format!("SCRIPT LOAD {script}"), &sha);
+    }
+    let reply = client.ask("EXEC");
+    assert!(reply.contains("more than one command may"), "{reply}");
+    client.is("EXISTS k", "0");
 }
