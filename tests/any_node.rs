@@ -16,6 +16,16 @@ fn ask(cluster: &Cluster, node: usize, line: &str) -> String {
     reply
 }
 
+/// Does the same also after `UNKNOWN`, for commands that may run twice.
+fn repeat(cluster: &Cluster, node: usize, line: &str) -> String {
+    let mut reply = String::new();
+    eventually(line, || {
+        reply = ask(cluster, node, line);
+        !reply.contains("-UNKNOWN")
+    });
+    reply
+}
+
 fn subscriber(cluster: &Cluster, node: usize, line: &str) -> Client {
     let mut client = Client::of(cluster, node);
     eventually(line, || client.ask(line) == format!("[{line} 1]"));
@@ -43,21 +53,24 @@ fn scan(cluster: &mut Cluster, command: &str, between: fn(&mut Cluster, usize, u
 
 fn check_cursors_and_scripts(cluster: &mut Cluster) {
     let keys = String::from_iter((0..40).map(|n| format!(" k{n} v")));
-    assert_eq!(ask(cluster, 0, &format!("MSET{keys}")), "OK");
+    await_limits(cluster);
+    assert_eq!(repeat(cluster, 0, &format!("MSET{keys}")), "OK");
     let sha = ask(cluster, 0, "SCRIPT LOAD return~7");
     let names = scan(cluster, "SCAN", |cluster, node, page| {
         if page < 2 {
             cluster.kill(node);
             cluster.restart(node);
             let line = "MULTI; EVALSHA 59b6ab2fbe0ee4b25733de0f62e6cda4899ef8e9 0; EXEC";
-            assert_eq!(ask(cluster, node, line), "OK; QUEUED; [7]");
+            assert_eq!(repeat(cluster, node, line), "OK; QUEUED; [7]");
         }
     });
     assert_eq!(names, Vec::from_iter(0..40));
     let call = format!("SCRIPT EXISTS {sha}; EVALSHA_RO {sha} 1 k1");
-    assert_eq!(ask(cluster, 1, &format!("{call}; SCRIPT FLUSH")), "[1]; 7; OK");
-    assert!(ask(cluster, 0, &call).starts_with("[0]; -NOSCRIPT"));
-    assert_eq!([ask(cluster, 0, "EVAL return~7 0"), ask(cluster, 1, &call)], ["7", "[1]; 7"]);
+    assert_eq!(repeat(cluster, 1, &call), "[1]; 7");
+    assert_eq!(ask(cluster, 1, "SCRIPT FLUSH"), "OK");
+    let flushed = repeat(cluster, 0, &call);
+    assert!(flushed.starts_with("[0]; -NOSCRIPT"), "{flushed}");
+    assert_eq!([repeat(cluster, 0, "EVAL return~7 0"), repeat(cluster, 1, &call)], ["7", "[1]; 7"]);
 }
 
 #[test]
@@ -124,7 +137,7 @@ fn a_message_waits_for_earlier_commands_for_other_chains() {
     let cluster = three_chains();
     let publish = "redis.call('PUBLISH','c','last')";
     let library = format!("#!lua~name=l\nredis.register_function('f',function()~{publish}~end)");
-    assert_eq!(ask(&cluster, 0, &format!("FUNCTION LOAD REPLACE {library}")), "l");
+    assert_eq!(repeat(&cluster, 0, &format!("FUNCTION LOAD REPLACE {library}")), "l");
     let mut subscriber = subscriber(&cluster, 0, "subscribe c");
     let keys = [0, 1, 2].map(|chain| key_of_chain(chain, 3));
     for (chain, line) in [
@@ -156,13 +169,14 @@ fn key_of_chain(chain: usize, chains: usize) -> String {
 
 #[test]
 fn a_subscriber_is_closed_only_if_another_chain_has_forgotten_its_messages() {
-    let mut cluster = Cluster::made(&["--nodes", "2", "--chains", "2"]);
-    await_limits(&cluster);
+    let mut cluster = three_chains();
     let mut client = subscriber(&cluster, 1, "subscribe c");
     ask(&cluster, 0, "PUBLISH c first");
     client.hears("[message c first]");
     cluster.kill(0);
     cluster.restart(0);
+    // A node that starts waits only briefly for the others' counts.
+    eventually("it is counted", || ask(&cluster, 0, "PUBSUB NUMSUB c") == "[c 1]");
     assert_eq!(ask(&cluster, 0, "PUBLISH c heard"), "1");
     client.hears("[message c heard]");
     cluster.process(1).signal(Signal::STOP);

@@ -2,6 +2,7 @@
 
 use crate::harness::keys::{PASSWORD, user};
 use crate::harness::{Cluster, Protocol, Setup, answer, eventually, run};
+use crate::limits::await_limits;
 use crate::monitoring::{field, get, http, send};
 use redis::{Commands, RedisResult};
 use std::path::Path;
@@ -99,8 +100,8 @@ fn status_calls_a_chain_healthy_whose_writes_wait_for_a_busy_tail() {
     let (mut reader, mut writer) = (cluster.connect(2), cluster.connect(0));
     let code = "#!lua name=l\nredis.register_function{function_name = 'f', flags = {'no-writes'}, \
                 callback = function() while true do redis.call('GET', 'k') end end}";
-    redis::cmd("FUNCTION").arg(("LOAD", code)).exec(&mut reader).unwrap();
-    let () = writer.set("k", 1).unwrap();
+    answer(|| redis::cmd("FUNCTION").arg(("LOAD", "REPLACE", code)).exec(&mut reader));
+    let () = answer(|| writer.set("k", 1));
     // Such a read runs on the replica, and not on a snapshot.
     send::<()>(&mut reader, "CONFIG SET read-policy eventual").unwrap();
     let script = spawn(move || send(&mut reader, "FCALL_RO f 0"));
@@ -175,14 +176,16 @@ fn a_transaction_is_ended_before_its_node_counts_as_hung() {
     // Only the client's node has the low bound, so that a slow machine removes no head.
     cluster.give_file(2, |text| text.replace("'120s'", "'1500ms'"));
     cluster.restart_all();
+    await_limits(&cluster);
     let (connection, mut pipe) = (&mut cluster.connect(2), redis::pipe());
     let () = answer(|| connection.sadd("set", Vec::from_iter(0..10_000)));
     pipe.cmd("MULTI");
-    (0..5000).for_each(|_| _ = pipe.zunionstore("union", "set"));
+    // Each reads more than it writes, so that no machine reaches `command-size` first.
+    (0..5000).for_each(|_| _ = pipe.zunionstore("union", &["set"; 8]));
     pipe.exec(connection).unwrap();
     let error = send::<()>(connection, "EXEC").unwrap_err().to_string();
     assert!(error.contains("limit of 1000 ms (two thirds of `busy`"), "{error}");
-    assert_eq!(connection.exists("union"), Ok(false));
+    assert!(!answer::<bool>(|| connection.exists("union")));
     cluster.stop();
     let files = [0, 1, 2].map(|node| cluster.trace_file(node).display().to_string());
     assert!(run(&["replay", &files[0], &files[1], &files[2]]).status.success());

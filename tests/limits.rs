@@ -8,6 +8,7 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 const MIB: usize = 1 << 20;
 
@@ -148,8 +149,8 @@ fn any_node_kills_a_script_and_the_trace_replays() {
 #[test]
 fn lowered_limits_ask_for_a_restart_and_hide_nothing_from_an_export() {
     for protocol in [Protocol::Chain, Protocol::Ring] {
-        let (mut cluster, mut lines) = (Cluster::of(protocol, 1), vec![("SET string", 6)]);
-        await_limits(&cluster);
+        let mut cluster = one_node(protocol, |file| extend(file, ""));
+        let mut lines = vec![("SET string", 6)];
         if matches!(protocol, Protocol::Chain) {
             lines.extend([("RPUSH list first", 2), ("HSET hash f", 2), ("XADD stream 1 f", 2)]);
         }
@@ -185,6 +186,7 @@ fn pops_with_large_replies_wait_for_memory_and_lose_nothing() {
     let length = || answer(|| cluster.connect(0).llen::<_, u8>("jobs"));
     (0..12).for_each(|job: u8| cluster.connect(0).rpush("jobs", vec![job; 7 * MIB]).unwrap());
     let pops = ["LPOP jobs\r\nQUIT\r\n", "BLPOP jobs 0\r\nQUIT\r\n"].repeat(6);
+    let began = Instant::now();
     let clients = Vec::from_iter(pops.iter().map(|pop| {
         let mut client = TcpStream::connect(cluster.resp[0]).unwrap();
         client.write_all(pop.as_bytes()).unwrap();
@@ -193,7 +195,8 @@ fn pops_with_large_replies_wait_for_memory_and_lose_nothing() {
     eventually("unread replies fill half of the memory", || length() <= 7);
     // Pops that did not wait would take turns with these writes.
     (0..24).for_each(|round| cluster.connect(0).set("later", round).unwrap());
-    assert!(length() > 0);
+    // A pop waits for slow clients for ten seconds, and no longer.
+    assert!(length() > 0 || began.elapsed() >= Duration::from_secs(10));
     let readers = Vec::from_iter(clients.into_iter().map(|mut client| {
         std::thread::spawn(move || {
             let mut reply = Vec::new();

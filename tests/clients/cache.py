@@ -46,7 +46,7 @@ until(lambda: lost.hkeys("hash") == [b"lasting"])
 for number, name in enumerate(KEYS * 5):
     lost.set(name, number)
     assert lost.get(name) == b"%d" % number, "a client reads its own write"
-writer.mset(dict.fromkeys(KEYS, "old"))
+until(lambda: writer.mset(dict.fromkeys(KEYS, "old")))
 until(lambda: is_cached(lost, b"old") and is_cached(kept, b"old"))
 print("ready", flush=True)
 input()
