@@ -46,6 +46,7 @@ pub mod config;
 pub mod files;
 pub mod local;
 pub mod members;
+mod mutex;
 pub mod node;
 pub mod resp;
 pub mod status;

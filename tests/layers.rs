@@ -279,7 +279,7 @@ fn the_library_and_the_program_import_downward_only() {
     assert_layered(
         &[],
         &[
-            &["address", "files"],
+            &["address", "files", "mutex"],
             &base,
             &["config"],
             &["members"],

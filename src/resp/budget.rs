@@ -17,9 +17,10 @@
 //! [`Limits::memory_bytes`]: super::Limits::memory_bytes
 
 use super::window::{Share, Window};
+use crate::mutex::lock;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
@@ -203,12 +204,12 @@ impl Budget {
 
     /// Records that all operations of some connection have missed their deadline.
     pub(super) fn note_stall(&self) {
-        *self.stalled.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *lock(&self.stalled) = Some(Instant::now());
     }
 
     /// Returns whether a cluster stall was recorded after `since`.
     pub(super) fn has_stalled(&self, since: Instant) -> bool {
-        let stalled = *self.stalled.lock().unwrap_or_else(PoisonError::into_inner);
+        let stalled = *lock(&self.stalled);
         stalled.is_some_and(|stalled| stalled > since)
     }
 
@@ -248,8 +249,7 @@ impl Budget {
     }
 
     fn accounts(&self) -> MutexGuard<'_, HashMap<u64, Arc<Entry>>> {
-        // No code that holds this lock can panic half way through a change.
-        self.accounts.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.accounts)
     }
 }
 

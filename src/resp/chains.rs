@@ -58,7 +58,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::iter::once;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use subscribers::Subscribers;
 use time_wait::{TimeWait, lacks_time};
 use tokio::sync::{mpsc, oneshot};
@@ -453,11 +453,6 @@ pub(super) fn encoded(write: impl FnOnce(&mut RunWriter)) -> Vec<u8> {
     let mut items = RunWriter::without_header();
     write(&mut items);
     items.into_bytes()
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // No code that holds one of these locks can panic half way through a change.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl fmt::Debug for Chains {

@@ -9,12 +9,13 @@ use super::pushes::{Inbox, Push};
 use super::users::{Rights, User};
 use super::wire::Protocol;
 use super::words::printable;
+use crate::mutex::lock;
 use chainring_commands::{Reply, channel};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
 use tokio::sync::Notify;
 
@@ -203,13 +204,11 @@ impl Clients {
     }
 
     fn all(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Client>>> {
-        // Poisoning is harmless, since each change is one insertion or removal.
-        self.all.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.all)
     }
 
     fn unauthenticated(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Client>>> {
-        // Poisoning is harmless, since each change is one insertion or removal.
-        self.unauthenticated.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.unauthenticated)
     }
 }
 
@@ -417,8 +416,7 @@ impl Client {
     }
 
     fn details(&self) -> MutexGuard<'_, Details> {
-        // Poisoning is harmless, since each field is only replaced whole.
-        self.details.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.details)
     }
 }
 

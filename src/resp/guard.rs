@@ -18,6 +18,7 @@
 use super::client::{Client, Clients};
 use super::password::{Fingerprinter, one_per_cost};
 use super::users::{DEFAULT, Refusal, User};
+use crate::mutex::lock;
 use chainring_commands::Reply;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -242,7 +243,7 @@ impl Authenticator {
     /// The cache miss is counted before any await, so that a client cannot evade the count by
     /// disconnecting early.
     fn is_throttled(&self, address: IpAddr, misses: bool) -> bool {
-        let mut guesses = self.0.guesses.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut guesses = lock(&self.0.guesses);
         let left = |(wrong, since): &(u32, Instant)| {
             wrong.saturating_sub(u32::try_from(since.elapsed().as_secs()).unwrap_or(u32::MAX))
         };
@@ -366,7 +367,7 @@ impl Authenticator {
 
     /// Returns the backoff state of an origin, creating it if needed.
     fn backoff(&self, origin: Origin) -> Arc<tokio::sync::Mutex<Backoff>> {
-        let mut origins = self.0.origins.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut origins = lock(&self.0.origins);
         if origins.len() >= ORIGINS {
             let now = Instant::now();
             let matters = |backoff: &Arc<tokio::sync::Mutex<Backoff>>| {

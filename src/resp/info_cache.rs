@@ -1,8 +1,9 @@
 //! State that a server keeps between calls of `INFO` and `SENTINEL`.
 
 use super::Lines;
+use crate::mutex::lock;
 use std::hash::{BuildHasher, RandomState};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
@@ -64,13 +65,12 @@ impl Default for InfoCache {
 impl InfoCache {
     /// Locks the cached fields of `# Keyspace`.
     pub(super) fn databases(&self) -> MutexGuard<'_, Lines> {
-        // Poisoning is harmless, since the value is only replaced whole.
-        self.databases.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.databases)
     }
 
     /// Returns the master names under which `+switch-master` is published.
     pub(super) fn masters(&self) -> Vec<String> {
-        self.masters.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.masters).clone()
     }
 
     /// Records a master name that a client has asked for.
@@ -78,7 +78,7 @@ impl InfoCache {
     /// Ignores a name with white space. Other clients split `+switch-master` at spaces, so they
     /// would take a part of such a name for the new master's address, and log in there.
     pub(super) fn note_master(&self, name: String) {
-        let mut names = self.masters.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = lock(&self.masters);
         if !name.contains(char::is_whitespace) && !names.contains(&name) {
             names.push(name);
         }
@@ -94,8 +94,7 @@ impl InfoCache {
 
     /// Returns the recent number of commands per second, given the total number processed so far.
     pub(super) fn commands_a_second(&self, commands: u64) -> u64 {
-        let mut rate: MutexGuard<'_, Rate> =
-            self.rate.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut rate: MutexGuard<'_, Rate> = lock(&self.rate);
         let passed = rate.at.elapsed();
         if passed >= SPAN {
             let more = commands.saturating_sub(rate.commands);

@@ -4,9 +4,10 @@ use super::client::Client;
 use super::pushes::Push;
 use super::users::Rights;
 use super::wire::Words;
+use crate::mutex::lock;
 use chainring_commands::Bytes;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::UNIX_EPOCH;
 
 /// A monitor sees the values and messages of all users.
@@ -60,8 +61,7 @@ impl Monitors {
     }
 
     fn clients(&self) -> MutexGuard<'_, Vec<(Arc<Client>, u64)>> {
-        // Poisoning is harmless, since each change is one insertion or removal.
-        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.clients)
     }
 }
 

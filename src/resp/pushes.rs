@@ -1,9 +1,10 @@
 //! The invalidations and `MONITOR` lines that wait for a connection.
 
+use crate::mutex::lock;
 use chainring_commands::Bytes;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed, Ordering::SeqCst};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock};
 use std::task::{Context, Poll, Waker};
 
 /// Maximum memory of one connection's pushes, as for published messages.
@@ -104,8 +105,7 @@ impl Inbox {
     }
 
     fn queue(&self) -> MutexGuard<'_, Queue> {
-        // No code that holds this lock can panic half way through a change.
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.queue)
     }
 }
 

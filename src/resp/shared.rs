@@ -11,8 +11,9 @@ use super::monitors::Monitors;
 use super::stats::Stats;
 use super::tls::Tls;
 use super::wire::Bounds;
+use crate::mutex::lock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 
@@ -224,7 +225,7 @@ impl Shared {
     pub(super) fn cursors(&self) -> MutexGuard<'_, Cursors> {
         let cursors = self.executor().map_or(&self.cursors, Chains::cursors);
         // After a panic under the lock, at worst one cursor is lost.
-        let mut cursors = cursors.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cursors = lock(cursors);
         cursors.capacity = self.limits.cursors;
         cursors
     }

@@ -9,9 +9,10 @@ mod slow_log;
 pub(crate) use latency::{Histogram, Latencies};
 pub(super) use slow_log::{SlowCommand, SlowLog, pack};
 
+use crate::mutex::lock;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock};
 
 /// The size of the hash table of commands, which is several times their number.
 const SLOTS: usize = 1024;
@@ -183,11 +184,6 @@ impl CommandStats {
 
 fn is_own(code: &str) -> bool {
     OWN_CODES.split(' ').any(|own| own == code)
-}
-
-/// Locks a mutex and ignores poisoning, which is sound because each change is one assignment.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -9,7 +9,8 @@
 //! deadline and none has succeeded recently, the cluster has *stalled*, and all waiting operations
 //! are refused. Their clients thus get a reply within one deadline, however long the queue is.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use crate::mutex::lock;
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -85,8 +86,7 @@ impl Window {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // No code that holds this lock can panic half way through a change.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 }
 

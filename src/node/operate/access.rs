@@ -1,9 +1,10 @@
 //! Reports a node's users, its certificate, and configuration changes that have not taken effect.
 
+use crate::mutex::lock;
 use crate::resp::{Lines, Tls};
 use crate::status::NodeHealth;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Remaining validity below which a certificate causes a warning. Renewal tools replace a 90-day
@@ -82,9 +83,4 @@ impl Access {
             .map(|(name, time)| (format!("tls_certificate_{name}"), since(time).to_string()))
             .into()
     }
-}
-
-/// Locks a mutex and ignores poisoning, which is sound because each value is replaced whole.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -2,8 +2,8 @@
 //! so it must do no harm if it arrives twice or late.
 
 use super::backlog::{Page, Place};
-use super::lock;
 use super::updates::Change;
+use crate::mutex::lock;
 use chainring_model::kv::Value;
 use chainring_runtime::codec::encode;
 use serde::{Deserialize, Serialize};

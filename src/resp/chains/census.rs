@@ -5,10 +5,11 @@
 //! stored, so a failed node leaves no stale counts.
 
 use super::{Chains, Failure, Topic, encoded};
+use crate::mutex::lock;
 use chainring_runtime::codec::{decode, encode};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
 
@@ -64,8 +65,7 @@ impl Census {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // No code that holds this lock can panic half way through a change.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 }
 

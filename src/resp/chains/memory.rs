@@ -1,8 +1,9 @@
 //! The `maxmemory` limit: while a node exceeds it, the node refuses commands that add data.
 
+use crate::mutex::lock;
 use chainring_commands::Reply;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The error for a command that would add data while `maxmemory` is exceeded.
@@ -40,8 +41,7 @@ impl MemoryLimit {
 
     pub fn is_exceeded(&self) -> bool {
         let limit @ 1.. = self.get() else { return false };
-        // Poisoning is harmless, since the value is only replaced whole.
-        let mut measured = self.measured.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut measured = lock(&self.measured);
         measured.take_if(|(at, _)| at.elapsed() > FRESH);
         measured.get_or_insert_with(|| (Instant::now(), used().unwrap_or(0))).1 > limit
     }

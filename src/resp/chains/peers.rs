@@ -6,7 +6,8 @@
 use super::calls::{FEW_TRIES, Network, PAUSE, Packet, Request, Response, TRIES};
 use super::scripts::Scripts;
 use super::updates::{Arrival, Change};
-use super::{Chains, Failure, lock};
+use super::{Chains, Failure};
+use crate::mutex::lock;
 use crate::resp::Position;
 use chainring_commands::limits::ENTRY_BYTES;
 use chainring_model::kv::{Key, Value};

@@ -3,9 +3,10 @@
 //! From its first subscription on, a node reads each other chain's [`Backlog`] at one member, and
 //! turns to the next if that one fails. If none has its place any more, it closes its subscribers.
 
+use super::Chains;
 use super::backlog::{Backlog, Place, take_message};
 use super::calls::{FEW_TRIES, PAUSE, Request, Response, TRIES};
-use super::{Chains, lock};
+use crate::mutex::lock;
 use chainring_commands::Message;
 use chainring_model::front::delivery::Member;
 use chainring_model::kv::Value;

@@ -3,8 +3,8 @@
 //! Nodes send each other their scripts, with the number of flushes before them. So a node that has
 //! missed a `SCRIPT FLUSH` brings no script back.
 
-use super::lock;
 use super::updates::{Change, Updates};
+use crate::mutex::lock;
 use chainring_model::kv::Value;
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};

@@ -9,7 +9,8 @@
 
 use super::audience::{Audiences, Match, Topic};
 use super::updates::{Change, Updates};
-use super::{Chains, encoded, lock};
+use super::{Chains, encoded};
+use crate::mutex::lock;
 use crate::resp::client::Client;
 use crate::resp::users::Rights;
 use crate::resp::wire::Protocol;

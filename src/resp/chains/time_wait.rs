@@ -6,8 +6,9 @@
 //! therefore changed nothing and can be retried. Release 0.1.8 keeps executing after a refusal, but
 //! its error text is different.
 
+use crate::mutex::lock;
 use chainring_commands::{Answer, Answers, NO_TIME};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -29,7 +30,7 @@ impl TimeWait {
     /// Records a refusal, and returns whether to retry the request, which was first refused at
     /// `since`.
     pub fn retries(&self, since: Instant, now: Instant) -> bool {
-        let mut refusals = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut refusals = lock(&self.0);
         let first = refusals.filter(|(_, latest)| now - *latest < QUIET).map_or(now, |it| it.0);
         *refusals = Some((first, now));
         now - first.min(since) < WAIT

@@ -9,7 +9,8 @@ mod table;
 
 pub(in crate::resp) use table::overlap;
 
-use super::{Chains, lock};
+use super::Chains;
+use crate::mutex::lock;
 use crate::resp::client::Client;
 use crate::resp::pushes::Push;
 use chainring_commands::tracking::Change;

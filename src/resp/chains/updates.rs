@@ -5,7 +5,7 @@
 //! the other silent. Nothing is stored.
 
 use super::audience::Topic;
-use super::lock;
+use crate::mutex::lock;
 use chainring_model::kv::Value;
 use serde::{Deserialize, Serialize};
 use stateright::actor::Id;

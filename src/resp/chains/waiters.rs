@@ -7,9 +7,10 @@
 //! The order in which clients are served does not depend on wake-ups: before a client pops, the
 //! clients that have waited longer for one of its keys retry first. See [`Waiter::turn`].
 
+use crate::mutex::lock;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use tokio::sync::{Notify, watch};
 
 /// The waiters of each key, in arrival order, indexed by the key's storage key (`main_row`).
@@ -207,8 +208,7 @@ impl Waiters {
     }
 
     fn by_row(&self) -> MutexGuard<'_, ByRow> {
-        // No code that holds this lock can panic half way through a change.
-        self.0.by_row.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.by_row)
     }
 }
 

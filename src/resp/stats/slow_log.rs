@@ -1,10 +1,11 @@
 //! Stores the most recent slow commands, for `SLOWLOG`.
 
+use crate::mutex::lock;
 use crate::resp::wire::Words;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, SystemTime};
 
 /// Maximum number of arguments logged per command. `WORD_BYTES` is the maximum length of each. Both
@@ -88,8 +89,7 @@ impl SlowLog {
     }
 
     fn entries(&self) -> MutexGuard<'_, Entries> {
-        // Poisoning is harmless, since entries are only added or removed whole.
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.entries)
     }
 }
 

@@ -1,10 +1,11 @@
 //! Logs the cause of certificate-related TLS handshake failures. The client sees only a TLS alert
 //! code.
 
+use crate::mutex::lock;
 use rustls::{AlertDescription, CertificateError, Error};
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 use tokio::net::tcp::ReadHalf;
 
@@ -17,7 +18,7 @@ pub(super) fn log_refusal(input: &ReadHalf<'_>, error: &io::Error) {
     let Some(cause) = error.get_ref().and_then(|error| cause(error.downcast_ref()?)) else {
         return;
     };
-    let mut logged = LOGGED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut logged = lock(&LOGGED);
     if logged.get(cause).is_none_or(|at| at.elapsed() >= REPEAT_INTERVAL) {
         logged.insert(cause, Instant::now());
         let peer = input.peer_addr().ok().map(tracing::field::display);
