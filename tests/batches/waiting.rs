@@ -2,6 +2,7 @@
 
 use super::client::Client;
 use crate::harness::{Cluster, PATIENT, Protocol, Setup, eventually};
+use crate::limits::await_limits;
 use rustix::process::Signal;
 
 /// Clients of a node that have begun to wait in this command, one after the other.
@@ -127,6 +128,7 @@ fn every_reader_of_a_stream_is_woken_also_after_a_change_of_head() {
 #[test]
 fn subscribers_of_every_node_get_committed_messages_in_order() {
     let cluster = Cluster::start(3);
+    await_limits(&cluster);
     let [mut head, mut middle, mut tail] = [0, 1, 2].map(|node| Client::of(&cluster, node));
     eventually("it has a lease", || head.ask("SUBSCRIBE news") == "[subscribe news 1]");
     tail.ask("HELLO 3");
@@ -163,6 +165,7 @@ fn a_node_that_has_missed_messages_closes_its_subscribers() {
 #[test]
 fn a_subscription_has_exactly_the_messages_acknowledged_while_it_stood() {
     let cluster = Cluster::start(3);
+    await_limits(&cluster);
     let (mut head, mut tail) = (Client::of(&cluster, 0), Client::of(&cluster, 2));
     for (prefix, publish, heading) in
         [("", "PUBLISH", "message"), ("p", "PUBLISH", "pmessage c"), ("s", "SPUBLISH", "smessage")]
