@@ -6,6 +6,7 @@ mod follow;
 use crate::harness::{
     Cluster, Protocol, answer, chainring, eventually, has_tool, output, run, start,
 };
+use crate::limits::await_limits;
 use crate::outputs::Redis;
 use chainring::node::stores::Rescue;
 use chainring_client::Connection;
@@ -237,4 +238,27 @@ fn a_collection_with_an_element_that_is_too_long_is_named_and_left_out_whole() {
     let said = String::from_utf8_lossy(&out.stderr);
     assert!(!out.status.success() && said.contains("queue: it has a value that is longer"));
     assert_eq!(ask::<Vec<String>>(&mut chain.connect(0), "KEYS *"), ["other"]);
+}
+
+/// Redis 6.2 dumped these streams, with groups at the IDs 1 to 5. The first has the entries 2 to 4,
+/// and the second none. The expected counts are those of Redis 7.4.
+#[test]
+fn the_groups_of_a_redis_6_stream_get_an_estimate_of_entries_read() {
+    let groups = Vec::from_iter((1..=5).flat_map(|id| [0xc0, id, id, 0, 0, 0]));
+    let entries = b"\x0f\x01\x10\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\0\xc3.>\x07>\0\0\0\x19\0\x03\x01\
+        @\0\x07\x81f\x02\0\x01\x03\x01\0 \x01\x05\x81v\x02\x04\x01\x02 \x14\xe0\0\n\0\x02\xe0\x01\n\
+        @\"@ \x01\x01\xff\x03";
+    let cluster = Cluster::start(1);
+    await_limits(&cluster);
+    let connection = &mut cluster.connect(0);
+    for (start, checksum, expected) in [
+        (&entries[..], b"\x0e\xdd;\x85\xc6\x8d\xb1\xad", [Some(0), Some(1), None, Some(3), None]),
+        (b"\x0f\0\0", b"GCL\xddG\xa6\xbdE", [Some(0); 5]),
+    ] {
+        let payload = [start, b"\x04\0\x05", &groups, b"\t\0", checksum].concat();
+        redis::cmd("RESTORE").arg(("s", 0, payload, "REPLACE")).exec(connection).unwrap();
+        let shown: Vec<HashMap<String, Value>> = ask(connection, "XINFO GROUPS s");
+        let read = Vec::from_iter(shown.iter().map(|group| group["entries-read"].clone()));
+        assert_eq!(read, expected.map(|count| count.map_or(Value::Nil, Value::Int)));
+    }
 }

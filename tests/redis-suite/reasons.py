@@ -21,11 +21,6 @@ REASONS = [
     (UNSUPPORTED, r"'(lua-time-limit|busy-reply-threshold)'", "Redis's settings for long scripts"),
     (UNSUPPORTED, r"'hll-sparse-max-bytes'", "`CONFIG` of Redis's settings"),
     (UNSUPPORTED, r"^command stats for (MULTI|scripts)", "Some counters of `INFO`"),
-    (
-        UNSUPPORTED,
-        r"^Loading from legacy .*entries-read",
-        "Estimating `entries-read` for a group that Redis 6 has dumped",
-    ),
     (UNSUPPORTED, r"^MIGRATE cached connections", "`MIGRATE`"),
     (
         DIFFERS,
