@@ -16,6 +16,16 @@ fn ask(cluster: &Cluster, node: usize, line: &str) -> String {
     reply
 }
 
+/// Does the same also after `UNKNOWN`, for commands that may run twice.
+fn repeat(cluster: &Cluster, node: usize, line: &str) -> String {
+    let mut reply = String::new();
+    eventually(line, || {
+        reply = ask(cluster, node, line);
+        !reply.contains("-UNKNOWN")
+    });
+    reply
+}
+
 fn subscriber(cluster: &Cluster, node: usize, line: &str) -> Client {
     let mut client = Client::of(cluster, node);
     eventually(line, || client.ask(line) == format!("[{line} 1]"));
@@ -43,21 +53,24 @@ fn scan(cluster: &mut Cluster, command: &str, between: fn(&mut Cluster, usize, u
 
 fn check_cursors_and_scripts(cluster: &mut Cluster) {
     let keys = String::from_iter((0..40).map(|n| format!(" k{n} v")));
-    assert_eq!(ask(cluster, 0, &format!("MSET{keys}")), "OK");
+    await_limits(cluster);
+    assert_eq!(repeat(cluster, 0, &format!("MSET{keys}")), "OK");
     let sha = ask(cluster, 0, "SCRIPT LOAD return~7");
     let names = scan(cluster, "SCAN", |cluster, node, page| {
         if page < 2 {
             cluster.kill(node);
             cluster.restart(node);
             let line = "MULTI; EVALSHA 59b6ab2fbe0ee4b25733de0f62e6cda4899ef8e9 0; EXEC";
-            assert_eq!(ask(cluster, node, line), "OK; QUEUED; [7]");
+            assert_eq!(repeat(cluster, node, line), "OK; QUEUED; [7]");
         }
     });
     assert_eq!(names, Vec::from_iter(0..40));
     let call = format!("SCRIPT EXISTS {sha}; EVALSHA_RO {sha} 1 k1");
-    assert_eq!(ask(cluster, 1, &format!("{call}; SCRIPT FLUSH")), "[1]; 7; OK");
-    assert!(ask(cluster, 0, &call).starts_with("[0]; -NOSCRIPT"));
-    assert_eq!([ask(cluster, 0, "EVAL return~7 0"), ask(cluster, 1, &call)], ["7", "[1]; 7"]);
+    assert_eq!(repeat(cluster, 1, &call), "[1]; 7");
+    assert_eq!(ask(cluster, 1, "SCRIPT FLUSH"), "OK");
+    let flushed = repeat(cluster, 0, &call);
+    assert!(flushed.starts_with("[0]; -NOSCRIPT"), "{flushed}");
+    assert_eq!([repeat(cluster, 0, "EVAL return~7 0"), repeat(cluster, 1, &call)], ["7", "[1]; 7"]);
 }
 
 #[test]
@@ -112,35 +125,58 @@ fn messages_and_notifications_cross_chains() {
     client.is("CONFIG SET notify-keyspace-events E$", "OK");
     other.is("CONFIG GET notify-*", "[notify-keyspace-events $E]");
     let mut subscribers = [0, 1].map(|node| subscriber(&cluster, node, "psubscribe *:set"));
-    for key in [0, 1].map(key_of_chain) {
+    for key in [0, 1].map(|chain| key_of_chain(chain, 2)) {
         client.is(&format!("SET {key} v"), "OK");
         let event = format!("[pmessage *:set __keyevent@0__:set {key}]");
         subscribers.iter_mut().for_each(|subscriber| subscriber.hears(&event));
     }
-    // A message waits for the pipeline's earlier writes to other chains.
-    cluster.process(1).signal(Signal::STOP);
-    client.send(&format!("PING; DEL {}; PUBLISH a:set second", key_of_chain(1)));
-    client.hears("PONG");
-    ask(&cluster, 0, "PUBLISH a:set first");
-    cluster.process(1).signal(Signal::CONT);
-    subscribers[1].hears("[pmessage *:set a:set first]");
-    subscribers[1].hears("[pmessage *:set a:set second]");
 }
 
-fn key_of_chain(chain: usize) -> String {
-    let is_there = |key: &String| chainring::node::shard::place(&key.as_str().into(), 2) == chain;
+#[test]
+fn a_message_waits_for_earlier_commands_for_other_chains() {
+    let cluster = three_chains();
+    let publish = "redis.call('PUBLISH','c','last')";
+    let library = format!("#!lua~name=l\nredis.register_function('f',function()~{publish}~end)");
+    assert_eq!(repeat(&cluster, 0, &format!("FUNCTION LOAD REPLACE {library}")), "l");
+    let mut subscriber = subscriber(&cluster, 0, "subscribe c");
+    let keys = [0, 1, 2].map(|chain| key_of_chain(chain, 3));
+    for (chain, line) in [
+        (0, "PUBLISH c last".into()),
+        (0, "MULTI; SELECT 1; PUBLISH c last; EXEC".into()),
+        (1, format!("MULTI; DEL {}; PUBLISH c last; EXEC", keys[1])),
+        (1, format!("EVAL {publish} 1 {}", keys[1])),
+        (1, format!("FCALL f 1 {}", keys[1])),
+    ] {
+        cluster.process(2).signal(Signal::STOP);
+        let mut client = Client::of(&cluster, 0);
+        client.send(&format!("PING; DEL {}; {line}", keys[2]));
+        client.hears("PONG");
+        // A script takes two rounds if it is first tried as a read.
+        for _ in 0..2 {
+            ask(&cluster, 0, &format!("MULTI; DEL {}; PUBLISH c first; EXEC", keys[chain]));
+            assert_eq!(subscriber.next().unwrap(), "[message c first]", "{line}");
+        }
+        cluster.process(2).signal(Signal::CONT);
+        subscriber.hears("[message c last]");
+    }
+}
+
+fn key_of_chain(chain: usize, chains: usize) -> String {
+    let is_there =
+        |key: &String| chainring::node::shard::place(&key.as_str().into(), chains) == chain;
     ('a'..='z').map(String::from).find(is_there).unwrap()
 }
 
 #[test]
 fn a_subscriber_is_closed_only_if_another_chain_has_forgotten_its_messages() {
-    let mut cluster = Cluster::made(&["--nodes", "2", "--chains", "2"]);
-    await_limits(&cluster);
+    let mut cluster = three_chains();
     let mut client = subscriber(&cluster, 1, "subscribe c");
     ask(&cluster, 0, "PUBLISH c first");
     client.hears("[message c first]");
     cluster.kill(0);
     cluster.restart(0);
+    // A node that starts waits only briefly for the others' counts.
+    eventually("it is counted", || ask(&cluster, 0, "PUBSUB NUMSUB c") == "[c 1]");
     assert_eq!(ask(&cluster, 0, "PUBLISH c heard"), "1");
     client.hears("[message c heard]");
     cluster.process(1).signal(Signal::STOP);
@@ -153,4 +189,37 @@ fn a_subscriber_is_closed_only_if_another_chain_has_forgotten_its_messages() {
     cluster.process(1).signal(Signal::CONT);
     ask(&cluster, 0, "PUBLISH c later");
     assert_eq!(client.next(), None);
+}
+
+/// Starts three chains of one node each. The loss of one leaves a majority, so none is cut off.
+fn three_chains() -> Cluster {
+    let cluster = Cluster::made(&["--nodes", "3", "--chains", "3"]);
+    await_limits(&cluster);
+    cluster
+}
+
+#[test]
+fn sentinel_clients_subscribe_while_another_chain_is_down() {
+    let mut cluster = three_chains();
+    // Only the second node has begun to read the other chains' messages.
+    drop(subscriber(&cluster, 1, "subscribe c"));
+    cluster.process(2).signal(Signal::STOP);
+    let [mut events, mut early, mut relayed] = [0, 0, 1].map(|node| Client::of(&cluster, node));
+    for (prefix, name) in [("", "+sdown"), ("", "switch-master"), ("p", "*")] {
+        events.is(&format!("{prefix}subscribe {name}"), &format!("[{prefix}subscribe {name} 1]"));
+        events.is(&format!("{prefix}unsubscribe"), &format!("[{prefix}unsubscribe {name} 0]"));
+    }
+    events.is("SUBSCRIBE +sdown", "[subscribe +sdown 1]");
+    early.is("PSUBSCRIBE *", "[psubscribe * 1]");
+    relayed.is("PSUBSCRIBE *", "[psubscribe * 1]");
+    ask(&cluster, 0, "PUBLISH c during");
+    early.hears("[pmessage * c during]");
+    relayed.hears("[pmessage * c during]");
+
+    cluster.process(2).signal(Signal::CONT);
+    assert_eq!(early.next(), None, "it may have missed the third chain's messages");
+    ask(&cluster, 2, &format!("MULTI; DEL {}; PUBLISH c after; EXEC", key_of_chain(2, 3)));
+    relayed.hears("[pmessage * c after]");
+    cluster.kill(2);
+    events.is("UNSUBSCRIBE", "[unsubscribe +sdown 0]");
 }

@@ -10,8 +10,9 @@
 use super::{Connection, Finished, Permit, SlotState};
 use crate::resp::Share;
 use crate::resp::budget::ReadWindow;
-use crate::resp::chains::{Failure, RunOptions, RunResult, Stamps};
+use crate::resp::chains::{Failure, RunOptions, RunResult, Scripts, Stamps};
 use crate::resp::item::{self, Item, TOO_LARGE, Then, UNAVAILABLE};
+use crate::resp::large::Timeouts;
 use crate::resp::split::{Kind, Split};
 use crate::resp::wire::Protocol;
 use chainring_commands::{Answer, Answers, Reply};
@@ -146,12 +147,13 @@ impl Runs {
         free
     }
 
-    /// Returns the slot of the first `PUBLISH` behind an unanswered command for another chain.
-    fn first_held_message(&self) -> Option<u64> {
-        let (first, others) = self.queues.split_first()?;
-        let oldest = others.iter().filter_map(|it| Some(it.commands().front()?.slot)).min()?;
-        let is_held = |it: &&Queued| it.slot > oldest && matches!(it.item.then, Then::Publish);
-        first.commands().iter().find(is_held).map(|it| it.slot)
+    /// Returns the slot of the first command for `chain` that may publish, and is behind an
+    /// unanswered command for another chain. Its message may announce that command's write.
+    fn first_held_message(&self, chain: usize) -> Option<u64> {
+        let others = self.queues.iter().enumerate().filter(|(other, _)| *other != chain);
+        let oldest = others.filter_map(|(_, it)| Some(it.commands().front()?.slot)).min()?;
+        let is_held = |it: &&Queued| it.slot > oldest && it.item.may_publish;
+        self.queues[chain].commands().iter().find(is_held).map(|it| it.slot)
     }
 
     fn count_in(&mut self, item: &Item) {
@@ -173,12 +175,15 @@ impl Runs {
 fn next_run(queue: &Queue<Queued>, before: u64) -> Option<(queue::Run, RunOptions<'_>)> {
     let first = queue.commands().front().filter(|first| first.slot < before)?;
     let (mut user, mut bytes) = (None, 0);
+    // The size of a missing script is not known, so only the first command may bring one.
+    let is_counted = |it: &Value| !Scripts::is_missing(it) || first.item.scripts().contains(it);
     let run = queue.next_run(|next @ Queued { slot, item, protocol }| {
         let its = item.inner.as_ref().and_then(|inner| inner.0.as_ref());
         let fits = std::ptr::eq(next, first)
             || bytes + item.size() + item.stored <= RUN_BYTES
                 && !first.item.is_large
                 && item.operation.is_none()
+                && item.scripts().iter().all(is_counted)
                 && *slot < before
                 && *protocol == first.protocol
                 && user.zip(its).is_none_or(|(user, its)| Arc::ptr_eq(user, its));
@@ -228,9 +233,10 @@ impl Connection {
         // large value.
         let width = if self.shared.chains.is_none() { self.window.width() } else { usize::MAX };
         let mut reading = self.runs.queues.iter().filter(|queue| queue.is_reading()).count();
-        let held = self.shared.chains.as_ref().and_then(|_| self.runs.first_held_message());
+        let spans_chains = self.runs.queues.len() > 1 && self.shared.chains.is_some();
         for chain in 0..self.runs.queues.len() {
-            let before = held.filter(|_| chain == 0).map_or(before, |held| held.min(before));
+            let held = if spans_chains { self.runs.first_held_message(chain) } else { None };
+            let before = held.map_or(before, |held| held.min(before));
             if self.send_run(chain, before, reading < width) {
                 (any, reading) =
                     (true, reading + usize::from(self.runs.queues[chain].is_reading()));
@@ -270,13 +276,17 @@ impl Connection {
             let items = &mut items.map(|item| &item.bytes[..]);
             let request = chains.request(of, options, items, scripts, &mut self.runs.stamps);
             let (shared, chains) = (Arc::clone(&self.shared), chains.clone());
-            let blocking = self.blocking.as_ref().filter(|_| run.is_persistent);
-            let left = blocking.map(|it| [Duration::ZERO, deadline].map(|wait| it.abandoned(wait)));
-            // A write must not begin after its client may have given up.
-            let late = || [tokio::time::sleep(deadline).boxed(), std::future::pending().boxed()];
-            let left = left.or_else(|| is_logged.then(late));
+            let mut timeouts = Timeouts::default();
+            if let Some(blocking) = self.blocking.as_ref().filter(|_| run.is_persistent) {
+                timeouts.turn = blocking.abandoned(Duration::ZERO);
+                timeouts.result = blocking.abandoned(deadline);
+            } else if is_logged {
+                // A write must not begin after its client may have given up.
+                timeouts.turn = tokio::time::sleep(deadline).boxed();
+            }
             self.running.push_operation(Box::pin(async move {
-                let result = shared.large.run(&shared.budget, &chains, request, began, left).await;
+                let result =
+                    shared.large.run(&shared.budget, &chains, request, began, timeouts).await;
                 Finished::Run(chain, result, began)
             }));
         } else if let Some(bytes) = expects.filter(|_| !is_logged && room.is_none()) {
