@@ -35,7 +35,8 @@ const GEO: &[&str] = &[
     "GEORADIUSBYMEMBER|GEORADIUSBYMEMBER_RO G1|G2 town far unit [DESC] [STOREDIST G4]",
 ];
 const SORT: &[&str] = &[
-    "<RPUSH N1|SADD N2|ZADD N3 score> 1|2|3|10|-1.5|''",
+    // Redis refuses to sort a set with a subnormal score, since reading that sets `errno`.
+    "<RPUSH N1|SADD N2|ZADD N3 north|ZADD N3 0> 1|2|3|10|-1.5|''",
     "<RPUSH N4 value|SET W2 north|MSET W1 north W3 east|HSET H2 F north|HSET H10 F east>",
     "SORT|SORT_RO N1|N2|N3|N4|W1 [ALPHA|BY W*|BY H*->F] [LIMIT start count] \
      [GET #|GET W*|GET H*->F|GET H*->|GET W1 ...] [ASC|DESC] [STORE N5]",
