@@ -28,6 +28,8 @@ pub(super) struct Item {
     pub(super) stored: usize,
     /// Whether the command has turned out to be too long or too large for a brief read.
     pub(super) is_large: bool,
+    /// Whether the command before it in its queue holds the same scripts.
+    pub(super) shares_scripts: bool,
     pub(super) inner: Option<Box<Inner>>,
     pub(super) then: Then,
     /// The operation to execute instead of `bytes`, if the service does not support batches of
@@ -101,6 +103,7 @@ impl Item {
             may_publish: false,
             stored: 0,
             is_large: false,
+            shares_scripts: false,
             inner: None,
             then: Then::Nothing,
             operation: None,
@@ -129,7 +132,7 @@ impl Item {
             }
             _ => 0,
         };
-        self.size() + keys
+        keys + if self.shares_scripts { self.bytes.len() } else { self.size() }
     }
 
     /// Returns the bytes that the item adds to a batch.

@@ -212,6 +212,11 @@ impl Connection {
         if runs.queues.len() <= item.chain {
             runs.queues.resize_with(item.chain + 1, || Queue::new(Rules::default()));
         }
+        if let ([script], Some(last)) = (item.scripts(), runs.queues[item.chain].commands().back())
+        {
+            item.shares_scripts = self.shared.chains.is_some()
+                && last.item.scripts().iter().any(|it| it.as_ptr() == script.as_ptr());
+        }
         runs.count_in(&item);
         runs.is_held_up = item.holds_up();
         runs.queues[item.chain].push(Queued { slot, item, protocol });
