@@ -103,7 +103,7 @@ pub use recreate::recreate;
 pub use reply::Reply;
 pub use rows::{Bytes, MemoryRows, Order, Row, Rows, Table};
 pub use run::{Header, OVER_MEMORY, Rights, RunWriter, Version, describe};
-pub use scripts::{SCRIPT_BYTES, check_script, script_sha};
+pub use scripts::{SCRIPT_BYTES, check_script, collect_garbage, script_sha};
 pub use spec::Spec;
 pub use table::{all, lookup};
 #[doc(hidden)]

@@ -30,6 +30,7 @@ mod source;
 mod tests;
 
 pub(crate) use engine::Start;
+pub use engine::collect_garbage;
 pub use source::SCRIPT_BYTES;
 pub(crate) use source::{FLAG_NAMES, is_name};
 

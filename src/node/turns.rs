@@ -59,7 +59,10 @@ impl<A: Actor<Msg: DeserializeOwned> + 'static, O: Outbox<A::Msg>> Turns<A, O> {
         let (mut arrived, follows_step) = (true, is_resumed);
         loop {
             let next = if std::mem::take(&mut is_resumed) {
-                actors.end_turn()?
+                let next = actors.end_turn()?;
+                // The step's writes are now on their way to the disks.
+                chainring_commands::collect_garbage();
+                next
             } else {
                 *more = arrived && receiver.turn();
                 let now = BootClock.now();

@@ -29,8 +29,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-/// The thread's state gathers as much garbage as it keeps, within these bounds. Little garbage stays
-/// in the processor's cache, which saves more than the further collections cost.
+/// The least garbage that [`collect_garbage`] collects, and the most that a script leaves behind.
 const LEAST_GARBAGE_BYTES: usize = 128 << 10;
 const GARBAGE_BYTES: usize = 1 << 20;
 
@@ -78,7 +77,7 @@ pub(super) fn run(job: &Job, timer: &mut Option<Timer>, server: &mut Server) -> 
     let mut engine = KEPT.take().unwrap_or_else(Engine::new);
     let verdict = engine.attempt(job, job.budget.small(), (timer, &mut journal), server);
     if !matches!(verdict, Err(Stop::Panic(_))) {
-        KEPT.set(engine.tidied());
+        KEPT.set(engine.tidied(GARBAGE_BYTES));
     }
     if !matches!(verdict, Err(Stop::Steps | Stop::Memory | Stop::Values)) {
         return verdict;
@@ -89,6 +88,15 @@ pub(super) fn run(job: &Job, timer: &mut Option<Timer>, server: &mut Server) -> 
     journal.is_closed = true;
     let verdict = Engine::new().attempt(job, job.budget, (timer, &mut journal), server)?;
     if journal.requests.is_empty() { Ok(verdict) } else { Err(Stop::Diverged) }
+}
+
+/// Collects the garbage of this thread's scripts early, while the caller has to wait anyway.
+#[doc(hidden)]
+pub fn collect_garbage() {
+    if let Some(engine) = KEPT.take() {
+        let garbage = LEAST_GARBAGE_BYTES.max(engine.live_bytes / 2);
+        KEPT.set(engine.tidied(garbage));
+    }
 }
 
 /// Compiles a script in a state of its own. The error is the text of a reply.
@@ -141,9 +149,8 @@ impl Engine {
         })
     }
 
-    /// Collects garbage when it is due, and gives up a state that has grown too large.
-    fn tidied(mut self: Box<Self>) -> Option<Box<Self>> {
-        let garbage = self.live_bytes.clamp(LEAST_GARBAGE_BYTES, GARBAGE_BYTES);
+    /// Collects more than `garbage` bytes of garbage, and gives up a state that has grown too large.
+    fn tidied(mut self: Box<Self>, garbage: usize) -> Option<Box<Self>> {
         if self.lua.used_memory() > self.live_bytes + garbage {
             self.lua.gc_collect().ok()?;
             self.lua.gc_stop();

@@ -99,7 +99,8 @@ pub(crate) async fn gather<P: Traffic>(
         for run in arrived.drain(..).chain(std::iter::from_fn(|| runs.try_recv().ok())) {
             queues[queue_of(&run)].runs.push_back((run, now));
         }
-        for (number, (queue, (reads, max))) in queues.iter_mut().zip(QUEUES).enumerate() {
+        for (number, queue) in queues.iter_mut().enumerate().filter(|it| !it.1.runs.is_empty()) {
+            let (reads, max) = QUEUES[number];
             if number == PERSISTENT && queue.in_flight < max {
                 // Drop the commands of closed connections, so that a blocking pop does not remove
                 // an element that no client will receive.
