@@ -5,6 +5,7 @@ mod check;
 mod fit;
 mod follow;
 mod lag;
+mod logged;
 mod progress;
 mod redis_files;
 mod replica;
@@ -222,7 +223,7 @@ fn delete_logged_keys(backup: &mut Backup, target: &mut Target) -> Result<(), St
         if let Item::Logged(command) = item
             && command.db < DATABASES
         {
-            let keys = target::keys(&command);
+            let keys = logged::keys(&command);
             keys.iter().for_each(|key| target.delete(command.db, key));
             if let Some((db, key)) = command.other_database().zip(keys.last()) {
                 target.delete(db, key);

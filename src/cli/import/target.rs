@@ -5,6 +5,7 @@
 
 use super::backup::Backup;
 use super::fit::Contents;
+use super::logged::{empties, keys};
 use super::progress::Progress;
 use super::redis_files::Item;
 use super::replica::Place;
@@ -347,22 +348,6 @@ impl Target {
             show!("Not applied: {}\n", failure.replace(char::is_control, "\u{fffd}"));
         }
     }
-}
-
-/// Says whether a command deletes data that it does not name.
-fn empties(command: &Logged) -> bool {
-    match &command.words[..] {
-        [name, verb, ..] if name == b"FUNCTION" => verb.eq_ignore_ascii_case(b"flush"),
-        [name, ..] => matches!(&name[..], b"FLUSHALL" | b"FLUSHDB" | b"SWAPDB"),
-        [] => false,
-    }
-}
-
-/// Returns the keys that a command names.
-pub fn keys(command: &Logged) -> Vec<&[u8]> {
-    let words: Vec<_> = command.words.iter().map(Vec::as_slice).collect();
-    let spec = chainring_commands::lookup(words[0]).and_then(|spec| spec.resolve(&words).ok());
-    spec.into_iter().flat_map(|spec| spec.keys(&words)).map(|at| words[at]).collect()
 }
 
 /// Shows a command's name and first argument.
