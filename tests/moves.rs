@@ -262,3 +262,49 @@ fn the_groups_of_a_redis_6_stream_get_an_estimate_of_entries_read() {
         assert_eq!(read, expected.map(|count| count.map_or(Value::Nil, Value::Int)));
     }
 }
+
+#[test]
+fn a_log_that_would_not_apply_whole_is_refused_before_it_writes() {
+    let cluster = Cluster::made(&["--nodes", "2", "--chains", "2"]);
+    await_limits(&cluster);
+    let file = cluster.dir.path().join("log.aof");
+    let import = |lines: &[&str], option: &str| {
+        let packed = |line: &&str| {
+            redis::Cmd::new().arg(Vec::from_iter(line.split('|'))).get_packed_command()
+        };
+        fs::write(&file, Vec::from_iter(lines.iter().flat_map(packed))).unwrap();
+        let out = import(&file, &cluster, &[option]);
+        (out.status.success(), String::from_utf8([out.stdout, out.stderr].concat()).unwrap())
+    };
+    let library = "FUNCTION|LOAD|#!lua name=l\nredis.register_function('f', function() end)";
+    for _ in 0..2 {
+        assert!(import(&["INCR|n", library], "--replace").0);
+    }
+    for (line, option, why) in [
+        ("FLUSHDB", "--replace", "needs an empty cluster"),
+        ("SUNIONSTORE|a|b|c|d|e|f|g", "--check", "keys of several chains"),
+        ("EVAL|return redis.call('incr', 'n')|0", "--check", "in place of their writes"),
+    ] {
+        let (succeeded, said) = import(&["INCR|n", line, "INCR|n"], option);
+        assert!(!succeeded && said.contains(why), "{said}");
+    }
+    assert_eq!(ask::<u8>(&mut cluster.connect(0), "GET n"), 1);
+}
+
+#[test]
+fn a_library_that_is_too_long_and_a_setting_are_named() {
+    let Some((mut redis, _dir)) = filled() else { return };
+    redis.ask::<()>("CONFIG SET notify-keyspace-events Ex").unwrap();
+    let code = "#!lua name=l\nredis.register_function('f', function() end)".to_string();
+    let code = code + &" ".repeat(chainring_commands::SCRIPT_BYTES);
+    redis::cmd("FUNCTION").arg(("LOAD", code)).exec(&mut redis.connection).unwrap();
+    let (cluster, source) = (Cluster::start(1), redis.address.to_string());
+    let file = cluster.file().display().to_string();
+    for (option, succeeds) in [("--check", false), ("--partial", true)] {
+        let out = run(&["import", "--from", &source, "--config", &file, option]);
+        assert_eq!(out.status.success(), succeeds);
+        let said = String::from_utf8([out.stdout, out.stderr].concat()).unwrap();
+        let parts = ["16 keys", "above 256 KiB", "CONFIG SET notify-keyspace-events \"xE\""];
+        assert!(parts.iter().all(|part| said.contains(part)), "{said}");
+    }
+}

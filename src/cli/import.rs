@@ -24,6 +24,7 @@ use crate::cli::export::{self, other::Server};
 use backup::Backup;
 use chainring::config::{Cluster, Protocol, Tuning};
 use chainring_client::Connection;
+use chainring_commands::Placement;
 use chainring_commands::limits::Limits;
 use clap::Args;
 use fit::Contents;
@@ -75,14 +76,18 @@ pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
     let source = args.from.as_ref().map(|it| Source::parse(it, &args.source_tls)).transpose()?;
     let path = args.cluster.file();
     // A check may come before there is a cluster.
-    let (protocol, longest, hash_tags) = if args.check && !args.cluster.is_named() && !path.exists()
+    let (protocol, longest, chains, hash_tags) = if args.check
+        && !args.cluster.is_named()
+        && !path.exists()
     {
-        (Protocol::Chain, Limits::CHAIN.value_bytes, false)
+        (Protocol::Chain, Limits::CHAIN.value_bytes, 1, false)
     } else {
         let (text, cluster) = file::read_text(&path)?;
         let tuning = Tuning::parse(&text).map_err(|error| file::explain(&error, &path))?;
-        (cluster.protocol, tuning.value_bytes(&cluster), tuning.hash_tags() == Some(true))
+        let chains = cluster.chains().count() as u32;
+        (cluster.protocol, tuning.value_bytes(&cluster), chains, tuning.hash_tags() == Some(true))
     };
+    source.iter().try_for_each(check::show_notifications)?;
     if let Some(source) = source.as_ref().filter(|_| args.follow) {
         check_can_follow(source, protocol)?;
         if !args.check {
@@ -99,6 +104,7 @@ pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
         }
     }
     let (mut contents, mut lacking) = (Contents::new(protocol), Vec::new());
+    contents.placement = (chains > 1).then_some(Placement { chains, hash_tags });
     let mut backup = match &source {
         None => Backup::check(&args.file.clone().unwrap_or_default(), longest, &mut contents)?,
         Some(source) => {
@@ -193,6 +199,14 @@ fn import(
     if contents.logged > 0 {
         let keeps = meets_functions
             || has_keys(&mut connection, &(0..DATABASES).collect()).map_err(|it| explain(&it))?;
+        if keeps && contents.empties {
+            return Err(
+                "nothing was imported: the log flushes or swaps databases, so it needs an \
+                        empty cluster. Run FLUSHALL and FUNCTION FLUSH on the cluster, or import \
+                        a snapshot (BGSAVE)"
+                    .into(),
+            );
+        }
         let mut target = Target::connect(cluster, hash_tags)?;
         target.begin(keeps)?;
         if keeps {
@@ -213,6 +227,10 @@ fn import(
     );
     if refused > 0 {
         return Err(count(refused, "key was", "keys were") + " refused, and not imported");
+    }
+    if writes.refused_libraries > 0 && !args.partial {
+        let were = count(writes.refused_libraries, "library was", "libraries were");
+        return Err(were + " refused, and not imported");
     }
     Ok(ExitCode::SUCCESS)
 }

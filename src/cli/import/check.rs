@@ -29,6 +29,20 @@ pub fn usage(source: &Source, protocol: Protocol) -> Result<Vec<String>, String>
     Ok(found)
 }
 
+/// Tells the user to set the source's keyspace notifications on the cluster, if it has any.
+pub fn show_notifications(source: &Source) -> Result<(), String> {
+    let get = ("GET", "notify-keyspace-events");
+    // Hosted servers often refuse `CONFIG`.
+    if let Ok((name, flags)) =
+        redis::cmd("CONFIG").arg(get).query::<(String, String)>(&mut source.connect()?)
+        && name == get.1
+        && !flags.is_empty()
+    {
+        show!("Settings are not copied: run CONFIG SET {name} {flags:?} on the cluster.\n");
+    }
+    Ok(())
+}
+
 /// Says why a command such as `get` or `acl|log` would fail. Redis's own administration does not
 /// count, since its replicas and its operators use that, and not its clients.
 fn lack(name: &str, protocol: Protocol) -> Option<String> {

@@ -1,9 +1,12 @@
 //! What a file has, and which of that a cluster can hold. A ring has only strings.
 
+use super::logged::{empties, keys, part_width};
 use super::redis_files::Item;
 use crate::cli::common::keys::{Command, Counted, DATABASES};
 use chainring::config::Protocol;
 use chainring_commands::limits::KEY_BYTES;
+use chainring_commands::{Placement, SCRIPT_BYTES};
+use chainring_tools::log::Logged;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most kinds of things that are named as left out.
@@ -13,6 +16,10 @@ const KINDS: usize = 100;
 #[derive(Default)]
 pub struct Contents {
     is_ring: bool,
+    /// How keys are spread, if there are several chains.
+    pub placement: Option<Placement>,
+    /// Whether its log deletes data that it does not name.
+    pub empties: bool,
     /// How many keys are to be written.
     pub keys: u64,
     /// How many commands of a log follow them.
@@ -47,11 +54,16 @@ impl Contents {
                 let (name, key) =
                     (&command.words[0], command.words.get(1).map_or(&[][..], |it| it));
                 self.has_functions |= name == b"FUNCTION";
+                self.empties |= empties(command);
                 if command.db >= DATABASES {
                     self.leave_out("databases above 15", key);
                 } else if chainring_commands::lookup(name).is_none() {
                     let name = name[..name.len().min(64)].escape_ascii();
                     self.leave_out(&format!("the command {name}"), key);
+                } else if name.starts_with(b"EVAL") {
+                    self.leave_out("scripts that are logged in place of their writes", b"EVAL");
+                } else if self.spans_chains(command) {
+                    self.leave_out("commands on keys of several chains", key);
                 } else if command.is_cut {
                     self.too_long.add(key);
                 }
@@ -59,6 +71,12 @@ impl Contents {
                 self.databases.extend(written.filter(|db| *db < DATABASES));
             }
         }
+    }
+
+    fn spans_chains(&self, command: &Logged) -> bool {
+        self.placement.filter(|_| part_width(command).is_none()).is_some_and(|chains| {
+            keys(command).windows(2).any(|it| chains.place(it[0]) != chains.place(it[1]))
+        })
     }
 
     fn add_key(&mut self, command: &Command) {
@@ -70,6 +88,8 @@ impl Contents {
         self.has_functions |= command.is_library() && !self.is_ring;
         if command.is_library() && self.is_ring {
             self.leave_out("functions on a ring", key);
+        } else if command.is_library() && command.words.iter().any(|it| it.len() > SCRIPT_BYTES) {
+            self.leave_out(&format!("libraries above {} KiB", SCRIPT_BYTES >> 10), key);
         }
         if !command.is_first() || command.is_library() {
             return;

@@ -5,7 +5,7 @@
 
 use super::backup::Backup;
 use super::fit::Contents;
-use super::logged::{empties, keys};
+use super::logged::{empties, keys, part_width, replace_libraries};
 use super::progress::Progress;
 use super::redis_files::Item;
 use super::replica::Place;
@@ -147,8 +147,9 @@ impl Target {
         let (mut progress, mut done, mut cut) = (Progress::new(), 0, None);
         file.read(&mut |item| {
             match item {
-                Item::Logged(command) => {
+                Item::Logged(mut command) => {
                     done += 1;
+                    replace_libraries(&mut command);
                     self.add(command);
                 }
                 Item::LeftOut(..) => self.count_left_out(),
@@ -197,11 +198,7 @@ impl Target {
             return self.chains[0].batch.push(command);
         }
         let (name, arguments) = command.words.split_at(1);
-        let width = match &name[0][..] {
-            b"DEL" | b"UNLINK" => 1,
-            b"MSET" | b"MSETNX" => 2,
-            _ => usize::MAX,
-        };
+        let width = part_width(&command).unwrap_or(usize::MAX);
         for part in arguments.chunks(width).chain(arguments.is_empty().then_some(arguments)) {
             let part = || Logged { words: [name, part].concat(), ..command };
             match keys(&part()).first() {

@@ -39,18 +39,30 @@ pub struct Writes {
     again: BTreeSet<Name>,
     /// The numbers of the keys that the cluster does not take.
     refused: BTreeSet<u64>,
+    /// How many of those are libraries of functions.
+    pub refused_libraries: u64,
 }
 
 impl Writes {
     pub fn new(cluster: Cluster, connection: Connection) -> Self {
         let (waiting, again, refused) = Default::default();
         let (selected, dropped) = (None, None);
-        Writes { cluster, connection, selected, waiting, bytes: 0, dropped, again, refused }
+        Writes {
+            cluster,
+            connection,
+            selected,
+            waiting,
+            bytes: 0,
+            dropped,
+            again,
+            refused,
+            refused_libraries: 0,
+        }
     }
 
     /// How many keys were refused.
     pub fn refused(&self) -> u64 {
-        self.refused.len() as u64
+        self.refused.len() as u64 - self.refused_libraries
     }
 
     /// Takes one more command, and sends when there are enough.
@@ -139,6 +151,7 @@ impl Writes {
             Some(error) => match error.code() {
                 Some("TRYAGAIN" | "UNKNOWN") if is_patient => false,
                 Some("ERR" | "WRONGTYPE" | "NOGROUP" | "BUSYGROUP") => true,
+                Some("NOPERM") if command.is_library() => true,
                 _ => return Err(way::explain_data(error).unwrap_or(error.to_string())),
             },
         };
@@ -161,7 +174,9 @@ impl Writes {
     }
 
     fn refuse(&mut self, command: &Command, why: &str) {
-        if self.refused.insert(command.number) && self.refused.len() <= NAMED {
+        let is_new = self.refused.insert(command.number);
+        self.refused_libraries += u64::from(is_new && command.is_library());
+        if is_new && self.refused.len() <= NAMED {
             let key = command.key();
             let shown = String::from_utf8_lossy(&key[..key.len().min(1024)]);
             show!("{}: {why}\n", shown.escape_debug());
