@@ -270,6 +270,8 @@ mod tests {
         let refusal = "ERR the cluster has data that is not from the source";
         begun().check(&[
             ("IMPORT APPLY k a b 0 0 1 FLUSHALL 0 3 SET s v", "[]"),
+            ("SORT l", "[]"),
+            ("GEORADIUS g 1 1 1 km", "[]"),
             ("IMPORT BEGIN k b a EXCLUSIVE", "OK"),
             ("IMPORT CLEAR k a c", "0"),
             ("SET own 1", "OK"),

@@ -33,6 +33,8 @@ pub(crate) fn invoke(
             match spec.name() {
                 "flushall" | "flushdb" | "swapdb" => context.note_client_flush()?,
                 name if name.starts_with("import|") => {}
+                // Without a destination these only read.
+                "sort" | "georadius" | "georadiusbymember" if spec.keys(words).count() == 1 => {}
                 _ => context.note_client_write()?,
             }
         }
