@@ -50,4 +50,7 @@ fn every_command_option_and_field_that_programs_use_is_answered() {
         assert!(info.contains(field), "{field}");
     }
     client.is("CONFIG GET maxmemory-policy", "[maxmemory-policy noeviction]");
+    client.is("CONFIG SET maxmemory-policy noeviction", "OK");
+    assert!(client.ask("CONFIG SET maxmemory-policy allkeys-lru").ends_with("a deadline"));
+    assert!(client.ask("JSON.GET k").contains("there are no modules"));
 }

@@ -76,6 +76,9 @@ fn unknown(name: &[u8], rest: &Words<'_>) -> Reply {
         // Writing to a string cannot fail.
         let _ = write!(shown, "'{}' ", printable(argument, longest));
     }
+    if name.contains(&b'.') {
+        shown += "(there are no modules: keep their data in Redis)";
+    }
     let name = printable(name, 128);
     let text = format!("ERR unknown command '{name}', with args beginning with: {shown}");
     Reply::Error(text.into())

@@ -254,6 +254,8 @@ fn set(call: &mut Call<'_>) -> CommandResult {
                 Some(Ok(0..=SlowLog::LONGEST)) => "duplicate parameter",
                 _ => "argument must be between 0 and 10000 inclusive",
             },
+            Parameter::MaxMemoryPolicy if value.eq_ignore_ascii_case(b"noeviction") => continue,
+            Parameter::MaxMemoryPolicy => "nothing is evicted: give cached keys a deadline",
             _ => "can't set immutable config",
         };
         let name = parameter.name();
