@@ -88,7 +88,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
     ),
     Spec::new("hash", "hscan", -3, "readonly", |c, words| scan(c, words, Kind::Hash)).doc(
         "2.8.0",
-        "key cursor [MATCH pattern] [COUNT count]",
+        "key cursor [MATCH pattern] [COUNT count] [NOVALUES]",
         "Lists the fields of a hash with their values, a page at a time.",
     ),
 ];

@@ -77,14 +77,17 @@ pub(crate) fn scan(context: &mut Context, words: &[&[u8]], kind: Kind) -> Result
     let Some(dictionary) = Dictionary::open(context, words[1], kind)? else {
         return Ok(reply(0, Vec::new()));
     };
-    let options = Options::parse(&words[3..])?;
+    let mut options = words[3..].to_vec();
+    let flag = (0..options.len()).step_by(2).find(|at| is(options[*at], "novalues"));
+    let has_values = kind == Kind::Hash && flag.map(|at| options.remove(at)).is_none();
+    let options = Options::parse(&options)?;
     let (entries, next) = page(context, &dictionary, cursor, &options)?;
     let mut items = Vec::new();
     for entry in &entries {
         let name = dictionary.name(context, entry)?;
         if options.matches(context, &name)? {
             items.push(Reply::Bulk(name));
-            if kind == Kind::Hash {
+            if has_values {
                 items.push(Reply::Bulk(dictionary.value(context, entry)?));
             }
         }

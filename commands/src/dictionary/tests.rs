@@ -198,3 +198,14 @@ fn the_stored_format_stays_the_same() {
     let main = store.rows.get(Table::Keys, b"\0s").unwrap().value;
     assert!(main.ends_with([1_u64, 2, 1].map(u64::to_be_bytes).as_flattened()));
 }
+
+#[test]
+fn only_a_hash_is_scanned_without_values() {
+    Store::packing().check(&[
+        ("HSET h novalues v", "1"),
+        ("HSCAN h 0 COUNT 5 NOVALUES MATCH n*", r#"["0", ["novalues"]]"#),
+        ("HSCAN h 0 MATCH novalues", r#"["0", ["novalues", "v"]]"#),
+        ("SADD s m", "1"),
+        ("SSCAN s 0 NOVALUES", "-ERR syntax error"),
+    ]);
+}
