@@ -1,6 +1,7 @@
 //! The writes and messages of an entry over the rows before it, with an undo log and budgets.
 
 mod cursor;
+mod gaps;
 mod pages;
 mod recent;
 
@@ -12,6 +13,7 @@ use crate::layout::ROW_KEY_BYTES;
 use crate::limits::{Limits, ROW_BYTES, exceeded};
 use crate::rows::{Bytes, Order, Row, Rows, Table};
 use crate::stopwatch::Stopwatch;
+use gaps::Gaps;
 use pages::{Page, Pages, Scan};
 use recent::Recent;
 use std::collections::BTreeMap;
@@ -72,6 +74,7 @@ pub(crate) struct Buffer<'a> {
     pub messages: Vec<Vec<u8>>,
     recent: Recent,
     pages: Pages,
+    gaps: Option<Box<Gaps>>,
     /// How often [`read_ahead`](Self::read_ahead) was called.
     announced: usize,
     /// The size of the writes and messages.
@@ -118,6 +121,7 @@ impl<'a> Buffer<'a> {
             messages: Vec::new(),
             recent: Recent::default(),
             pages: Pages::default(),
+            gaps: None,
             announced: 0,
             bytes: 0,
             work: 0,
@@ -332,6 +336,9 @@ impl<'a> Buffer<'a> {
             self.added_keys += i64::from(value.is_some()) - i64::from(old.is_some());
         }
         let key = Bytes::from(key);
+        if let Some(gaps) = self.gaps.as_mut().filter(|_| value.is_some()) {
+            gaps.put(table, &key);
+        }
         self.has_touched_data = true;
         self.bytes += length(&value);
         let before =
@@ -384,6 +391,7 @@ impl<'a> Buffer<'a> {
     /// Drops the writes and messages since `mark`. The work stays spent.
     pub fn undo(&mut self, mark: Mark) {
         for (table, key, before) in self.undo.drain(mark.undo..).rev() {
+            self.gaps.iter_mut().for_each(|gaps| gaps.put(table, &key));
             match before {
                 Some(before) => self.writes[table as usize].insert(key, before),
                 None => self.writes[table as usize].remove(&key),

@@ -43,10 +43,25 @@ impl Cursor {
 
     /// The next row's key and value.
     pub fn next(&mut self, buffer: &mut Buffer) -> Result<Option<(Bytes, Bytes)>> {
-        while self.page.is_empty() && !self.is_done {
-            self.read_page(buffer)?;
+        if self.page.is_empty() && !self.is_done {
+            self.seek(buffer)?;
         }
         Ok(self.page.pop_front())
+    }
+
+    /// Reads pages until one has a row, and remembers a long stretch of deleted rows.
+    fn seek(&mut self, buffer: &mut Buffer) -> Result<()> {
+        buffer.gaps.iter().for_each(|gaps| gaps.skip(&mut self.rest));
+        let (scan, mut pages) = (self.rest.clone(), 0);
+        while self.page.is_empty() && !self.is_done {
+            self.read_page(buffer)?;
+            pages += 1;
+        }
+        // A run without limits must count its work as release 0.1.8 does.
+        if pages > 2 && buffer.limits.is_some() {
+            buffer.gaps.get_or_insert_default().add(&scan, self.page.front().map(|it| &it.0));
+        }
+        Ok(())
     }
 
     /// Says whether the next row has been read already.
