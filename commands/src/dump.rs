@@ -174,5 +174,9 @@ fn rebuild(context: &mut Context, key: &[u8], payload: Payload) -> Result<()> {
 
 fn run(context: &mut Context, words: &[&[u8]]) -> Result<()> {
     words.iter().try_for_each(|word| context.check_value(word.len()))?;
-    nested::call(context, words).map(drop)
+    // The nodes that one command has read are dropped with it.
+    let held = context.buffer.held;
+    nested::call(context, words)?;
+    context.buffer.held = held;
+    Ok(())
 }

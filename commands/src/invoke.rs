@@ -27,7 +27,9 @@ pub(crate) fn invoke(
         spec.keys(words).for_each(|at| context.notes.read(words[at]));
     }
     let result = undoing(context, |context| {
-        words.iter().try_for_each(|word| context.check_value(word.len()))?;
+        if !spec.takes_payload() {
+            words.iter().try_for_each(|word| context.check_value(word.len()))?;
+        }
         let reply = (spec.handler)(context, words)?;
         if spec.is_write() && context.buffer.index.is_some() {
             match spec.name() {

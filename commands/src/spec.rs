@@ -153,6 +153,12 @@ impl Spec {
         self.name.starts_with("eval")
     }
 
+    /// Whether an argument holds a whole key, and so may be longer than a value.
+    #[doc(hidden)]
+    pub fn takes_payload(&self) -> bool {
+        self.name == "restore"
+    }
+
     /// Whether the command has the flag `write`.
     pub(crate) fn is_write(&self) -> bool {
         self.bits & WRITE != 0

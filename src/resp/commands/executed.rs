@@ -189,7 +189,9 @@ pub(super) fn check_limits(call: &Call<'_>, chains: &Chains, spec: &Spec) -> Res
     match chains.limits() {
         None => call.words.iter().try_for_each(|word| check_length("value", word, VALUE_BYTES))?,
         Some(limits) => {
-            if let Some(word) = call.words.iter().find(|word| word.len() > limits.value_bytes) {
+            if let Some(word) = call.words.iter().find(|word| word.len() > limits.value_bytes)
+                && !spec.takes_payload()
+            {
                 return Err(Reply::Error(limits.value_error(word.len()).into()));
             }
         }
