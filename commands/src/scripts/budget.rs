@@ -10,6 +10,11 @@ pub(super) const STEPS_PER_ELEMENT: usize = 400;
 /// The steps that it earns for a byte of an argument or a reply: enough to decode and encode it.
 const STEPS_PER_BYTE: usize = 16;
 
+/// A script that has earned this much may need more than linear work for its data, as for sorting
+/// it. It gets `FULL_BUDGET` times its starting steps, which outlast its time.
+pub(super) const MUCH_DATA: usize = (64 << 10) * STEPS_PER_BYTE;
+pub(super) const FULL_BUDGET: usize = 200;
+
 /// The CPU time that comes with each earned step, in nanoseconds.
 pub(super) const NANOS_PER_STEP: u64 = 100;
 

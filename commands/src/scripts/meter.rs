@@ -8,7 +8,7 @@
 //! table with keys of one hash, is slow and counts as one step. A limit on the thread's CPU time
 //! ends such scripts.
 
-use super::budget::{Budget, HOOK_INTERVAL, NANOS_PER_STEP, SLOW};
+use super::budget::{Budget, FULL_BUDGET, HOOK_INTERVAL, MUCH_DATA, NANOS_PER_STEP, SLOW};
 use crate::error::Error;
 use crate::interrupts::{Interrupt, KillSwitch, Watched};
 use crate::stopwatch::Stopwatch;
@@ -136,11 +136,16 @@ impl Meter {
     }
 
     /// Adds to the budget for data that the script has touched.
-    pub fn earn(&self, steps: usize) {
+    pub fn earn(&self, mut steps: usize) {
+        let Budget { steps: starting, grows, .. } = self.budget();
+        let earned = self.granted.get() - starting;
+        if grows && earned < MUCH_DATA && steps >= MUCH_DATA - earned {
+            steps = steps.saturating_add(starting.saturating_mul(FULL_BUDGET));
+        }
         if let Some(timer) = &mut *self.timer.borrow_mut() {
             timer.earned = timer.earned.saturating_add(steps as u64);
         }
-        if self.budget().grows {
+        if grows {
             self.steps.set(self.steps.get().saturating_add(steps));
             self.granted.set(self.granted.get().saturating_add(steps));
         }
