@@ -298,4 +298,6 @@ fn perform(
 }
 
 #[cfg(test)]
+mod large_tests;
+#[cfg(test)]
 mod tests;

@@ -111,12 +111,15 @@ impl Unpacked {
             return Ok(true);
         }
         let mut walk = self.walk(indices, end);
-        while let Some(row) = walk.next(context)? {
+        loop {
+            // A visitor that keeps an element pays for it.
+            let held = context.buffer.held;
+            let Some(row) = walk.next(context)? else { return Ok(true) };
+            context.buffer.held = held;
             if !visitor(context, &row.value)? {
                 return Ok(false);
             }
         }
-        Ok(true)
     }
 
     /// Adds a place at `end`, which the caller fills.

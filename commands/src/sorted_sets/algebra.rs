@@ -11,7 +11,7 @@ use crate::error::{Error, Result};
 use crate::layout::Kind;
 use crate::reply::Reply;
 use crate::rows::{Bytes, Order};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Operation {
@@ -65,12 +65,15 @@ impl Source {
             Source::Absent => {}
             Source::Sorted(set) => set.visit(context, Order::Ascending, &mut visit)?,
             Source::Plain(set) => {
-                for entry in set.entries(context)? {
+                let mut walk = set.walk(context, 0, set.len() as usize + 1)?;
+                while let Some(entry) = walk.next(context)? {
                     let member = set.name(context, &entry)?;
                     if !visit(context, (member, 1.0))? {
                         break;
                     }
                 }
+                // A run without limits must count its work as release 0.1.8 does.
+                while context.header.limits.is_none() && walk.next(context)?.is_some() {}
             }
         }
         Ok(())
@@ -198,9 +201,22 @@ impl Request {
     }
 
     fn difference(&self, context: &mut Context) -> Result<Vec<Pair>> {
-        let mut pairs = Vec::new();
+        // Reading a small source once is less work than asking it for each member.
+        let small = context.header.limits.map_or(0, |_| self.sources[0].0.len() / 4);
+        let (read, asked): (Vec<_>, Vec<_>) =
+            self.sources[1..].iter().map(|it| &it.0).partition(|it| it.len() < small);
+        let (mut excluded, mut pairs) = (BTreeSet::new(), Vec::new());
+        for source in read {
+            source.each(context, |context, (member, _)| {
+                excluded.insert(member);
+                context.spend(1).map(|()| true)
+            })?;
+        }
         self.sources[0].0.each(context, |context, pair| {
-            for (other, _) in &self.sources[1..] {
+            if excluded.contains(&pair.0) {
+                return Ok(true);
+            }
+            for other in &asked {
                 if other.score(context, &pair.0)?.is_some() {
                     return Ok(true);
                 }

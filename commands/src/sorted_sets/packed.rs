@@ -234,8 +234,11 @@ impl Packed {
 
     /// Removes the stale ones among the next `count` records of the index.
     fn clean(&mut self, context: &mut Context, count: u64) -> Result<()> {
+        // Cleaning can wait, so it must not take a command beyond its limits.
+        let room = (context.limits().command_bytes / 8).saturating_sub(context.buffer.bytes);
+        let most = context.buffer.held + room;
         for _ in 0..count {
-            if self.stale() == 0 {
+            if self.stale() == 0 || context.buffer.held >= most {
                 break;
             }
             self.cleaned %= self.index.len();
