@@ -77,7 +77,9 @@ fn admit(
     if let Some((placement, chain)) = context.header.home
         && (spec.keys(words).any(|place| placement.place(words[place]) != chain)
             || spec.needs_admin()
-            || matches!(spec.name(), "keys" | "scan" | "dbsize" | "publish" | "spublish"))
+            || matches!(spec.name(), "keys" | "scan" | "dbsize")
+            // Below feature level 2, the script must fail as it does at a node of release 0.1.8.
+            || context.header.limits.is_none() && matches!(spec.name(), "publish" | "spublish"))
     {
         return Err("ERR Script attempted to access a key of another chain, or all chains".into());
     }
