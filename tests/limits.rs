@@ -213,9 +213,9 @@ fn scripts_that_are_found_late_count_for_the_size_of_a_transaction() {
     let cluster =
         one_node(Protocol::Chain, |file| extend(file, "[limits]\ncommand-size = '6 MiB'"));
     let (mut client, mut other) = (Client::of(&cluster, 0), Client::of(&cluster, 0));
-    let scripts = Vec::from_iter((0..7).map(|n| format!("--{n}{}", "x".repeat(1_000_000))));
+    let scripts = Vec::from_iter((0..25).map(|n| format!("--{n}{}", "x".repeat(250_000))));
     // A long transaction looks its scripts up as their calls arrive.
-    client.is(&format!("MULTI; SET k {}", scripts[0]), "OK; QUEUED");
+    client.is(&format!("MULTI; SET k {}", "v".repeat(MIB)), "OK; QUEUED");
     for script in &scripts {
         let sha = chainring_commands::script_sha(script.as_bytes()).escape_ascii().to_string();
         client.is(&format!("EVALSHA {sha} 0"), "QUEUED");
