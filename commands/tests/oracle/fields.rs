@@ -64,11 +64,12 @@ impl Sequence<'_> {
     fn let_fields_expire(&mut self) -> Outcome {
         let words = self.with_fields("HPEXPIRE key 1 FIELDS");
         let read = [&[word("HMGET")], &words[1..2], &words[5..]].concat();
+        let has_one_field = self.redis.ask(&[b"HKEYS", &words[1][..]]).items().len() == 1;
         self.command(("hpexpire", words))?;
         std::thread::sleep(Duration::from_millis(3));
         self.command(("hmget", read))?;
-        // If that empties the hash, Redis's `HMGET` says only `del`.
-        if self.ours.messages.last().is_some_and(|it| it[0].ends_with(b":del")) {
+        // If a hash's only field is due, Redis's `HMGET` says only `del`.
+        if has_one_field && self.ours.messages.last().is_some_and(|it| it[0].ends_with(b":del")) {
             self.ours.messages.retain(|it| !it[0].ends_with(b":hexpired"));
         }
         self.compare_messages()
