@@ -105,6 +105,17 @@ fn no_more_is_asked_than_is_due_and_several_operations_are_under_way() {
 }
 
 #[test]
+fn an_application_has_one_address_and_sends_no_wait() {
+    if !has_tool("redis-server", &["--version"]) {
+        return;
+    }
+    let options = "--one-address --no-wait --against redis --clients 2 --rounds 1 --commands zrank";
+    let (text, _) = bench(&Vec::from_iter(options.split(' ')));
+    assert_eq!(text.matches("all clients use the first node").count(), 1, "{text}");
+    assert!(!text.contains("WAIT 2"), "{text}");
+}
+
+#[test]
 fn other_stores_are_measured_in_turn_with_ours() {
     for (name, tool) in [("etcd", "etcd"), ("redis", "redis-server")] {
         if !has_tool(tool, &["--version"]) {
