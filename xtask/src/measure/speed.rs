@@ -17,7 +17,7 @@ use std::process::{Command, Stdio};
 type Part = (&'static str, &'static str, &'static str);
 
 /// What is measured.
-const PARTS: [Part; 11] = [
+const PARTS: [Part; 13] = [
     (
         "stores",
         "Beside etcd and Redis",
@@ -46,12 +46,22 @@ const PARTS: [Part; 11] = [
     (
         "pipelined",
         "Pipelines beside Redis and Valkey",
-        "--against peers --seconds 1 --fill-log --load pipelined-writes,pipelined-reads --keys 100000",
+        "--against peers --seconds 1 --fill-log --protocol chain,ring --load pipelined-writes,pipelined-reads --keys 100000",
     ),
     (
         "commands",
         "Each write of redis-benchmark",
         "--against redis --seconds 1 --clients 64 --keys 30000 --commands set,incr,lpush,rpush,lpop,rpop,sadd,hset,spop,zadd,zpopmin,mset,lock",
+    ),
+    (
+        "applications",
+        "What applications send",
+        "--against peers --no-wait --one-address --clients 32 --seconds 1 --commands hgetall,lrange,zrange,zrank,eval,publish",
+    ),
+    (
+        "large",
+        "Values of 16 KiB",
+        "--against peers --no-wait --one-address --clients 32 --seconds 1 --commands set,get --value 16384 --keys 1000",
     ),
 ];
 
