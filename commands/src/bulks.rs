@@ -123,7 +123,7 @@ impl Bulks {
     }
 }
 
-#[inline]
+#[inline(always)]
 fn put_element(out: &mut Vec<u8>, bytes: &[u8]) {
     let digit = |unit: u16| b'0' + (bytes.len() as u16 / unit % 10) as u8;
     match bytes.len() {

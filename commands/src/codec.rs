@@ -157,19 +157,20 @@ impl<'a> Reader<'a> {
             [low, high @ ..0x80, rest @ ..] => {
                 (u64::from(low & 0x7f) | u64::from(*high) << 7, rest)
             }
-            _ => return self.long_varint(),
+            _ => Reader(self.0).long_varint()?,
         };
         Some(number)
     }
 
+    /// Also returns the remaining bytes, so that the caller's reader can stay in registers.
     #[inline(never)]
-    fn long_varint(&mut self) -> Option<u64> {
+    fn long_varint(mut self) -> Option<(u64, &'a [u8])> {
         let (mut number, mut shift) = (0, 0);
         loop {
             let byte = self.u8()?;
             number |= u64::from(byte & 0x7f).checked_shl(shift)?;
             if byte < 0x80 {
-                return Some(number);
+                return Some((number, self.0));
             }
             shift += 7;
         }
