@@ -125,11 +125,12 @@ fn a_collection_keeps_what_coroutines_and_library_functions_use() {
 #[test]
 fn a_script_earns_steps_only_by_touching_data() {
     let mut store = store(USUAL);
-    store.check(&[("SETRANGE k 99999 v", "100000")]);
+    store.check(&[("SETRANGE k 49999 v", "50000")]);
     let count = |call, to| format!(r#"EVAL 'redis.call("{call}", "k") for i = 1, {to} do end' 0"#);
-    store.check(&[(&count("echo", 9_999_000), "nil"), (&count("get", 11_000_000), "nil")]);
+    store.check(&[(&count("echo", 9_999_000), "nil"), (&count("get", 10_500_000), "nil")]);
     refused(&mut store, &["SET a 1", &count("echo", 10_000_000)], "10000000 steps beyond");
-    refused(&mut store, &[&count("get", 12_000_000)], "(`script-time` in [limits])");
+    refused(&mut store, &[&count("get", 11_000_000)], "(`script-time` in [limits])");
+    store.check(&[("SETRANGE k 69999 v", "70000"), (&count("get", 20_000_000), "nil")]);
 }
 
 /// An empty store that sends `SCRIPT KILL` whenever it is read.
