@@ -51,14 +51,17 @@ impl Cursor {
 
     /// Reads pages until one has a row, and remembers a long stretch of deleted rows.
     fn seek(&mut self, buffer: &mut Buffer) -> Result<()> {
-        buffer.gaps.iter().for_each(|gaps| gaps.skip(&mut self.rest));
+        // A run without limits must count its work as release 0.1.8 does.
+        let skips = buffer.limits.is_some();
+        if skips && let Some(gaps) = &buffer.gaps {
+            gaps.skip(&mut self.rest);
+        }
         let (scan, mut pages) = (self.rest.clone(), 0);
         while self.page.is_empty() && !self.is_done {
             self.read_page(buffer)?;
             pages += 1;
         }
-        // A run without limits must count its work as release 0.1.8 does.
-        if pages > 2 && buffer.limits.is_some() {
+        if pages > 2 && skips {
             buffer.gaps.get_or_insert_default().add(&scan, self.page.front().map(|it| &it.0));
         }
         Ok(())
