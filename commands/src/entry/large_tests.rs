@@ -62,6 +62,15 @@ fn set_algebra_costs_what_it_needs() {
 }
 
 #[test]
+fn a_difference_does_not_hold_all_long_members_of_a_small_set() {
+    let mut store = Store::packing();
+    store.fill("SADD long", 0..100, |n| format!("{n:040000}"));
+    store.fill("SADD s", 0..1000, |n| if n < 5 { format!("{n:040000}") } else { n.to_string() });
+    limit(&mut store, |it| it.command_bytes = 1 << 20);
+    store.check(&[("ZDIFFSTORE d 2 s long", "995")]);
+}
+
+#[test]
 fn a_script_that_has_read_much_data_is_limited_by_time_alone() {
     let mut store = Store::packing();
     store.fill("RPUSH l", 0..6000, |n| n.to_string());

@@ -203,14 +203,19 @@ impl Request {
     fn difference(&self, context: &mut Context) -> Result<Vec<Pair>> {
         // Reading a small source once is less work than asking it for each member.
         let small = context.header.limits.map_or(0, |_| self.sources[0].0.len() / 4);
-        let (read, asked): (Vec<_>, Vec<_>) =
-            self.sources[1..].iter().map(|it| &it.0).partition(|it| it.len() < small);
-        let (mut excluded, mut pairs) = (BTreeSet::new(), Vec::new());
-        for source in read {
-            source.each(context, |context, (member, _)| {
-                excluded.insert(member);
-                context.spend(1).map(|()| true)
-            })?;
+        let most = context.buffer.held + context.limits().command_bytes / 8;
+        let (mut excluded, mut asked, mut pairs) = (BTreeSet::new(), Vec::new(), Vec::new());
+        for (source, _) in &self.sources[1..] {
+            let fits = |context: &Context| source.len() < small && context.buffer.held < most;
+            if fits(context) {
+                source.each(context, |context, (member, _)| {
+                    excluded.insert(member);
+                    context.spend(1).map(|()| fits(context))
+                })?;
+            }
+            if !fits(context) {
+                asked.push(source);
+            }
         }
         self.sources[0].0.each(context, |context, pair| {
             if excluded.contains(&pair.0) {
