@@ -156,15 +156,15 @@ fn restore(context: &mut Context, words: &[&[u8]]) -> Result {
 
 /// Runs the commands of a payload, for a key that does not exist.
 fn rebuild(context: &mut Context, key: &[u8], payload: Payload) -> Result<()> {
-    let (longest, mut outcome) = (context.limits().value_bytes, Err(BAD_DATA));
-    let read = payload.read(key, longest, &mut |record| {
+    let (limits, mut outcome) = (context.limits(), Err(BAD_DATA));
+    let read = payload.read(key, &limits, &mut |record| {
         outcome = match record {
             Record::Command([b"DEL", _]) if context.register.is_some() => Err(Error::fixed(
                 "ERR a ring holds only strings: a collection needs a chain, see docs/commands.md",
             )),
             Record::Command([b"DEL", _]) | Record::Incomplete(..) => return Ok(()),
             Record::Command(words) => run(context, words),
-            Record::TooLong(_) => context.check_value(longest + 1),
+            Record::TooLong(_) => context.check_value(limits.value_bytes + 1),
             _ => Err(Error::fixed("ERR the payload has a module's type, and there are no modules")),
         };
         if outcome.is_ok() { Ok(()) } else { Err(io::ErrorKind::Other.into()) }

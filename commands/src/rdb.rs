@@ -25,6 +25,7 @@ pub use commands::Record;
 pub(crate) use output::{Listpack, Output};
 pub(crate) use value::kind;
 
+use crate::limits::Limits;
 use commands::{Commands, Take};
 use input::{CHECKSUM, Input, damaged};
 use std::io::{self, BufRead};
@@ -128,9 +129,9 @@ impl<'a> Payload<'a> {
     }
 
     /// Passes on the records that rebuild the value at `key`.
-    pub fn read(mut self, key: &[u8], longest: usize, take: Take) -> io::Result<()> {
-        let mut input = Input::new(&mut self.body, longest);
-        input.budget = 4 * longest as u64;
+    pub fn read(mut self, key: &[u8], limits: &Limits, take: Take) -> io::Result<()> {
+        let mut input = Input::new(&mut self.body, limits.value_bytes);
+        input.budget = limits.command_bytes.max(4 * limits.value_bytes) as u64;
         let kind = (input.byte()?, self.version == VALKEY);
         value::read(&mut input, kind, &mut Commands::new(key, None, take))
     }
