@@ -212,7 +212,7 @@ impl Socket<'_> {
                 // socket's only reader, so it can poll without a list of waiters.
                 result = poll_fn(|cx| input.poll_read_ready(cx)), if reads => {
                     result?;
-                    let bytes = self.read()?;
+                    let bytes = self.read(&shared)?;
                     shared.bytes_in.fetch_add(bytes as u64, Ordering::Relaxed);
                 }
                 // Stop working for a disconnected client, even if no read or write is pending.
@@ -254,12 +254,15 @@ impl Socket<'_> {
     }
 
     /// Reads the available input, and returns the number of bytes.
-    fn read(&mut self) -> io::Result<usize> {
+    fn read(&mut self, shared: &Shared) -> io::Result<usize> {
         let mut dropped = Vec::new();
         let into = if self.discards_input {
             dropped.reserve(4096);
             &mut dropped
         } else {
+            if !shared.budget.is_tight() {
+                self.connection.reader.borrow_spare();
+            }
             self.connection.reader.space()
         };
         let bytes = match self.encryption.read(&mut self.input, into) {

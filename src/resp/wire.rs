@@ -116,6 +116,14 @@ impl Reader {
         self.bounds = bounds;
     }
 
+    /// Takes the [`SPARE`] buffer for the next read, unless the reader has a buffer.
+    pub(super) fn borrow_spare(&mut self) {
+        if self.buffer.capacity() == 0 && self.bounds.bytes > SPARE_BYTES {
+            self.buffer = SPARE.take();
+            self.buffer.reserve_exact(SPARE_BYTES);
+        }
+    }
+
     /// Returns the input buffer, with spare capacity for the next read.
     pub(super) fn space(&mut self) -> &mut Vec<u8> {
         // Compact only when over half of the buffer is consumed, since moving the rest may be
@@ -123,10 +131,6 @@ impl Reader {
         if self.start > self.buffer.len() / 2 {
             self.buffer.drain(..self.start);
             self.start = 0;
-        }
-        if self.buffer.capacity() == 0 && self.bounds.bytes > SPARE_BYTES {
-            self.buffer = SPARE.take();
-            self.buffer.reserve_exact(SPARE_BYTES);
         }
         // Grow by a quarter instead of doubling, since capacity counts against the memory budget.
         let length = self.buffer.len();

@@ -12,7 +12,8 @@ use crate::resp::budget::{BULK, Grant};
 use std::sync::Arc;
 use std::time::Instant;
 
-/// The number of bytes of a command that may be read without reserving memory.
+/// The number of bytes of a command that may be read without reserving memory. While memory is
+/// plentiful, the first read may bring more.
 const FREE: usize = 32 << 10;
 
 /// The memory reserved for a partly received command.
