@@ -283,6 +283,7 @@ fn compare(args: &BenchArgs, watch: Watch, dir: &Path) -> Result<Report, String>
         seconds: args.seconds,
         fill_log: args.fill_log,
         ordinary_network: args.ordinary_network,
+        one_address: args.one_address,
     };
     drop(systems);
     Ok(Report { machine: watch.end(), settings, stores, cases })

@@ -45,6 +45,8 @@ pub struct Settings {
     pub fill_log: bool,
     /// Whether our nodes had the `mtu` and the socket buffers of an ordinary network.
     pub ordinary_network: bool,
+    /// Whether all clients used the first node.
+    pub one_address: bool,
 }
 
 /// A store that took part.
@@ -276,12 +278,16 @@ impl Report {
         };
         let at_once = if pipeline == 1 { String::new() } else { format!(", {pipeline} at once") };
         let log = if self.settings.fill_log { " The chains' retained logs are full." } else { "" };
+        let clients = match self.settings.one_address {
+            true => "all clients use the first node",
+            false => "clients are spread over the nodes",
+        };
         let network = match self.settings.ordinary_network {
             true => " Chainring has the mtu and the socket buffers of an ordinary network.",
             false => "",
         };
         format!(
-            "{} keys, values of {value} bytes; clients are spread over the nodes, and \
+            "{} keys, values of {value} bytes; {clients}, and \
              {loop_of}{at_once}. Medians of {rounds} rounds of {seconds} s, with the stores \
              alternating; ratios compare adjacent rounds: median (min to max). CPU is per \
              operation and disk bytes are per write, both summed over all nodes.{log}{network}",

@@ -286,10 +286,7 @@ impl System {
 
     /// Makes all clients connect to the first node.
     pub fn use_one_address(&mut self) {
-        if self.doors.len() > 1 {
-            self.doors.truncate(1);
-            self.what += "; all clients use the first node";
-        }
+        self.doors.truncate(1);
     }
 
     /// Writes the collection that a load reads or pops, and returns the load to measure.
