@@ -16,7 +16,7 @@ from contextlib import contextmanager, suppress
 FACTOR = float(os.environ.get("CHAINRING_SIZE", "1"))
 
 # The longest that anything is waited for, in seconds.
-PATIENCE = 120 * max(1, FACTOR)
+PATIENCE = round(120 * max(1, FACTOR))
 
 # A worker has its own arguments, and imports the program again: it inherits the second URL.
 URL = os.environ.get("WORKER_URL") or sys.argv[1]
