@@ -64,11 +64,6 @@ REASONS = [
     ),
     (DIFFERS, r"pattern of \d+ bytes is longer", "A pattern has at most 1,024 bytes."),
     (DIFFERS, r"nonexistent global variable 'loadstring'", "A script cannot load code."),
-    (
-        DIFFERS,
-        r"^Script check unpack with massive arguments: .*too many values",
-        "A call from a script has at most about 7,900 arguments.",
-    ),
     (UNSUPPORTED, r"^trim on SET with big value: not reached", "jemalloc and `MEMORY USAGE`"),
     (DIFFERS, r"object idletime", "`OBJECT IDLETIME` is 0."),
 ]
