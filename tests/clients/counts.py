@@ -49,6 +49,11 @@ def valkey_glide(ports: list[int]) -> dict[str, Increment]:
     return {"cluster": increment}
 
 
+def say(line: str) -> None:
+    """Writes a whole line at once. With `print`, another thread's output can get into it."""
+    os.write(sys.stdout.fileno(), f"{line}\n".encode())
+
+
 class Counter(threading.Thread):
     """Increments a key of its own, again and again."""
 
@@ -65,7 +70,7 @@ class Counter(threading.Thread):
                 counted = self.increment(self.key)
             except Exception as why:  # noqa: BLE001 (each library has errors of its own)
                 self.errors += 1
-                print(self.key, repr(why), flush=True)
+                say(f"{self.key} {why!r}")
                 time.sleep(0.1)
                 continue
             self.answers += 1
@@ -82,7 +87,7 @@ def say_when_all_count(word: str, counters: list[Counter]) -> None:
             time.sleep(0.02)
         if counter.wrong:
             sys.exit(counter.wrong)
-    print(word, flush=True)
+    say(word)
 
 
 def main() -> None:
@@ -96,7 +101,7 @@ def main() -> None:
     if (library, sys.stdin.readline().strip()) == (valkey_glide, "Freeze"):
         while not counters[0].errors:
             time.sleep(0.02)
-        print("moved", flush=True)
+        say("moved")
     else:
         say_when_all_count("moved", counters)
     sys.stdin.read()
