@@ -353,6 +353,11 @@ impl<'a> Buffer<'a> {
         self.spend(2)
     }
 
+    /// Says whether this entry has written or deleted a row.
+    pub fn has_written(&self, table: Table, key: &[u8]) -> bool {
+        self.writes[table as usize].contains_key(key)
+    }
+
     pub fn publish(&mut self, message: Vec<u8>) -> Result<()> {
         self.index.ok_or(Error::NeedsWrite)?;
         self.bytes += message.len() + OVERHEAD;

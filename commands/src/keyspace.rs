@@ -128,8 +128,12 @@ impl Context<'_> {
         is_long(key)
             && self.may_be_plain(key)
             && new.deadline.is_none()
-            && old.is_some_and(|old| old.deadline.is_some() || old.object().is_some())
             && self.may_write_chunks()
+            && match old {
+                Some(old) => old.deadline.is_some() || old.object().is_some(),
+                // To other clients, a key that one entry deletes and sets again was never absent.
+                None => self.buffer.has_written(Table::Keys, &main_key(self.db, key)),
+            }
     }
 
     /// Deletes a key of any type, and says whether it existed. It sends no notification.

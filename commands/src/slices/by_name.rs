@@ -118,16 +118,23 @@ mod tests {
     use crate::{Answer, Answers};
     use std::collections::BTreeSet;
 
+    const REWRITE: &str = r#"EVAL 'redis.call("del", "K") redis.call("set", "K", 5)' 0"#;
+
     #[test]
     fn a_listing_misses_no_long_name_that_loses_its_deadline_or_its_type() {
         for (make, change, value) in [
             ("SET K 1 EX 9", "PERSIST K", r#""1""#),
             ("SET K 1 EX 9", "SET K ''", r#""""#),
             ("SADD K a", "MSET K 1 K 2", r#""2""#),
+            ("SADD K a", "SET new 3; RENAME new K", r#""3""#),
+            ("SET K 1 EX 9", "SET new 4; COPY new K REPLACE; DEL new", r#""4""#),
+            ("SADD K a", REWRITE, r#""5""#),
         ] {
             let keys = BTreeSet::from_iter((0..6).map(|number| format!("{number:0400}")));
-            let run = |store: &mut Store, line: &str| {
-                Vec::from_iter(keys.iter().map(|key| store.run(&line.replace('K', key))))
+            let run = |store: &mut Store, lines: &str| {
+                let lines_of = |key| lines.split("; ").map(move |line| line.replace('K', key));
+                let lines = keys.iter().map(String::as_str).flat_map(lines_of);
+                Vec::from_iter(lines.map(|line| store.run(&line)))
             };
             let (mut store, mut listed) = (Store::packing(), BTreeSet::new());
             run(&mut store, make);
