@@ -192,6 +192,18 @@ fn a_ring_of_format_5_opens_whole() {
 }
 
 #[test]
+fn a_chain_of_release_0_1_8_opens_whole() {
+    let cluster = opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, "5-dcc2888"));
+    assert!(read_types(&cluster, 1, cluster.dir.path()) > 15);
+}
+
+#[test]
+fn a_ring_of_release_0_1_8_opens_whole() {
+    let cluster = opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, "5-dcc2888"));
+    assert!(read_types(&cluster, 1, cluster.dir.path()) > 8);
+}
+
+#[test]
 fn a_chain_of_format_6_opens_whole() {
     let cluster = opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, 6));
     assert!(read_types(&cluster, 1, cluster.dir.path()) > 30);
@@ -215,7 +227,11 @@ fn every_store_format_has_its_archives() {
 
 /// Brings a file of an archive into a new cluster. `command` gets that file, an option and the
 /// cluster file. Says how many reads of other types have checked the result.
-fn comes_back_whole(protocol: Protocol, format: u32, [command, name, option]: [&str; 3]) -> usize {
+fn comes_back_whole(
+    protocol: Protocol,
+    format: impl Display,
+    [command, name, option]: [&str; 3],
+) -> usize {
     let (cluster, dir) = (Cluster::of(protocol, 1), tempfile::tempdir().unwrap());
     unpack(&archive(protocol, format), dir.path());
     let (backup, file) = (dir.path().join(name), cluster.file());
@@ -243,6 +259,14 @@ fn a_released_backup_of_one_moment_is_restored_whole() {
     assert!(comes_back_whole(Protocol::Chain, 5, restore) > 15);
     assert!(comes_back_whole(Protocol::Chain, 6, restore) > 30);
     assert!(comes_back_whole(Protocol::Ring, 5, restore) > 8);
+}
+
+#[test]
+fn exports_and_backups_of_release_0_1_8_come_back_whole() {
+    for command in [["import", "backup", "--config"], ["restore", "moment", "--into"]] {
+        assert!(comes_back_whole(Protocol::Chain, "5-dcc2888", command) > 15);
+        assert!(comes_back_whole(Protocol::Ring, "5-dcc2888", command) > 8);
+    }
 }
 
 #[test]

@@ -7,6 +7,8 @@ written by commits cd87285 (format 1), ea617ef (2), 8f49a4a (3), 8c1894e with th
 types (4), and versions 0.1.4 (5) and 0.1.9 (6). Never make one again with a later program: add
 archives for a new format instead. Needs redis-py, GNU tar and xz.
 
+For a later release with the same format, give FORMAT its commit as a suffix, as in `5-dcc2888`.
+
 Format 6 needs PREVIOUS, a `chainring` of format 5. That writes the collections of `OLD` first, so
 the chain has some that are partly converted, besides the others of `PACKED`.
 
@@ -292,8 +294,9 @@ def write(cluster: Cluster, typed: list[tuple[str, str | None]], level: int | No
     return expected
 
 
-def make(program: str, protocol: str, number: int, previous: str | None) -> None:
-    archive = Path(__file__).resolve().with_name(f"{protocol}-{number}.tar.xz")
+def make(program: str, protocol: str, label: str, previous: str | None) -> None:
+    archive = Path(__file__).resolve().with_name(f"{protocol}-{label}.tar.xz")
+    number = int(label.partition("-")[0])
     with tempfile.TemporaryDirectory() as name:
         directory = Path(name)
         cluster = Cluster(previous or program, protocol, directory)
@@ -326,9 +329,9 @@ def make(program: str, protocol: str, number: int, previous: str | None) -> None
 def main() -> None:
     if len(sys.argv) not in (3, 4):
         sys.exit(__doc__)
-    program, number, *previous = sys.argv[1:]
+    program, label, *previous = sys.argv[1:]
     for protocol in ("chain", "ring"):
-        make(program, protocol, int(number), previous[0] if previous else None)
+        make(program, protocol, label, previous[0] if previous else None)
 
 
 if __name__ == "__main__":
