@@ -1,5 +1,7 @@
 //! The limits of `[limits]`, large reads and long scripts, on real clusters.
 
+mod defaults;
+
 use crate::batches::client::Client;
 use crate::harness::{Cluster, Protocol, Setup, answer, eventually, run};
 use redis::{Commands, RedisResult, cmd};
