@@ -124,7 +124,7 @@ impl Context<'_> {
 
     /// Says whether a string must not move to `Table::Strings`. A listing takes long names from
     /// that table first, and would miss one that moves there meanwhile.
-    fn must_keep_main_row(&self, key: &[u8], old: Option<&Value>, new: &Value) -> bool {
+    pub fn must_keep_main_row(&self, key: &[u8], old: Option<&Value>, new: &Value) -> bool {
         is_long(key)
             && self.may_be_plain(key)
             && new.deadline.is_none()

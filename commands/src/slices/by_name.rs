@@ -120,6 +120,10 @@ mod tests {
 
     const REWRITE: &str = r#"EVAL 'redis.call("del", "K") redis.call("set", "K", 5)' 0"#;
 
+    /// Moves the keys of database 1 to database 0, if it has any.
+    const SWAP: &str = r#"EVAL 'redis.call("select", 1)
+        if redis.call("dbsize") > 0 then redis.call("swapdb", 0, 1) redis.call("flushdb") end' 0"#;
+
     #[test]
     fn a_listing_misses_no_long_name_that_loses_its_deadline_or_its_type() {
         for (make, change, value) in [
@@ -129,6 +133,7 @@ mod tests {
             ("SADD K a", "SET new 3; RENAME new K", r#""3""#),
             ("SET K 1 EX 9", "SET new 4; COPY new K REPLACE; DEL new", r#""4""#),
             ("SADD K a", REWRITE, r#""5""#),
+            ("SET K 6; MOVE K 1; SET K 6 EX 9", SWAP, r#""6""#),
         ] {
             let keys = BTreeSet::from_iter((0..6).map(|number| format!("{number:0400}")));
             let run = |store: &mut Store, lines: &str| {
