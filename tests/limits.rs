@@ -105,10 +105,7 @@ fn a_long_transaction_keeps_the_order_of_all_kinds_of_steps() {
 fn scripts_that_read_are_not_logged_and_many_keys_are_one_entry() {
     let cluster = start(Protocol::Chain, false);
     let mut connection = cluster.connect(2);
-    let committed = || {
-        let info: redis::InfoDict = cmd("INFO").query(&mut cluster.connect(2)).unwrap();
-        info.get::<u64>("committed").unwrap()
-    };
+    let committed = || Client::of(&cluster, 2).info("committed");
     let (before, keys) = (committed(), Vec::from_iter(0..10_001));
     let () = connection.mset(&Vec::from_iter(keys.iter().map(|key| (key, 7)))).unwrap();
     let script = |name, verb| cmd(name).arg(("return redis.call(ARGV[1], 1)", 0, verb)).take();

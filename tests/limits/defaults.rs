@@ -1,6 +1,7 @@
 //! The default limits on sizes, just below and just above their figures, on nodes with 4 GiB.
 
 use super::{MIB, await_limits, refusal};
+use crate::batches::client::Client;
 use crate::harness::{Cluster, Protocol};
 use chainring_client::Connection;
 use redis::{Commands, RedisResult, cmd};
@@ -14,10 +15,7 @@ fn with_capped_memory(protocol: Protocol, test: impl FnOnce(&mut Connection)) {
         let cap = Rlimit { current: Some(4 << 30), maximum: Some(4 << 30) };
         prlimit(Some(Pid::from_child(cluster.process(node).0)), Resource::Data, cap).unwrap();
     }
-    let epoch = |node| {
-        let info: redis::InfoDict = cmd("INFO").query(&mut cluster.connect(node)).unwrap();
-        info.get::<u64>("epoch").unwrap()
-    };
+    let epoch = |node| Client::of(&cluster, node).info("epoch");
     let before = [0, 1, 2].map(epoch);
     test(&mut cluster.connect(1));
     assert_eq!([0, 1, 2].map(epoch), before);
