@@ -40,17 +40,5 @@
 //! on another machine gets its stores by [`node::stores::init`], once in its life, and never
 //! because they are missing.
 
-pub mod address;
-pub mod compat;
-pub mod config;
-pub mod files;
-pub mod local;
-pub mod members;
-mod mutex;
-pub mod node;
-pub mod resp;
-pub mod status;
-pub mod tell;
-
-#[doc(no_inline)]
-pub use compat::*;
+#[doc(inline)]
+pub use chainring_server::*;

@@ -245,8 +245,8 @@ fn no_spelling_of_a_use_hides_what_it_names() {
 
 /// Fails unless the modules in `parent` are those of `layers`, which are listed lowest first, and
 /// each imports from lower layers only. `*` stands for all that are not listed.
-fn assert_layered(parent: &[&str], layers: &[&[&str]]) {
-    let (modules, arrows) = arrows(&root().join("src"), &["main", "no_lab", "compat"]);
+fn assert_layered(folder: &str, parent: &[&str], layers: &[&[&str]]) {
+    let (modules, arrows) = arrows(&root().join(folder), &["main", "no_lab", "compat"]);
     let child = |path: &Module| {
         let is_inside = path.iter().zip(parent).all(|(name, wanted)| name == wanted);
         path.get(parent.len()).filter(|_| is_inside).cloned()
@@ -276,23 +276,18 @@ fn assert_layered(parent: &[&str], layers: &[&[&str]]) {
 #[test]
 fn the_library_and_the_program_import_downward_only() {
     let base = ["resp", "status", "tell"];
+    assert_layered("src", &[], &[&["cli"], &["lab"]]);
     assert_layered(
+        "server/src",
         &[],
-        &[
-            &["address", "files", "mutex"],
-            &base,
-            &["config"],
-            &["members"],
-            &["local", "node"],
-            &["cli"],
-            &["lab"],
-        ],
+        &[&["address", "files", "mutex"], &base, &["config"], &["members"], &["local", "node"]],
     );
 }
 
 #[test]
 fn the_parts_of_a_node_import_downward_only() {
     assert_layered(
+        "server/src",
         &["node"],
         &[
             &["activity", "protocol", "shard", "time", "topics"],
@@ -315,6 +310,7 @@ fn commands_share_only_what_is_common_the_status_and_the_coordinators() {
     ];
     // `import --from` runs an export.
     assert_layered(
+        "src",
         &["cli"],
         &[&["common"], &["status"], &["coordinators"], &["leave"], &commands, &["import"]],
     );
@@ -330,7 +326,8 @@ fn no_two_modules_know_each_other() {
         // `compat` only has earlier names of what the others define.
         ("proofs/src", &["compat"]),
         ("runtime/src", &["compat"]),
-        ("src", &["main", "no_lab", "compat"]),
+        ("server/src", &["compat"]),
+        ("src", &["main", "no_lab"]),
     ] {
         let (_, arrows) = arrows(&root().join(folder), without);
         found.extend(circles(&arrows).into_iter().map(|circle| format!("{folder}: {circle}")));

@@ -5,8 +5,10 @@ use std::path::Path;
 
 /// The folders that hold what is ours; what a cluster or a build leaves beside them is not looked
 /// at.
-pub const FOLDERS: [&str; 10] =
-    [".ci", "client", "docs", "examples", "model", "proofs", "runtime", "src", "tests", "xtask"];
+pub const FOLDERS: [&str; 11] = [
+    ".ci", "client", "docs", "examples", "model", "proofs", "runtime", "server", "src", "tests",
+    "xtask",
+];
 
 /// A text file.
 pub struct File {

@@ -70,7 +70,7 @@ fn regenerate(name: &str, arguments: &[String]) -> Anything<()> {
 
 /// Runs tests that write the file which they otherwise compare with.
 fn test(which: &[&str]) -> Command {
-    cargo(&[&["test", "--release", "--package", "chainring", "--quiet"], which].concat())
+    cargo(&[&["test", "--release", "--workspace", "--quiet"], which].concat())
 }
 
 #[cfg(test)]

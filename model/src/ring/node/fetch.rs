@@ -60,7 +60,7 @@ pub(super) const READ: usize = 32;
 
 /// The default maximum number of token ranges that are fetched in parallel. After a restart, the
 /// first `SPANS` transfers in the store are assumed to have begun. So raising `SPANS` also requires
-/// raising `FORMAT` in `src/node/stores.rs`, which a compile-time check enforces.
+/// raising `FORMAT` in `server/src/node/stores.rs`, which a compile-time check enforces.
 pub const SPANS: usize = 4;
 
 impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {

@@ -19,6 +19,7 @@ const DEADLINES: RangeInclusive<u32> = 100..=600_000;
 /// another deadline.
 ///
 /// ```
+/// # use chainring_server as chainring;
 /// use chainring::config::{Cluster, Tuning};
 /// use std::time::Duration;
 ///

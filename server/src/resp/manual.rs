@@ -118,7 +118,7 @@ pub fn commands_md(file: &str) -> Result<String, String> {
 mod tests {
     use super::*;
 
-    const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/commands.md");
+    const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/commands.md");
 
     #[test]
     fn the_tables_are_in_commands_md() {

@@ -12,10 +12,11 @@ use super::{Cluster, File, Tuning};
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/configuration.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/configuration.md");
 
 /// Everything after this line of the page is generated.
-const MARK: &str = "<!-- Generated from src/config/reference/keys.rs by `cargo xtask regen`. -->\n";
+const MARK: &str =
+    "<!-- Generated from server/src/config/reference/keys.rs by `cargo xtask regen`. -->\n";
 
 /// A table of the cluster file.
 struct Table {
