@@ -223,6 +223,17 @@ fn commands_know_no_protocol_socket_or_clock() {
     }
 }
 
+/// A macro of `tracing` would take `chainring_server` as its target, which users' filters miss.
+#[test]
+fn the_server_logs_through_its_own_macros() {
+    for file in files(&root().join("server/src")).iter().filter(|it| !it.ends_with("log.rs")) {
+        let mut paths = Vec::new();
+        collect_paths(tokens(file), &["tracing"], &mut paths);
+        paths.retain(|path| !path.starts_with("tracing::field"));
+        assert!(paths.is_empty(), "{} names {paths:?}: see server/src/log.rs", file.display());
+    }
+}
+
 #[test]
 fn no_spelling_of_a_use_hides_what_it_names() {
     let paths = |code: &str| {

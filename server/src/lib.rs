@@ -3,6 +3,9 @@
 //! Programs depend on the crate `chainring`, which re-exports everything here and introduces it.
 //! This is a package of its own so that a profile can optimize it apart from the command line.
 
+#[macro_use]
+mod log;
+
 pub mod address;
 pub mod compat;
 pub mod config;

@@ -520,7 +520,7 @@ impl<P: Operate> Running<P> {
                     // Dropping the server has closed all connections, so no client is left waiting
                     // for a reply that cannot arrive.
                     let why = failed.err().unwrap_or(NodeError::EndedEarly);
-                    tracing::error!("{why}");
+                    error!("{why}");
                     return Err(why);
                 }
             }

@@ -195,7 +195,7 @@ fn speak(queue: &Queue, mut write: impl FnMut(&[u8]) -> Result<(), Unwritten>) {
         if lost > said {
             let lines = lost - said;
             said = lost;
-            tracing::warn!(lines, lost, "some log lines could not be written and were dropped");
+            warn!(lines, lost, "some log lines could not be written and were dropped");
         }
     }
 }

@@ -81,7 +81,7 @@ fn apply(
     let file = path.display();
     let newer = Cluster::parse(text).map_err(|error| {
         // Log the parse error but do not return it: it may quote password hashes from the file.
-        tracing::warn!(%file, "the cluster file has changed, and has an error: {error}");
+        warn!(%file, "the cluster file has changed, and has an error: {error}");
         "the cluster file has an error (see this node's log), so the node keeps its previous \
          settings and users"
     })?;

@@ -61,7 +61,7 @@ impl Port {
         let address = listener.as_ref().and_then(|listener| listener.local_addr().ok());
         let (site, mut tasks) = (Arc::<Site>::default(), JoinSet::new());
         if let Some((listener, address)) = listener.zip(address) {
-            tracing::info!("the live page, metrics and health probes are at http://{address}/");
+            info!("the live page, metrics and health probes are at http://{address}/");
             let site = Arc::clone(&site);
             tasks.spawn(server::serve(listener, move |path| respond(Arc::clone(&site), path)));
         }
@@ -110,12 +110,12 @@ async fn listen(http: Http, node: u32) -> Result<Option<TcpListener>, NodeError>
         Ok(listener) => return Ok(Some(listener)),
         Err(error) => error,
     };
-    tracing::info!("cannot listen for HTTP at {usual}, so a free port is used: {error}");
+    info!("cannot listen for HTTP at {usual}, so a free port is used: {error}");
     match TcpListener::bind((ip, 0)).await {
         Ok(listener) => Ok(Some(listener)),
         // If `http` has its default value, failing to bind must not prevent the node from starting.
         Err(error) if http == Http::default() => {
-            tracing::warn!("this node has no HTTP port: cannot listen at {ip}: {error}");
+            warn!("this node has no HTTP port: cannot listen at {ip}: {error}");
             Ok(None)
         }
         Err(error) => Err(refusal(usual, &error)),

@@ -31,7 +31,7 @@ pub(super) async fn follow(cluster: Cluster, base: PathBuf, transport: Arc<OnceL
         if logged != error
             && let Some(error) = &error
         {
-            tracing::warn!("this node keeps its current keys: {error}");
+            warn!("this node keeps its current keys: {error}");
         }
         logged = error;
     }
@@ -42,6 +42,6 @@ fn renew(transport: &Transport, keys: &[Key]) {
     if names != transport.keys() {
         transport.renew(keys);
         let keys = names.join(", ");
-        tracing::info!(keys, "the key file has changed: switching to its first key");
+        info!(keys, "the key file has changed: switching to its first key");
     }
 }

@@ -143,7 +143,7 @@ impl Level {
         if level > self.get().in_use
             && let Ok(Ok(())) = spawn_blocking(move || write(&file, level)).await
         {
-            tracing::info!(
+            info!(
                 "all nodes support feature level {level}, and use it: a release that does not \
                  support it cannot run in this cluster any more"
             );

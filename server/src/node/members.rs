@@ -99,7 +99,7 @@ impl Membership {
         };
         let (mut cluster, mut tuning) = (cluster.clone(), tuning.clone());
         let saved = state.recall(&dir, &mut cluster, &mut tuning).unwrap_or_else(|why| {
-            tracing::warn!("this node starts with the nodes of its cluster file alone: {why}");
+            warn!("this node starts with the nodes of its cluster file alone: {why}");
             None
         });
         let announced = tuning.addresses(node);
@@ -218,15 +218,15 @@ impl Membership {
         let Changes { added, forgotten } = comparable(&older).changes(&comparable(&newer))?;
         for node in &forgotten {
             node.actors().for_each(|actor| self.book.remove(actor));
-            tracing::info!(node = node.id, "a node was removed from the cluster");
+            info!(node = node.id, "a node was removed from the cluster");
         }
         for node in &added {
-            tracing::info!(node = node.id, "a node was added to the cluster");
+            info!(node = node.id, "a node was added to the cluster");
         }
         for node in newer.nodes.iter().filter(|node| node.id != self.own.id) {
             let [old, new] = [&state.known, &known].map(|it| Some(&it.addresses(node.id)?.udp));
             if let Some((_, udp)) = old.zip(new).filter(|(old, new)| old != new) {
-                tracing::info!(node = node.id, %udp, "a node has moved to another address");
+                info!(node = node.id, %udp, "a node has moved to another address");
             }
         }
         (state.file, state.known, state.text) = (file, known, text);
@@ -340,7 +340,7 @@ fn comparable(cluster: &Cluster) -> Cluster {
 /// Stores the warning `why` in `kept`, and logs it if it has changed.
 fn note(kept: &mut Option<String>, why: Option<String>) {
     if let Some(why) = why.as_ref().filter(|why| kept.as_ref() != Some(why)) {
-        tracing::warn!("{why}");
+        warn!("{why}");
     }
     *kept = why;
 }

@@ -230,7 +230,7 @@ impl<P: Observe> Watch<P> {
         };
         if self.actor.is_news(chain, epoch) {
             let what = self.what_changes(&before, view);
-            tracing::info!(chain, epoch, view = words(), "a new view: {what}");
+            info!(chain, epoch, view = words(), "a new view: {what}");
         }
     }
 

@@ -24,7 +24,7 @@ pub(super) fn hash_tags(
             node.directory(base).display()
         ))),
         (Some(true), None) => {
-            tracing::warn!(
+            warn!(
                 "this cluster places keys by hash tags, but its file does not say so: write \
                  `hash-tags = true` at the top of the file before you add a node"
             );

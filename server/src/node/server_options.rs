@@ -28,7 +28,7 @@ pub(super) fn of(
     let tls = tls.transpose().map_err(NodeError::Door)?;
     let is_open = tls.is_none() || cluster.tls.as_ref().is_some_and(|tls| tls.also_plain);
     if is_open && !users.is_empty() && !node.resp.ip().is_loopback() {
-        tracing::warn!(resp = %node.resp, "passwords cross the network in plaintext: see [tls]");
+        warn!(resp = %node.resp, "passwords cross the network in plaintext: see [tls]");
     }
     Ok(ServerOptions { limits: limits(cluster, stores), guard: Authenticator::of(users), tls })
 }
@@ -40,7 +40,7 @@ fn limits(cluster: &Cluster, stores: usize) -> Limits {
     limits.connections = descriptors::connections(limits.connections, stores, files);
     if limits.connections < cluster.door.connections as usize {
         let (connections, files) = (limits.connections, files.unwrap_or_default());
-        tracing::info!(
+        info!(
             connections,
             files,
             "accepting fewer connections than the cluster file allows, to keep file descriptors \
@@ -115,7 +115,7 @@ impl Follower {
             return true;
         };
         if self.guard.replace(users) {
-            tracing::info!("the users of the cluster file have changed");
+            info!("the users of the cluster file have changed");
         }
         false
     }
@@ -154,7 +154,7 @@ pub(super) async fn renew(tls: Tls, access: Arc<Access>) {
         let tls = tls.clone();
         let Ok(renewed) = tokio::task::spawn_blocking(move || tls.renew()).await else { continue };
         if renewed == Ok(true) {
-            tracing::info!("reloaded the TLS files; they apply to new connections");
+            info!("reloaded the TLS files; they apply to new connections");
         }
         let failure = renewed.err();
         // Certificate and key may be written one after the other, so only an error seen twice in a
@@ -180,9 +180,9 @@ fn remind(access: &Access, last: &mut Option<(String, Instant)>) {
         return;
     }
     if is_invalid {
-        tracing::error!("{message}");
+        error!("{message}");
     } else {
-        tracing::warn!("{message}");
+        warn!("{message}");
     }
     *last = Some((message, Instant::now()));
 }

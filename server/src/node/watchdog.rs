@@ -93,7 +93,7 @@ impl Watchdog {
             }
             let is_hung = stalled > policy.bound;
             if !std::mem::replace(&mut was_hung, is_hung) && is_hung {
-                tracing::warn!(
+                warn!(
                     "this node has made no progress for {:?}, and now counts as failed. If its \
                      commands need that long, raise `busy` in [timeouts]",
                     policy.bound

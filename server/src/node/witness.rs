@@ -102,7 +102,7 @@ fn retry_while_full(
         match save() {
             Err(DiskError::Full { path, what }) => {
                 if !std::mem::replace(&mut has_warned, true) {
-                    tracing::warn!(
+                    warn!(
                         path = %path.display(),
                         "this node's disk is full, and the node will stop when a store has to \
                          grow: free some space ({what})"

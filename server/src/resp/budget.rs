@@ -238,7 +238,7 @@ impl Budget {
                 continue;
             }
             let limit = self.limit;
-            tracing::warn!(
+            warn!(
                 connection = number,
                 bytes,
                 limit,

@@ -518,7 +518,7 @@ impl Connection {
                     self.admit();
                 }
                 Err(WireError::Http) => {
-                    tracing::warn!(peer = %self.client.peer, "received an HTTP request on the Redis port");
+                    warn!(peer = %self.client.peer, "received an HTTP request on the Redis port");
                     self.closing = true;
                 }
                 Err(error) => {

@@ -351,10 +351,10 @@ impl Authenticator {
         if wrong.is_power_of_two() {
             match user.map(User::name) {
                 Some(user) => {
-                    tracing::warn!(%address, user, wrong, "failed logins; the last one had a wrong password");
+                    warn!(%address, user, wrong, "failed logins; the last one had a wrong password");
                 }
                 None => {
-                    tracing::warn!(%address, wrong, "failed logins; the last one was for an unknown user");
+                    warn!(%address, wrong, "failed logins; the last one was for an unknown user");
                 }
             }
         }

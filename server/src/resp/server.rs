@@ -131,7 +131,7 @@ async fn serve(
             }
             Some(ended) = connections.join_next(), if !connections.is_empty() => {
                 if let Err(error) = ended {
-                    tracing::error!(%error, "a connection's task failed");
+                    error!(%error, "a connection's task failed");
                 }
             }
             accepted = accept(&listener, workers.peek().copied()) => match accepted {
@@ -152,7 +152,7 @@ async fn serve(
                 }
                 Err(error) => {
                     // For example, descriptors have run out. Connected clients are still served.
-                    tracing::warn!(%error, "a connection could not be accepted");
+                    warn!(%error, "a connection could not be accepted");
                     tokio::time::sleep(Duration::from_millis(50)).await;
                 }
             }
@@ -163,7 +163,7 @@ async fn serve(
     drop(stop);
     let all = async { while connections.join_next().await.is_some() {} };
     if tokio::time::timeout(shared.limits.drain_time, all).await.is_err() {
-        tracing::warn!(left = shared.connected(), "connections closed at shutdown");
+        warn!(left = shared.connected(), "connections closed at shutdown");
     }
 }
 
@@ -223,7 +223,7 @@ async fn admit(
         serve_socket(connection, accounts, &shared.limits, (&mut stream, encryption), stopped).await
     };
     if let Err(error) = served.await {
-        tracing::debug!(%peer, %error, "a connection broke");
+        debug!(%peer, %error, "a connection broke");
     }
 }
 

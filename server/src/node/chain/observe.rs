@@ -102,7 +102,7 @@ impl ObserverState {
             (_, Some(Resuming)) => self.from = Some(committed),
             (Some(Resuming), Some(CatchingUp)) => {
                 status.went_on += 1;
-                tracing::info!(
+                info!(
                     node,
                     "rejoining with all entries up to index {committed}: the tail has the rest"
                 );
@@ -111,13 +111,13 @@ impl ObserverState {
                 if let Some(from) = self.from.take() {
                     status.missed = committed.saturating_sub(from);
                     let missed = status.missed;
-                    tracing::info!(node, "caught up from index {from}: {missed} entries");
+                    info!(node, "caught up from index {from}: {missed} entries");
                 }
             }
             (Some(Resuming), Some(Emptying | Copying)) => {
                 status.began_anew += 1;
                 let from = self.from.take().unwrap_or_default();
-                tracing::info!(
+                info!(
                     node,
                     "full resync: the tail does not retain all entries after index {from}, or has \
                      a different entry there"
@@ -126,7 +126,7 @@ impl ObserverState {
             (None | Some(CatchingUp), Some(Emptying | Copying)) => {
                 status.began_anew += 1;
                 self.from = None;
-                tracing::info!(
+                info!(
                     node,
                     "full resync: this node has no committed prefix of the chain's history to \
                      resume from"
@@ -150,7 +150,7 @@ impl ObserverState {
             if since.is_some_and(|since| now.saturating_sub(since) >= LONG) {
                 *since = None;
                 let (replica, by) = (of.names([*replica]), of.names([*by]));
-                tracing::warn!(
+                warn!(
                     "{replica} cannot rejoin, because {by} does not hear it: check the cluster \
                      file of {by}, and the network between them"
                 );
@@ -164,7 +164,7 @@ impl Status {
     fn note_resync(&mut self, has_diverged: bool, is_whole: bool) {
         if has_diverged && !self.is_resyncing {
             self.resyncs += 1;
-            tracing::error!(
+            error!(
                 "this node's data differs from that of the other members: it leaves the chain, and \
                  does a full resync"
             );

@@ -101,8 +101,8 @@ impl Membership {
             return;
         }
         match &chosen {
-            Ok(address) => tracing::info!(%name, %address, "resolved the name of a node"),
-            Err(why) => tracing::warn!("{why}; this node keeps trying"),
+            Ok(address) => info!(%name, %address, "resolved the name of a node"),
+            Err(why) => warn!("{why}; this node keeps trying"),
         }
         state.resolved.insert(name, chosen);
         self.enter(&state, self.cluster());

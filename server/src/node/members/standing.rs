@@ -33,7 +33,7 @@ impl Membership {
                 Standing::LostStore(peer) => return Ok(Some(peer)),
                 Standing::Waits(nodes) if Instant::now() >= log_at => {
                     log_at += LOG_AFTER[1];
-                    tracing::warn!(
+                    warn!(
                         ?nodes,
                         "this node has new stores, and serves once all other nodes have confirmed \
                          that it had none before: start them"

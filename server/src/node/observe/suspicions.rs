@@ -34,22 +34,19 @@ impl SuspicionLog {
         let suspects = suspects.into_iter().filter_map(|replica| of.node_of(*replica));
         for change in self.changes(step.now, suspects.collect()) {
             match change {
-                Change::Suspected { node, silence: Some(silence) } => tracing::warn!(
+                Change::Suspected { node, silence: Some(silence) } => warn!(
                     node,
                     silence_ms = silence.as_millis() as u64,
                     "node {node} is suspected: no message from it for {} ms",
                     silence.as_millis()
                 ),
-                Change::Suspected { node, silence: None } => tracing::warn!(
+                Change::Suspected { node, silence: None } => warn!(
                     node,
                     "node {node} is suspected: no message from it since this node started, or \
                      another node reports it as failed"
                 ),
                 Change::Recovered { node } => {
-                    tracing::info!(
-                        node,
-                        "node {node} is heard again, and is not suspected any more"
-                    );
+                    info!(node, "node {node} is heard again, and is not suspected any more");
                 }
             }
         }

@@ -48,7 +48,7 @@ impl Access {
         let before = unapplied.remove(&what);
         let Some(why) = why else { return };
         if before.as_ref() != Some(&why) {
-            tracing::warn!("{why}");
+            warn!("{why}");
         }
         unapplied.insert(what, why);
     }

@@ -69,9 +69,9 @@ impl Clocks {
         let is_same = before.wrong.keys().eq(report.wrong.keys());
         match report.sentence() {
             Some(text) if !is_same || before.has_time != report.has_time => {
-                tracing::warn!("{text}");
+                warn!("{text}");
             }
-            None if !is_same => tracing::info!("the clocks of the nodes that answer agree again"),
+            None if !is_same => info!("the clocks of the nodes that answer agree again"),
             _ => {}
         }
     }

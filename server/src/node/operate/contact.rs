@@ -52,14 +52,14 @@ pub(crate) async fn watch_contact<P: Operate>(node: Arc<Context<P>>) {
         let is_cut_off = minority.is_some();
         let was_cut_off = std::mem::replace(&mut *node.minority(), minority).is_some();
         if is_cut_off && !was_cut_off {
-            tracing::warn!(
+            warn!(
                 "no majority of the nodes has answered for {} s: this node closes its clients' \
                  connections and sends them to other nodes. If the others are running, check the \
                  network",
                 silence.as_secs_f32()
             );
         } else if was_cut_off && !is_cut_off {
-            tracing::info!("a majority of the nodes answers again: this node is ready for clients");
+            info!("a majority of the nodes answers again: this node is ready for clients");
         }
     }
 }

@@ -45,7 +45,7 @@ impl<P: Operate> Context<P> {
             return Err("nothing to recover: this node hears most coordinators".to_string());
         }
         let view = coordinator::recovered(&view, &wanted).ok_or("name at least one coordinator")?;
-        tracing::warn!(
+        warn!(
             epoch,
             "an operator is replacing the coordinators by force: the lost ones must stay off"
         );

@@ -187,15 +187,15 @@ impl LinkWarnings {
         for troubled in self.news(&troubles) {
             let link = node.link(troubled);
             let (id, count, address) = (link.node, link.count, &link.address);
-            tracing::warn!(node = id, count, address, "{link}");
+            warn!(node = id, count, address, "{link}");
         }
         let now = node.differences().into_iter().collect();
         for difference in self.differ(now) {
             let DifferenceStatus { node, setting, .. } = &difference;
-            tracing::warn!(node, setting, "{difference}: use the same value in all files");
+            warn!(node, setting, "{difference}: use the same value in all files");
         }
         for member in self.lacking(node.unknown_members()) {
-            tracing::warn!(
+            warn!(
                 actor = usize::from(member),
                 "a member is missing from this node's cluster file, and cannot be heard, and no \
                  other node has told of it: copy the newest file to this machine"
@@ -240,11 +240,7 @@ impl LinkWarnings {
                 now.iter().any(|it| (it.node, &it.setting) == (over.node, &over.setting));
             if !is_other {
                 let DifferenceStatus { node, setting, .. } = over;
-                tracing::info!(
-                    node,
-                    setting,
-                    "the cluster file of node {node} agrees on {setting} again"
-                );
+                info!(node, setting, "the cluster file of node {node} agrees on {setting} again");
             }
         }
         let news = now.difference(&self.differences).cloned().collect();

@@ -81,10 +81,10 @@ impl<P: Operate> Context<P> {
         *self.lock_full() = full;
         let now = self.full_disks();
         if now.is_empty() && !before.is_empty() {
-            tracing::info!("the disks have enough free space again: writes are accepted");
+            info!("the disks have enough free space again: writes are accepted");
         } else if now != before {
             let (room, why) = (self.room.bytes(), nearly_full(&now));
-            tracing::warn!(room, "writes other than deletes are refused while {why}");
+            warn!(room, "writes other than deletes are refused while {why}");
         }
     }
 

@@ -78,7 +78,7 @@ impl ObserverState {
             return;
         }
         let ranges = view.without_majority(gone).len();
-        tracing::warn!(
+        warn!(
             epoch,
             ranges,
             ?gone,

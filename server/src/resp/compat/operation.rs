@@ -125,7 +125,7 @@ impl Operation for Request {
                 Err(Outcome::Refused(Refusal::Unavailable)) => Err(Failure::Unavailable),
                 Err(Outcome::Refused(refusal)) => Ok((refused(refusal), 0)),
                 Err(outcome) => {
-                    tracing::error!(?outcome, "an operation returned an impossible outcome");
+                    error!(?outcome, "an operation returned an impossible outcome");
                     Ok((Reply::error("ERR unexpected reply from the cluster"), 0))
                 }
             }

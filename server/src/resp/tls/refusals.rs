@@ -22,7 +22,7 @@ pub(super) fn log_refusal(input: &ReadHalf<'_>, error: &io::Error) {
     if logged.get(cause).is_none_or(|at| at.elapsed() >= REPEAT_INTERVAL) {
         logged.insert(cause, Instant::now());
         let peer = input.peer_addr().ok().map(tracing::field::display);
-        tracing::warn!(peer, "a TLS handshake failed: {cause}");
+        warn!(peer, "a TLS handshake failed: {cause}");
     }
 }
 

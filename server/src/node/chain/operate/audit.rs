@@ -122,7 +122,7 @@ impl Audit<'_> {
         };
         let is_disputed = self.disputed > 0;
         if is_disputed && !was_disputed {
-            tracing::error!("{}", dispute());
+            error!("{}", dispute());
         }
         self.replica.show_dispute(is_disputed);
         let (_, range) = round?;
@@ -130,7 +130,7 @@ impl Audit<'_> {
     }
 
     async fn receive(&mut self, src: Id, msg: Extension) {
-        tracing::debug!(from = usize::from(src), "a message of the audit");
+        debug!(from = usize::from(src), "a message of the audit");
         match msg {
             Extension::AuditQuestion { epoch, round: seed, committed, after, upto } => {
                 self.answer(src, epoch, Range { seed, committed, after, upto }).await;

@@ -62,8 +62,8 @@ pub(super) async fn run(node: &Context<ChainProtocol>, heartbeats: &Heartbeats) 
         sleep(RETRY_INTERVAL).await;
     }
     if view().is_some_and(|view| view.chain.contains(&replica)) {
-        tracing::warn!("could not hand over: the chain waits for this node, or for its removal");
+        warn!("could not hand over: the chain waits for this node, or for its removal");
     } else {
-        tracing::info!("handed over: the chain goes on without this node");
+        info!("handed over: the chain goes on without this node");
     }
 }

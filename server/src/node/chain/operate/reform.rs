@@ -43,7 +43,7 @@ pub(super) fn order(
         return Err("name the replicas to remove: at least one member of the chain, and not all"
             .to_string());
     }
-    tracing::warn!(
+    warn!(
         epoch,
         ?lost,
         "an operator is force-removing members: the chain continues with fewer copies than \
@@ -90,7 +90,7 @@ pub(super) fn rebootstrap(node: &Context<ChainProtocol>, epoch: u64) -> Result<(
             .to_string());
     }
     let committed = actor.status().committed;
-    tracing::warn!(
+    warn!(
         epoch,
         committed,
         "an operator is re-bootstrapping the chain from this node's older data: writes that only \

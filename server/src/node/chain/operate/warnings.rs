@@ -40,7 +40,7 @@ pub(super) async fn run(node: &Context<ChainProtocol>) {
     let chain = node.node.chain;
     let copies = node.with_roster(|cluster| cluster.copies(chain));
     if copies == 1 {
-        tracing::warn!(
+        warn!(
             chain,
             "min-copies = 1: the chain may shrink to a single member, and acknowledged writes are \
              then on one disk"
@@ -73,7 +73,7 @@ impl Warnings {
         let needs = view.chain.contains(&actor.config.id) && !view.coordinators.is_empty();
         if !needs || actor.status().lease {
             if self.lease_warned_at.take().is_some() && needs {
-                tracing::info!("a majority of the chain's coordinators is reachable again");
+                info!("a majority of the chain's coordinators is reachable again");
             }
             self.leaseless = None;
             return;
@@ -84,7 +84,7 @@ impl Warnings {
             return;
         }
         self.lease_warned_at = Some(Instant::now());
-        tracing::warn!(
+        warn!(
             coordinators = coordinators(node, &view),
             "no majority of the chain's coordinators has answered for {} s: linearizable reads \
              are refused, and membership cannot change. Start those nodes, or repair the network. \
@@ -102,18 +102,16 @@ impl Warnings {
         if degraded_epoch.is_some() && degraded_epoch != self.degraded_epoch {
             let (members, epoch) = (view.chain.len(), view.epoch);
             if view.has_copies(copies) {
-                tracing::warn!(
+                warn!(
                     epoch,
                     members,
                     copies,
                     "running with fewer copies than min-copies, after a force-remove"
                 );
             } else {
-                tracing::warn!(
+                warn!(
                     epoch,
-                    members,
-                    copies,
-                    "fewer copies than min-copies: writes wait for another member"
+                    members, copies, "fewer copies than min-copies: writes wait for another member"
                 );
             }
         }
@@ -130,7 +128,7 @@ impl Warnings {
         let waits = is_member && received > committed && committed == self.waiting.0;
         self.waiting = (committed, if waits { self.waiting.1.saturating_add(1) } else { 0 });
         if self.waiting.1 == STALLED_CHECKS {
-            tracing::warn!(committed, received, "writes are stalled: the chain commits nothing");
+            warn!(committed, received, "writes are stalled: the chain commits nothing");
         }
         waits
     }
@@ -146,7 +144,7 @@ impl Warnings {
         if wrong >= self.wrong + FALSE_SUSPICIONS {
             self.wrong = wrong;
             let suspect = node.with_roster(|cluster| cluster.timeouts.views().suspect.start);
-            tracing::warn!(
+            warn!(
                 wrong,
                 "this coordinator has repeatedly suspected live members, and now waits {} times \
                  as long: `suspect = {}` in [timeouts] is too short for these machines, or a \

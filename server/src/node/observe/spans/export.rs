@@ -40,7 +40,7 @@ impl Exporter {
         let (sender, spans) = sync_channel(QUEUE);
         let thread = thread::Builder::new().name("otlp".to_string());
         if let Err(error) = thread.spawn(move || run(&otlp, &resource(cluster, node), &spans)) {
-            tracing::warn!("no spans are sent, because their thread cannot start: {error}");
+            warn!("no spans are sent, because their thread cannot start: {error}");
         }
         Exporter(sender)
     }
@@ -66,11 +66,9 @@ fn run(otlp: &Otlp, resource: &Value, spans: &Receiver<FinishedSpan>) {
         let collector = &otlp.authority;
         match (&sent, has_failed) {
             (Err(error), false) => {
-                tracing::warn!(
-                    "spans are dropped until the collector at {collector} takes them: {error}"
-                );
+                warn!("spans are dropped until the collector at {collector} takes them: {error}");
             }
-            (Ok(()), true) => tracing::info!("the collector at {collector} takes spans again"),
+            (Ok(()), true) => info!("the collector at {collector} takes spans again"),
             _ => {}
         }
         has_failed = sent.is_err();
@@ -82,7 +80,7 @@ fn pairs(variable: &str) -> Vec<(String, String)> {
     let text = env::var(variable).unwrap_or_default();
     let pairs = text.split(',').filter(|pair| !pair.trim().is_empty()).map(parse_pair);
     pairs.collect::<Option<_>>().unwrap_or_else(|| {
-        tracing::warn!("{variable} is ignored: write it as key=value,key=value");
+        warn!("{variable} is ignored: write it as key=value,key=value");
         Vec::new()
     })
 }
