@@ -18,6 +18,7 @@ mod caller;
 mod convert;
 mod direct;
 mod engine;
+mod garbage;
 mod json_settings;
 mod library;
 mod meter;

@@ -152,8 +152,7 @@ impl Engine {
     /// Collects more than `garbage` bytes of garbage, and gives up a state that has grown too large.
     fn tidied(mut self: Box<Self>, garbage: usize) -> Option<Box<Self>> {
         if self.lua.used_memory() > self.live_bytes + garbage {
-            self.lua.gc_collect().ok()?;
-            self.lua.gc_stop();
+            super::garbage::collect(&self.lua).ok()?;
             self.live_bytes = self.lua.used_memory();
         }
         (self.live_bytes + self.body_bytes <= CACHE_BYTES).then_some(self)

@@ -9,6 +9,7 @@
 //! ends such scripts.
 
 use super::budget::{Budget, FULL_BUDGET, HOOK_INTERVAL, MUCH_DATA, NANOS_PER_STEP, SLOW};
+use super::garbage;
 use crate::error::Error;
 use crate::interrupts::{Interrupt, KillSwitch, Watched};
 use crate::stopwatch::Stopwatch;
@@ -200,6 +201,9 @@ impl Meter {
         let steps = if grows { instructions } else { HOOK_INTERVAL };
         let left = self.steps.get().checked_sub(steps).filter(|_| !self.is_stopped());
         self.steps.set(left.ok_or_else(|| self.stop(Stop::Steps))?);
+        if garbage::AT_EVERY_HOOK {
+            garbage::collect(lua).map_err(|_| self.stop(Stop::Memory))?;
+        }
         if grows {
             self.check_memory(lua, 0)?;
         }
@@ -215,9 +219,7 @@ impl Meter {
         }
         let is_short = |used: usize| used.saturating_add(bytes) > limit;
         if used > self.collect_at.get() || is_short(used) && self.budget().grows {
-            let collected = lua.gc_collect();
-            lua.gc_stop();
-            collected.map_err(|_| self.stop(Stop::Memory))?;
+            garbage::collect(lua).map_err(|_| self.stop(Stop::Memory))?;
             used = lua.used_memory();
             // Leave room for what instructions allocate, since they cannot wait for a collection.
             let growth = (used + GARBAGE_BYTES).min(limit.saturating_sub(used) / 2);
