@@ -1,6 +1,7 @@
 //! Large values over links that lose, double and reorder; and links that stay cut.
 
 use crate::harness::{Cluster, Protocol, Setup, answer, eventually, role_of};
+use crate::limits::await_limits;
 use chainring::config::Cluster as File;
 use chainring::local::links::Links;
 use chainring_runtime::transport::Faults;
@@ -36,6 +37,39 @@ fn a_view_is_decided_over_slow_links() {
     cluster.kill(2);
     cluster.until_role(1, 1, "tail");
     answer(|| cluster.connect(0).set::<_, _, ()>("k", 2));
+}
+
+/// With Linux's usual socket buffers, each hop of this value takes longer than a client's deadline,
+/// and than the transport's timeout.
+fn a_slow_transfer_completes(protocol: Protocol) {
+    let usual_buffers = |file: &std::path::Path| {
+        let text = std::fs::read_to_string(file).unwrap();
+        let is_kept = |line: &&str| !line.starts_with("mtu") && !line.starts_with("socket-buffer");
+        let rest = Vec::from_iter(text.lines().filter(is_kept)).join("\n");
+        std::fs::write(file, format!("socket-buffer = 212992\n{rest}\n")).unwrap();
+    };
+    let setup = Setup { protocol, before_start: Some(usual_buffers), ..Setup::default() };
+    let (cluster, links) = relayed(Cluster::set_up(setup), &Faults::default());
+    await_limits(&cluster);
+    answer(|| cluster.connect(0).set::<_, _, ()>("small", 1));
+    let delay_for = Duration::from_millis(40)..Duration::from_micros(40_001);
+    links.misbehave(&Faults { delay: 1.0, delay_for, ..Faults::default() });
+    let value: Vec<u8> = (0..4 << 20).map(|place: u32| (place % 251) as u8).collect();
+    let mut connection = cluster.connect(0);
+    assert_eq!(connection.set("large", &value), Ok(()));
+    assert_eq!(connection.set("small", &value[..5000]), Ok(()));
+    links.misbehave(&Faults::default());
+    assert!(answer(|| cluster.connect(2).get::<_, Vec<u8>>("large")) == value);
+}
+
+#[test]
+fn a_large_value_passes_a_distant_chain() {
+    a_slow_transfer_completes(Protocol::Chain);
+}
+
+#[test]
+fn a_large_value_passes_a_distant_ring() {
+    a_slow_transfer_completes(Protocol::Ring);
 }
 
 fn a_mebibyte_survives(protocol: Protocol) {

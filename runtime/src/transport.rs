@@ -9,7 +9,7 @@
 //!   both (module `path`).
 //! - **Large messages** are fragmented and reassembled, and only missing fragments are
 //!   retransmitted. Retransmission is best effort; without it, a message of a thousand fragments
-//!   would hardly ever arrive. A message that is not complete within [`TransportConfig::patience`]
+//!   would hardly ever arrive. A message that makes no progress for [`TransportConfig::patience`]
 //!   is lost, and counted. A Chainring node also carries messages of up to 2 GiB (module `large`).
 //! - **Bounds.** Buffered incoming and outgoing messages are bounded in bytes, per peer and in
 //!   total. Memory is filled only as bytes arrive, whatever length a peer declares.
@@ -120,8 +120,8 @@ pub struct TransportConfig {
     pub held_per_peer: usize,
     /// Maximum bytes of partially reassembled messages to buffer for all peers together.
     pub held: usize,
-    /// Timeout for fragmented messages: how long a sender keeps retransmitting a message, and how
-    /// long a receiver waits for the next fragment.
+    /// How long a fragmented message may make no progress: a sender waits so long for its turn or
+    /// for the next acknowledgement, and a receiver for the next fragment.
     pub patience: Duration,
     /// Minimum retransmission timeout for fragments.
     pub repeat: Duration,
@@ -378,8 +378,8 @@ impl Transport {
         UdpOutbox::new(Arc::clone(&self.shared), self.book.reader(), None)
     }
 
-    /// Returns whether a message above [`TransportConfig::largest`] is being sent or received, and
-    /// has made progress in the last half second.
+    /// Returns whether a slow transfer, or one above [`TransportConfig::largest`], has made
+    /// progress in the last half second, in either direction.
     #[doc(hidden)]
     pub fn is_carrying_large(&self) -> bool {
         self.shared.transfers.is_progressing()
@@ -680,7 +680,7 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
                     let shared = &*self.shared;
                     let mut send = |datagram: &mut [u8], to| shared.send(datagram, to);
                     let (now, counters) = (Instant::now(), &shared.counters);
-                    shared.fragmenter().acknowledged(
+                    let is_slow = shared.fragmenter().acknowledged(
                         from,
                         &acknowledgement,
                         now,
@@ -688,10 +688,10 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
                         &mut send,
                     );
                     let mut large = shared.transfers.fragmenter();
-                    if large.is_addressed(&acknowledgement) {
+                    if is_slow || large.is_addressed(&acknowledgement) {
                         shared.transfers.note_progress(now);
-                        large.acknowledged(from, &acknowledgement, now, counters, &mut send);
                     }
+                    large.acknowledged(from, &acknowledgement, now, counters, &mut send);
                 }
                 Ok(())
             }
@@ -832,8 +832,11 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         let now = Instant::now();
         let reassembly = if is_large { &mut self.large_reassembly } else { &mut self.reassembly };
         match reassembly.take(from, &fragment, bytes, now) {
-            FragmentOutcome::Kept if is_large => self.shared.transfers.note_progress(now),
-            FragmentOutcome::Kept => {}
+            FragmentOutcome::Kept(began) => {
+                if is_large || fragmenter::is_slow(&fragment, began, now) {
+                    self.shared.transfers.note_progress(now);
+                }
+            }
             FragmentOutcome::CompleteLarge(message, reservation) => {
                 add(&counters.large_received, 1);
                 let name = (fragment.src, fragment.dst, fragment.checksum);
@@ -935,7 +938,8 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         for path in shared.paths.all() {
             let peer = self.peers.binary_search(&normalize(path.to));
             let is_heard = peer.is_ok_and(|peer| std::mem::take(&mut self.heard[peer]));
-            if shared.transfers.fragmenter().queued(path.to) > 0 {
+            let queued = shared.fragmenter().queued(path.to);
+            if queued + shared.transfers.fragmenter().queued(path.to) > 0 {
                 path.keep_probing(now);
             }
             shared.is_pacing.fetch_or(path.tick(is_heard, shared, now), Ordering::Relaxed);

@@ -2,12 +2,12 @@
 //!
 //! The receiver acknowledges fragments selectively. A missing fragment is retransmitted once enough
 //! later fragments have arrived, or after a timeout that doubles each time. A message is kept until
-//! it is fully acknowledged, or expires and is lost.
+//! it is fully acknowledged, however long that takes. It is lost only if it makes no progress for
+//! a whole timeout, which also bounds the time that it waits for its turn.
 //!
 //! Each peer has one window, in bytes, which keeps bursts from overflowing its socket buffer.
-//! Messages use the window in FIFO order, except that short messages overtake long messages, to
-//! avoid head-of-line blocking by values of 1 MiB. [`OVERTAKES`] limits how long a message can be
-//! overtaken.
+//! Short messages use it in FIFO order, and so do long ones. When both kinds wait, each gets half
+//! of the bytes, so that a large value neither blocks other messages nor starves behind them.
 //!
 //! Fragment size and window depend on the [path](super::path). If a message's fragments turn out
 //! too large, the message is fragmented again and resent under a new message number.
@@ -24,11 +24,10 @@ use super::wire::{self, Acknowledgement, BITMAP, FRAGMENT_HEADER, Fragment, Kind
 /// Reordering threshold: a fragment is considered lost once the peer acknowledges a fragment that
 /// was sent more than this many fragments later.
 const OVERTAKEN: u64 = 16;
-/// Messages of at most this many bytes may skip ahead of longer messages in a peer's send queue.
+/// Maximum length of a short message, in bytes.
 const SHORT: usize = 64 << 10;
-/// Short messages may skip ahead of a long message only during the first `1 / OVERTAKES` of the
-/// long message's timeout, so that it cannot starve.
-const OVERTAKES: u32 = 4;
+/// Age from which the transfer of a long message is [slow](is_slow).
+const SLOW: Duration = Duration::from_millis(500);
 /// Keeps a single peer from exhausting the retransmission buffer. Messages to an unresponsive peer
 /// may fill at most `1 / SHARE` of the buffer, and messages to a responsive peer at most
 /// `1 - 1 / SHARE`.
@@ -51,7 +50,7 @@ pub(super) struct Limits {
     pub window: usize,
     /// Maximum bytes of fragmented messages kept for retransmission.
     pub kept: usize,
-    /// How long a message is retransmitted before it is abandoned.
+    /// How long a message may make no progress before it is abandoned.
     pub timeout: Duration,
     /// Minimum retransmission timeout for fragments.
     pub repeat: Duration,
@@ -60,8 +59,6 @@ pub(super) struct Limits {
 /// All fragmented messages being sent. Invariant: `kept` is their total length.
 pub(super) struct Fragmenter {
     limits: Limits,
-    /// Whether a message expires only when its peer acknowledges nothing for the whole timeout.
-    is_patient: bool,
     nonce: u64,
     started: u64,
     kept: usize,
@@ -84,8 +81,8 @@ struct Peer {
     rto: Duration,
     /// Start of the retransmission timer: the last acknowledgement or timeout.
     acked: Instant,
-    /// When the peer last acknowledged a new fragment.
-    progressed: Instant,
+    /// Bytes sent of short messages, less those of long ones, while both kinds have been waiting.
+    short_lead: isize,
     /// Whether nothing was acknowledged since the last timeout. The peer may just be busy, with a
     /// full buffer, so only part of a window is resent.
     is_backing_off: bool,
@@ -110,7 +107,10 @@ pub(super) type Fingerprint = (Id, Id, u32);
 struct Message {
     whole: Fragment,
     bytes: Vec<u8>,
-    queued_at: Instant,
+    /// When its first fragment was first sent.
+    began: Option<Instant>,
+    /// When a fragment was last acknowledged; before that, when the message began or was queued.
+    progressed: Instant,
     /// Index of the first fragment that was never sent.
     next: u32,
     flying: Vec<InFlight>,
@@ -129,12 +129,7 @@ struct InFlight {
 impl Fragmenter {
     pub fn new(limits: Limits, nonce: u64) -> Self {
         let (peers, peer_limits, datagram) = Default::default();
-        Self { limits, is_patient: false, nonce, started: 0, kept: 0, peers, peer_limits, datagram }
-    }
-
-    /// Keeps messages for as long as their peer acknowledges fragments.
-    pub fn patient(self) -> Self {
-        Self { is_patient: true, ..self }
+        Self { limits, nonce, started: 0, kept: 0, peers, peer_limits, datagram }
     }
 
     /// Returns the total length of the messages that a peer has not fully acknowledged.
@@ -154,11 +149,10 @@ impl Fragmenter {
         let before = self.peer_limits.insert(to, Limits { fragment, window, ..self.limits });
         let has_changed = before.unwrap_or(self.limits).fragment != fragment;
         let Some(peer) = self.peers.get_mut(&to).filter(|_| has_changed) else { return };
-        // A long transfer starts again only for much larger fragments, and only early on. If its
+        // A transfer starts again only for much larger fragments, and only early on. If its
         // fragments no longer pass, `tick` finds it stalled.
-        let restarts = |Message { whole, next, .. }: &Message| match self.is_patient {
-            true => whole.size < fragment / 2 && *next < whole.count() / 8,
-            false => whole.size > fragment,
+        let restarts = |Message { whole, next, .. }: &Message| {
+            whole.size < fragment / 2 && *next < whole.count() / 8
         };
         peer.refragment(fragment, &mut self.started, |it| it.next == 0 || restarts(it));
     }
@@ -228,28 +222,23 @@ impl Fragmenter {
             round_trip: Duration::ZERO,
             rto: self.limits.repeat,
             acked: now,
-            progressed: now,
+            short_lead: 0,
             is_backing_off: false,
         });
         if peer.messages.is_empty() {
             peer.acked = now;
         }
-        let lets_by = |message: &Message| {
-            let waited = now.saturating_duration_since(message.queued_at);
-            message.bytes.len() > SHORT && waited < self.limits.timeout / OVERTAKES
-        };
-        let overtakes = bytes.len() <= SHORT && peer.summary.long > 0;
-        let index = overtakes.then(|| peer.messages.iter().position(lets_by)).flatten();
         let message = Message {
             whole,
             bytes,
-            queued_at: now,
+            began: None,
+            progressed: now,
             next: 0,
             flying: Vec::new(),
             missing: Vec::new(),
         };
         peer.summary.insert(&message);
-        peer.messages.insert(index.unwrap_or(peer.messages.len()), message);
+        peer.messages.push_back(message);
         peer.pump(to, limits, &mut self.datagram, now, counters, send);
     }
 
@@ -258,7 +247,8 @@ impl Fragmenter {
         acknowledgement.nonce == self.nonce
     }
 
-    /// Processes an acknowledgement, and refills the window.
+    /// Processes an acknowledgement, and refills the window. Returns whether it shows the progress
+    /// of a [slow](is_slow) transfer.
     pub fn acknowledged(
         &mut self,
         from: SocketAddr,
@@ -266,19 +256,20 @@ impl Fragmenter {
         now: Instant,
         counters: &AtomicCounters,
         send: &mut dyn FnMut(&mut [u8], SocketAddr),
-    ) {
+    ) -> bool {
         if !self.is_addressed(acknowledgement) {
-            return;
+            return false;
         }
         let Some(peer) = self.peers.get_mut(&from) else {
-            return;
+            return false;
         };
         let number = acknowledgement.number;
         let Some(at) = (peer.messages.iter()).position(|message| message.whole.number == number)
         else {
-            return;
+            return false;
         };
         let message = &mut peer.messages[at];
+        let mut shows_progress = false;
         let mut round_trip = None;
         if acknowledgement.below >= message.whole.count() {
             let first = message.flying.iter().filter(|flying| !flying.again);
@@ -289,7 +280,7 @@ impl Fragmenter {
             peer.messages.remove(at);
             peer.on_ack(now, round_trip, &self.limits);
         } else {
-            if self.is_patient {
+            if message.is_long() {
                 peer.in_flight -= message.resume_at(acknowledgement.below, peer.is_backing_off);
             }
             let (mut acked, mut newest) = (false, 0);
@@ -310,7 +301,12 @@ impl Fragmenter {
                 }
                 !covered
             });
+            let missing = message.missing.len();
             message.missing.retain(|index| !acknowledgement.covers(*index));
+            if acked || message.missing.len() < missing {
+                message.progressed = now;
+                shows_progress = message.began.is_some_and(|began| is_slow(&whole, began, now));
+            }
             if acked {
                 message.flying.retain(|flying| {
                     let overtaken = flying.order + OVERTAKEN < newest;
@@ -326,6 +322,7 @@ impl Fragmenter {
         }
         let limits = self.peer_limits.get(&from).unwrap_or(&self.limits);
         peer.pump(from, limits, &mut self.datagram, now, counters, send);
+        shows_progress
     }
 
     /// Abandons expired messages, and retransmits timed-out fragments.
@@ -336,11 +333,10 @@ impl Fragmenter {
         send: &mut dyn FnMut(&mut [u8], SocketAddr),
     ) {
         for (to, peer) in &mut self.peers {
-            let Peer { messages, summary, in_flight, progressed, .. } = peer;
-            let is_recent = |time| now.saturating_duration_since(time) < self.limits.timeout;
+            let Peer { messages, summary, in_flight, .. } = peer;
+            let stalled = |message: &Message| now.saturating_duration_since(message.progressed);
             messages.retain(|message| {
-                let keep =
-                    is_recent(message.queued_at) || self.is_patient && is_recent(*progressed);
+                let keep = stalled(message) < self.limits.timeout;
                 if !keep {
                     self.kept -= message.bytes.len();
                     summary.remove(message);
@@ -361,10 +357,9 @@ impl Fragmenter {
                 peer.detect_losses(now);
             }
             let limits = self.peer_limits.get(to).unwrap_or(&self.limits);
-            if self.is_patient && peer.is_backing_off && peer.rto >= MAX_RTO {
-                let size = limits.fragment;
-                peer.refragment(size, &mut self.started, |message| message.whole.size > size);
-            }
+            let is_blocked =
+                |it: &Message| it.whole.size > limits.fragment && stalled(it) > MAX_RTO;
+            peer.refragment(limits.fragment, &mut self.started, is_blocked);
             peer.pump(*to, limits, &mut self.datagram, now, counters, send);
         }
         // Keep idle peers for a while, to reuse their round-trip estimates.
@@ -411,36 +406,43 @@ impl Peer {
         send: &mut dyn FnMut(&mut [u8], SocketAddr),
     ) {
         let window = if self.is_backing_off { limits.window / 4 } else { limits.window };
-        for message in &mut self.messages {
-            // Limit the window to the number of fragments that an acknowledgement's bitmap can
-            // cover.
-            let window = window.clamp(1, usize::from(message.whole.size) * BITMAP * 8);
-            loop {
-                if self.in_flight >= window {
-                    return;
-                }
-                let (index, again) = match message.missing.pop() {
-                    Some(index) => (index, true),
-                    None if message.next < message.whole.count() => {
-                        message.next += 1;
-                        (message.next - 1, false)
-                    }
-                    None => break,
-                };
-                datagram.clear();
-                wire::begin(datagram, Kind::Fragment, limits.cluster);
-                Fragment { index, ..message.whole }.write(datagram);
-                let start = index as usize * usize::from(message.whole.size);
-                let length = length(&message.whole, index);
-                datagram.extend_from_slice(&message.bytes[start..start + length]);
-                send(datagram, to);
-                add(&counters.fragments_sent, 1);
-                add(&counters.fragments_repeated, u64::from(again));
-                message.flying.push(InFlight { index, order: self.sent, at: now, again });
-                self.in_flight += length;
-                self.sent += 1;
+        // The first message of each kind that may have a fragment to send.
+        let end = self.messages.len();
+        let (mut short, mut long) = (0, if self.summary.long > 0 { 0 } else { end });
+        while self.in_flight < window.max(1) {
+            (short, long) = (self.next_unsent(short, false), self.next_unsent(long, true));
+            if short == end || long == end {
+                self.short_lead = 0;
             }
+            let turn = if short < end && self.short_lead <= 0 { short } else { long };
+            let Some(message) = self.messages.get_mut(turn) else { return };
+            // An acknowledgement's bitmap covers only so many fragments.
+            if self.in_flight >= usize::from(message.whole.size) * BITMAP * 8 {
+                return;
+            }
+            let (index, again) = message.take_fragment(now);
+            datagram.clear();
+            wire::begin(datagram, Kind::Fragment, limits.cluster);
+            Fragment { index, ..message.whole }.write(datagram);
+            let start = index as usize * usize::from(message.whole.size);
+            let length = length(&message.whole, index);
+            datagram.extend_from_slice(&message.bytes[start..start + length]);
+            send(datagram, to);
+            add(&counters.fragments_sent, 1);
+            add(&counters.fragments_repeated, u64::from(again));
+            message.flying.push(InFlight { index, order: self.sent, at: now, again });
+            self.in_flight += length;
+            self.sent += 1;
+            self.short_lead += if turn == short { length as isize } else { -(length as isize) };
         }
+    }
+
+    /// Returns the position of the first long or short message, at or after `from`, that has a
+    /// fragment to send; or else the length of the queue.
+    fn next_unsent(&self, from: usize, is_long: bool) -> usize {
+        let has_unsent = |it: &Message| !it.missing.is_empty() || it.next < it.whole.count();
+        let is_skipped = |it: &&Message| it.is_long() != is_long || !has_unsent(it);
+        from + self.messages.range(from..).take_while(is_skipped).count()
     }
 
     /// Marks old unacknowledged fragments as lost, even if the peer acknowledges others.
@@ -463,7 +465,7 @@ impl Peer {
     /// the timeout keeps its backed-off value (Karn & Partridge, SIGCOMM '87). Otherwise a slow
     /// peer would get everything twice, and slow down further.
     fn on_ack(&mut self, now: Instant, round_trip: Option<Duration>, limits: &Limits) {
-        (self.acked, self.progressed, self.is_backing_off) = (now, now, false);
+        (self.acked, self.is_backing_off) = (now, false);
         if let Some(round_trip) = round_trip {
             let before = if self.round_trip.is_zero() { round_trip } else { self.round_trip };
             self.round_trip = (before * 7 + round_trip) / 8;
@@ -477,17 +479,33 @@ impl QueueSummary {
     fn insert(&mut self, message: &Message) {
         self.known.insert(message.name());
         self.kept += message.bytes.len();
-        self.long += usize::from(message.bytes.len() > SHORT);
+        self.long += usize::from(message.is_long());
     }
 
     fn remove(&mut self, message: &Message) {
         self.known.remove(&message.name());
         self.kept -= message.bytes.len();
-        self.long -= usize::from(message.bytes.len() > SHORT);
+        self.long -= usize::from(message.is_long());
     }
 }
 
 impl Message {
+    fn is_long(&self) -> bool {
+        self.bytes.len() > SHORT
+    }
+
+    /// Returns the index of the next fragment to send, and whether that is a retransmission.
+    fn take_fragment(&mut self, now: Instant) -> (u32, bool) {
+        if self.began.is_none() {
+            (self.began, self.progressed) = (Some(now), now);
+        }
+        if let Some(index) = self.missing.pop() {
+            return (index, true);
+        }
+        self.next += 1;
+        (self.next - 1, false)
+    }
+
     fn restart(&mut self) {
         self.next = 0;
         self.flying.clear();
@@ -521,6 +539,12 @@ impl Message {
         let lengths = (self.flying.iter()).map(|flying| length(&self.whole, flying.index));
         lengths.sum()
     }
+}
+
+/// Returns whether a message has been on its way for so long, because of its size, that a protocol
+/// could take the delay for a failure.
+pub(super) fn is_slow(whole: &Fragment, began: Instant, now: Instant) -> bool {
+    whole.total as usize > SHORT && now.saturating_duration_since(began) >= SLOW
 }
 
 /// Returns the payload length of the fragment with this index.

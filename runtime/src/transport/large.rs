@@ -5,7 +5,6 @@
 //!
 //! - They have their own window and buffers, and a thread encodes and decodes them. All other
 //!   messages pass them.
-//! - A transfer is abandoned only when it stops making progress.
 //! - Both ends keep a message for a while. If the protocol sends it again during the
 //!   transfer, nothing happens. Afterwards one datagram makes the receiver deliver its copy again.
 //! - While a large message arrives, its recipient's retries to the sender are dropped. Each would

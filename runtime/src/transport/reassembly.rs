@@ -60,14 +60,16 @@ struct Partial {
     next: u32,
     ahead: BTreeMap<u32, Box<[u8]>>,
     held: usize,
+    began: Instant,
     touched: Instant,
 }
 
 /// The result of receiving a fragment.
 #[derive(Debug)]
 pub(super) enum FragmentOutcome {
-    /// The fragment was stored, and the message is still incomplete.
-    Kept,
+    /// The fragment was stored, and the message, whose first fragment arrived at this time, is
+    /// still incomplete.
+    Kept(Instant),
     /// The fragment completed this message.
     Complete(Vec<u8>),
     /// The fragment completed this large message.
@@ -144,6 +146,7 @@ impl Reassembly {
             next: 0,
             ahead: BTreeMap::new(),
             held: 0,
+            began: now,
             touched: now,
         });
         partial.held += cost;
@@ -156,11 +159,12 @@ impl Reassembly {
         } else {
             partial.ahead.insert(fragment.index, bytes.into());
         }
+        let began = partial.began;
         if partial.next < fragment.count() {
-            return FragmentOutcome::Kept;
+            return FragmentOutcome::Kept(began);
         }
         let Some(partial) = peer.partial.remove(&name) else {
-            return FragmentOutcome::Kept;
+            return FragmentOutcome::Kept(began);
         };
         peer.held -= partial.held;
         self.held -= partial.held;
@@ -308,7 +312,7 @@ mod tests {
                         assert_eq!(whole, message);
                         complete += 1;
                     }
-                    FragmentOutcome::Kept | FragmentOutcome::Duplicate => {}
+                    FragmentOutcome::Kept(_) | FragmentOutcome::Duplicate => {}
                     other => panic!("{other:?}"),
                 }
             }
@@ -348,7 +352,7 @@ mod tests {
         let now = Instant::now();
         assert!(matches!(
             reassembly.take(from, &pieces[0].0, &pieces[0].1, now),
-            FragmentOutcome::Kept
+            FragmentOutcome::Kept(_)
         ));
         assert!(matches!(
             reassembly.take(from, &pieces[1].0, &pieces[1].1, now),

@@ -59,7 +59,7 @@ impl Transfers {
             ..usual
         };
         Transfers {
-            fragmenter: Mutex::new(Fragmenter::new(limits, fastrand::u64(..)).patient()),
+            fragmenter: Mutex::new(Fragmenter::new(limits, fastrand::u64(..))),
             arrivals: Arc::default(),
             is_working: AtomicBool::new(false),
             progressed: Mutex::default(),

@@ -50,10 +50,11 @@ fn a_short_message_does_not_wait_for_long_ones() {
 }
 
 #[test]
-fn a_long_message_is_not_overtaken_for_ever() {
-    let order = order(&[(1 << 20, 0), (5 * FRAGMENT, 1001)]);
-    let last = |number| order.iter().rposition(|of| *of == number).unwrap();
-    assert!(last(0) < last(1));
+fn long_and_short_messages_share_the_window_evenly() {
+    let mut lengths = vec![(100 * FRAGMENT, 0)];
+    lengths.resize(200, (5 * FRAGMENT, 3000));
+    let order = order(&lengths);
+    assert_eq!(order[10..110].iter().filter(|number| **number == 0).count(), 50);
 }
 
 fn limits() -> Limits {
@@ -143,7 +144,7 @@ fn a_message_whose_fragments_are_too_long_begins_again() {
     let mut send = |it: &mut [u8], to| out.send(it, to);
     large.start(to, ids, vec![0; 2 * FRAGMENT], now, &counters, &mut send);
     large.set_limits(to, FRAGMENT_HEADER + 700, usize::MAX);
-    large.tick(now, &counters, &mut send);
+    large.tick(now + MAX_RTO * 2, &counters, &mut send);
     let sent: Vec<_> = out.0.iter().map(|(number, index, _)| (*number, *index)).collect();
     assert_eq!(sent, [(0, 0), (0, 1), (1, 0), (1, 1), (1, 2)]);
 }
@@ -170,8 +171,8 @@ fn a_peer_that_is_down_leaves_room_for_others() {
 }
 
 #[test]
-fn a_patient_transfer_expires_only_without_progress() {
-    let mut large = Fragmenter::new(limits(), 7).patient();
+fn a_transfer_expires_only_without_progress() {
+    let mut large = Fragmenter::new(limits(), 7);
     let (mut now, to) = (Instant::now(), "127.0.0.1:1".parse().unwrap());
     let (counters, src, dst) = (AtomicCounters::default(), Id::from(1), Id::from(2));
     large.start(to, (src, dst), vec![0; 10 * FRAGMENT], now, &counters, &mut |_, _| ());
@@ -186,15 +187,39 @@ fn a_patient_transfer_expires_only_without_progress() {
 }
 
 #[test]
-fn a_patient_transfer_takes_smaller_fragments_only_when_it_stalls() {
-    let mut large = Fragmenter::new(limits(), 7).patient();
+fn a_transfer_takes_smaller_fragments_only_when_it_stalls() {
+    let mut large = Fragmenter::new(limits(), 7);
     let (now, to) = (Instant::now(), "127.0.0.1:1".parse().unwrap());
     let (counters, ids) = (AtomicCounters::default(), (Id::from(1), Id::from(2)));
     large.start(to, ids, vec![0; 10 * FRAGMENT], now, &counters, &mut |_, _| ());
     large.set_limits(to, FRAGMENT_HEADER + 500, limits().window);
-    let sizes = [1, 2, 3, 4, 5].map(|timeouts| {
-        large.tick(now + MAX_RTO * timeouts, &counters, &mut |_, _| ());
+    let sizes = [(1, 1), (2, 2), (3, 3), (4, 3), (5, 3)].map(|(timeouts, below)| {
+        let ((src, dst), now) = (ids, now + MAX_RTO * timeouts);
+        let ack = Acknowledgement { src, dst, nonce: 7, number: 0, below, bitmap: &[] };
+        large.acknowledged(to, &ack, now, &counters, &mut |_, _| ());
+        large.tick(now, &counters, &mut |_, _| ());
         large.peers[&to].messages[0].whole.size
     });
     assert_eq!(sizes, [1000, 1000, 1000, 1000, 500]);
+}
+
+/// Otherwise a message that the peer refuses would stay for ever, and retries would pile up.
+#[test]
+fn the_progress_of_one_message_keeps_no_other() {
+    let limits = Limits { kept: 1 << 24, ..limits() };
+    let (mut large, counters) = (Fragmenter::new(limits, 7), AtomicCounters::default());
+    let (begun, to) = (Instant::now(), "127.0.0.1:1".parse().unwrap());
+    let (src, dst) = (Id::from(1), Id::from(2));
+    for fragments in [2, 200, 300] {
+        let bytes = vec![0; fragments * FRAGMENT];
+        large.start(to, (src, dst), bytes, begun, &counters, &mut |_, _| ());
+    }
+    for below in 1..=20 {
+        let now = begun + SLOW * 3 / 4 * below;
+        let ack = Acknowledgement { src, dst, nonce: 7, number: 1, below, bitmap: &[] };
+        assert_eq!(large.acknowledged(to, &ack, now, &counters, &mut |_, _| ()), below > 1);
+        assert!(!large.acknowledged(to, &ack, now, &counters, &mut |_, _| ()), "a duplicate");
+        large.tick(now, &counters, &mut |_, _| ());
+    }
+    assert_eq!(large.queued(to), 200 * FRAGMENT);
 }
