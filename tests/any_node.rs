@@ -2,9 +2,10 @@
 //! scripts and subscribers of the others.
 
 use crate::batches::client::Client;
-use crate::harness::{Cluster, Protocol, eventually, run};
-use crate::limits::await_limits;
+use crate::harness::{Cluster, Protocol, Setup, eventually, run};
+use crate::limits::{await_limits, extend};
 use rustix::process::Signal;
+use std::path::Path;
 
 /// Sends commands on a new connection, again while they get `TRYAGAIN`.
 fn ask(cluster: &Cluster, node: usize, line: &str) -> String {
@@ -16,14 +17,14 @@ fn ask(cluster: &Cluster, node: usize, line: &str) -> String {
     reply
 }
 
-/// Does the same also after `UNKNOWN`, for commands that may run twice.
-fn repeat(cluster: &Cluster, node: usize, line: &str) -> String {
-    let mut reply = String::new();
-    eventually(line, || {
-        reply = ask(cluster, node, line);
-        !reply.contains("-UNKNOWN")
-    });
-    reply
+/// Starts a cluster with a long deadline. A new cluster's first write waits for several syncs in a
+/// row. On a disk that other tests keep busy, those can outlast the usual deadline, and the write
+/// then rightly gets `UNKNOWN`.
+fn with_long_deadline(protocol: Protocol, options: &[&str]) -> Cluster {
+    let before_start: Option<fn(&Path)> = Some(|file| extend(file, ""));
+    let cluster = Cluster::set_up(Setup { protocol, options, before_start, ..Setup::default() });
+    await_limits(&cluster);
+    cluster
 }
 
 fn subscriber(cluster: &Cluster, node: usize, line: &str) -> Client {
@@ -53,34 +54,32 @@ fn scan(cluster: &mut Cluster, command: &str, between: fn(&mut Cluster, usize, u
 
 fn check_cursors_and_scripts(cluster: &mut Cluster) {
     let keys = String::from_iter((0..40).map(|n| format!(" k{n} v")));
-    await_limits(cluster);
-    assert_eq!(repeat(cluster, 0, &format!("MSET{keys}")), "OK");
+    assert_eq!(ask(cluster, 0, &format!("MSET{keys}")), "OK");
     let sha = ask(cluster, 0, "SCRIPT LOAD return~7");
     let names = scan(cluster, "SCAN", |cluster, node, page| {
         if page < 2 {
             cluster.kill(node);
             cluster.restart(node);
             let line = "MULTI; EVALSHA 59b6ab2fbe0ee4b25733de0f62e6cda4899ef8e9 0; EXEC";
-            assert_eq!(repeat(cluster, node, line), "OK; QUEUED; [7]");
+            assert_eq!(ask(cluster, node, line), "OK; QUEUED; [7]");
         }
     });
     assert_eq!(names, Vec::from_iter(0..40));
     let call = format!("SCRIPT EXISTS {sha}; EVALSHA_RO {sha} 1 k1");
-    assert_eq!(repeat(cluster, 1, &call), "[1]; 7");
-    assert_eq!(ask(cluster, 1, "SCRIPT FLUSH"), "OK");
-    let flushed = repeat(cluster, 0, &call);
+    assert_eq!(ask(cluster, 1, &format!("{call}; SCRIPT FLUSH")), "[1]; 7; OK");
+    let flushed = ask(cluster, 0, &call);
     assert!(flushed.starts_with("[0]; -NOSCRIPT"), "{flushed}");
-    assert_eq!([repeat(cluster, 0, "EVAL return~7 0"), repeat(cluster, 1, &call)], ["7", "[1]; 7"]);
+    assert_eq!([ask(cluster, 0, "EVAL return~7 0"), ask(cluster, 1, &call)], ["7", "[1]; 7"]);
 }
 
 #[test]
 fn cursors_and_scripts_outlive_their_node_on_a_ring() {
-    check_cursors_and_scripts(&mut Cluster::of(Protocol::Ring, 3));
+    check_cursors_and_scripts(&mut with_long_deadline(Protocol::Ring, &["--nodes", "3"]));
 }
 
 #[test]
 fn cursors_and_scripts_outlive_their_node_on_two_chains() {
-    let cluster = &mut Cluster::made(&["--nodes", "2", "--chains", "2"]);
+    let cluster = &mut with_long_deadline(Protocol::Chain, &["--nodes", "2", "--chains", "2"]);
     check_cursors_and_scripts(cluster);
     for (kind, before, after) in [("H", "", " 1"), ("S", "", ""), ("Z", " 1", "")] {
         let add = if kind == "H" { "SET" } else { "ADD" };
@@ -134,10 +133,10 @@ fn messages_and_notifications_cross_chains() {
 
 #[test]
 fn a_message_waits_for_earlier_commands_for_other_chains() {
-    let cluster = three_chains();
+    let cluster = with_long_deadline(Protocol::Chain, &["--nodes", "3", "--chains", "3"]);
     let publish = "redis.call('PUBLISH','c','last')";
     let library = format!("#!lua~name=l\nredis.register_function('f',function()~{publish}~end)");
-    assert_eq!(repeat(&cluster, 0, &format!("FUNCTION LOAD REPLACE {library}")), "l");
+    assert_eq!(ask(&cluster, 0, &format!("FUNCTION LOAD REPLACE {library}")), "l");
     let mut subscriber = subscriber(&cluster, 0, "subscribe c");
     let keys = [0, 1, 2].map(|chain| key_of_chain(chain, 3));
     for (chain, line) in [

@@ -27,7 +27,7 @@ pub fn await_limits(cluster: &Cluster) {
 }
 
 /// Gives a cluster file a long deadline, and further tables.
-fn extend(file: &Path, tables: &str) {
+pub fn extend(file: &Path, tables: &str) {
     let text = fs::read_to_string(file).unwrap().replace("deadline = 5000", "deadline = 60000");
     fs::write(file, format!("{text}\n{tables}\n")).unwrap();
 }
@@ -180,6 +180,11 @@ fn lowered_limits_ask_for_a_restart_and_hide_nothing_from_an_export() {
 
 #[test]
 fn pops_with_large_replies_wait_for_memory_and_lose_nothing() {
+    assert!((0..3).any(|_| large_pops_are_seen_waiting()), "no pop was seen to wait");
+}
+
+/// A pop waits for slow clients for ten seconds. Returns `false` if the test looked too late.
+fn large_pops_are_seen_waiting() -> bool {
     let little_memory = |file: &Path| extend(file, "[clients]\nmemory-mib = 64\nbuffer-mib = 16");
     let cluster = one_node(Protocol::Chain, little_memory);
     let length = || answer(|| cluster.connect(0).llen::<_, u8>("jobs"));
@@ -194,8 +199,8 @@ fn pops_with_large_replies_wait_for_memory_and_lose_nothing() {
     eventually("unread replies fill half of the memory", || length() <= 7);
     // Pops that did not wait would take turns with these writes.
     (0..24).for_each(|round| cluster.connect(0).set("later", round).unwrap());
-    // A pop waits for slow clients for ten seconds, and no longer.
-    assert!(length() > 0 || began.elapsed() >= Duration::from_secs(10));
+    let are_waiting = length() > 0;
+    assert!(are_waiting || began.elapsed() >= Duration::from_secs(10), "no pop has waited");
     let readers = Vec::from_iter(clients.into_iter().map(|mut client| {
         std::thread::spawn(move || {
             let mut reply = Vec::new();
@@ -205,6 +210,7 @@ fn pops_with_large_replies_wait_for_memory_and_lose_nothing() {
     }));
     let jobs = BTreeSet::from_iter(readers.into_iter().map(|reader| reader.join().unwrap()));
     assert!(jobs.into_iter().eq(0..12));
+    are_waiting
 }
 
 #[test]
