@@ -124,6 +124,17 @@ fn a_node_without_the_lab_needs_neither_the_checker_nor_charts() {
     }
 }
 
+#[test]
+fn dist_optimizes_every_package_that_release_does_not() {
+    let manifest = fs::read_to_string(root().join("Cargo.toml")).expect("the manifest");
+    let manifest: toml::Table = manifest.parse().expect("it is TOML");
+    let overrides = |profile| manifest["profile"][profile]["package"].as_table().expect("a table");
+    for package in overrides("release").keys() {
+        let level = overrides("dist").get(package).and_then(|it| it["opt-level"].as_integer());
+        assert_eq!(level, Some(3), "{package}");
+    }
+}
+
 /// Of the standard library, what is the same at each run and touches nothing outside.
 const PURE: [&str; 25] = [
     "std::borrow",
