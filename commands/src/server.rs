@@ -31,9 +31,8 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .no_keys()
         .doc("2.6.0", "", "Returns the Unix time in seconds and microseconds.")
         .differing(
-            "It is exact to a millisecond. Within one, the microseconds grow with each of a \
-             connection's first 500 commands to a chain, or to a key of a ring. It stands still in \
-             a transaction or a script.",
+            "It is exact to a millisecond. Within one, the microseconds advance after each call. \
+             It stands still in a transaction or a script.",
         ),
     Spec::new("server", "dbsize", 1, "readonly fast", |it, _| it.size(it.db).map(Reply::count))
         .no_keys()

@@ -21,7 +21,7 @@
 //! two exceptions:
 //!
 //! - `MGET`, `MSET`, `DEL`, `UNLINK` and `EXISTS` are split by keys if they span chains or keys of
-//!   a ring, or are too large for one batch.
+//!   a ring. At feature level 1 they are also split if they are too large for one batch.
 //! - `SCAN`, `KEYS`, `FLUSHALL` and `FLUSHDB` work a page at a time, and `DBSIZE` sums the key
 //!   counts of several chains or of the pages of a ring. These commands wait for the connection's
 //!   earlier commands, and block its later commands.

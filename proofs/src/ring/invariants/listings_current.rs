@@ -1,4 +1,4 @@
-//! The guarantee of `SCAN`, `KEYS` and `DBSIZE`: see `docs/guarantees.md`, "What an answer means".
+//! The guarantee of `SCAN`, `KEYS` and `DBSIZE`: see `docs/guarantees.md`, "Listing and flushing".
 
 use crate::claim::Claim;
 use crate::ring::world::{RingModel, State};

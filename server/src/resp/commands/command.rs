@@ -16,7 +16,7 @@ pub(super) const COMMAND: Command = Command {
     name: "COMMAND",
     arity: -1,
     summary: "Describes the commands.",
-    differs: Some(("COMMAND", "the commands in the table below; no tips, and no notes on keys")),
+    differs: Some(("COMMAND", "the commands in the table above; no tips, and no notes on keys")),
     subcommands: &[COUNT, DOCS, INFO, GETKEYS, GETKEYSANDFLAGS, LIST, HELP],
     run: |call| Ok(Action::Reply(info(call.table, &[]))),
     ..ROW

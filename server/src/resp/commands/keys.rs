@@ -19,7 +19,10 @@ pub(super) const KEYS: Command = Command {
     flags: READ_SLOW,
     group: "generic",
     summary: "Returns the keys that match a pattern, with the guarantees of a full SCAN.",
-    differs: Some(("KEYS", "refused if too many keys match")),
+    differs: Some((
+        "KEYS",
+        "not a snapshot, except in a transaction or a script; refused if too many keys match",
+    )),
     arguments: &[PATTERN],
     run: |call| {
         let wanted = KeyFilter::of(call, Some(call.words[1]))?;
