@@ -10,8 +10,7 @@ macro_rules! say {
     }};
 }
 
-/// Shows on standard error how far something is, where a reader that has gone away is no reason to
-/// panic.
+/// Prints progress to standard error, and does not panic if that is closed.
 macro_rules! show {
     ($($text:tt)*) => {{
         use std::io::Write as _;

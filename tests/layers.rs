@@ -80,7 +80,7 @@ fn ours(names: &BTreeSet<String>) -> BTreeSet<String> {
 
 #[test]
 fn the_runtime_knows_no_protocol_and_no_client() {
-    // Its tests neither: `cargo test --package chainring-runtime` builds without the protocols.
+    // Dev-dependencies count too, so that the runtime's tests build without the protocols.
     let all = tree("chainring-runtime", "normal,build,dev", None);
     assert_eq!(ours(&all), of(&["chainring-store"]));
     let all = tree("chainring-runtime", "normal,build", None);

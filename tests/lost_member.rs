@@ -37,8 +37,8 @@ fn members(connection: &mut chainring_client::Connection) -> String {
     line.unwrap_or_default().trim().to_string()
 }
 
-/// Whether node 1 teaches another one, or has taught it. Node 1 itself is asked: until
-/// `chainring status` has started, a learner may have learned everything.
+/// Returns whether node 1's view has a learner or a second member. It asks node 1 directly, since a
+/// learner could finish while `chainring status` is still starting.
 fn is_joined(connection: &mut chainring_client::Connection) -> bool {
     let status = redis::cmd("CHAINRING").arg("STATUS").query::<String>(connection);
     let status: Value = serde_json::from_str(&status.unwrap_or_default()).unwrap_or_default();
@@ -46,8 +46,8 @@ fn is_joined(connection: &mut chainring_client::Connection) -> bool {
     view["learner"].is_number() || view["members"].as_array().is_some_and(|all| all.len() > 1)
 }
 
-/// Node 3 dies, then node 2; node 3 returns, and is being taught when node 1, alone, acknowledges a
-/// write and dies. Whether it came to that: node 3 may have learned everything before.
+/// Kills nodes 3 and 2, and restarts node 3. While that is a learner, node 1 acknowledges a write
+/// alone and is killed. Returns false if node 3 caught up too early for that.
 fn node_1_dies_alone(cluster: &mut Cluster) -> bool {
     let mut first = cluster.connect(0);
     cluster.kill(2);

@@ -33,7 +33,8 @@ fn views(cluster: &Cluster) -> BTreeSet<(u64, usize)> {
             let Some((_, epoch)) = line.split_once("epoch=") else { continue };
             let Some((_, view)) = line.split_once("from head to tail: node") else { continue };
             let epoch: String = epoch.chars().take_while(char::is_ascii_digit).collect();
-            // A learner, and how many copies suffice, stand behind the members.
+            // The log line may go on with a learner and a number of copies, so count only the
+            // leading ids.
             let members = view.trim_start_matches('s').split(", ");
             let members = members.map_while(|id| id.trim().trim_matches('"').parse::<u32>().ok());
             views.insert((epoch.parse().expect("a number"), members.count()));

@@ -202,7 +202,8 @@ fn every_type_moves_into_a_chain_and_out_of_it() {
     let other = Cluster::start(1);
     assert!(import(&stored, &other, &[]).status.success());
     assert_same(&mut redis, &mut other.connect(0));
-    // Pairs of keys and values would leave most of it out.
+    // `Rescue::open` yields only keys with string values, so it must refuse a store with other
+    // types.
     assert!(Rescue::open(&node).is_err_and(|why| why.to_string().contains("Rescue::recreate")));
 }
 

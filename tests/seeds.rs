@@ -1,6 +1,5 @@
-//! The tests of the project that the chain grew from, on real processes: chains of one to five,
-//! clients that go on while members fail, a chain that is extended midway, two chains behind one
-//! front door.
+//! Basic scenarios on real processes: chains of one to five nodes, clients that continue while
+//! members fail, a chain that is extended midway, and two chains behind one client port.
 
 use crate::harness::{Cluster, PATIENCE, answer, connect, eventually, run};
 use chainring_client::Connection;
@@ -9,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
-/// What a client of the seed does: it writes, updates, reads back and deletes.
+/// Writes, updates, reads back and deletes keys that start with `name`.
 fn uses(connection: &mut Connection, name: &str) {
     let key = |n: usize| format!("{name}:{n}");
     for n in 0..20 {

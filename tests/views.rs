@@ -275,8 +275,8 @@ fn a_node_is_added_to_a_running_cluster() {
 
     cluster.add();
     cluster.restart(3);
-    // Its requests come from an address that the others had never heard of, and so do replies go
-    // there.
+    // The running nodes must accept requests from the new node's address, and reply to it, although
+    // they started without it.
     let mut connection = cluster.connect(3);
     eventually("the new node serves", || connection.set::<_, _, ()>("key", 2).is_ok());
     assert_eq!(get(&mut connection, "key"), 2);

@@ -60,12 +60,12 @@ struct Rollback {
 }
 
 impl Rollback {
-    /// All that a node has, of a cluster that is at rest.
+    /// Rolls back all of a node's stores, with no load and no other node down.
     fn of(protocol: Protocol, node: usize) -> Self {
         Rollback { protocol, node, part: None, down: None, under_load: false }
     }
 
-    /// One of the 96 that there are.
+    /// Returns one of the 96 combinations of the fields.
     fn nth(mut number: usize) -> Self {
         let mut draw = |of| {
             let drawn = number % of;

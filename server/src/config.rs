@@ -20,14 +20,13 @@
 //! A duration or a size is a plain number in the unit of its key, or a string with a unit:
 //! `suspect = "0.3s"`, `retain-bytes = "64MiB"`.
 //!
-//! A ring is one chain in the words of this file: its `replica`s are the nodes of the ring, in no
-//! order.
+//! This file treats a ring as a single chain, whose `replica`s have no order.
 //!
 //! A chain whose nodes have no coordinators keeps its members for ever. Keys are spread over the
 //! chains by [`shard`](crate::node::shard); so the number of chains is fixed when the cluster is
 //! made.
 //!
-//! A file that cannot be right is refused with a sentence that names the line.
+//! An invalid file is refused with an error that names the line.
 
 mod check;
 mod coordinators;
@@ -84,7 +83,7 @@ use xxhash_rust::xxh3::xxh3_64;
 /// The most [loops](Cluster::loops) that a node can have.
 pub const MOST_LOOPS: u32 = 64;
 
-/// A cluster file that makes sense.
+/// A validated cluster file.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Cluster {
     /// The cluster's number.
@@ -93,35 +92,34 @@ pub struct Cluster {
     pub protocol: Protocol,
     /// The largest datagram, in bytes of payload.
     pub mtu: usize,
-    /// On how many threads a node computes, from 1 to [`MOST_LOOPS`]. The first has the actors. If
-    /// there are more, they have the clients' connections. Each node's file may say another number.
+    /// Number of event-loop threads, from 1 to [`MOST_LOOPS`]. The first runs the actors, and any
+    /// others serve client connections. It may differ between nodes.
     pub loops: u32,
     /// How many copies a chain keeps, where that is not the default.
     pub min_copies: Option<u32>,
-    /// How long to wait for what, where that is not the default.
+    /// The timeouts that override the defaults.
     pub timeouts: TimeoutsConfig,
-    /// How many bytes of what it has committed a replica of a chain retains, where that is not the
-    /// default; see [`retains`](Self::retains).
+    /// Size of a chain replica's retained log, if not the default; see [`retains`](Self::retains).
     pub retain_bytes: Option<u32>,
-    /// Whether links between nodes are sealed with the cluster's key. They are, unless the file
-    /// says otherwise, and it may only where all nodes are on this machine's loopback addresses.
+    /// Whether traffic between nodes is encrypted with the cluster key. That is the default, and
+    /// can be turned off only if all nodes are on loopback addresses.
     pub sealed: bool,
-    /// How a ring places keys; the default in a cluster that is none.
+    /// How a ring places keys. A cluster of chains has the default.
     pub ring: RingConfig,
-    /// Up to where numbers were given out to nodes that are forgotten.
+    /// The highest node and actor ids ever assigned, recorded when a node is forgotten.
     pub given_out: GivenOut,
-    /// What the front doors take on.
+    /// The limits of the client listeners.
     pub door: DoorConfig,
-    /// How they speak TLS, if they do.
+    /// The client listeners' TLS settings, if they use TLS.
     pub tls: Option<TlsConfig>,
-    /// The users of the front doors; if there are none, every client may do everything.
+    /// The users that clients log in as. Without any, every client may do everything.
     pub users: Vec<UserConfig>,
     /// The nodes; those of a chain in its order.
     pub nodes: Vec<NodeConfig>,
 }
 
-/// Up to where numbers were given out: those of nodes that are in the file no more. A second store
-/// under an `Id` would be given what belongs to the first.
+/// The highest ids ever assigned, including those of forgotten nodes. Ids are never reused, since a
+/// new store would then get the messages meant for the old one.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct GivenOut {
@@ -153,7 +151,7 @@ pub struct NodeConfig {
     /// The chain that its replica is in, from 1.
     #[serde(default = "first_chain", skip_serializing_if = "is_first_chain")]
     pub chain: u32,
-    /// Where its actors hear those of other nodes; [`UNRESOLVED`] if the file has a host name.
+    /// Its address for traffic between nodes; [`UNRESOLVED`] if the file has a host name.
     pub udp: SocketAddr,
     /// Where Redis clients connect; [`UNRESOLVED`] if the file has a host name.
     pub resp: SocketAddr,
@@ -161,23 +159,23 @@ pub struct NodeConfig {
     pub replica: u32,
     /// The `Id`s of its gateways, one for each chain.
     pub gateway: PerChain,
-    /// The `Id`s of its front door, as client of each gateway.
+    /// The `Id`s of its client listener, as client of each gateway.
     #[serde(alias = "listener")]
     pub door: PerChain,
     /// The `Id` of its coordinator, if it has one: of the same chain as the replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub coordinator: Option<u32>,
-    /// The `Id` of its member, if it has one: it helps to detect failures in a ring.
+    /// The `Id` of its failure detector, which only a ring's node may have.
     #[serde(default, alias = "failure-detector", skip_serializing_if = "Option::is_none")]
     pub member: Option<u32>,
     /// Whether it is not in the first view of its chain, and has to join.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub joins: bool,
-    /// The identity of its replica's store, as `chainring init` prints it: no other store is taken
-    /// for it.
+    /// The identity of its replica's store, as `chainring init` prints it. The node refuses any
+    /// other store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store: Option<String>,
-    /// Its data; relative to the cluster file. `node-ID` where it is left out.
+    /// Its data directory, relative to the cluster file. The default is `node-ID`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dir: Option<PathBuf>,
 }
@@ -187,9 +185,9 @@ pub struct NodeConfig {
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(untagged, expecting = "an actor id, or a list with one actor id for each chain")]
 pub enum PerChain {
-    /// Of the only chain.
+    /// The id in a cluster with one chain.
     One(u32),
-    /// Of each chain, in the order of the chains.
+    /// One id for each chain, in the order of the chains.
     Each(Vec<u32>),
 }
 
@@ -199,15 +197,15 @@ pub enum ConfigError {
     /// When the file cannot be read.
     #[error("cannot read the cluster file {}: {source}", path.display())]
     Read {
-        /// Which file.
+        /// The file's path.
         path: PathBuf,
-        /// What the operating system said.
+        /// The I/O error.
         source: std::io::Error,
     },
-    /// When the file is not what a cluster file is.
+    /// The file's contents are invalid.
     #[error("the cluster file is wrong in line {line}: {what}")]
     Wrong {
-        /// Counted from 1.
+        /// The line number, from 1.
         line: usize,
         /// What is wrong, and what to do.
         what: String,
@@ -215,14 +213,14 @@ pub enum ConfigError {
     /// When the file has no such node.
     #[error("the cluster file has no node {id}; it has {known}")]
     NoNode {
-        /// What was asked for.
+        /// The requested node id.
         id: u32,
-        /// The ids that are there.
+        /// The node ids that the file has.
         known: String,
     },
 }
 
-/// The text of a cluster file, as it is written.
+/// A cluster file as parsed, before validation.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 struct File {
@@ -296,7 +294,7 @@ impl File {
 }
 
 impl Protocol {
-    /// As the file spells it.
+    /// Returns the protocol's name in the cluster file.
     pub fn name(self) -> &'static str {
         match self {
             Protocol::Chain => "chain",
@@ -309,7 +307,7 @@ impl Cluster {
     /// Reads and checks a cluster file.
     ///
     /// # Errors
-    /// When it cannot be read, or cannot be right.
+    /// When it cannot be read, or is invalid.
     pub fn read(path: &Path) -> Result<Self, ConfigError> {
         let failed = |source| ConfigError::Read { path: path.to_path_buf(), source };
         Self::parse(&files::read_text(path).map_err(failed)?)
@@ -318,7 +316,7 @@ impl Cluster {
     /// Checks the text of a cluster file.
     ///
     /// # Errors
-    /// When it cannot be right: [`ConfigError::Wrong`].
+    /// When it is invalid: [`ConfigError::Wrong`].
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
         let file = File::parse(text)?;
         Ok(Cluster {
@@ -339,12 +337,12 @@ impl Cluster {
         })
     }
 
-    /// The text of a cluster file that says this, and nothing of a [`Tuning`].
+    /// Renders this cluster as a cluster file, without the settings of a [`Tuning`].
     pub fn to_text(&self) -> String {
         self.to_text_with(&Tuning::default())
     }
 
-    /// The text of a cluster file that says both.
+    /// Renders this cluster and `tuning` as a cluster file.
     pub fn to_text_with(&self, tuning: &Tuning) -> String {
         let unspanned = 0..0;
         let timeouts = TimeoutsTable::of(self.timeouts, tuning);
@@ -376,7 +374,7 @@ impl Cluster {
                 .map(|table| Spanned::new(unspanned.clone(), table))
                 .collect(),
         };
-        // Numbers, addresses and short words: all have a TOML form.
+        // Serializing these plain values to TOML cannot fail.
         toml::to_string(&file).unwrap_or_default()
     }
 
@@ -422,19 +420,18 @@ impl Cluster {
         self.nodes_of(chain).filter_map(NodeConfig::coordinator).collect()
     }
 
-    /// How many copies a chain keeps: no view leaves fewer members while others may come back, and
-    /// nothing new is taken while there are fewer. Two, where it is not said, or one where fewer
-    /// than three nodes are in the chain from the beginning.
+    /// Returns a chain's `min-copies`. No view has fewer members while others may come back, and a
+    /// shorter chain takes no writes. The default is two, or one if the chain began with fewer than
+    /// three nodes.
     ///
-    /// It need not be the same in every copy of the file: coordinators follow the majority of
-    /// themselves, a head itself, and neither acknowledges anything on fewer disks than it was
-    /// told. So it may be changed by one node's restart after the other, and the [number of the
-    /// wire](Self::wire_number) does not cover it.
+    /// The value may differ between nodes: each coordinator votes by its own, and a head applies
+    /// its own to writes. So a rolling restart can change it, and
+    /// [`wire_number`](Self::wire_number) does not cover it.
     pub fn copies(&self, chain: u32) -> usize {
         self.min_copies.map_or(self.usual_copies(chain), |copies| copies as usize)
     }
 
-    /// How many copies a chain keeps where the file does not say it.
+    /// Returns a chain's default `min-copies`.
     pub fn usual_copies(&self, chain: u32) -> usize {
         if self.first_members(chain).len() >= 3 { 2 } else { 1 }
     }
@@ -453,10 +450,9 @@ impl Cluster {
 
     /// The number that the cluster's datagrams carry.
     ///
-    /// A lease is safe because every coordinator waits longer than any member counts, and the nodes
-    /// of a ring have to agree on where keys are. So nodes whose files differ in these settings
-    /// must not hear each other, and this number covers the settings. They can be changed while the
-    /// whole cluster is down; a node with another file is alone.
+    /// Leases are safe only if every coordinator waits longer than any member's lease, and a ring's
+    /// nodes must agree on key placement. The number depends on these settings, so nodes that
+    /// differ in them refuse each other's datagrams. Changing them needs a full stop.
     pub fn wire_number(&self) -> u64 {
         let agreed = match self.protocol {
             Protocol::Chain => {
@@ -468,7 +464,8 @@ impl Cluster {
         self.cluster ^ xxh3_64(&agreed)
     }
 
-    /// The same for a node that may place keys by [hash tags](Tuning::hash_tags).
+    /// Like [`wire_number`](Self::wire_number), for a node that may place keys by [hash
+    /// tags](Tuning::hash_tags).
     pub(crate) fn wire_number_with(&self, hash_tags: bool) -> u64 {
         self.wire_number() ^ if hash_tags { xxh3_64(b"hash-tags") } else { 0 }
     }
@@ -485,7 +482,7 @@ impl NodeConfig {
         self.gateway.iter().map(id)
     }
 
-    /// The `Id`s of its front door, one for each chain.
+    /// The `Id`s of its client listener, one for each chain.
     pub fn doors(&self) -> impl Iterator<Item = Id> {
         self.door.iter().map(id)
     }
@@ -495,23 +492,24 @@ impl NodeConfig {
         self.coordinator.map(id)
     }
 
-    /// The `Id` of its member.
+    /// The `Id` of its failure detector.
     pub fn member(&self) -> Option<Id> {
         self.member.map(id)
     }
 
-    /// The `Id`s of all that lives in the node.
+    /// The `Id`s of all the node's actors.
     pub fn actors(&self) -> impl Iterator<Item = Id> {
         let one = [self.replica(), self.coordinator_actor()].into_iter().chain(self.member());
         one.chain(self.gateways()).chain(self.doors()).chain([self.witness()])
     }
 
-    /// The `Id` of its witness: beyond those that cluster files give out.
+    /// The `Id` of its witness, the actor that detects rolled-back disks. It is outside the range
+    /// that cluster files assign.
     pub fn witness(&self) -> Id {
         Id::from(1 << 32 | self.id as usize)
     }
 
-    /// The number of the node that a witness is of.
+    /// Returns the number of the node that runs this witness.
     pub fn of_witness(witness: Id) -> u32 {
         usize::from(witness) as u32 // the lower half
     }
@@ -614,7 +612,7 @@ door = 5
         assert_eq!(cluster.nodes[0].actors().collect::<Vec<_>>(), all);
         assert_eq!(cluster.timeouts.suspect, Some(900));
 
-        // Suspicion is each coordinator's own business; leases are shared.
+        // `suspect` may differ between nodes, but lease times may not.
         let other = |from: &str, to: &str| Cluster::parse(&text.replace(from, to)).unwrap();
         let number = cluster.wire_number();
         assert_eq!(other("suspect = 900", "suspect = 800").wire_number(), number);

@@ -6,8 +6,7 @@
 //! [exchange](Remote) it, keep it in their directories, and [apply](Members::apply) it to their
 //! cluster files when they read them.
 //!
-//! This is an address book. Which of its nodes hold data, and which decide, the coordinators'
-//! views say.
+//! This is only an address book. The views say which nodes hold data and which are coordinators.
 
 mod remote;
 
@@ -48,7 +47,7 @@ pub struct Members {
 }
 
 impl Members {
-    /// Those of a cluster file.
+    /// Returns the nodes of a parsed cluster file.
     pub fn of(cluster: &Cluster, tuning: &Tuning) -> Self {
         let table = |node| NodeTable::new(node, tuning.addresses(node));
         let mut nodes: Vec<_> = cluster.nodes.iter().map(table).collect();
@@ -57,10 +56,10 @@ impl Members {
         Members { cluster: cluster.cluster, forgotten, highest_ids, nodes }
     }
 
-    /// The same, of its text.
+    /// Returns the nodes in the text of a cluster file.
     ///
     /// # Errors
-    /// When the text cannot be right: a sentence.
+    /// When the text is invalid.
     pub fn of_file(text: &str) -> Result<Self, String> {
         Ok(Self::of(&Cluster::parse(text).map_err(said)?, &Tuning::parse(text).map_err(said)?))
     }
@@ -92,7 +91,7 @@ impl Members {
         self.nodes.retain(|known| known.replica != node.replica);
     }
 
-    /// Gives a node other addresses, which count as later than all that are known here.
+    /// Changes a node's addresses. In a merge they win over all that this list has seen.
     pub fn move_node(&mut self, id: u32, mut addresses: Addresses) {
         if let Some(known) = self.nodes.iter_mut().find(|known| known.id == id) {
             addresses.moves = known.addresses.moves.saturating_add(1);
@@ -100,8 +99,8 @@ impl Members {
         }
     }
 
-    /// Adds what another program knows. Where neither is later, what is known here stays. Those of
-    /// another cluster change nothing.
+    /// Merges another list into this one. On a tie this list's entry stays. A list of another
+    /// cluster is ignored.
     pub fn merge(&mut self, other: &Members) {
         if other.cluster != self.cluster {
             return;
@@ -110,11 +109,11 @@ impl Members {
         roster::merge((&mut self.nodes, &mut self.forgotten), (&other.nodes, &other.forgotten));
     }
 
-    /// The text of a cluster file with what it lacks of these members. The rest of it stays as it
-    /// is, and so does a node that the file itself has forgotten.
+    /// Updates the text of a cluster file from this list, and keeps the rest of the text. A node
+    /// that the file has forgotten is not added again.
     ///
     /// # Errors
-    /// When the result cannot be right, as where two nodes have one address: a sentence.
+    /// When the result is invalid, as where two nodes have one address.
     pub fn apply(&self, text: &str) -> Result<String, String> {
         let file = Self::of_file(text)?;
         let mut all = file.clone();
@@ -126,7 +125,7 @@ impl Members {
         }
         let mut text = text.to_string();
         for node in all.nodes.iter().filter(|node| file.node(node.id).is_none()) {
-            // It may have the addresses of a node that is still to be removed.
+            // Use a placeholder, since a node that is removed below may still have these addresses.
             let nowhere = format!("node-{}.invalid:1", node.id).parse::<Address>()?;
             text =
                 NodeTable::new(node, Addresses::new(nowhere.clone(), nowhere)).appended_to(&text);
@@ -167,7 +166,7 @@ impl Members {
         Ok(document.to_string())
     }
 
-    /// What another program does not know yet, if there is anything.
+    /// Returns the entries that `other` lacks, if any.
     fn news_for(&self, other: &Members) -> Option<Members> {
         let mut merged = other.clone();
         merged.merge(self);
@@ -178,7 +177,7 @@ impl Members {
         })
     }
 
-    /// A number that is one node here, and another one there.
+    /// Finds a node number that the two lists give to different nodes.
     pub fn conflict(&self, other: &Members) -> Option<u32> {
         let differs = |node: &&NodeTable| {
             let there = other.node(node.id).filter(|there| !self.has_forgotten(there));
@@ -187,7 +186,7 @@ impl Members {
         self.nodes.iter().find(differs).map(|node| node.id)
     }
 
-    /// A number that is the same for two programs that have nothing to tell each other.
+    /// Returns a hash that is equal for two lists with nothing to exchange.
     pub(crate) fn digest(&self) -> u64 {
         let essence = |it: &NodeTable| (it.id, it.replica, it.addresses.moves, it.store.is_some());
         let nodes: Vec<_> = self.nodes.iter().map(essence).collect();
@@ -202,9 +201,9 @@ impl Members {
         self.node(node.id).is_some_and(|known| known.replica == node.replica)
     }
 
-    /// As nodes store and send it.
+    /// Serializes the list, for the disk and the wire.
     pub(crate) fn to_text(&self) -> String {
-        // Numbers, addresses and short words: all have a TOML form.
+        // Serializing these plain values to TOML cannot fail.
         toml::to_string(self).unwrap_or_default()
     }
 
@@ -215,7 +214,7 @@ impl Members {
         Ok(members)
     }
 
-    /// What a node has kept in this directory, if anything.
+    /// Reads the list that a node has saved in this directory, if any.
     #[doc(hidden)]
     pub fn load(dir: &Path) -> Result<Option<Self>, String> {
         let path = dir.join(FILE);
@@ -237,7 +236,7 @@ impl Members {
     /// Notes the identity of a node's new store in its directory. The node tells the others.
     ///
     /// # Errors
-    /// When that cannot be written: a sentence.
+    /// When that cannot be written.
     pub fn record_store(mut self, id: u32, identity: &str, dir: &Path) -> Result<(), String> {
         self.nodes.retain(|node| node.id == id);
         self.nodes.iter_mut().for_each(|table| table.node.store = Some(identity.to_string()));

@@ -85,12 +85,12 @@ pub fn run(args: &ClusterArgs) -> Result<ExitCode, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot wait for signals: {error}"))?;
     runtime.block_on(async {
-        // Before a reader can know that the cluster is ready to be ended.
+        // Install the handlers before printing "ready", since a script may signal right after it.
         let signals = [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup()];
         let [Ok(mut terminate), Ok(mut interrupt), Ok(mut hangup)] = signals.map(signal) else {
             return Err("cannot wait for signals".to_string());
         };
-        // Even if this is not read, the cluster runs.
+        // The cluster keeps running even if nobody reads this output.
         tell::say("ready");
         for node in nodes {
             let (id, resp) = (node.id, node.resp);
@@ -128,7 +128,7 @@ pub fn run(args: &ClusterArgs) -> Result<ExitCode, String> {
     })
 }
 
-/// Starts nodes, and says which do not; an error if none does. Those that serve are returned.
+/// Starts the nodes, reports those that fail, and returns the rest. It fails if none starts.
 fn start<'a>(
     processes: &mut Processes,
     nodes: Vec<&'a NodeConfig>,
@@ -151,15 +151,15 @@ fn start<'a>(
 /// Says where a node's live page is, unless its HTTP port is off.
 fn page(cluster: &Cluster, node: &NodeConfig, processes: &Processes) -> Option<String> {
     let Ok(text) = status::tell::<String>(cluster, node, &["STATUS"]) else {
-        // It may want a password.
+        // The node may require a password.
         return Some(format!("live page: see {}", processes.log(node.id).display()));
     };
     let said: serde_json::Value = serde_json::from_str(&text).ok()?;
     Some(format!("live page: http://{}/", said["health"]["http"].as_str()?))
 }
 
-/// The nodes that can start. One whose disk is lost must not begin from nothing, and is no reason
-/// why the others should not serve.
+/// Returns the nodes that have their stores. A node that has lost its disk must not start empty,
+/// but the others can still serve.
 fn with_stores<'a>(cluster: &'a Cluster, dir: &Path) -> Result<Vec<&'a NodeConfig>, String> {
     let (here, lost): (Vec<_>, Vec<_>) =
         cluster.nodes.iter().partition(|node| stores::is_initialised(cluster, node, dir));
@@ -184,7 +184,7 @@ fn with_stores<'a>(cluster: &'a Cluster, dir: &Path) -> Result<Vec<&'a NodeConfi
     Ok(here)
 }
 
-/// Says which nodes go on without this process: those that were brought back, or joined, by hand.
+/// Reports the nodes that outlive this process because they were started by hand.
 fn say_who_is_left(cluster: &Cluster) {
     for node in &cluster.nodes {
         let answer: Result<String, String> = status::tell(cluster, node, &["STATUS"]);
@@ -201,8 +201,8 @@ fn say_who_is_left(cluster: &Cluster) {
     }
 }
 
-/// Makes this process the only one that runs the cluster of a directory: another one would start
-/// its nodes a second time, or make other stores where these are.
+/// Locks a cluster's directory, so that no second process starts its nodes or overwrites their
+/// stores.
 fn lock(dir: &Path) -> Result<File, String> {
     if dir.exists() && !dir.is_dir() {
         return Err(format!("{} is a file; choose another --dir", dir.display()));

@@ -51,14 +51,14 @@ impl Where {
         self.config.is_some() || self.dir.is_some()
     }
 
-    /// The cluster file where there may be none yet: it belongs next to the key.
+    /// Returns the path for a cluster file that may not exist yet: beside the key file.
     pub fn file_beside_key(&self) -> PathBuf {
         let (file, is_named) = (self.file(), self.is_named());
         let has_key = is_named || file.with_file_name(KEY_FILE).exists();
         if has_key { file } else { PathBuf::from(CLUSTER_FILE) }
     }
 
-    /// What is in it, with the nodes that the running ones know beyond it.
+    /// Reads the cluster file, updated with the membership changes that running nodes know.
     pub fn read(&self) -> Result<Cluster, String> {
         members::current(&self.file())
     }

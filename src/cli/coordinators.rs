@@ -78,7 +78,7 @@ fn chain_of(cluster: &Cluster, nodes: &[u32]) -> Result<Option<u32>, String> {
     Ok(chains.pop_first())
 }
 
-/// The named nodes, or else so many.
+/// Returns the `named` nodes, or else picks `number` of them.
 fn choose(group: &Group<'_>, named: &[u32], number: usize) -> Result<Vec<u32>, String> {
     if let Some(node) = named.iter().find(|node| !group.live.contains(node)) {
         return Err(format!("node {node} does not answer: start it, or name another node"));

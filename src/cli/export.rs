@@ -57,7 +57,7 @@ pub struct ExportArgs {
     store: Option<PathBuf>,
 }
 
-/// Writes the file, which has its name when it is whole.
+/// Runs the export. The file appears under its name only when it is complete.
 pub fn run(args: &ExportArgs) -> Result<ExitCode, String> {
     let mut export = Export::new(output::File::with(&args.file, Access::PrivateAndNew)?);
     if let Some(dir) = &args.store {
@@ -114,7 +114,7 @@ fn explain(protocol: Protocol, error: &RedisError) -> String {
 /// An export under way.
 struct Export<W> {
     to: Writer<W>,
-    /// When a person at a terminal was last told how many keys there are.
+    /// When progress was last shown.
     shown: Instant,
     deleted: u64,
     /// Whether fields of the server's hashes may have deadlines.
@@ -122,7 +122,8 @@ struct Export<W> {
     other_types: Counted,
     /// Lists that changed between two pages.
     changed: Counted,
-    /// What is left to a snapshot, if the source is a cluster of chains.
+    /// The data that exceeds the limits and must be read from a snapshot. Only for a cluster of
+    /// chains.
     oversized: Option<Oversized>,
     /// What else the file lacks, in sentences.
     left_out: Vec<String>,
@@ -286,7 +287,7 @@ impl<W: Write> Export<W> {
 }
 
 impl Export<output::File> {
-    /// Puts the file in its place, and says so; what it lacks.
+    /// Completes the file and reports that. Returns a message for each thing left out.
     fn finish(mut self, file: &Path) -> Result<Vec<String>, String> {
         let twice = self.oversized.as_ref().map_or(0, |oversized| oversized.begun);
         let (keys, left_out) = (self.to.keys() - twice, self.take_left_out());

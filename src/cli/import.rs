@@ -68,14 +68,14 @@ pub struct ImportArgs {
     partial: bool,
 }
 
-/// How often a collection is begun at the most.
+/// Maximum number of attempts to write a collection.
 const PASSES: usize = 10;
 
-/// Looks at all of the input first, and then writes it.
+/// Validates the whole input, and then writes it.
 pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
     let source = args.from.as_ref().map(|it| Source::parse(it, &args.source_tls)).transpose()?;
     let path = args.cluster.file();
-    // A check may come before there is a cluster.
+    // `--check` must work before the cluster exists.
     let (protocol, longest, chains, hash_tags) = if args.check
         && !args.cluster.is_named()
         && !path.exists()

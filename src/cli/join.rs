@@ -55,8 +55,8 @@ pub struct LeaveArgs {
     cluster: Where,
 }
 
-/// Tells a node of a ring to leave it, and says what that waits for; one that has not joined yet,
-/// to stay outside.
+/// Tells a node to leave, and reports what it is waiting for. A ring's node that has not joined yet
+/// stays outside.
 pub fn leave(args: &LeaveArgs) -> Result<ExitCode, String> {
     let (cluster, id) = (args.cluster.read()?, args.id);
     let node = cluster.node(id).map_err(|error| error.to_string())?;
@@ -76,7 +76,7 @@ pub fn leave(args: &LeaveArgs) -> Result<ExitCode, String> {
             ));
         }
         hand_over(&cluster, 1, id, patience)?;
-        // It may ask to join, or be about to.
+        // The node may have asked to join, or be about to.
         belong(&cluster, id, "LEAVE")?;
         say!("node {id} is not in the ring, and stays outside: stop it if it is not needed.");
         return Ok(ExitCode::SUCCESS);
@@ -123,14 +123,14 @@ pub fn leave(args: &LeaveArgs) -> Result<ExitCode, String> {
 /// `--wait`.
 const HAND_OVER: Duration = Duration::from_secs(30);
 
-/// How long it takes until there is something to be said of a node that leaves.
+/// Delay before the first report on a leaving node.
 const FIRST_LOOK: Duration = Duration::from_secs(2);
 
 fn look(args: &LeaveArgs, cluster: &Cluster) -> Result<RingReport, String> {
     Ok(RingReport::of(cluster, &status::ask_all(&args.cluster, cluster)?))
 }
 
-/// Why a member cannot leave a ring that is as small as it may be.
+/// Returns an error message if the ring is too small for this member to leave.
 fn smallest(ring: &RingReport, id: u32) -> Option<String> {
     let members = ring.nodes.iter().filter(|place| place.is_holder());
     let stays = |place: &NodeOfRing| place.node == Some(id) && !place.is_leaving();
@@ -188,7 +188,7 @@ fn waits_for(ring: &RingReport, id: u32) -> Option<String> {
     })
 }
 
-/// Tells a node that it is to be in the ring, or out of it.
+/// Sends a ring's node the order `word`, which is `JOIN` or `LEAVE`.
 pub fn belong(cluster: &Cluster, id: u32, word: &str) -> Result<(), String> {
     let node = cluster.node(id).map_err(|error| error.to_string())?;
     status::order(cluster, node, &[word]).map_err(|why| {

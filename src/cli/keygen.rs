@@ -1,5 +1,4 @@
-//! `chainring keygen`: makes the key that nodes seal their links with, and exchanges it while they
-//! serve.
+//! `chainring keygen`: creates the cluster key, and rotates it while nodes run.
 
 use crate::cli::common::Where;
 use crate::cli::common::file::{base_of, lock};
@@ -55,7 +54,7 @@ pub fn run(args: &KeygenArgs) -> Result<ExitCode, String> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// A new key before the old one.
+/// Starts a rotation: writes a new key in front of the old one.
 fn renew(keys: &[Key], path: &Path) -> Result<(), String> {
     let [old] = keys else {
         return Err(format!(
@@ -78,7 +77,7 @@ fn renew(keys: &[Key], path: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// The new key alone.
+/// Ends a rotation: keeps only the new key.
 fn retire(args: &KeygenArgs, cluster: &Cluster, keys: &[Key], path: &Path) -> Result<(), String> {
     let [new, old] = keys else {
         return Err(format!("{} holds one key, and no old one to drop", path.display()));
@@ -103,7 +102,7 @@ fn write(path: &Path, keys: &[Key]) -> Result<(), String> {
     write_keys(base_of(path), keys).map_err(|error| error.to_string())
 }
 
-/// What a node says that does not seal with this key.
+/// Returns a message if a node does not encrypt with the key `new` yet.
 fn lacks(cluster: &Cluster, node: &NodeConfig, new: &str) -> Option<String> {
     let id = node.id;
     let answer: Result<String, String> = status::tell(cluster, node, &["STATUS"]);

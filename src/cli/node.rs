@@ -96,7 +96,7 @@ pub fn init(args: &StoresArgs) -> Result<ExitCode, String> {
         if known.store_of(node).is_some() || known.has_forgotten(node) {
             return Err(lost(config, "the cluster", node, &base));
         }
-        // The nodes that know better may be down.
+        // Nodes that know an earlier store of this node may be down.
         directories::mark(&dir, UNCONFIRMED, "")?;
     }
     make_key(&cluster, node, &base)?;
@@ -138,8 +138,8 @@ fn lost(config: &Path, witness: &str, node: &NodeConfig, base: &Path) -> String 
     )
 }
 
-/// The first node's machine makes the cluster's key, if it has none, and the others get a copy: two
-/// machines that both make one would not hear each other.
+/// Creates a missing cluster key, but only for the first node. The others need a copy, since nodes
+/// with different keys cannot communicate.
 fn make_key(cluster: &Cluster, node: &NodeConfig, base: &Path) -> Result<(), String> {
     let path = base.join(KEY_FILE);
     let is_first = cluster.nodes.first().is_some_and(|first| first.id == node.id);
@@ -169,7 +169,7 @@ pub fn run(args: &NodeArgs) -> Result<ExitCode, String> {
     run_with(args, |_, _| Ok(NodeOptions::default()))
 }
 
-/// The same, with further options, which are made for the cluster and the node's number.
+/// Like [`run`], with extra options that are built from the cluster and the node's number.
 pub fn run_with(
     args: &NodeArgs,
     options: impl FnOnce(&Cluster, u32) -> Result<NodeOptions, String>,
@@ -221,7 +221,7 @@ pub fn run_with(
         let mut signals = Signals::new()?;
         let running = tokio::select! {
             running = Node::start_with(&cluster, &tuning, node, &base, options) => running,
-            // Nothing of a start has to be finished: a crash may cut it off at any moment.
+            // Startup is crash-safe, so a signal may abandon it at any point.
             signal = signals.end() => {
                 tracing::info!(node = node.id, "{signal}: stopped during startup");
                 return Ok(ExitCode::SUCCESS);
@@ -252,7 +252,7 @@ pub fn run_with(
     done
 }
 
-/// The signals that a node hears.
+/// The signals that a node handles.
 struct Signals {
     terminate: Signal,
     interrupt: Signal,
@@ -274,7 +274,7 @@ impl Signals {
             tokio::select! {
                 _ = self.terminate.recv() => return "SIGTERM",
                 _ = self.interrupt.recv() => return "SIGINT",
-                // A terminal that closes, or a tool that has moved a log away, is no reason to end.
+                // Ignore SIGHUP, which a closing terminal or a log rotation may send.
                 _ = self.hangup.recv() => tracing::info!(
                     "SIGHUP: nothing to do, since the log goes to standard error, and the cluster \
                      file and certificates are reloaded automatically"

@@ -119,7 +119,7 @@ fn new_password(name: &str) -> Result<PasswordHash, String> {
     PasswordHash::of(password.as_bytes())
 }
 
-/// A user's passwords with a new one added, or without one, with the older one removed.
+/// Returns a user's passwords with the new one added. If none is given, it removes the older one.
 fn rotated(
     name: &str,
     current: Option<&PasswordHash>,
@@ -137,8 +137,8 @@ fn rotated(
     rotated.ok_or_else(|| format!("nothing was changed: user {name} {why}"))
 }
 
-/// What to do where every user of this machine can read the hashes. The file stays as readable as
-/// it was: nodes may run as another user than this program, and have to read it.
+/// Returns a warning if all users of this machine can read the hashes. The file's mode is not
+/// changed, since nodes may run as another user.
 fn open_to_all(file: &Path) -> Option<String> {
     let mode = std::fs::metadata(file).ok()?.permissions().mode();
     (mode & 0o004 != 0).then(|| {

@@ -153,11 +153,11 @@ fn plan(args: &PlanArgs) -> Result<(Cluster, String), String> {
         node.dir = args.data.as_ref().map(|data| data.join(format!("node-{}", node.id)));
     }
     let text = cluster.to_text_with(&tuning);
-    // What is printed is what every node will read.
+    // Validate the printed text, since that is what nodes will read.
     Ok((Cluster::parse(&text).map_err(|error| error.to_string())?, text))
 }
 
-/// The file with what a reader of it wants to know.
+/// Adds explanatory comments to the file's text.
 fn describe(args: &PlanArgs, text: &str) -> String {
     let me = crate::cli::me();
     let me = Path::new(&me).file_name().map_or("chainring".into(), |name| name.to_string_lossy());

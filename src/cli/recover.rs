@@ -172,7 +172,7 @@ fn impose(mut group: Group<'_>) -> Result<Group<'_>, String> {
     let (wanted, epoch) = (group.actors(&successors(&group)), group.epoch);
     let start = Instant::now();
     while !group.has(&wanted) {
-        // From the same epoch, every node makes the same view.
+        // Repeating the order is safe: from one epoch, every node derives the same view.
         if group.epoch == epoch {
             group.order("RECOVER", &wanted)?;
         }

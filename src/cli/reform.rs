@@ -1,5 +1,5 @@
-//! `chainring reform`: gives up nodes that will never come back, of a ring, or of a chain that has
-//! too few copies left.
+//! `chainring force-remove` (also `reform`): removes permanently lost nodes from a ring, or from a
+//! chain that has too few copies left.
 
 mod anew;
 mod chain;
@@ -38,16 +38,16 @@ pub struct ReformArgs {
     cluster: Where,
 }
 
-/// So many digits of a range are no number of a node.
+/// Minimum digits in a range's name, which tells it apart from a node number.
 const FEWEST_DIGITS: usize = 4;
 
 /// How long the coordinators may take to decide.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// How often they are told, and looked at.
+/// Interval at which the order is repeated and its result checked.
 const AGAIN: Duration = Duration::from_millis(500);
 
-/// Tells the coordinators to give up the nodes that are gone, and waits for their decision.
+/// Tells the coordinators to force-remove the lost nodes, and waits for their decision.
 pub fn run(args: &ReformArgs) -> Result<ExitCode, String> {
     let cluster = args.cluster.read()?;
     match (cluster.protocol, args.from) {
@@ -124,7 +124,8 @@ pub fn run(args: &ReformArgs) -> Result<ExitCode, String> {
     let mut refused = None;
     while start.elapsed() < PATIENCE {
         for node in &cluster.nodes {
-            // One that cannot be told need not be: the others tell the same coordinators.
+            // An unreachable node is no error: any other node passes the order to the same
+            // coordinators.
             refused = status::order(&cluster, node, &order).err().or(refused);
         }
         std::thread::sleep(AGAIN);
@@ -143,8 +144,8 @@ pub fn run(args: &ReformArgs) -> Result<ExitCode, String> {
     ))
 }
 
-/// A report. With `all`, it is the first in which the coordinators suspect every member that does
-/// not answer: nodes that fail together are suspected one after the other.
+/// Returns a status report. With `all`, it first waits up to [`PATIENCE`] until the coordinators
+/// suspect every unreachable member, since nodes that fail together are suspected one by one.
 fn once_suspected<Report>(
     all: bool,
     look: impl Fn() -> Result<Report, String>,
@@ -173,7 +174,7 @@ fn unsuspected(ring: &RingReport) -> Vec<u32> {
     silent.filter_map(|place| place.node).collect()
 }
 
-/// Says which of these replicas were given up. One that came back in time stays.
+/// Reports which of these replicas were removed. One that came back in time stays.
 fn given_up(now: &RingReport, replicas: &[String]) -> Result<ExitCode, String> {
     let is_named = |place: &&NodeOfRing| replicas.contains(&place.actor.to_string());
     let (back, lost): (Vec<_>, Vec<_>) =
@@ -202,8 +203,8 @@ fn given_up(now: &RingReport, replicas: &[String]) -> Result<ExitCode, String> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// All nodes that are gone, and their replicas. The order names them: one that falls silent after
-/// this was read is not given up.
+/// Returns all lost nodes and their replicas. The order lists them, so a node that fails later is
+/// not removed.
 fn all_that_are_gone(ring: &RingReport) -> Result<(Vec<u32>, Vec<String>), String> {
     let gone: Vec<_> =
         ring.nodes.iter().filter(|place| place.suspected && place.is_holder()).collect();
@@ -218,7 +219,7 @@ fn all_that_are_gone(ring: &RingReport) -> Result<(Vec<u32>, Vec<String>), Strin
     Ok((gone.iter().filter_map(|place| place.node).collect(), replicas))
 }
 
-/// The nodes that are gone of a range's replicas, and those replicas, as the coordinators are told.
+/// Returns a range's lost nodes, and their replica ids as arguments of the order.
 fn who_is_gone(ring: &RingReport, range: &str) -> Result<(Vec<u32>, Vec<String>), String> {
     let wanted = range.to_ascii_lowercase();
     let mut matching = ring.lost_ranges.iter().filter(|lost| lost.upto.starts_with(&wanted));
@@ -233,7 +234,7 @@ fn who_is_gone(ring: &RingReport, range: &str) -> Result<(Vec<u32>, Vec<String>)
             "several ranges without a majority begin with `{range}`: give more digits"
         ));
     }
-    // To name no node is to give up all that are gone.
+    // An order with an empty list would remove all lost nodes.
     if found.gone.is_empty() {
         return Err(format!(
             "the range that ends at `{}` has all of its current replicas, and waits for joining \
@@ -247,7 +248,7 @@ fn who_is_gone(ring: &RingReport, range: &str) -> Result<(Vec<u32>, Vec<String>)
     Ok((nodes, found.gone.iter().map(u32::to_string).collect()))
 }
 
-/// What is left to do where no majority of the coordinators will ever live again.
+/// Returns the advice for a permanently lost majority of the coordinators.
 fn if_they_are_lost() -> String {
     format!("If that majority is lost permanently, run `{} recover`", me())
 }

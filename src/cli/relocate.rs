@@ -39,7 +39,7 @@ pub fn run(args: &MoveArgs) -> Result<ExitCode, String> {
     let node = change.cluster.node(id).map_err(|error| error.to_string())?;
     let old = Tuning::parse(&change.text).map_err(|error| explain(&error, file))?.addresses(node);
     let mut new = old.clone();
-    // Where it listened belongs to the address that it had.
+    // The old listening address does not carry over to a new announced address.
     if let Some(udp) = &args.udp {
         (new.udp, new.udp_listen) = (udp.clone(), None);
     }

@@ -91,7 +91,7 @@ fn in_place_of(
     Newcomer { chain: Some(lost.chain), ..newcomer }.add(file, change, &text, &command(lost.id))
 }
 
-/// Names this command in the new node's directory.
+/// Returns the command that is recorded as the creator of the new node's stores.
 fn command(lost: u32) -> String {
     format!("replace {lost}")
 }

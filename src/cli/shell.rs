@@ -1,5 +1,4 @@
-//! `chainring completions` and `chainring man`: what a shell and `man` want to know of this command
-//! line.
+//! `chainring completions` and `chainring man`: shell completions and man pages.
 
 use crate::cli::common::output;
 use clap::{Args, Command, CommandFactory};

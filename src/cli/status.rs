@@ -1,4 +1,4 @@
-//! `chainring status`: asks every node of a cluster, and says what they know together.
+//! `chainring status`: queries every node, and combines the replies into one report.
 
 mod absence;
 mod ask;
@@ -29,7 +29,7 @@ pub use report::Replica;
 pub use report::{Chain, Coordinator, NodeOfChain, Report, Role};
 pub use ring::{NodeOfRing, RingReport};
 
-/// What is said of an actor in the view that the cluster file does not have.
+/// The message for an actor that is in the view, but not in the cluster file.
 const NOT_HERE: &str = "it is missing from this copy of the cluster file: unless it was replaced, \
      use a newer copy, or put the current cluster.key beside this one";
 
@@ -62,8 +62,7 @@ enum Wanted {
     Serving,
 }
 
-/// The exit code where a cluster cannot be asked about: its file cannot be read, or no node lets
-/// this program in.
+/// The exit code if the cluster file is unreadable, or no node accepts this program.
 pub const UNKNOWN: u8 = 3;
 
 /// How often a cluster is looked at again.
@@ -74,10 +73,10 @@ pub fn run(args: &StatusArgs) -> Result<ExitCode, String> {
     let start = Instant::now();
     let mut known = None;
     loop {
-        // Nodes may join or be forgotten meanwhile. A file that is being copied here is whole a
-        // moment later: until then it is as it was.
+        // Reread the file, since nodes may join or be forgotten. If that fails, as while it is
+        // being copied, use the previous contents.
         let read = args.cluster.read().or_else(|why| known.take().ok_or(why));
-        // A password or certificate that cannot be read says nothing of the cluster.
+        // An unreadable password or certificate makes the status unknown, not down.
         let cluster = match read.and_then(|cluster| way::to(&cluster).map(|_| cluster)) {
             Ok(cluster) => cluster,
             Err(why) => {
@@ -90,7 +89,8 @@ pub fn run(args: &StatusArgs) -> Result<ExitCode, String> {
         let Look { state, text, answering } = match seen {
             Ok(seen) => seen,
             Err(Failure { cause, why }) => {
-                // A wrong password stays wrong; a certificate is renewed, and clients leave.
+                // Do not retry a wrong password. A certificate error or a connection limit may go
+                // away.
                 let goes_on =
                     cause != Cause::Password && (args.watch || args.wait.is_some() && !is_late);
                 let why = format!("chainring: no node accepts this program's connection; {why}");
@@ -124,15 +124,15 @@ pub fn run(args: &StatusArgs) -> Result<ExitCode, String> {
     }
 }
 
-/// Prints what was seen; whether there is still a reader.
+/// Prints a report. Returns whether the output is still open.
 fn print(args: &StatusArgs, text: &str) -> bool {
     let clear = if args.watch && stdout().is_terminal() { "\x1b[2J\x1b[H" } else { "" };
     output::line(format_args!("{clear}{text}"))
 }
 
-/// How many keys a ring has, as this node has counted them a moment ago, in a line; of a chain its
-/// replicas say it. To count is to ask for all keys, and to read those on which replicas differ. So
-/// this is for people alone: programs look often, and have `INFO keyspace`.
+/// Returns a line with a ring's key count, as this node recently counted it. Counting lists all
+/// keys and reads those on which replicas differ, so only the text output has it. Programs poll
+/// often, and can use `INFO keyspace`.
 fn keys(cluster: &Cluster, node: u32) -> Option<String> {
     let node = cluster.node(node).ok()?;
     let mut connection = way::connect(cluster, node, PATIENCE).ok()?.ok()?;
@@ -141,7 +141,7 @@ fn keys(cluster: &Cluster, node: u32) -> Option<String> {
     Some(format!("\nkeys in the ring: {keys}"))
 }
 
-/// Whether nothing is missing in a cluster, and how it is in words.
+/// Returns whether a cluster is healthy, and its status as text.
 pub fn is_healthy(cluster: &Cluster) -> (bool, String) {
     match look(cluster, None, false) {
         Ok(Look { state, text, .. }) => (state == State::Healthy, text),

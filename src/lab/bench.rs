@@ -137,7 +137,7 @@ enum Preset {
     Bullmq,
 }
 
-/// A time that a round can take.
+/// Parses the length of a round.
 fn seconds(text: &str) -> Result<f64, String> {
     let seconds = text.parse().ok().filter(|seconds| (0.1..=3600.0).contains(seconds));
     seconds.ok_or("write a number from 0.1 to 3600".to_string())
@@ -146,7 +146,7 @@ fn seconds(text: &str) -> Result<f64, String> {
 /// Starts the stores, measures them in turn, and prints what they have shown.
 pub fn run(args: &BenchArgs) -> Result<ExitCode, String> {
     check(args)?;
-    // What cannot be written in the end is better known now.
+    // Create the output files first, so that a bad path fails before the run.
     let [json, html] = output::both([args.json.as_deref(), args.html.as_deref()])?;
     let written = Written { json, html };
     heed_signals()?;
@@ -183,7 +183,7 @@ pub fn run(args: &BenchArgs) -> Result<ExitCode, String> {
 }
 
 impl BenchArgs {
-    /// The load that the first clients put on a store.
+    /// Returns the base load from which the measured ones are derived.
     fn load(&self) -> Load {
         Load {
             clients: 1,
@@ -223,10 +223,10 @@ impl BenchArgs {
     }
 }
 
-/// What is said of a page that is wanted of a preset without one.
+/// The error for `--html` with a preset that writes no page.
 const NO_PAGE: &str = "this preset writes no HTML page; remove --html";
 
-/// Refuses what a store cannot be asked, and what would fail when all is measured.
+/// Refuses options that a store does not support, or that would fail only after the measurement.
 fn check(args: &BenchArgs) -> Result<(), String> {
     if !matches!(args.preset, None | Some(Preset::Seed)) && args.html.is_some() {
         return Err(NO_PAGE.to_string());
@@ -291,7 +291,7 @@ fn compare(args: &BenchArgs, watch: Watch, dir: &Path) -> Result<Report, String>
 
 /// Starts the stores, and writes every key to each.
 fn start(args: &BenchArgs, dir: &Path) -> Result<Vec<System>, String> {
-    // A store that is not installed is known before others have started.
+    // Detect a store that is not installed before starting the clusters.
     let place = |number: usize| dir.join(number.to_string());
     let network = if args.ordinary_network { Network::Ordinary } else { Network::Loopback };
     let others = Other::resolve(&args.against).into_iter().enumerate();
@@ -333,7 +333,7 @@ fn start(args: &BenchArgs, dir: &Path) -> Result<Vec<System>, String> {
     Ok(systems)
 }
 
-/// Looks at the stores while no operation is asked, for this long.
+/// Measures the stores' CPU use while they are idle for `time`.
 fn idle(systems: &[System], time: Duration) -> Vec<Store> {
     progress(format_args!("measuring idle CPU for {time:?}"));
     let before: Vec<_> = systems.iter().map(System::usage).collect();
@@ -355,7 +355,7 @@ struct Written {
 }
 
 impl Written {
-    /// Prints a report, and writes it as data and as a page where that is wanted.
+    /// Prints a report, and writes the JSON and HTML files if they were requested.
     fn write(
         self,
         report: &(impl Display + Serialize),
@@ -363,7 +363,7 @@ impl Written {
     ) -> Result<ExitCode, String> {
         say!("{report}");
         if let Some(file) = self.json {
-            // Numbers and words, which always have a JSON form.
+            // Serializing these plain values to JSON cannot fail.
             let text = serde_json::to_string_pretty(report).unwrap_or_default();
             file.finish_with(text + "\n")?;
         }
@@ -374,7 +374,8 @@ impl Written {
     }
 }
 
-/// Lets Ctrl-C and SIGTERM end the run under way, so that the stores and their directory go.
+/// Makes Ctrl-C and SIGTERM stop the run cleanly, so that the stores and their directory are
+/// removed.
 fn heed_signals() -> Result<(), String> {
     let failed = |error| format!("cannot wait for signals: {error}");
     let runtime =

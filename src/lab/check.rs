@@ -121,7 +121,7 @@ enum Engine {
     Stateright,
 }
 
-/// Runs the models; success only if every one was explored whole and every property stands.
+/// Checks the models. Succeeds only if each was fully explored and all properties hold.
 pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
     let custom = if args.from.files.is_empty() { args.system.entry(&args.models)? } else { None };
     if custom.is_some()
@@ -284,7 +284,7 @@ fn summarize_partial(reports: &[Report], models: usize) {
     say!("Nothing is known of the rest. Raise the bound, check less, or try --walk.");
 }
 
-/// A model that was checked.
+/// Prints a model's result.
 fn print(entry: &Entry, report: &Report, verbose: bool, width: usize, colours: Colours) {
     say!("{}", lines::line(report, width, colours));
     if !verbose && !has_failed(report) {
@@ -311,7 +311,7 @@ fn summarize(reports: &[Report], failed: usize) {
         several => format!("{several} models hold"),
     };
     say!("{models}, exhaustively: {} unique states in {seconds:.1} s", grouped(states));
-    // The birthday problem, model by model.
+    // Estimate the chance of a fingerprint collision by the birthday bound, for each model.
     let pairs = reports.iter().map(|report| (report.unique_states as f64).powi(2) / 2.0);
     let missed = pairs.sum::<f64>() / 2_f64.powi(64);
     say!(

@@ -1,4 +1,4 @@
-//! `chainring demo`: what a visitor runs first.
+//! `chainring demo`: a short demonstration of the checker and of a failover.
 
 use crate::cli::common::plan::Plan;
 use chainring::local::processes::{How, Processes};

@@ -1,13 +1,12 @@
-//! `chainring enact`: a counterexample of a model, taken by real processes with real disks.
+//! `chainring enact`: replays a model's counterexample on real processes with real disks.
 //!
-//! The run that a check finds for a mutant is told step by step, as a [picture](Picture) has it. A
-//! cluster of as many nodes is started, whose actors have the numbers that they have in the model,
-//! and lack the same mechanism. Nodes do nothing by themselves: each step is told to the node whose
-//! actor takes it. Clients are real ones. They call as late as they can, since in a model an
-//! operation begins where its first message is heard. What they were answered is judged in the end.
+//! The input is a mutant's counterexample, as the steps of a [picture](Picture). A cluster is
+//! started with the model's actor ids and the same mutation. Its nodes take a step only when told
+//! to. Real clients send their commands as late as possible, since in a model an operation begins
+//! when its first message is received. At the end their history is checked for linearizability.
 //!
-//! Then the same is asked of nodes that lack nothing. They have to refuse a step, or clients have
-//! to see nothing wrong.
+//! The run is then repeated without the mutation. Either a node must refuse a step, or the history
+//! must be linearizable.
 
 mod clients;
 #[cfg(feature = "mutants")]
@@ -57,8 +56,8 @@ impl From<&str> for Stop {
     }
 }
 
-/// Takes a counterexample to a real cluster; success only if clients see there what is wrong, and
-/// do not where the nodes lack nothing.
+/// Replays a counterexample. Succeeds only if clients see a violation with the mutation, and none
+/// without it.
 pub fn enact(args: &EnactArgs) -> Result<ExitCode, String> {
     // No mutant's name has a dot or a slash.
     let file = &chainring::files::resolve(Path::new(""), Path::new(&args.run));
@@ -92,7 +91,7 @@ pub fn enact(args: &EnactArgs) -> Result<ExitCode, String> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Lets nodes that are started with these options take a run; whether clients saw something wrong.
+/// Replays a run on nodes with these options. Returns whether clients saw a violation.
 fn take(
     mutant: &Mutant,
     picture: &Picture,

@@ -63,7 +63,7 @@ const THREADS: usize = 16;
 /// How long the address of a request may be: some thousand steps.
 const LONGEST_URL: usize = 16 << 10;
 
-/// What requests are answered from.
+/// The state that request handlers share.
 struct Site {
     /// The model of stateright's routes at the root.
     first: Variant,
@@ -163,7 +163,7 @@ impl Site {
         }
         match (inner, rest) {
             (Some(_), Some(rest)) => stateright::answer(&self.workers, &variant, method, rest),
-            // Its files are found relative to the last slash.
+            // Redirect to add the slash, since the Explorer's URLs are relative.
             (Some(_), None) => Ok(Answer::Elsewhere(address::stateright(&variant, None))),
             (None, None | Some("")) => state::page(&variant, "0").map(Answer::Page),
             (None, Some(path)) => state::page(&variant, path).map(Answer::Page),

@@ -1,10 +1,10 @@
-//! A mutant, as it is asked for.
+//! Resolves the name of a mutant for commands that run real nodes.
 
 use crate::lab::variant;
 use chainring_model::Mechanism;
 use std::path::Path;
 
-/// The options of nodes that lack a mechanism, where the program can run such nodes.
+/// Returns the node options that enable a mutant, or an error if the program cannot run mutants.
 pub fn options(program: Option<&Path>, mutant: &str) -> Result<Vec<String>, String> {
     mechanism(mutant)?;
     if program.is_none() && !cfg!(feature = "mutants") {

@@ -1,4 +1,4 @@
-//! One page of HTML that needs nothing else.
+//! Builds a self-contained HTML page.
 
 use super::table::Table;
 use std::fmt::Write as _;
@@ -26,7 +26,7 @@ impl Page {
         Self::with(title, "")
     }
 
-    /// The same, for a large drawing: it begins near the top, and is as wide as a screen.
+    /// Creates a page for a large drawing, with a small top margin and the screen's full width.
     pub fn wide(title: &str) -> Self {
         Self::with(title, " class=\"wide\"")
     }
@@ -57,7 +57,7 @@ impl Page {
         let _ = writeln!(self.html, "<figure>{}</figure>", svg.trim());
     }
 
-    /// Adds what is HTML already.
+    /// Adds HTML without escaping it.
     pub fn raw(&mut self, html: &str) {
         self.html += html;
     }
@@ -85,7 +85,7 @@ impl Page {
     }
 }
 
-/// Text that stands for itself.
+/// Escapes text for HTML.
 pub fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }

@@ -55,7 +55,7 @@ struct Found {
     kinds: BTreeSet<Kind>,
     /// The number of steps of each node.
     steps: HashMap<u32, u64>,
-    /// The first step that has left its specification.
+    /// The first step that the specification does not allow.
     failure: Option<String>,
 }
 

@@ -1,9 +1,9 @@
 //! A counterexample as a file: `chainring check --mutant NAME --script FILE` writes it, and
 //! `chainring enact FILE` takes real processes through it.
 //!
-//! The file is a [schedule](chainring_proofs::checker::schedule), a step a line. Its first line
-//! names the mutant, and with it the model and the property that falls. It may be edited: any steps
-//! will do after which that property falls.
+//! The file is a [schedule](chainring_proofs::checker::schedule), with one step per line. Its first
+//! line names the mutant, which determines the model and the violated property. It may be edited,
+//! as long as its steps still violate that property.
 
 use crate::cli::common::output;
 use crate::lab::mutant::mechanism;
@@ -43,7 +43,7 @@ fn text(lacks: Mechanism, picture: &Picture) -> String {
     )
 }
 
-/// The mutant of a script, and the run that its model takes by the script's steps.
+/// Reads a script. Returns its mutant, and the run that its steps produce in the model.
 pub fn read(file: &Path) -> Result<(Mechanism, Picture), String> {
     let at = file.display();
     let text = files::read_text(file);

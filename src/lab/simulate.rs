@@ -95,7 +95,7 @@ pub fn simulate(
     Ok(if report.stands() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// What came of it, in a sentence.
+/// Summarizes a report in one sentence.
 fn verdict(Report { seeds, steps, failures, .. }: &Report) -> String {
     let s = if *seeds == 1 { "" } else { "s" };
     let (seeds, steps) = (grouped(*seeds), grouped(*steps));
@@ -105,7 +105,7 @@ fn verdict(Report { seeds, steps, failures, .. }: &Report) -> String {
     }
 }
 
-/// Which mutants are found, and by which seed.
+/// Simulates the mutants, and reports which seed catches each.
 fn hunt(
     simulation: Simulation,
     args: &SimulateArgs,

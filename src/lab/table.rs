@@ -1,9 +1,9 @@
-//! A table: Markdown whose columns stand below each other, so that it can be read as it is.
+//! Markdown tables with aligned columns, readable as plain text.
 
 use chainring_proofs::checker::run::grouped;
 use std::fmt;
 
-/// A table. Columns of numbers stand to the right.
+/// A table. Numeric columns are right-aligned.
 #[derive(Debug)]
 pub struct Table {
     /// What the columns hold.

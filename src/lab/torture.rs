@@ -1,8 +1,9 @@
-//! `chainring torture`: real processes, clients that write down what they see, and a nemesis.
+//! `chainring torture`: real processes, clients that record their histories, and a nemesis that
+//! injects faults.
 //!
-//! What is claimed of the protocols is shown for small systems, in models. This looks at what runs:
-//! the released program, its disks and its sockets, while processes die and sleep and links fail.
-//! It proves nothing. A history that no order explains is an error, though, whatever caused it.
+//! Models check the protocols in small systems. This tests the real program, with its disks and
+//! sockets, while processes are killed or paused and links fail. A pass proves nothing, but a
+//! history that is not linearizable is always a bug.
 
 mod asks;
 mod chart;
@@ -84,10 +85,10 @@ pub struct TortureArgs {
     history: Option<PathBuf>,
 }
 
-/// How long a cluster may take to be whole again after the last fault.
+/// Maximum time for the cluster to become healthy after the last fault.
 const HEAL: Duration = Duration::from_secs(30);
 
-/// How long clients go on when it is.
+/// How long clients continue once the cluster is healthy.
 const AFTERWARDS: Duration = Duration::from_secs(1);
 
 fn minutes(text: &str) -> Result<f64, String> {
@@ -107,9 +108,9 @@ struct Run {
     histories: Histories,
     acts: Vec<Act>,
     views: std::collections::BTreeMap<u64, watch::Sight>,
-    /// How long it took to heal; or how the cluster was when it had not.
+    /// The time to become healthy, or the cluster's status if it did not.
     healed: Result<Duration, String>,
-    /// What a replay of the nodes' traces has seen, if they have some and all of it agrees.
+    /// The statistics of replaying the nodes' traces, if there are traces and the replay succeeded.
     replayed: Option<(Replayed, Option<Tally>)>,
     /// What else went wrong.
     complaints: Vec<String>,
@@ -124,7 +125,7 @@ pub fn run(args: &TortureArgs) -> Result<ExitCode, String> {
             u64::from(getrandom::u32().map_err(|error| format!("cannot generate a seed: {error}"))?)
         }
     };
-    // What cannot be written in the end is better known now.
+    // Create the output files first, so that a bad path fails before the run.
     let [history, page] = output::both([args.history.as_deref(), args.report.as_deref()])?;
     let dir = tempfile::Builder::new().prefix("chainring-torture-").tempdir();
     let dir = dir.map_err(|error| format!("no temporary directory: {error}"))?;
@@ -134,7 +135,7 @@ pub fn run(args: &TortureArgs) -> Result<ExitCode, String> {
         (grouped(run.seen.len() + run.histories.all().count()), run.views.len());
     say!("{operations} operations, {views} views, {}", nemesis::counted(&run.acts));
     let verdict = Verdict::of(&run);
-    // What went wrong is kept, whole.
+    // Keep the directory of a failed run.
     let kept = (!verdict.is_right()).then(|| dir.keep());
     let beside = |name: &str| kept.as_ref().map(|dir| dir.join(name));
     let or_beside = |file: Option<File>, name| {
@@ -176,7 +177,7 @@ fn check(args: &TortureArgs) -> Result<(), String> {
     }
 }
 
-/// The command that does the same: the same is asked and done, if not at the same moments.
+/// Returns the command that repeats this run's operations and faults, though not their timing.
 fn again(args: &TortureArgs, seed: u64) -> String {
     let TortureArgs { nodes, clients, minutes, program, mutant, replay, .. } = args;
     let protocol = Protocol::from(args.protocol).name();

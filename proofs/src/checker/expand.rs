@@ -204,8 +204,9 @@ where
         }
     }
 
-    /// Appends an event. `aside` marks a step executed by the eager-sending reduction. Such a step
-    /// is logged once per sent message, so consecutive duplicates are merged.
+    /// Appends an event to the trace. `aside` marks a step that the checker ran only to collect the
+    /// messages that it sends ("Eager sending" in `reduce.rs`). Such a step is logged once per
+    /// message, so consecutive duplicates are merged.
     fn add(&mut self, cause: Cause, id: Id, (is_shown, is_step): (bool, bool), aside: bool) {
         let last = self.events.last();
         if aside && last.is_some_and(|last| (last.id, &last.cause) == (id, &cause)) {

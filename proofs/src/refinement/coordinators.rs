@@ -32,7 +32,8 @@ const FIXED: Exemption = Exemption {
              older epochs and assume no grants when they skip a view.",
 };
 
-/// Checks a call of a coordinator that runs without a protocol.
+/// Checks one handler call against the specification, in a model that has coordinators but no chain
+/// or ring.
 pub fn map<V: View, S: Store<Key, Row<V>>, M: Mechanisms>(
     call: &Call<'_, Coordinator<V, S, M>>,
     steps: &mut Steps,

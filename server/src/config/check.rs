@@ -1,4 +1,4 @@
-//! What a cluster file must be to make sense: each mistake with where it is and what to do.
+//! Validates a cluster file. Each error has a position and a remedy.
 
 use super::names::Names;
 use super::{Addresses, File, MOST_LOOPS, NodeConfig, NodeTable, Protocol};
@@ -8,10 +8,10 @@ use std::net::SocketAddr;
 use std::ops::Range;
 use toml::Spanned;
 
-/// Where a mistake is, in bytes, and what it is.
+/// An error's byte range in the file, and its message.
 type Mistake = (Range<usize>, String);
 
-/// Checks a file of so many bytes, which uses these names.
+/// Validates a file of `length` bytes. Errors spell keys as in `names`.
 pub(super) fn file(file: &File, length: usize, names: &Names) -> Result<(), Mistake> {
     if file.node.is_empty() {
         return Err((
@@ -105,7 +105,7 @@ pub(super) fn file(file: &File, length: usize, names: &Names) -> Result<(), Mist
     chains(&file.node, file.given_out.is_some(), names)
 }
 
-/// How many copies a chain is to keep: as many as it can have.
+/// Checks that every chain can keep `min-copies` copies.
 fn min_copies(copies: u32, file: &File) -> Result<(), String> {
     if file.protocol == Protocol::Ring {
         return Err("min-copies applies only to chains: for a ring, set `replicas` under [ring]"
@@ -131,7 +131,7 @@ fn min_copies(copies: u32, file: &File) -> Result<(), String> {
     Ok(())
 }
 
-/// What only one of the protocols has.
+/// Refuses a node's keys that belong to the other protocol.
 fn one_ring(protocol: Protocol, node: &NodeConfig, names: &Names) -> Result<(), String> {
     let NodeConfig { id, chain, .. } = node;
     match protocol {
@@ -147,7 +147,7 @@ fn one_ring(protocol: Protocol, node: &NodeConfig, names: &Names) -> Result<(), 
     }
 }
 
-/// What the nodes so far have taken.
+/// The values that earlier nodes of the file use, to detect duplicates.
 #[derive(Default)]
 struct Seen {
     ids: BTreeSet<u32>,
@@ -216,9 +216,9 @@ impl Seen {
     }
 }
 
-/// What to write for an address that another node has. Nodes on different machines could all listen
-/// at their loopback address, or at every address. But clients, other nodes and the command line
-/// look for each node where the file says, and would all find the one on their own machine.
+/// Suggests a replacement for a duplicate address. Nodes on different machines could all listen on
+/// loopback or a wildcard address. But clients and peers connect to the address in the file, and
+/// would reach only the node on their own machine.
 fn instead(address: &Address, udp: &Address) -> String {
     let is_everywhere = |at: SocketAddr| at.ip().is_loopback() || at.ip().is_unspecified();
     if address.socket().is_some_and(is_everywhere) && !udp.socket().is_some_and(is_everywhere) {
@@ -231,7 +231,7 @@ fn instead(address: &Address, udp: &Address) -> String {
     "give one of them another port".to_string()
 }
 
-/// Checks what the nodes are together.
+/// Checks the rules that span several nodes.
 fn chains(nodes: &[Spanned<NodeTable>], has_forgotten: bool, names: &Names) -> Result<(), Mistake> {
     let chains = nodes.iter().map(|node| node.get_ref().chain).max().unwrap_or(0);
     for node in nodes {

@@ -5,7 +5,7 @@ use super::{Cluster, GivenOut, NodeConfig, RingConfig};
 use chainring_model::{chain, ring};
 use stateright::actor::Id;
 
-/// The `Id` of no actor. Below it are those of the coordinators that no file names.
+/// An `Id` that no actor has. Derived coordinator ids count down from it.
 const NOBODY: u32 = u32::MAX;
 
 impl NodeConfig {
@@ -55,8 +55,9 @@ impl Cluster {
             && usize::from(replica) <= self.given_out.actor as usize
     }
 
-    /// The view that a chain's new stores begin with. If the file may lack a part of the first
-    /// view, it is one of epoch 0 in which nothing is served, and which says whom to ask.
+    /// Returns the view that a chain's new stores begin with. If forgotten nodes may be missing
+    /// from the first view, this is a placeholder of epoch 0 that serves nothing and only names the
+    /// coordinators to ask.
     pub(crate) fn starting_view(&self, chain: u32) -> chain::View {
         if !self.has_forgotten() || !self.has_coordinators(chain) {
             return self.first_view(chain);
@@ -64,7 +65,8 @@ impl Cluster {
         chain::View::new(0, Vec::new()).decided_by(self.coordinator_actors(chain))
     }
 
-    /// The same of a ring. Its only member never answers: an empty ring would need no answers.
+    /// Returns the view that a ring's new stores begin with. Its placeholder has one member that
+    /// never answers, since an empty ring would need no answers for a quorum.
     pub(crate) fn starting_ring(&self) -> ring::View {
         if !self.has_forgotten() {
             return self.first_ring();

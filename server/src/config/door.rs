@@ -6,14 +6,14 @@ use crate::resp::Limits;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// What a node's front door takes on.
+/// The limits of a node's client listener.
 ///
 /// Each node keeps its own bounds, so the copies of the file may differ in them.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct DoorConfig {
-    /// How many connections there may be; fewer where the process may not open so many files. Where
-    /// there are as many, clients that are no users yet make room for others.
+    /// Maximum number of connections, further capped by the limit on open files. At the maximum,
+    /// clients that have not logged in are closed to make room.
     pub connections: u32,
     /// How many MiB of commands, and of replies, may wait for one connection. The longest command
     /// and the longest reply are that long, or 64 MiB if that is less.
@@ -23,12 +23,12 @@ pub struct DoorConfig {
     /// closed.
     #[serde(deserialize_with = "units::mib")]
     pub memory_mib: u32,
-    /// After how many seconds a command that was begun and does not go on ends its connection, and
-    /// a client that has to become a user and has not.
+    /// Seconds until a connection is closed that stalls within a command, or has not logged in when
+    /// it must.
     #[serde(alias = "input-timeout", deserialize_with = "units::seconds")]
     pub unfinished_after: u32,
-    /// Whether it is meant that every client may do everything that reaches an address other than
-    /// loopback. Asked only where the file has no `[[user]]`.
+    /// Allows clients without a login on addresses other than loopback. It applies only if the file
+    /// has no `[[user]]`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub without_passwords: bool,
 }
@@ -46,7 +46,7 @@ impl Default for DoorConfig {
 }
 
 impl DoorConfig {
-    /// The limits of a front door with these.
+    /// Converts these settings to the listener's limits.
     pub fn limits(&self) -> Limits {
         let usual = Limits::default();
         let waiting_bytes = (self.waiting_mib as usize) << 20;
@@ -61,7 +61,7 @@ impl DoorConfig {
         }
     }
 
-    /// What is wrong with it, in a sentence.
+    /// Returns an error message if these settings are invalid.
     pub(super) fn mistake(&self, names: &Names) -> Option<String> {
         let DoorConfig { connections, waiting_mib, memory_mib, unfinished_after, .. } = *self;
         if !(1..=1_000_000).contains(&connections) {

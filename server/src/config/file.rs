@@ -16,7 +16,7 @@ pub fn write(path: &Path, text: &str) -> io::Result<()> {
     write_as(path, text, Access::Usual)
 }
 
-/// The same, with a choice of who may read it.
+/// Like [`write()`], with a choice of who may read the file.
 pub(super) fn write_as(path: &Path, text: &str, access: Access) -> io::Result<()> {
     if fs::metadata(path).is_ok_and(|old| old.is_file() && old.nlink() > 1) {
         return Err(io::Error::other(

@@ -1,5 +1,4 @@
-//! How a cluster file may change while nodes run with it: by nodes that are added, by nodes that
-//! are forgotten, and in no other way.
+//! Adds nodes to the file of a running cluster, and forgets them.
 
 use super::{Cluster, ConfigError, GivenOut, NodeConfig, Protocol};
 use serde::Serialize;
@@ -7,26 +6,25 @@ use stateright::actor::Id;
 use std::net::SocketAddr;
 use std::path::Path;
 
-/// In what a newer cluster file differs.
+/// The differences between a cluster file and a newer version of it.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Changes {
-    /// The nodes that it has in addition.
+    /// The nodes that only the newer file has.
     pub added: Vec<NodeConfig>,
-    /// The nodes that it has no more.
+    /// The nodes that only the older file has.
     pub forgotten: Vec<NodeConfig>,
 }
 
 impl Cluster {
-    /// A node for this cluster with numbers that no other has, which joins a chain: the given one,
-    /// or else the one with the fewest nodes. Its directory, for a cluster file in `base`, is one
-    /// that is not there.
+    /// Builds a node with unused ids that joins the given chain, or else the shortest one. It gets
+    /// a directory that does not exist yet; `base` is that of the cluster file.
     ///
-    /// Its actors' `Id`s leave a gap of so many behind those that were given out. Where the gap is
-    /// drawn at random, the newcomers of two copies of the file are different ones, though both are
-    /// node 4: no view takes one for the other.
+    /// Its actor `Id`s start after a gap above the highest assigned one. With a random gap, two
+    /// copies of the file that both add node 4 give it different actors, so no view confuses the
+    /// two.
     ///
     /// # Errors
-    /// When it cannot join: a sentence.
+    /// When it cannot join.
     pub fn newcomer(
         &self,
         chain: Option<u32>,
@@ -53,7 +51,7 @@ impl Cluster {
         let (Some(next), Some(_)) = (next, last) else {
             return Err("there are no actor ids left for another node".to_string());
         };
-        // Where each node's data is in a place of its own, the newcomer's is beside them.
+        // If the nodes have explicit directories, the new node's goes beside them.
         let beside = |id: u32| {
             let known = self.nodes.iter().find_map(|node| {
                 let dir = node.dir.as_deref()?;
@@ -75,7 +73,7 @@ impl Cluster {
             store: None,
             dir: beside(id),
         };
-        // What an unfinished attempt has left there is not used.
+        // Skip directories that an interrupted attempt has left.
         let mut ids = highest.saturating_add(1)..;
         let id = ids.find(|id| !node(*id).directory(base).exists());
         id.map(node).ok_or_else(|| "there are no node ids left".to_string())
@@ -87,8 +85,8 @@ impl Cluster {
             || usize::from(member) <= self.given_out.actor as usize
     }
 
-    /// Whether a member that this file does not know can be one that a newer copy of it names.
-    /// Numbers are given out upwards, so a newcomer's is beyond all that the cluster began with.
+    /// Returns whether an unknown member may be in a newer copy of this file. Ids only grow, so a
+    /// new node's are above all that the cluster began with.
     pub(crate) fn may_come_to_know(&self, member: Id) -> bool {
         let first = self.nodes.iter().filter(|node| !node.joins);
         first.flat_map(ids).all(|id| usize::from(member) > id as usize)
@@ -104,12 +102,12 @@ impl Cluster {
         }
     }
 
-    /// Whether failures are detected by members of its nodes.
+    /// Whether the nodes run failure detectors.
     fn has_members(&self) -> bool {
         self.nodes.iter().any(|node| node.member.is_some())
     }
 
-    /// What a chain is called where people read it.
+    /// Returns a chain's name for messages.
     pub fn name_of(&self, chain: u32) -> String {
         match self.protocol {
             Protocol::Chain => format!("chain {chain}"),
@@ -120,7 +118,7 @@ impl Cluster {
     /// How a newer file differs: the nodes that it adds, and the nodes that it forgets.
     ///
     /// # Errors
-    /// When it differs in anything else: a sentence.
+    /// When it differs in anything else.
     pub fn changes(&self, newer: &Cluster) -> Result<Changes, String> {
         let known = |node: &&NodeConfig| self.nodes.iter().any(|known| known.id == node.id);
         let (kept, added): (Vec<_>, Vec<_>) = newer.nodes.iter().partition(known);
@@ -128,14 +126,13 @@ impl Cluster {
             node.id <= newer.given_out.node && newer.nodes.iter().all(|kept| kept.id != node.id)
         };
         let (forgotten, stays): (Vec<_>, Vec<_>) = self.nodes.iter().partition(is_forgotten);
-        // Each machine's copy may name the stores that were made there, and no others.
+        // A machine's copy of the file may record only the stores created on that machine.
         let store_of = |id: u32| self.nodes.iter().find(|node| node.id == id)?.store.clone();
         let as_known = |node: &NodeConfig| match (store_of(node.id), &node.store) {
             (Some(known), Some(named)) if known != *named => node.clone(),
             (known, _) => NodeConfig { store: known, ..node.clone() },
         };
-        // Each node keeps its own loops and bounds of its front door, from its start on; its users
-        // and certificates are its own business.
+        // Threads, client limits, users and certificates are local to a node, and are not compared.
         let keeps_copies = self.chains().all(|chain| self.copies(chain) == newer.copies(chain));
         let same = Cluster {
             min_copies: if keeps_copies { self.min_copies } else { newer.min_copies },
@@ -162,7 +159,7 @@ impl Cluster {
     /// text stays as it is.
     ///
     /// # Errors
-    /// When there is no such node, or the text cannot be right: a sentence.
+    /// When there is no such node, or the text is invalid.
     pub fn with_store(text: &str, id: u32, identity: &str) -> Result<String, String> {
         Self::parse(text).and_then(|cluster| cluster.node(id).map(|_| ())).map_err(said)?;
         let mut file: toml_edit::DocumentMut = text.parse().map_err(said)?;
@@ -183,7 +180,7 @@ impl Cluster {
     /// is in the text stays as it is.
     ///
     /// # Errors
-    /// When there is no such node, its chain needs it, or the text cannot be right: a sentence.
+    /// When there is no such node, its chain needs it, or the text is invalid.
     pub fn forget(text: &str, id: u32) -> Result<String, String> {
         let cluster = Self::parse(text).map_err(said)?;
         let node = cluster.node(id).map_err(said)?;
@@ -211,7 +208,7 @@ impl Cluster {
     /// The `min-copies` that the file must state once it has forgotten a node, if any.
     ///
     /// # Errors
-    /// When the node cannot be forgotten: a sentence.
+    /// When the node cannot be forgotten.
     fn copies_without(&self, node: &NodeConfig) -> Result<Option<usize>, String> {
         let (id, name) = (node.id, self.name_of(node.chain));
         if !node.joins && !self.has_coordinators(node.chain) {
@@ -236,16 +233,16 @@ impl Cluster {
         Ok(Some(copies))
     }
 
-    /// The text of a cluster file with a node behind what it says already.
+    /// Appends a node's table to the text of a cluster file.
     ///
     /// # Errors
-    /// When the result cannot be right.
+    /// When the result is invalid.
     pub fn append(text: &str, node: &NodeConfig) -> Result<(Cluster, String), ConfigError> {
         #[derive(Serialize)]
         struct Tables<'a> {
             node: [&'a NodeConfig; 1],
         }
-        // Numbers, addresses and short words: all have a TOML form.
+        // Serializing these plain values to TOML cannot fail.
         let table = toml::to_string(&Tables { node: [node] }).unwrap_or_default();
         let table = super::names::Names::of(text).in_node(table);
         let text = format!("{}\n\n{table}", text.trim_end());
@@ -253,7 +250,7 @@ impl Cluster {
     }
 }
 
-/// How a newer file differs, by what the two say of the nodes that stay: a sentence.
+/// Describes how the nodes that both files have differ between them.
 fn difference(nodes: &[NodeConfig], newer: &[NodeConfig]) -> String {
     let differ: Vec<_> = nodes.iter().filter(|node| !newer.contains(node)).collect();
     let ids = differ.iter().map(|node| node.id.to_string()).collect::<Vec<_>>().join(", ");

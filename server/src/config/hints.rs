@@ -34,7 +34,7 @@ pub(super) fn explain(text: &str, at: usize, message: &str) -> String {
     hint.map_or_else(|| message.to_string(), |hint| format!("{message}; {hint}"))
 }
 
-/// In place of a message that knows a key by its older name only.
+/// Rewords a parser message that uses only a key's older name.
 fn of_alias(message: &str, names: &Names) -> Option<String> {
     if message == "missing field `door`" {
         return Some(format!("missing field `{}`", names.written("listener")));
@@ -44,7 +44,7 @@ fn of_alias(message: &str, names: &Names) -> Option<String> {
     Some(format!("`{plain}` and `{older}` are two names for the same setting: keep only one"))
 }
 
-/// For a line that is not TOML.
+/// Returns a hint for a line that is not valid TOML.
 fn of_syntax(line: &str, message: &str) -> Option<String> {
     let code = line.split('#').next().unwrap_or_default();
     if code.contains(['“', '”', '„', '‘', '’']) {
@@ -73,7 +73,7 @@ fn of_syntax(line: &str, message: &str) -> Option<String> {
     if ["true", "false", "yes", "no", "on", "off"].contains(&&*value.to_lowercase()) {
         return Some("a boolean is `true` or `false`, in lower case".to_string());
     }
-    // The message goes to logs.
+    // Hide a password, since the message is logged.
     let value = if key == "password" { "…" } else { value };
     Some(format!(
         "anything but a plain number goes in quotes, such as text, a duration (\"300 \
@@ -81,7 +81,7 @@ fn of_syntax(line: &str, message: &str) -> Option<String> {
     ))
 }
 
-/// For a line that is TOML, and not what a cluster file has there.
+/// Returns a hint for a line that is valid TOML, but not valid at its place in a cluster file.
 fn of_meaning(line: &str, message: &str, names: &Names) -> Option<String> {
     if let Some(rest) = message.strip_prefix("unknown field `") {
         return of_key(rest.split('`').next()?, names);
@@ -103,14 +103,14 @@ fn of_meaning(line: &str, message: &str, names: &Names) -> Option<String> {
     Some(hint.to_string())
 }
 
-/// For the header of a table with the wrong number of brackets.
+/// Returns a hint for a table header with the wrong number of brackets.
 fn of_table(header: &str) -> Option<String> {
     let name = |header: &str| header.trim().trim_matches(['[', ']']).to_string();
     let right = TABLES.iter().chain(&OLDER_TABLES).find(|table| name(table) == name(header))?;
     (*right != header.trim()).then(|| format!("write {right}"))
 }
 
-/// Where a key belongs that is unknown where it stands, and how it is spelled.
+/// Returns a hint for an unknown key: its right table and spelling.
 fn of_key(key: &str, names: &Names) -> Option<String> {
     let spelled = key.to_lowercase().replace('_', "-");
     let has = |table: &&&str| {

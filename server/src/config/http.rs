@@ -10,11 +10,11 @@ const FIRST_PORT: u16 = 9380;
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(try_from = "toml::Value", into = "String")]
 pub(crate) enum Http {
-    /// Nowhere.
+    /// HTTP is turned off.
     Off,
     /// At the node's default port, or at a free one if that is taken.
     Host(IpAddr),
-    /// Exactly there.
+    /// At this address and port, with no fallback.
     Exactly(SocketAddr),
 }
 

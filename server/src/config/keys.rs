@@ -1,8 +1,8 @@
-//! The key file: what the nodes of a cluster seal their links with.
+//! The key file, with which nodes encrypt their traffic.
 //!
-//! It is `cluster.key`, beside the cluster file, on every machine; for the user that runs the nodes
-//! alone. Each line is a key, in hexadecimal digits, the newest first. There are two while one is
-//! exchanged for another: nodes look at the file while they run.
+//! It is `cluster.key`, beside the cluster file on every machine, and private to the user that runs
+//! the nodes. Each line is a key in hexadecimal, the newest first. During a key rotation there are
+//! two. Running nodes reload the file.
 
 use super::Cluster;
 use super::file::write_as;
@@ -26,7 +26,7 @@ const HEAD: &str = "\
 # same on every machine. `chainring keygen` changes it. The newest key is the first.
 ";
 
-/// Why there are no keys.
+/// An error in reading or writing the key file.
 #[derive(Debug, Error)]
 pub enum KeysError {
     /// When there is no key file.
@@ -44,46 +44,46 @@ pub enum KeysError {
     /// When the key file cannot be read, made or written.
     #[error("cannot {what} the cluster key file {}: {source}", path.display())]
     Failed {
-        /// What was to be done.
+        /// The operation that failed.
         what: &'static str,
-        /// Which file.
+        /// The file's path.
         path: PathBuf,
-        /// What the operating system said.
+        /// The I/O error.
         source: io::Error,
     },
-    /// When others than its owner's group may read it.
+    /// Users outside its owner's group can read the key file.
     #[error(
         "every user of this machine can read the cluster key: run `chmod 600 {}`",
         path.display()
     )]
     Open {
-        /// Which file.
+        /// The file's path.
         path: PathBuf,
     },
-    /// When it is no key file.
+    /// The file's contents are invalid.
     #[error("{} is wrong in line {line}: {what}", path.display())]
     Wrong {
-        /// Which file.
+        /// The file's path.
         path: PathBuf,
-        /// Counted from 1.
+        /// The line number, from 1.
         line: usize,
-        /// What is wrong; never what the line says.
+        /// The reason. It never quotes the line, which may hold a key.
         what: &'static str,
     },
 }
 
 impl Cluster {
-    /// What the links of this cluster are sealed with, for a cluster file in the directory `base`:
-    /// the newest key first; none where the file says that links are not sealed.
+    /// Reads the cluster keys in the directory `base`, the newest first. Returns none if encryption
+    /// is off.
     ///
     /// # Errors
-    /// When there is no key file, or it cannot be right.
+    /// When there is no key file, or it is invalid.
     pub fn keys(&self, base: &Path) -> Result<Vec<Key>, KeysError> {
         if self.sealed { read(base) } else { Ok(Vec::new()) }
     }
 
-    /// Makes the key file in this directory if links are sealed and there is none; the name of the
-    /// new key.
+    /// Creates the key file in `base` if encryption is on and the file is missing. Returns the new
+    /// key's name.
     ///
     /// # Errors
     /// When it cannot be made.
@@ -103,7 +103,7 @@ impl Cluster {
 /// Reads the key file in this directory.
 ///
 /// # Errors
-/// When there is none, or it cannot be right.
+/// When there is none, or it is invalid.
 pub fn read(base: &Path) -> Result<Vec<Key>, KeysError> {
     let path = base.join(KEY_FILE);
     let failed = |source: io::Error| match source.kind() {

@@ -41,7 +41,7 @@ impl LimitsTable {
         limits
     }
 
-    /// Says what is wrong with the table, in a sentence.
+    /// Returns an error message if these settings are invalid.
     pub(super) fn mistake(&self, protocol: Protocol) -> Option<String> {
         let half = self.command_size.unwrap_or(Limits::CHAIN.command_bytes as u32) / 2;
         let value = match protocol {

@@ -33,7 +33,7 @@ pub(super) const ALIASES: [Alias; 11] = [
 pub(super) struct Names(Table);
 
 impl Names {
-    /// The names in this text. One that is not TOML has none.
+    /// Collects the key names in `text`. Invalid TOML yields none.
     pub fn of(text: &str) -> Self {
         Names(text.parse().unwrap_or_default())
     }
@@ -55,7 +55,7 @@ impl Names {
         })
     }
 
-    /// The key of this older name that a table of the file has under both of its names.
+    /// Returns the alias with this older name, if a table uses both of its names.
     pub fn doubled(&self, older: &str) -> Option<&'static Alias> {
         ALIASES.iter().filter(|alias| alias.older == older).find(|alias| {
             let has_both = |it: &&Table| it.contains_key(alias.plain) && it.contains_key(older);

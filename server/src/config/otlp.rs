@@ -1,4 +1,4 @@
-//! Where a node sends spans, and of how many operations.
+//! The collector and the sampling rate of a node's spans.
 
 use std::num::NonZeroU32;
 

@@ -1,8 +1,8 @@
 //! The tables of docs/configuration.md: every key of the cluster file.
 //!
-//! Defaults and older names come from the code. Tests hold the rest to it: the keys to the parser,
-//! and the last two columns to what nodes compare and reload. With `UPDATE=1` in its environment,
-//! the first test writes the tables into the page.
+//! Defaults and older names come from the code. Tests compare the keys with the parser's, and the
+//! last two columns with what nodes compare and reload. With `UPDATE=1`, the first test writes the
+//! tables into the page.
 
 mod keys;
 

@@ -1,4 +1,4 @@
-//! What the file of a ring says of it: the table `[ring]`.
+//! A ring's settings: the table `[ring]`.
 
 use super::{Protocol, Settings, units};
 use chainring_model::ring::RECENT;
@@ -6,7 +6,7 @@ use chainring_model::ring::place::{REPLICAS, TOKENS};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// How a ring places keys, and what it does where it has lost too much.
+/// How a ring places keys, and how it handles the loss of a quorum.
 ///
 /// All but `on-quorum-loss` and `reform-after` are fixed when the cluster is made: nodes that do
 /// not agree on them do not hear each other.
@@ -17,13 +17,13 @@ pub struct RingConfig {
     pub tokens: u32,
     /// How many replicas a key has.
     pub replicas: u8,
-    /// How many operations a register remembers: a retry that comes later than so many others is
-    /// unknown.
+    /// Number of recent operations that a register remembers. The retry of an older one has an
+    /// unknown outcome.
     pub recent: usize,
     /// What is done about a range that has lost the majority of its replicas.
     pub on_quorum_loss: OnQuorumLoss,
-    /// After how many seconds without a majority `on-quorum-loss = "reform"` gives the lost ones
-    /// up.
+    /// Seconds without a majority until `on-quorum-loss = "reform"` force-removes the lost
+    /// replicas.
     #[serde(alias = "force-remove-after", deserialize_with = "units::seconds")]
     pub reform_after: u32,
 }
@@ -32,10 +32,10 @@ pub struct RingConfig {
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum OnQuorumLoss {
-    /// Nothing: it waits for one of them, whose disk has what was acknowledged.
+    /// Wait for a lost replica to return, since its disk may have acknowledged writes.
     #[default]
     Wait,
-    /// They are given up, and with them what only they had.
+    /// Force-remove the lost replicas, and lose the writes that only they had.
     #[serde(alias = "force-remove")]
     Reform,
 }
@@ -53,13 +53,13 @@ impl Default for RingConfig {
 }
 
 impl RingConfig {
-    /// After how long the lost ones are given up; `None` for never.
+    /// Returns the delay before lost replicas are force-removed; `None` for never.
     pub fn gives_up_after(&self) -> Option<Duration> {
         (self.on_quorum_loss == OnQuorumLoss::Reform)
             .then(|| Duration::from_secs(self.reform_after.into()))
     }
 
-    /// What the files of all nodes have to say alike, by name.
+    /// Returns the ring settings that all nodes must agree on, by name.
     pub(super) fn settings(&self) -> Settings {
         // Nodes of different releases compare these words, so they keep the older name.
         let what = match self.gives_up_after() {
@@ -76,13 +76,13 @@ impl RingConfig {
         all.map(|(name, value)| (name.to_string(), value)).collect()
     }
 
-    /// What all nodes have to agree on, as bytes.
+    /// Encodes the settings that all nodes must agree on.
     pub(super) fn agreed(&self) -> Vec<u8> {
         let numbers = [u64::from(self.tokens), u64::from(self.replicas), self.recent as u64];
         numbers.map(u64::to_le_bytes).concat()
     }
 
-    /// What is wrong with it, in a sentence.
+    /// Returns an error message if these settings are invalid.
     pub(super) fn mistake(&self, protocol: Protocol) -> Option<String> {
         let RingConfig { tokens, replicas, recent, .. } = *self;
         if protocol != Protocol::Ring {

@@ -1,20 +1,19 @@
-//! What the files of all nodes have to say alike, by name.
+//! The settings that all nodes must agree on, by name.
 //!
-//! Nodes tell each other these settings in the greetings of their
-//! [transports](chainring_runtime::transport), so that a difference is said on both sides. They
-//! decide nothing by it. Two files may differ for a while, as when one node after the other is
-//! started with a new one; and what is unsafe when it differs is in the [number of the
-//! wire](Cluster::wire_number) too.
+//! Nodes exchange these settings in the greetings of their
+//! [transports](chainring_runtime::transport), only so that both sides can report a difference.
+//! Files may differ for a while, as in a rolling restart. Settings for which that is unsafe are
+//! also part of [`Cluster::wire_number`].
 
 use super::{Cluster, Protocol};
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Settings by name, as words.
+/// The values of settings as text, by name.
 pub type Settings = BTreeMap<String, String>;
 
 impl Cluster {
-    /// What all files of this cluster have to say alike.
+    /// Returns the settings that all nodes must agree on.
     pub fn settings(&self) -> Settings {
         let mut settings = match self.protocol {
             Protocol::Chain => self.settings_of_chains(),
@@ -30,7 +29,8 @@ impl Cluster {
         settings
     }
 
-    /// The same for a node that may place keys by [hash tags](super::Tuning::hash_tags).
+    /// Like [`settings`](Self::settings), for a node that may place keys by [hash
+    /// tags](super::Tuning::hash_tags).
     pub(crate) fn settings_with(&self, hash_tags: bool) -> Settings {
         let mut settings = self.settings();
         if self.chains().count() > 1 {
@@ -56,7 +56,7 @@ impl Cluster {
     }
 }
 
-/// A setting that each chain has.
+/// Returns the name of a per-chain setting.
 fn of_chain(cluster: &Cluster, name: &str, chain: u32) -> String {
     match cluster.chains().count() {
         1 => name.to_string(),

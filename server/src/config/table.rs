@@ -24,17 +24,18 @@ pub struct Addresses {
     pub udp_listen: Option<SocketAddr>,
     /// Where it listens for clients, if not at `resp`.
     pub resp_listen: Option<SocketAddr>,
-    /// How often they were changed. Of two tables of a node, the one with more moves is right.
+    /// How often the addresses were changed. When two tables of a node are merged, the higher count
+    /// wins.
     pub moves: u32,
 }
 
 impl Addresses {
-    /// Those of a node that listens where it is reached.
+    /// Creates the addresses of a node that listens where it is reached.
     pub fn new(udp: Address, resp: Address) -> Self {
         Addresses { udp, resp, udp_listen: None, resp_listen: None, moves: 0 }
     }
 
-    /// Those that a [`NodeConfig`] has.
+    /// Returns the addresses in a [`NodeConfig`].
     pub(super) fn of(node: &NodeConfig) -> Self {
         Addresses::new(node.udp.into(), node.resp.into())
     }
@@ -83,7 +84,7 @@ impl NodeTable {
         struct Tables<'a> {
             node: [&'a NodeTable; 1],
         }
-        // Numbers, addresses and short words: all have a TOML form.
+        // Serializing these plain values to TOML cannot fail.
         let table = toml::to_string(&Tables { node: [self] }).unwrap_or_default();
         format!("{}\n\n{}", text.trim_end(), Names::of(text).in_node(table))
     }
@@ -101,7 +102,7 @@ impl Cluster {
     /// As [`append`](Self::append), with these addresses in place of the node's.
     ///
     /// # Errors
-    /// When the result cannot be right.
+    /// When the result is invalid.
     pub fn append_at(
         text: &str,
         node: &NodeConfig,

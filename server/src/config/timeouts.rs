@@ -6,23 +6,22 @@ use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::time::Duration;
 
-/// How long to wait for what in a chain, in milliseconds; what is left out has the default of the
-/// model. (A ring has no leases, and its gossip has timeouts of its own.)
+/// A chain's timeouts, in milliseconds. Unset ones have the model's defaults. (A ring has no
+/// leases, and its gossip has timeouts of its own.)
 ///
-/// Shorter ones make a chain go on sooner without a member that died, and suspect one sooner that
-/// is only slow. Write the same ones into every copy of the file: nodes that do not agree on
-/// `lease` and `grant` do not hear each other.
+/// Shorter timeouts speed up a failover, but also remove a slow member sooner. Use the same values
+/// on all nodes: those that differ in `lease` or `grant` refuse each other's messages.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct TimeoutsConfig {
-    /// How often a member says that it lives, give or take a fifth.
+    /// Interval between a member's heartbeats, give or take a fifth.
     #[serde(default, deserialize_with = "units::millis", skip_serializing_if = "Option::is_none")]
     pub heartbeat: Option<u32>,
     /// How long a member may answer reads after a heartbeat that was granted.
     #[serde(default, deserialize_with = "units::millis", skip_serializing_if = "Option::is_none")]
     pub lease: Option<u32>,
-    /// How long a coordinator takes a lease to last that it granted: longer than `lease`, by more
-    /// than the rates of two clocks may differ.
+    /// How long a coordinator honours a lease that it granted. It must exceed `lease` by more than
+    /// two clocks can drift apart.
     #[serde(default, deserialize_with = "units::millis", skip_serializing_if = "Option::is_none")]
     pub grant: Option<u32>,
     /// After how much silence a member is suspected, or up to a sixth later.
@@ -31,12 +30,13 @@ pub struct TimeoutsConfig {
 }
 
 impl TimeoutsConfig {
-    /// The timeouts of a chain's actors with these.
+    /// Converts these settings to the timeouts of a chain's actors.
     pub fn of_chain(&self) -> chain::Timeouts {
         let millis = |number: u32| Duration::from_millis(number.into());
         let mut timeouts = chain::Timeouts { views: self.views(), ..chain::Timeouts::default() };
         if let Some(suspect) = self.suspect.map(millis) {
-            // The default is about 3 s; from there on the window is sent again every 1.6 s.
+            // `unheard` counts resends to a silent successor. Its default amounts to about 3 s, and
+            // each further resend adds 1.6 s.
             let usual = coordinator::Timeouts::default().suspect_newcomer.start;
             let longer = (suspect * 4).saturating_sub(usual).as_millis() / 1600;
             timeouts.unheard = timeouts.unheard.map(|unheard| unheard + longer as u32);
@@ -44,12 +44,12 @@ impl TimeoutsConfig {
         timeouts
     }
 
-    /// The timeouts of a ring's actors with these.
+    /// Converts these settings to the timeouts of a ring's actors.
     pub fn of_ring(&self) -> ring::Timeouts {
         ring::Timeouts { views: self.views(), ..ring::Timeouts::default() }
     }
 
-    /// The timeouts of coordinators with these.
+    /// Converts these settings to the coordinators' timeouts.
     pub fn views(&self) -> coordinator::Timeouts {
         let millis = |number: u32| Duration::from_millis(number.into());
         let mut views = coordinator::Timeouts::default();
@@ -72,7 +72,7 @@ impl TimeoutsConfig {
         views
     }
 
-    /// What is wrong with these, in a sentence.
+    /// Returns an error message if these settings are invalid.
     pub(super) fn mistake(&self) -> Option<String> {
         let views = self.views();
         let millis = |time: Duration| time.as_millis();

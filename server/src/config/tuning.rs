@@ -49,7 +49,7 @@ pub struct Tuning {
     pub(crate) answer_as_redis: Option<bool>,
     /// In bytes.
     socket_buffer: Option<u32>,
-    /// Of the nodes whose [`NodeConfig`] does not say all.
+    /// The addresses that a [`NodeConfig`] cannot hold, such as host names, by node.
     addresses: BTreeMap<u32, Addresses>,
     /// The channel patterns of the users that have any, by name.
     pub(super) channels: BTreeMap<String, Vec<String>>,
@@ -61,10 +61,10 @@ pub struct Tuning {
 }
 
 impl Tuning {
-    /// These settings of a cluster file.
+    /// Parses the tuning from the text of a cluster file.
     ///
     /// # Errors
-    /// As of [`Cluster::parse`].
+    /// As for [`Cluster::parse`].
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
         let File {
             timeouts,
@@ -98,7 +98,7 @@ impl Tuning {
         })
     }
 
-    /// The settings of another text, and what this tuning has from the command line.
+    /// Parses a new text of the file, and keeps the settings from the command line.
     pub(crate) fn reparse(&self, text: &str) -> Result<Self, ConfigError> {
         let parsed = Tuning::parse(text)?;
         #[cfg(feature = "otlp")]
@@ -106,7 +106,7 @@ impl Tuning {
         Ok(parsed)
     }
 
-    /// The same with UDP socket buffers of so many bytes, from 128 KiB to 1 GiB.
+    /// Sets the size of the UDP socket buffers, from 128 KiB to 1 GiB.
     #[must_use]
     pub fn with_socket_buffer(mut self, bytes: u32) -> Self {
         self.socket_buffer = Some(bytes.clamp(*SOCKET_BUFFERS.start(), *SOCKET_BUFFERS.end()));
@@ -123,7 +123,7 @@ impl Tuning {
         self.addresses.get(&node.id).cloned().unwrap_or_else(|| Addresses::of(node))
     }
 
-    /// The same with these [addresses](Self::addresses) for the node of this number.
+    /// Sets the [addresses](Self::addresses) of node `id`.
     #[must_use]
     pub fn with_addresses(mut self, id: u32, addresses: Addresses) -> Self {
         self.addresses.insert(id, addresses);
@@ -143,25 +143,25 @@ impl Tuning {
         self.hash_tags
     }
 
-    /// The same with [`hash-tags`](Self::hash_tags).
+    /// Sets [`hash-tags`](Self::hash_tags).
     #[must_use]
     pub fn with_hash_tags(mut self, hash_tags: bool) -> Self {
         self.hash_tags = Some(hash_tags);
         self
     }
 
-    /// The same for a node that sends spans of one operation in `one_in` to the OpenTelemetry
-    /// collector at `url`, as OTLP over HTTP. No cluster file says this.
+    /// Makes the node send spans of one operation in `one_in` to the OpenTelemetry collector at
+    /// `url`, as OTLP over HTTP. The cluster file has no key for this.
     ///
     /// # Errors
-    /// A sentence, if the URL is not like `http://localhost:4318`.
+    /// When the URL is not like `http://localhost:4318`.
     #[cfg(feature = "otlp")]
     pub fn with_otlp(mut self, url: &str, one_in: std::num::NonZeroU32) -> Result<Self, String> {
         self.otlp = Some(super::Otlp::parse(url, one_in)?);
         Ok(self)
     }
 
-    /// The same with this deadline, in whole milliseconds from 0.1 s to 10 minutes.
+    /// Sets the deadline, in whole milliseconds from 0.1 s to 10 minutes.
     #[must_use]
     pub fn with_deadline(mut self, deadline: Duration) -> Self {
         let millis = u32::try_from(deadline.as_millis()).unwrap_or(u32::MAX);
@@ -193,7 +193,7 @@ impl Tuning {
 
     /// Lists the settings that a node reads only at its start, and whether a `file` changes each.
     pub(crate) fn changes(&self, file: &Tuning) -> [(&'static str, bool); 6] {
-        // A program may have set what the file does not.
+        // A key that the file omits is no change: an embedding program may have set it.
         let differs = |own, new: Option<u32>| new.is_some() && own != new;
         [
             ("`deadline`", differs(self.deadline, file.deadline)),
@@ -230,7 +230,7 @@ pub(super) struct TimeoutsTable {
 }
 
 impl TimeoutsTable {
-    /// The table that says these, unless it would be empty.
+    /// Builds the table from these settings, unless it would be empty.
     pub(super) fn of(timeouts: TimeoutsConfig, tuning: &Tuning) -> Option<Self> {
         let TimeoutsConfig { heartbeat, lease, grant, suspect } = timeouts;
         let Tuning { deadline, busy, .. } = *tuning;
@@ -238,13 +238,13 @@ impl TimeoutsTable {
         (table != TimeoutsTable::default()).then_some(table)
     }
 
-    /// What a [`Cluster`] holds of it.
+    /// Returns the timeouts that a [`Cluster`] holds.
     pub(super) fn config(&self) -> TimeoutsConfig {
         let TimeoutsTable { heartbeat, lease, grant, suspect, .. } = *self;
         TimeoutsConfig { heartbeat, lease, grant, suspect }
     }
 
-    /// What is wrong with it, in a sentence.
+    /// Returns an error message if these settings are invalid.
     pub(super) fn mistake(&self) -> Option<String> {
         let wrong =
             |key, millis: Option<u32>| Some(key).zip(millis.filter(|it| !DEADLINES.contains(it)));

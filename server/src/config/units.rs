@@ -30,7 +30,7 @@ pub(super) fn bytes<'de, D: Deserializer<'de>>(from: D) -> Result<Spanned<usize>
     Ok(Spanned::new(bytes.span(), bytes.get_ref().0 as usize))
 }
 
-/// The same, for a key that may be left out.
+/// Like [`bytes()`], for an optional key.
 pub(super) fn optional_bytes<'de, D>(from: D) -> Result<Option<Spanned<u32>>, D::Error>
 where
     D: Deserializer<'de>,
@@ -60,7 +60,7 @@ impl<'de> Deserialize<'de> for Bytes {
     }
 }
 
-/// What a plain number counts.
+/// The unit of a plain number.
 #[derive(Clone, Copy)]
 enum Unit {
     Millis,
@@ -71,7 +71,7 @@ enum Unit {
 
 impl Unit {
     fn read<'de, D: Deserializer<'de>>(self, from: D) -> Result<u32, D::Error> {
-        // Binary formats cannot say what comes next, and hold the plain number.
+        // Binary formats are not self-describing, and hold the plain number.
         if from.is_human_readable() { from.deserialize_any(self) } else { u32::deserialize(from) }
     }
 
@@ -84,7 +84,7 @@ impl Unit {
         }
     }
 
-    /// What may be written.
+    /// Describes the accepted forms, for error messages.
     fn forms(self) -> String {
         let with_unit = match self {
             Unit::Millis => r#"a duration in quotes, such as "300ms" or "1.5s""#,

@@ -7,23 +7,23 @@ use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// A user of the front doors.
+/// A user that clients log in as.
 ///
-/// A node that runs follows these tables: what they say holds within a second. Copies of the file
-/// may differ in them, and each node keeps to its own; `chainring status` warns of that.
+/// A running node applies changes of these tables within a second. Each node uses its own copy of
+/// the file, and `chainring status` warns if they differ.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct UserConfig {
     /// What `AUTH` calls the user; `default` is the user of clients that give no name.
     pub name: String,
-    /// The hash of the password, as `chainring passwd` prints it. Only `default` may be without
-    /// one: then clients that say nothing are this user.
+    /// The password hash, as `chainring passwd` prints it. Only `default` may lack one, and clients
+    /// then need not log in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<PasswordHash>,
     /// What the user may do: `read`, `write`, `admin`.
     #[serde(default, alias = "permissions")]
     pub may: Vec<May>,
-    /// Patterns that keys have to match, one of them at least; every key, where it is left out.
+    /// The user may use the keys that match any of these patterns. The default is all keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<Vec<String>>,
 }
@@ -65,10 +65,10 @@ impl UserTable {
 }
 
 impl UserConfig {
-    /// The user that a front door knows.
+    /// Converts the table to the client listener's [`User`].
     ///
     /// # Errors
-    /// What is wrong with the table: a sentence.
+    /// When the table is invalid.
     pub fn user(&self) -> Result<User, String> {
         let UserConfig { name, password, may, keys } = self;
         if keys.as_ref().is_some_and(Vec::is_empty) {
@@ -78,18 +78,18 @@ impl UserConfig {
             ));
         }
         let user = User::new(name, password.as_ref(), may, keys.as_deref().unwrap_or_default());
-        // The front door does not know what the program is called.
+        // The client listener does not know what the program is called.
         user.map_err(|why| why.replace("`chainring passwd", &format!("`{} passwd", me())))
     }
 }
 
 impl Cluster {
-    /// The users that the front door of a node knows; none if every client may do everything.
+    /// The users that the client listener of a node knows; none if every client may do everything.
     /// They may use all channels: see [`users_with`](Self::users_with).
     ///
     /// # Errors
-    /// When every client could that reaches the node's address, which is not loopback, and the file
-    /// does not say that this is meant: a sentence.
+    /// When the node has no users and listens beyond loopback, unless the file explicitly allows
+    /// that.
     pub fn users_at(&self, node: &NodeConfig) -> Result<Vec<User>, String> {
         self.users_with(node, &Tuning::default())
     }
@@ -145,7 +145,7 @@ impl Cluster {
         format!("{users}+{:08x}", xxh3_64(text.as_bytes()) as u32)
     }
 
-    /// The same without what is secret in it, for what others may see.
+    /// Returns a copy without secrets, which is safe to show.
     pub fn without_secrets(&self) -> Cluster {
         Cluster { users: Vec::new(), tls: None, ..self.clone() }
     }
@@ -156,7 +156,7 @@ impl Cluster {
     /// the text stays as it is.
     ///
     /// # Errors
-    /// When the text cannot be right: a sentence.
+    /// When the text is invalid.
     pub fn with_user(text: &str, user: &UserConfig) -> Result<String, String> {
         let said = |error: &dyn std::fmt::Display| error.to_string();
         let mut file: toml_edit::DocumentMut = text.parse().map_err(|error| said(&error))?;
@@ -180,7 +180,7 @@ impl Cluster {
                     known.insert(if key == "may" { may } else { key }, value.clone());
                 }
             }
-            // A clone would have the place that it has in its own text.
+            // A cloned table would keep its position from the document that it was parsed in.
             None => users.push(new.iter().map(|(key, value)| (key, value.clone())).collect()),
         }
         let text = file.to_string();
@@ -196,7 +196,7 @@ impl UserConfig {
         struct Tables<'a> {
             user: [&'a UserConfig; 1],
         }
-        // Short words: they have a TOML form.
+        // Serializing these plain values to TOML cannot fail.
         toml::to_string(&Tables { user: [self] }).unwrap_or_default()
     }
 }

@@ -1,8 +1,7 @@
-//! Asks a node for the members that it knows, and tells it others. Nodes do that among themselves,
-//! and so do commands.
+//! Fetches and updates a running node's list of members. Both nodes and commands use this.
 //!
-//! These are [requests](chainring_runtime::transport::Request) to the node's UDP port, so the
-//! cluster's key is all that is needed. Anything that is told may be told again without harm.
+//! These are [requests](chainring_runtime::transport::Request) to the node's UDP port, so only the
+//! cluster key is needed. Every request is safe to repeat.
 
 use super::Members;
 use crate::address::Address;
@@ -13,7 +12,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// How many bytes of a text an answer has.
+/// Maximum bytes of text in one answer.
 const PAGE: usize = LONGEST_REPLY - 32;
 
 /// The longest text that is fetched.
@@ -28,13 +27,14 @@ const RELAY_TIMEOUT: Duration = Duration::from_secs(1);
 /// New variants go to the end, and a node that does not know one gives no answer.
 #[derive(Deserialize, Serialize)]
 pub(crate) enum Question {
-    /// Asks for the text of its [`Members`], from this byte on.
+    /// Requests the receiver's serialized [`Members`], from this byte offset.
     Members(u32),
-    /// Asks for its cluster file with those members applied, from this byte on.
+    /// Requests the receiver's cluster file with its members applied, from this byte offset.
     File(u32),
-    /// Asks it to take the text of [`Members`]. It checks the removals that are new to it.
+    /// Proposes serialized [`Members`] to merge. The receiver checks new removals, and may refuse.
     Tell(String),
-    /// Passes on the text of [`Members`] that another node has taken, so its removals are final.
+    /// Forwards serialized [`Members`] that another node has already accepted. The receiver merges
+    /// them without checking their removals again.
     Relay(String),
 }
 
@@ -62,7 +62,7 @@ impl Answer {
     }
 }
 
-/// A node that answers. Each method blocks until it does.
+/// A running node that has answered a request. Methods block until its reply.
 #[derive(Clone, Debug)]
 pub struct Remote {
     requester: Requester,
@@ -74,7 +74,7 @@ impl Remote {
     /// Asks the node at an address for its members. Each IP address of a name gets `patience`.
     ///
     /// # Errors
-    /// When no node with one of the requester's keys answers: a sentence.
+    /// When no node with one of the requester's keys answers.
     pub fn ask(requester: &Requester, at: &Address, patience: Duration) -> Result<Self, String> {
         let mut why = String::new();
         for address in at.resolve().map_err(|error| error.to_string())? {
@@ -102,21 +102,21 @@ impl Remote {
     /// Its cluster file, with all members that it knows.
     ///
     /// # Errors
-    /// When it does not answer: a sentence.
+    /// When it does not answer.
     pub fn file(&self) -> Result<String, String> {
         fetch(&self.requester, self.address, Question::File, PATIENCE)
     }
 
-    /// Tells it what it lacks of these members, all in one step.
+    /// Sends the node the entries that it lacks, as one change.
     ///
     /// # Errors
-    /// When it does not answer or refuses them: a sentence. It refuses a node whose number another
-    /// one has taken since it was asked, and the removal of a node that runs or is needed.
+    /// When it does not answer or refuses them. It refuses a node whose number another one has
+    /// taken since it was asked, and the removal of a node that runs or is needed.
     pub fn tell(&self, members: &Members) -> Result<(), String> {
         self.send(Question::Tell, members, PATIENCE)?
     }
 
-    /// Passes on members that another node has taken.
+    /// Forwards members that another node has already accepted.
     #[doc(hidden)]
     pub fn relay(&self, members: &Members) -> Result<(), String> {
         // Earlier releases ignore `Relay`, and refuse no removal.

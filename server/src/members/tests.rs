@@ -8,7 +8,7 @@ fn table(id: u32, replica: u32, host: &str) -> String {
     )
 }
 
-/// A file with node 1, and these.
+/// Returns a cluster file with node 1 and `nodes`.
 fn file(nodes: &[(u32, u32, &str)]) -> String {
     let tables = nodes.iter().map(|(id, replica, host)| table(*id, *replica, host));
     let first = format!("# ours\ncluster = 7\nprotocol = 'chain'\n{}", table(1, 0, "a"));

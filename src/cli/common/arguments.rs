@@ -13,7 +13,7 @@ use std::path::Path;
 const SYSTEM: &[&str] =
     &["replicas", "clients", "ops", "views", "joiners", "coordinators", "all-features"];
 
-/// Of a command: flags, and those of which one has to be given for them to have an effect. (clap
+/// Each row has a command, some of its flags, and the flags of which they need at least one. (clap
 /// waives `requires` where the required flag conflicts with another that is given.)
 const NEEDS: &[(&str, &[&str], &[&str])] = &[
     ("check", &["seeds", "trace"], &["simulate"]),
@@ -29,7 +29,7 @@ const NEEDS: &[(&str, &[&str], &[&str])] = &[
     ("force-remove", &["accept-loss"], &["from"]),
 ];
 
-/// Of a command: flags, and those beside which they have no effect.
+/// Each row has a command, some of its flags, and the flags that make them ineffective.
 const IGNORED_BESIDE: &[(&str, &[&str], &[&str])] = &[
     ("check", &["json"], &["from"]),
     ("check", &["trace"], &["json", "mutants"]),
@@ -76,7 +76,7 @@ fn with_home(arg: Arg) -> Arg {
     arg.value_parser(PathBufValueParser::new().map(|path| files::resolve(Path::new(""), &path)))
 }
 
-/// A flag that was given and would have no effect, in a sentence.
+/// Returns an error message if a given flag would have no effect.
 fn ignored(command: &Command, matches: &ArgMatches) -> Option<String> {
     let is_given = |flag: &&&str| {
         let (long, value) = flag.split_once('=').map_or((**flag, None), |it| (it.0, Some(it.1)));

@@ -78,7 +78,7 @@ pub fn claim(dir: &Path) {
     let _ = fs::remove_file(dir.join(CREATED_BY));
 }
 
-/// Returns the list with the node of a directory whose stores are complete, and were never opened.
+/// Returns the member list in a directory whose stores are complete and were never opened.
 pub fn unused_list(cluster: &Cluster, dir: &Path) -> Option<Members> {
     creator(cluster, dir).and_then(|_| Members::load(dir).ok()?)
 }

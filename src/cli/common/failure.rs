@@ -10,7 +10,7 @@ use std::error::Error;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
-/// As much as is repeated of what an unknown program has answered.
+/// Maximum length of a quote from an unknown program's reply.
 const LONGEST_QUOTE: usize = 100;
 
 /// Why a node could not be asked.
@@ -26,30 +26,30 @@ pub struct Failure {
 #[derive(Clone, Copy, Debug, Eq, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Cause {
-    /// When its machine refuses the connection.
+    /// The node's machine refuses the connection.
     NotListening,
-    /// When no connection comes about, and none is refused.
+    /// The connection is neither established nor refused.
     NoRoute,
-    /// When it accepts the connection, and says nothing in time.
+    /// The node accepts the connection, but does not reply in time.
     Silent,
-    /// When it accepts the connection, and closes it without a word.
+    /// The node accepts the connection, and closes it without a reply.
     Closed,
-    /// When it wants another user or password.
+    /// The node refuses the user or the password.
     Password,
     /// When the TLS handshake fails, or only one side speaks TLS.
     Tls,
-    /// When it has no room for another client.
+    /// The node is at its connection limit.
     Busy,
-    /// When what answers is no node.
+    /// A program other than Chainring answers.
     OtherProgram,
-    /// When it is another node, or one of another cluster.
+    /// Another node answers, perhaps of another cluster.
     OtherNode,
-    /// When it is the node, and its answer is not understood.
+    /// The right node answers, but its reply cannot be parsed.
     OtherVersion,
 }
 
 impl Cause {
-    /// Whether the node runs, and this program cannot find out how it is.
+    /// Returns whether the node runs, but does not give this program its status.
     pub fn is_refusal(self) -> bool {
         matches!(self, Cause::Password | Cause::Tls | Cause::Busy | Cause::OtherVersion)
     }
@@ -61,7 +61,7 @@ impl Cause {
 }
 
 impl Failure {
-    /// What it means that connecting to a node, or asking it for its status, ended in this error.
+    /// Classifies an error from connecting to a node or asking for its status.
     pub fn of(cluster: &Cluster, node: &NodeConfig, error: &RedisError) -> Self {
         let at = addresses::resp(node);
         let Some(io) = io_error(error) else { return Self::of_reply(cluster, node, error) };
@@ -88,7 +88,7 @@ impl Failure {
         }
     }
 
-    /// The same, of an error that the other side has sent, or of a reply that makes no sense.
+    /// Classifies an error reply, or a reply that cannot be parsed.
     fn of_reply(cluster: &Cluster, node: &NodeConfig, error: &RedisError) -> Self {
         let (at, detail) = (addresses::resp(node), error.detail().unwrap_or_default());
         if let Some(mut why) = login::explain(error) {
@@ -120,7 +120,7 @@ impl Failure {
         }
     }
 
-    /// That what answers at a node's address is no node, as this shows.
+    /// Reports that another program answers at a node's address, and quotes `evidence`.
     pub fn other_program(node: &NodeConfig, evidence: &str) -> Self {
         Cause::OtherProgram.because(format!(
             "another program answers at {} ({evidence}): free that port, or correct `resp` in the \

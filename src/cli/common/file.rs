@@ -1,4 +1,4 @@
-//! The cluster file as commands read it: what is wrong with it is said in the same words by all.
+//! Finds, locks and reads the cluster file, with the same error messages for all commands.
 
 use super::addresses;
 use chainring::config::{Cluster, ConfigError, Tuning};
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 pub use chainring::local::processes::CLUSTER_FILE;
 
-/// Where `chainring cluster` makes a cluster if nothing else is said.
+/// The default directory of `chainring cluster`.
 pub const USUAL_DIR: &str = "chainring-data";
 
 /// The cluster file that `--config` or `--dir` names; either may be the file or its directory.
@@ -20,7 +20,7 @@ pub fn find(config: Option<&Path>, dir: Option<&Path>) -> PathBuf {
         (Some(file), _) => file.to_path_buf(),
         (None, Some(file)) if file.is_file() => file.to_path_buf(),
         (None, Some(dir)) => dir.join(CLUSTER_FILE),
-        // One that is there and cannot be looked at is no reason to turn to another cluster.
+        // Fall back only if the default file is absent, not if it is unreadable.
         (None, None) if is_absent(&usual) && here.exists() => here.to_path_buf(),
         (None, None) => usual,
     }
@@ -46,14 +46,14 @@ pub fn read(file: &Path) -> Result<Cluster, String> {
     read_text(file).map(|(_, cluster)| cluster)
 }
 
-/// Checks a text for this cluster file.
+/// Parses `text` as the contents of `file`.
 pub fn parse(text: &str, file: &Path) -> Result<Cluster, String> {
     let cluster = Cluster::parse(text).map_err(|error| explain(&error, file))?;
     addresses::remember(&cluster, &Tuning::parse(text).map_err(|error| explain(&error, file))?);
     Ok(placed(cluster, file))
 }
 
-/// The same cluster with paths of certificates that can be opened from anywhere.
+/// Makes the cluster's certificate paths absolute.
 fn placed(cluster: Cluster, file: &Path) -> Cluster {
     // Where there is no current directory, relative paths would lead nowhere either way.
     let base = std::path::absolute(base_of(file)).unwrap_or_default();
@@ -75,7 +75,7 @@ pub fn base_of(file: &Path) -> &Path {
     }
 }
 
-/// What is wrong with a cluster file, and which.
+/// Formats an error of a cluster file, with the file's path.
 pub fn explain(error: &ConfigError, file: &Path) -> String {
     match error {
         ConfigError::Read { source, .. } if source.kind() == std::io::ErrorKind::NotFound => {

@@ -1,6 +1,6 @@
-//! The certificates that the command line trusts and shows where a cluster speaks TLS.
+//! The TLS certificates that commands trust and present.
 //!
-//! A flag goes before its environment variable, and that before the cluster file.
+//! A flag overrides its environment variable, which overrides the cluster file.
 
 use crate::cli::common::secret;
 use chainring::config::Cluster;
@@ -44,14 +44,14 @@ struct Flags {
 static FLAGS: OnceLock<Flags> = OnceLock::new();
 
 impl<T: Args> Connecting<T> {
-    /// Keeps the flags of TLS for all connections of this process; the command's other arguments.
+    /// Stores the TLS flags for all connections of this process, and returns the other arguments.
     pub fn apply(self) -> T {
         FLAGS.get_or_init(|| self.tls);
         self.command
     }
 }
 
-/// An error if flags of TLS were given, though the connection has none for this reason.
+/// Fails if TLS flags were given. `reason` says why the connection uses no TLS.
 pub fn refuse_flags(reason: &str) -> Result<(), String> {
     match FLAGS.get() {
         Some(flags) if *flags != Flags::default() => {
@@ -83,7 +83,7 @@ pub fn certificate() -> Option<PathBuf> {
 /// How to speak TLS with the nodes of a cluster; `None` if they speak none.
 ///
 /// # Errors
-/// When a certificate or the key cannot be used: a sentence.
+/// When a certificate or the key cannot be used.
 pub fn tls(cluster: &Cluster) -> Result<Option<Tls>, String> {
     let Some(tls) = &cluster.tls else {
         return refuse_flags("the cluster file has no [tls]").map(|()| None);
@@ -99,7 +99,8 @@ pub fn tls(cluster: &Cluster) -> Result<Option<Tls>, String> {
             Err(format!("a TLS key was given without a certificate: {GIVE_CERTIFICATE}"))
         }
         (None, None) if tls.client_ca.is_none() => showing(None),
-        // A machine with a node has a certificate, which may do as a client's.
+        // Fall back to the node certificate of this machine, which may work as a client
+        // certificate.
         (None, None) => {
             showing(None)?; // so that an error below is one of the node's certificate
             showing(Some((&tls.certificate, &tls.key)))

@@ -1,4 +1,4 @@
-//! As which user this program asks nodes, and what it means that they refuse that user.
+//! The login that commands use at nodes, and the errors when it is refused.
 //!
 //! The user is in the environment, or the password in a file that not all users may read; never on
 //! the command line, which every user of a machine can read.
@@ -12,17 +12,17 @@ use std::path::Path;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-/// The user; `default`, if it is not there.
+/// The variable with the user's name. The default is `default`.
 const USER: &str = "CHAINRING_USER";
-/// That user's password.
+/// The variable with the password.
 const PASSWORD: &str = "CHAINRING_PASSWORD";
-/// Or a file with it.
+/// The variable that names a file with the password.
 const PASSWORD_FILE: &str = "CHAINRING_PASSWORD_FILE";
 
 /// Whether the environment's login is ignored.
 static IS_IGNORED: AtomicBool = AtomicBool::new(false);
 
-/// From here on this program logs in nowhere.
+/// Makes all later connections of this process skip the login.
 pub fn go_without() {
     IS_IGNORED.store(true, Relaxed);
 }
@@ -30,7 +30,7 @@ pub fn go_without() {
 /// The user and the password, if one is given.
 ///
 /// # Errors
-/// When the password cannot be read: a sentence.
+/// When the password cannot be read.
 pub fn of(cluster: &Cluster) -> Result<Option<Login>, String> {
     if IS_IGNORED.load(Relaxed) {
         return Ok(None);
@@ -48,7 +48,7 @@ pub fn of(cluster: &Cluster) -> Result<Option<Login>, String> {
     Ok(password.map(|(password, _)| Login { user, password }))
 }
 
-/// How a sentence begins that says why a node does not let this program in.
+/// The start of the error message for a refused login.
 const NOT_LET_IN: &str = "it refuses the login";
 
 /// What a node's refusal of a user means; `None` for other errors.

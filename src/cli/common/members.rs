@@ -25,7 +25,7 @@ const LONGEST: Duration = Duration::from_secs(5);
 /// How long a node may still hear a peer that has stopped, with a margin.
 pub const UNTIL_SILENT: Duration = Duration::from_secs(5);
 
-/// What a cluster file and the nodes that answer know together.
+/// The member lists of the cluster file and of the reachable nodes, merged.
 pub struct Known {
     pub members: Members,
     /// The nodes that answered, in the order of their numbers.
@@ -33,12 +33,12 @@ pub struct Known {
 }
 
 impl Known {
-    /// Asks all nodes of this text of a cluster file.
+    /// Fetches the member list of each node in `text`, the contents of `file`.
     pub fn ask(file: &Path, text: &str) -> Result<Self, String> {
         Self::within(file, text, LONGEST)
     }
 
-    /// The same, but it waits only for `grace` after the first answer.
+    /// Like [`Self::ask`], but waits only for `grace` after the first answer.
     fn within(file: &Path, text: &str, grace: Duration) -> Result<Self, String> {
         let cluster = file::parse(text, file)?;
         let tuning = Tuning::parse(text).map_err(|error| file::explain(&error, file))?;
@@ -48,7 +48,7 @@ impl Known {
         for node in cluster.nodes.iter().filter(|_| !keys.is_empty()) {
             let (id, udp) = (node.id, tuning.addresses(node).udp);
             let (requester, answer) = (Requester::new(keys.clone()), answer.clone());
-            // It is not joined: a resolver may take longer than anybody wants to wait.
+            // The thread is not joined, since a name lookup may block for long.
             std::thread::spawn(move || {
                 Remote::ask(&requester, &udp, PATIENCE).map(|remote| answer.send((id, remote)).ok())
             });
@@ -66,7 +66,7 @@ impl Known {
         Ok(Known { members, answering })
     }
 
-    /// The text of the cluster file with all of it.
+    /// Returns the text of the cluster file, updated from the merged list.
     pub fn applied_to(&self, file: &Path, text: &str) -> Result<String, String> {
         self.members.apply(text).map_err(|why| {
             format!("{} does not fit the nodes that the cluster knows: {why}", file.display())
@@ -105,10 +105,10 @@ impl Known {
     }
 }
 
-/// A cluster file with what the running nodes know beyond it. The file stays as it is.
+/// Reads a cluster file, and applies the running nodes' member lists in memory only.
 pub fn current(file: &Path) -> Result<Cluster, String> {
     let (text, cluster) = file::read_text(file)?;
-    // A file that does not fit is used as it is: `status` then says what differs.
+    // If the lists conflict with the file, use the file alone. `status` reports the difference.
     let applied = Known::within(file, &text, GRACE)?.members.apply(&text);
     applied.map_or(Ok(cluster), |text| file::parse(&text, file))
 }
@@ -142,7 +142,7 @@ pub struct Change<'a> {
     file: &'a Path,
     _lock: std::fs::File,
     pub known: Known,
-    /// The file with what the running nodes know beyond it.
+    /// The file's text, updated from the running nodes' member lists.
     pub text: String,
     pub cluster: Cluster,
     /// The cluster as the file had it.
@@ -174,8 +174,8 @@ impl<'a> Change<'a> {
         self.cluster.node(id).is_err() && (1..=self.cluster.given_out.node).contains(&id)
     }
 
-    /// Makes this the text of the file, and tells the running nodes. Those that it lacks are
-    /// forgotten. Returns how many nodes took the change.
+    /// Writes `text` to the file, and tells the running nodes. Nodes missing from `text` are
+    /// forgotten. Returns how many nodes accepted the change.
     ///
     /// # Errors
     /// When the file cannot be written, or the nodes refuse the change.
@@ -193,7 +193,7 @@ fn write(file: &Path, text: &str) -> Result<(), String> {
     config::write(file, text).map_err(|error| format!("cannot write {}: {error}", file.display()))
 }
 
-/// What became of a change that so many nodes took, in a sentence.
+/// Describes for the user how far a change has spread, given that `told` nodes accepted it.
 pub fn spread(told: usize) -> String {
     match told {
         0 => "No running node was reached. The nodes that use this file read the change from it, \

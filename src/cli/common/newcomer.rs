@@ -16,8 +16,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
 
-/// Of how many gaps before the `Id`s of a newcomer one is drawn. There is room for a thousand of
-/// the longest.
+/// Upper bound of the random gap before a new node's `Id`s. A thousand such gaps fit into a `u32`.
 const GAPS: u32 = 1 << 22;
 
 // Where a node listens, if not where it is reached. A doc comment here would become a command's
@@ -36,7 +35,7 @@ fn socket(text: &str) -> Result<SocketAddr, &'static str> {
     text.parse().map_err(|_| "write an IP address and a port, such as 0.0.0.0:7000 or [::]:7000")
 }
 
-/// What is asked for a new node. The rest is chosen.
+/// The options that the user gave for a new node.
 #[derive(Clone, Debug, Default)]
 pub struct Newcomer {
     pub chain: Option<u32>,
@@ -47,7 +46,7 @@ pub struct Newcomer {
 
 /// A node that was added.
 pub struct Added {
-    /// With the node.
+    /// The cluster, including the new node.
     pub cluster: Cluster,
     pub node: NodeConfig,
     /// How many running nodes know of it.
@@ -77,7 +76,8 @@ impl Added {
 }
 
 impl Newcomer {
-    /// Creates the node's stores in the name of `command`, and commits `text` with its table.
+    /// Creates the node's stores, records `command` as their creator, and commits `text` with the
+    /// node's table added.
     pub fn add(
         &self,
         file: &Path,

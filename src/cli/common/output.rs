@@ -7,19 +7,19 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-/// Why standard output could not be written, the first time.
+/// The first error in writing to standard output.
 static LOST: OnceLock<String> = OnceLock::new();
 /// Whether a file goes to standard output, so that messages must not.
 static IS_TAKEN: AtomicBool = AtomicBool::new(false);
 /// Whether the reader of that file has closed the pipe.
 static IS_CLOSED: AtomicBool = AtomicBool::new(false);
 
-/// Prints a line; whether more can be printed.
+/// Prints a line. Returns whether the output is still writable.
 pub fn line(text: Arguments<'_>) -> bool {
     print(format!("{text}\n").as_bytes())
 }
 
-/// Prints bytes; whether more can be printed.
+/// Prints bytes. Returns whether the output is still writable.
 pub fn print(bytes: &[u8]) -> bool {
     if IS_TAKEN.load(Relaxed) {
         return io::stderr().write_all(bytes).is_ok();
@@ -28,8 +28,8 @@ pub fn print(bytes: &[u8]) -> bool {
     printed(stdout.write_all(bytes).and_then(|()| stdout.flush()))
 }
 
-/// Takes note of how a write to standard output went; whether it worked. A reader that has gone
-/// away (`chainring check | head`) has all that it wanted.
+/// Records the result of a write to standard output, and returns whether it succeeded. A closed
+/// pipe (`chainring check | head`) does not count as lost output.
 pub fn printed(written: io::Result<()>) -> bool {
     let Err(error) = written else { return true };
     if error.kind() != ErrorKind::BrokenPipe {
@@ -38,12 +38,12 @@ pub fn printed(written: io::Result<()>) -> bool {
     false
 }
 
-/// Why some of what was printed is lost, if it is.
+/// Returns the error that lost some output, if any.
 pub fn lost() -> Option<&'static str> {
     LOST.get().map(String::as_str)
 }
 
-/// Whether a [`File`] was cut off by its reader, who needs no message about that.
+/// Returns whether the reader of a [`File`] has closed its pipe, which needs no error message.
 pub fn is_closed() -> bool {
     IS_CLOSED.load(Relaxed)
 }
@@ -63,7 +63,7 @@ pub struct File {
 impl File {
     /// Begins a file that may replace another.
     pub fn create(path: &Path) -> Result<Self, String> {
-        // A rename would not ask the old file.
+        // A rename would ignore the old file's write protection.
         let is_protected = rustix::fs::access(path, rustix::fs::Access::WRITE_OK);
         if path.is_file() && is_protected == Err(rustix::io::Errno::ACCESS) {
             return Err(format!("{} is write-protected: choose another name", path.display()));
@@ -79,7 +79,7 @@ impl File {
         Ok(File { path: path.to_path_buf(), output })
     }
 
-    /// Where it goes.
+    /// Returns the destination path.
     pub fn path(&self) -> &Path {
         &self.path
     }
@@ -121,7 +121,7 @@ fn explain(path: &Path, error: &io::Error) -> String {
     }
 }
 
-/// Begins the files of two flags, where they are given.
+/// Creates the output files of two optional flags.
 pub fn both(paths: [Option<&Path>; 2]) -> Result<[Option<File>; 2], String> {
     let place = |path: &Path| {
         let real = std::path::absolute(chainring::files::real_path(path).ok()?).ok()?;

@@ -5,7 +5,7 @@ use chainring_client::Connection;
 use redis::{Cmd, ConnectionLike, FromRedisValue, RedisError, RedisResult, Value};
 use std::time::{Duration, Instant};
 
-/// How long an answer may take, with all that a cluster may be busy with.
+/// Timeout of a reply, long enough for a busy cluster.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
 /// How long to wait before a cluster that could not answer is asked again.
@@ -34,13 +34,13 @@ fn size(reply: &Value) -> u64 {
     }
 }
 
-/// The keys behind a cursor, and the next cursor.
+/// Returns the next cursor and one page of keys from `cursor` on.
 pub fn page(connection: &mut Connection, cursor: u64) -> RedisResult<(u64, Vec<Vec<u8>>)> {
     ask(connection, &redis::cmd("SCAN").arg(cursor).arg("COUNT").arg(1000).take())
 }
 
-/// The replies to commands that only read, errors among them. All are sent again while a cluster
-/// cannot answer one.
+/// Sends read-only commands, and returns their replies, including errors. Resends all while any
+/// gets a temporary error.
 pub fn all(
     connection: &mut Connection,
     commands: impl IntoIterator<Item = Cmd>,
@@ -87,13 +87,14 @@ pub fn has_changed(connection: &mut Connection) -> RedisResult<bool> {
     Ok(all(connection, ["MULTI", "EXEC"].map(redis::cmd))?.last() == Some(&Value::Nil))
 }
 
-/// A read that finds an expired key is a write, whose outcome may be unknown.
+/// Returns whether an error is temporary. Even a read may get `UNKNOWN`, since it writes if it
+/// finds an expired key.
 fn is_passing(code: &str) -> bool {
     matches!(code, "TRYAGAIN" | "UNKNOWN")
 }
 
-/// Whether the user may read some keys only. A listing passes over the others without a word, but a
-/// read is refused, and no pattern short of `*` matches both of these keys.
+/// Returns whether the user has key patterns. Listings silently omit other keys, so this tries to
+/// read two keys that only `*` matches both of.
 pub fn is_restricted(connection: &mut Connection) -> bool {
     let keys: [&[u8]; 2] = [b"\x01", b"\xfe\xff"];
     let asked = redis::cmd("EXISTS").arg(&keys).exec(connection);
@@ -110,7 +111,7 @@ pub fn explain(error: &RedisError) -> String {
     })
 }
 
-/// Asks, and asks again while a cluster cannot answer because it changes.
+/// Sends a command, and retries while the cluster is temporarily unavailable.
 pub fn ask<T: FromRedisValue>(connection: &mut Connection, command: &Cmd) -> RedisResult<T> {
     let start = Instant::now();
     loop {

@@ -31,7 +31,7 @@ impl From<ProtocolName> for Protocol {
     }
 }
 
-/// What a cluster is to be; what is left out is what it is already, or the default.
+/// The requested shape of a cluster. Unset fields keep the existing value, or get the default.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Plan {
     /// What its nodes run.
@@ -50,14 +50,14 @@ pub struct Plan {
     pub resp_port: Option<u16>,
 }
 
-/// A cluster of which nothing is on disk yet, or all.
+/// A cluster that was either read from disk, or planned and not written yet.
 #[derive(Debug)]
 pub struct Draft {
     cluster: Cluster,
     is_fresh: bool,
 }
 
-/// Where Redis clients of a first node connect if nothing else is said.
+/// The default client port of the first node.
 const RESP_PORT: u16 = 6380;
 
 const OF_A_RING: &str = "--replicas and --tokens apply only to a ring; remove them";
@@ -68,8 +68,8 @@ impl Plan {
         self.draft(dir)?.settle(dir)
     }
 
-    /// Reads the cluster that is in the directory, or thinks one up. Touches nothing, so that a
-    /// mistake leaves nothing behind.
+    /// Reads the cluster in `dir`, or plans a new one. It writes nothing, so an error leaves no
+    /// files.
     pub fn draft(&self, dir: &Path) -> Result<Draft, String> {
         if dir.exists() && !dir.is_dir() {
             return Err(format!("{} is a file; choose another --dir", dir.display()));
@@ -85,8 +85,8 @@ impl Plan {
         Ok(Draft { cluster, is_fresh: true })
     }
 
-    /// A new cluster, without ports. `Id`s are given out to the replicas first, then to gateways,
-    /// doors, coordinators and members. The nodes of a chain stand together.
+    /// Builds a new cluster, without ports. Replicas get the first `Id`s, then gateways, listeners,
+    /// coordinators and failure detectors. The nodes of a chain are consecutive.
     pub fn make(&self) -> Result<Cluster, String> {
         let (nodes, chains) = (self.nodes.unwrap_or(3), self.chains.unwrap_or(1));
         let ring = match self.protocol {
@@ -167,7 +167,7 @@ impl Plan {
         })
     }
 
-    /// Refuses what would make another cluster of one that is there.
+    /// Refuses options that contradict the existing cluster.
     fn compare(&self, cluster: &Cluster, dir: &Path) -> Result<(), String> {
         if cluster.protocol != self.protocol {
             return Err(format!(
@@ -220,7 +220,7 @@ impl Plan {
 }
 
 impl Draft {
-    /// Another one, if nothing of it is on disk yet.
+    /// Applies `change`, unless the cluster already exists on disk.
     pub fn changed(mut self, change: impl FnOnce(&mut Cluster)) -> Self {
         if self.is_fresh {
             change(&mut self.cluster);
@@ -267,7 +267,7 @@ impl Draft {
     }
 }
 
-/// What the file of a new cluster says beside the cluster: several chains get hash tags.
+/// Returns a new cluster's tuning: several chains get hash tags.
 pub fn tuning_of_new(cluster: &Cluster) -> Tuning {
     match cluster.chains().count() {
         1 => Tuning::default(),
@@ -275,7 +275,7 @@ pub fn tuning_of_new(cluster: &Cluster) -> Tuning {
     }
 }
 
-/// Whether a cluster has fewer copies of a key than its file names, or only one, in a sentence.
+/// Returns a warning if a cluster has only one copy of a key, or fewer than its file asks for.
 pub fn copies(cluster: &Cluster) -> Option<String> {
     if cluster.protocol == Protocol::Chain {
         let is_alone = |chain: &u32| cluster.nodes_of(*chain).count() == 1;
@@ -325,7 +325,7 @@ fn are_free(cluster: &Cluster, file: &Path) -> Result<(), String> {
 fn choose_ports(cluster: &mut Cluster, resp_port: u16) -> Result<(), String> {
     let local = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let none = |error| format!("there is no free port: {error}");
-    // All are held until all are chosen, so that they differ.
+    // Keep each socket open until all ports are chosen, so that they differ.
     let (mut udp, mut tcp) = (Vec::new(), Vec::new());
     for (number, node) in cluster.nodes.iter_mut().enumerate() {
         let socket = somewhere(|port| UdpSocket::bind(local(port))).map_err(none)?;

@@ -20,7 +20,7 @@ pub fn variable(name: &str) -> Result<Option<String>, String> {
     }
 }
 
-/// The same, for a name or a path: also without blanks and quotes around it, which
+/// Like [`variable`], for a name or a path. It also trims blanks and quotes, which
 /// `docker run --env-file` passes on.
 pub fn word(name: &str) -> Result<Option<String>, String> {
     let word = variable(name)?.map(|value| unquoted(value.trim()).to_string());
@@ -57,7 +57,8 @@ pub fn first_line(input: impl BufRead) -> io::Result<String> {
     Ok(without_line_end(&files::decode(&line)?))
 }
 
-/// What a password has that was probably not meant to be part of it. It may have been, so it stays.
+/// Describes characters that are probably in a password by accident. They may be intended, so they
+/// are not removed.
 pub fn oddity(password: &str) -> Option<&'static str> {
     if password.contains('\n') {
         Some("has several lines")

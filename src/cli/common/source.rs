@@ -9,7 +9,8 @@ use redis::RedisError;
 use std::net::ToSocketAddrs;
 use std::path::PathBuf;
 
-/// The server's password, as `redis-cli` takes it. The cluster's own are none of its business.
+/// The variable with the source's password, as for `redis-cli`. The cluster's password is never
+/// sent there.
 const PASSWORD: &str = "REDISCLI_AUTH";
 
 /// Where Debian, Red Hat, SUSE, and Alpine or macOS keep the public certificate authorities.
@@ -96,7 +97,8 @@ impl Source {
         let tls = self.tls.as_ref().map(|flags| self.tls(flags)).transpose()?;
         let options = ConnectOptions { login: self.login.clone(), tls };
         let mut why = format!("{address} has no IP address");
-        // A name may have several, as `localhost` does, and a server may listen at one alone.
+        // A name such as `localhost` may have several addresses, and the server may listen on only
+        // one.
         for found in found {
             match chainring_client::connect_by(&options, found, PATIENCE) {
                 Ok(connection) => return Ok(connection),
@@ -175,7 +177,7 @@ mod tests {
         Source::parse(text, &SourceTls::default())
     }
 
-    /// `localhost` is mostly an address of IPv6, too, and that one comes first.
+    /// `localhost` usually has an IPv6 address too, which comes first.
     #[test]
     fn a_server_is_found_at_any_address_of_its_name() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();

@@ -1,4 +1,4 @@
-//! How this program comes in at the front doors of a cluster: as which user, and by which keys.
+//! Connects commands to the nodes' client ports, with a login and TLS.
 //!
 //! [`login`] has the user, and [`identity`] what TLS needs.
 
@@ -10,7 +10,8 @@ use redis::{RedisError, RedisResult};
 use serde_json::Value;
 use std::time::Duration;
 
-/// Connects to a node's front door. A host name is resolved, and is what its certificate must name.
+/// Connects to a node's client listener. A host name is resolved, and is what its certificate must
+/// name.
 pub fn connect(
     cluster: &Cluster,
     node: &NodeConfig,
@@ -35,10 +36,10 @@ pub fn connect(
     Ok(connected)
 }
 
-/// Connects to the front door of a node of this cluster: the first that can read keys, or else the
-/// first that answers.
+/// Connects to the client listener of a node of this cluster: the first that can read keys, or else
+/// the first that answers.
 pub fn connect_to_any(cluster: &Cluster, patience: Duration) -> Result<Connection, String> {
-    // A node that turns this program away says more than one that is down.
+    // A node's refusal is a more useful error than another node being down.
     let (mut why, mut refusal) = (String::new(), None);
     let mut chosen = None;
     for node in &cluster.nodes {
@@ -79,13 +80,13 @@ const TRYING: Duration = Duration::from_secs(5);
 fn reaches_keys(connection: &mut Connection) -> bool {
     [redis::cmd("PING"), redis::cmd("SCAN").arg(0).arg("COUNT").arg(1).clone()].iter().all(|ask| {
         let error = ask.exec(connection).err();
-        // What the user may not do is the same at every node.
+        // `NOPERM` would be the same at every node, so do not try another.
         error.is_none_or(|error| error.code() == Some("NOPERM"))
     })
 }
 
-/// What a front door has said of its node (`CHAINRING STATUS`), if that is this node of this
-/// cluster: while a node is down, another cluster on its machine may take its port.
+/// Parses a reply to `CHAINRING STATUS`, and checks that it is from this node of this cluster.
+/// While a node is down, another cluster on its machine may take its port.
 pub fn said_by(cluster: &Cluster, node: &NodeConfig, said: &str) -> Result<Value, Failure> {
     let status: Value = serde_json::from_str(said).unwrap_or_default();
     if !(status["cluster"].is_u64() && status["node"].is_u64()) {
@@ -105,7 +106,7 @@ pub fn said_by(cluster: &Cluster, node: &NodeConfig, said: &str) -> Result<Value
     Ok(status)
 }
 
-/// What a node's refusal of a user means to a command that reads and writes keys.
+/// Explains a login or permission error, for a command that reads and writes keys.
 pub fn explain_data(error: &RedisError) -> Option<String> {
     match (error.code()?, error.detail()) {
         ("NOPERM", Some(why)) => Some(format!(
@@ -116,10 +117,10 @@ pub fn explain_data(error: &RedisError) -> Option<String> {
     }
 }
 
-/// Who this program is to a cluster's nodes, and how it comes to them.
+/// Returns the login and the TLS settings for a cluster's nodes.
 ///
 /// # Errors
-/// When the password or a certificate cannot be read: a sentence.
+/// When the password or a certificate cannot be read.
 pub fn to(cluster: &Cluster) -> Result<Way, String> {
     Ok(Way { login: login::of(cluster)?, tls: identity::tls(cluster)? })
 }

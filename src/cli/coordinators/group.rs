@@ -1,4 +1,4 @@
-//! A chain or the ring, as far as its coordinators go, and how to change them.
+//! Reads and changes the coordinators of a chain or of the ring.
 
 use crate::cli::common::failure::Cause;
 use crate::cli::me;
@@ -17,9 +17,9 @@ pub const AGAIN: Duration = Duration::from_millis(200);
 pub struct Group<'a> {
     pub cluster: &'a Cluster,
     pub chain: u32,
-    /// Of the newest view.
+    /// The epoch of the newest view.
     pub epoch: u64,
-    /// Those of that view.
+    /// The coordinators of the newest view.
     pub coordinators: Vec<Coordinator>,
     /// The nodes that answer.
     pub live: BTreeSet<u32>,
@@ -106,7 +106,7 @@ impl<'a> Group<'a> {
         self.coordinators.iter().any(|one| one.node == node)
     }
 
-    /// The nodes that answer and are coordinators, then the members that answer and are none.
+    /// Lists the reachable coordinators, then the other reachable members.
     pub fn candidates(&self) -> Vec<u32> {
         let seated = self.coordinators.iter().map(|one| one.node);
         let others = self.members.iter().copied().filter(|node| !self.is_coordinator(*node));
@@ -119,7 +119,7 @@ impl<'a> Group<'a> {
         nodes.map(|node| usize::from(node.coordinator_actor()) as u32).collect()
     }
 
-    /// Gives `CHAINRING`, this word, the epoch and these actors to the first node that accepts.
+    /// Sends `CHAINRING <word> <epoch> <actors>` to each node until one accepts.
     pub fn order(&self, word: &str, actors: &BTreeSet<u32>) -> Result<(), String> {
         let numbers = actors.iter().map(u32::to_string);
         let words: Vec<_> =
@@ -135,7 +135,8 @@ impl<'a> Group<'a> {
         Err(refused)
     }
 
-    /// Whether these are the coordinators, and all of them that answer know it, and are a majority.
+    /// Returns whether `wanted` are the coordinators, a majority of them answers, and all that
+    /// answer know the view.
     pub fn has(&self, wanted: &BTreeSet<u32>) -> bool {
         let knows = |one: &Coordinator| one.reachable || !self.live.contains(&one.node);
         self.current() == *wanted && self.coordinators.iter().all(knows) && self.has_majority()
@@ -180,7 +181,7 @@ impl<'a> Group<'a> {
         Ok(self)
     }
 
-    /// The coordinators in words.
+    /// Lists the coordinators for a message.
     pub fn names(&self) -> String {
         let mut all: Vec<_> = self.coordinators.iter().collect();
         all.sort_by_key(|one| one.node);

@@ -28,7 +28,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    /// By the reply to `TYPE`.
+    /// Parses a reply to `TYPE`.
     pub fn named(name: &str) -> Option<Self> {
         match name {
             "list" => Some(Kind::List),
@@ -171,7 +171,7 @@ impl<W: Write> Pieces<'_, W> {
         };
         for (field, deadline) in fields.iter().zip(deadlines) {
             if deadline == Value::Int(-2) {
-                // It has gone since it was read, perhaps by its deadline.
+                // The field was deleted or has expired since it was read.
                 self.export.write(&[&b"HDEL"[..], self.key, field])?;
             } else if let Value::Int(at @ 0..) = deadline {
                 let at = at.to_string();

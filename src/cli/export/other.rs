@@ -95,7 +95,7 @@ impl Server {
         lines.any(|line| line.split(',').any(has_some))
     }
 
-    /// Why its listing may lack keys, in a sentence.
+    /// Returns a warning if the server's listing may miss keys.
     pub fn doubt(&mut self) -> Option<String> {
         let address = &self.source.address;
         if self.info.is_none() {

@@ -12,7 +12,8 @@ use std::io::Write;
 pub(super) struct Oversized {
     /// The keys, with their databases.
     pub keys: BTreeSet<(u32, Word)>,
-    /// How many of the file's keys are only the beginnings of those, or delete such beginnings.
+    /// Number of entries in the file that hold only the start of an oversized key, or delete that
+    /// start.
     pub begun: u64,
     pub has_functions: bool,
 }

@@ -1,12 +1,12 @@
-//! What `chainring export --store` says of the keys that it has found on the disk of one node: as
-//! of when they are, and what may be missing.
+//! The notice of `chainring export --store`: how recent a node's stored keys are, and what may be
+//! missing.
 
 use chainring::config::Protocol;
 use chainring::node::stores::{History, Rescue};
 use std::path::Path;
 use std::time::Duration;
 
-/// What is to be known of keys that are from this directory of a node.
+/// Returns the notice for keys exported from this node directory.
 pub fn words(dir: &Path, rescue: &Rescue) -> String {
     let Rescue { cluster, epoch, history, written, .. } = rescue;
     let mut said =
@@ -16,7 +16,7 @@ pub fn words(dir: &Path, rescue: &Rescue) -> String {
     }
     said += &format!(".\nThe newest view that the node knew is that of epoch {epoch}");
     if let Some(written) = written {
-        // A clock that was set back says nothing.
+        // If the clock was set back, show an age of zero.
         said += &format!("; it last wrote {} ago", time(written.elapsed().unwrap_or_default()));
     }
     said += &format!(".\n{}", worth(rescue));
@@ -34,7 +34,7 @@ pub fn words(dir: &Path, rescue: &Rescue) -> String {
     said
 }
 
-/// What a node's place in its last view says of its keys.
+/// Describes how current a node's keys are, from its role in its last view.
 fn worth(rescue: &Rescue) -> &'static str {
     match (rescue.protocol, rescue.is_member, rescue.is_whole) {
         (Protocol::Chain, true, _) => {
@@ -67,7 +67,7 @@ fn worth(rescue: &Rescue) -> &'static str {
     }
 }
 
-/// A time in words, in its largest unit of which there are two.
+/// Formats a duration in the largest unit that fits into it at least twice.
 fn time(time: Duration) -> String {
     const MINUTE: u64 = 60;
     const HOUR: u64 = 60 * MINUTE;

@@ -97,7 +97,8 @@ impl<W: Write> Stream<'_, W> {
         })
     }
 
-    /// Hands on each item of the pages that begin at an id. `take` returns the item's id.
+    /// Reads pages from a given id on, and calls `take` with each item. `take` returns the item's
+    /// id.
     fn each(
         &mut self,
         page: impl Fn(&str, u64) -> Cmd,
@@ -118,7 +119,7 @@ impl<W: Write> Stream<'_, W> {
         Ok(())
     }
 
-    /// Writes a command with those of some options whose fields the server has reported.
+    /// Writes a command, and adds each option whose field the server has reported.
     fn write_with(
         &mut self,
         words: &[&[u8]],
@@ -137,7 +138,7 @@ fn parse<T: FromRedisValue>(reply: Value) -> RedisResult<T> {
     Ok(from_redis_value(reply)?)
 }
 
-/// A string or a number, as a word.
+/// Returns a string or integer field as a command argument.
 fn field(info: &Info, name: &str) -> Option<Word> {
     match info.get(name)? {
         Value::Int(number) => Some(number.to_string().into()),

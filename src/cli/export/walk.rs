@@ -56,7 +56,7 @@ struct Walk<'a, W> {
     connection: &'a mut Connection,
     export: &'a mut Export<W>,
     memory: Memory,
-    /// What is left of [`DEADLINES`] that the server may know.
+    /// The commands of [`DEADLINES`] that the server has not refused yet.
     deadlines: &'static [&'static str],
 }
 

@@ -15,10 +15,10 @@ use std::path::Path;
 const GZIP: &[u8] = b"\x1f\x8b";
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// How many bytes it takes to tell what a file is.
+/// Number of leading bytes needed to detect a file's format.
 const HEAD: u64 = 512;
 
-/// Input that is whole, and can be read again.
+/// Validated input that can be read repeatedly.
 pub struct Backup {
     /// What messages call it.
     pub name: String,
@@ -29,8 +29,8 @@ pub struct Backup {
 }
 
 impl Backup {
-    /// Reads it to its end, and adds it to `contents`; `-` is standard input. What can be read only
-    /// once is kept in a temporary file without a name, as it comes: compressed, if it is.
+    /// Reads the whole input, and counts it in `contents`; `-` is standard input. Input that can be
+    /// read only once is copied, still compressed, to an anonymous temporary file.
     pub fn check(path: &Path, longest: usize, contents: &mut Contents) -> Result<Self, String> {
         let mut backup = Backup { name: path.display().to_string(), longest, files: Vec::new() };
         if path == Path::new("-") {
@@ -48,7 +48,7 @@ impl Backup {
         Ok(backup)
     }
 
-    /// Does the same for a file that has just been written.
+    /// Like [`Self::check`], for a file that has just been written.
     pub fn of_file(
         name: String,
         mut file: File,
@@ -88,7 +88,7 @@ impl Backup {
         Ok(())
     }
 
-    /// Hands on each part.
+    /// Calls `take` with each item of the input.
     pub fn read(&mut self, take: Take) -> Result<(), String> {
         self.files.iter_mut().try_for_each(|(name, file, part)| {
             let again = file.seek(SeekFrom::Start(part.start));
@@ -157,7 +157,7 @@ fn split<'a>(mut from: Box<dyn Read + 'a>) -> io::Result<(Vec<u8>, Box<dyn Read 
     Ok((head, from))
 }
 
-/// What a file is that begins so and is no export, and what to do.
+/// Recognizes an unsupported format by its first bytes, and returns advice.
 fn other_format(head: &[u8]) -> Option<String> {
     let packed = |format: &str, tool: &str| {
         format!("is packed by {format}: pipe the output of `{tool}` into `import -`")

@@ -12,13 +12,13 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The most kinds of things that are named as left out.
 const KINDS: usize = 100;
 
-/// What a file has, for a cluster of one protocol.
+/// A summary of a file's contents, checked against the target cluster's protocol.
 #[derive(Default)]
 pub struct Contents {
     is_ring: bool,
     /// How keys are spread, if there are several chains.
     pub placement: Option<Placement>,
-    /// Whether its log deletes data that it does not name.
+    /// Whether its log has a command such as `FLUSHALL`, which deletes keys without naming them.
     pub empties: bool,
     /// How many keys are to be written.
     pub keys: u64,

@@ -25,7 +25,7 @@ pub struct Lag {
     connection: Connection,
     /// The samples that the cluster has not reached.
     ahead: VecDeque<Sample>,
-    /// The newest that it has.
+    /// The newest sample that the cluster has reached.
     pub reached: Option<Sample>,
 }
 

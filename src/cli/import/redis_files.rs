@@ -13,7 +13,7 @@ pub enum Item {
     Key(Command),
     /// A command of a log, which must be applied once and in its order.
     Logged(Logged),
-    /// A name for something that Chainring cannot hold, and the key that has it.
+    /// The kind of an unsupported item, and its key.
     LeftOut(String, Word),
     /// The database in which the log after a snapshot begins.
     LogDatabase(u32),

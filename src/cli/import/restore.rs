@@ -53,7 +53,7 @@ pub struct RestoreArgs {
     into: Option<PathBuf>,
 }
 
-/// A backup that is whole, and that a cluster of some protocol can hold.
+/// A verified backup that the target protocol can hold.
 struct Source {
     archive: Archive,
     backup: Backup,
@@ -121,7 +121,8 @@ impl Source {
         }
     }
 
-    /// Writes all keys into a running cluster. Only one that `stays` is left half filled.
+    /// Writes all keys into a running cluster. `stays` says whether the cluster is kept, partly
+    /// filled, after a failure.
     fn fill(&mut self, cluster: &Cluster, stays: bool) -> Result<(), String> {
         let mut connection = way::connect_to_any(cluster, PATIENCE)?;
         let databases = (0..DATABASES).collect();

@@ -89,7 +89,7 @@ impl Spool {
         !waited.is_ok_and(|(_, result)| result.timed_out())
     }
 
-    /// Has the server told that its log is in the cluster up to this offset.
+    /// Sets the log offset that is acknowledged to the source as applied.
     pub fn acknowledge(&self, offset: u64) {
         self.0.state().applied = offset;
     }

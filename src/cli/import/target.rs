@@ -20,7 +20,7 @@ use chainring_tools::log::{self, Logged};
 use redis::{ConnectionLike, FromRedisValue, RedisError, RedisResult};
 use std::time::Instant;
 
-/// A batch is full with this many bytes, of which each word adds `WORD_BYTES` to its own.
+/// Size of a full batch. Each argument counts its length plus `WORD_BYTES`.
 const BATCH_BYTES: usize = 256 << 10;
 const WORD_BYTES: usize = 32;
 
@@ -219,7 +219,8 @@ impl Target {
         if self.chains.len() == 1 || !self.chains[0].batch.iter().any(empties) {
             return self.apply_all(place, time);
         }
-        // A chain knows only of its own other data, and all or none of them are to be emptied.
+        // Flush all chains or none. Each knows only whether it has keys from elsewhere itself, so
+        // ask all first.
         if self.advance_all("LOCK", "")? > 0 {
             self.name("a command on whole databases: the cluster has other data");
             let all = self.chains.iter_mut().flat_map(|chain| &mut chain.batch);
@@ -300,11 +301,11 @@ impl Target {
         Ok((failures > 0).then(|| format!("{were} left out since this import first began")))
     }
 
-    /// Lets keys expire by the cluster's clock again. It fails if a command has, unless a `partial`
-    /// import is wanted.
+    /// Ends the import, so that keys expire by the cluster's clock again. Returns an error if any
+    /// command failed, unless `partial` is set.
     pub fn end(&mut self, is_complete: bool, partial: bool) -> Result<(), String> {
         let failures = self.failures()?;
-        // One that has not begun here may be another server's complete import.
+        // Keep a `complete` position: if this import never began, it may be that of another source.
         for at in 0..self.chains.len() {
             if !self.chains[at].position.ends_with(" complete") {
                 let complete = format!("{} complete", self.chains[at].log_id());

@@ -13,7 +13,7 @@ use redis::{ConnectionLike, RedisError, Value};
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-/// How many commands are under way at once, and of how many bytes.
+/// Maximum number of commands in flight, and their maximum size.
 const WRITES: usize = 256;
 const BYTES: usize = 4 << 20;
 
@@ -29,9 +29,9 @@ pub struct Writes {
     connection: Connection,
     /// The database that the connection has selected, if that is known.
     selected: Option<u32>,
-    /// What is to be sent next, all for one database.
+    /// The commands to send next, all for one database.
     waiting: Vec<Command>,
-    /// How long that is.
+    /// The size of `waiting`.
     bytes: usize,
     /// The number of the newest key that was given up in this pass.
     dropped: Option<u64>,

@@ -1,4 +1,4 @@
-//! Tells the service manager how far a node is, as `sd_notify(3)` describes it.
+//! Reports a node's state to the service manager, as in `sd_notify(3)`.
 
 use std::env;
 use std::ffi::OsStr;
@@ -17,7 +17,7 @@ pub(super) fn tell_service_manager(state: &str) {
     }
 }
 
-/// A path, or behind `@` a name in the abstract namespace of Linux.
+/// Parses a socket path, or `@name` in Linux's abstract namespace.
 fn address(name: &OsStr) -> io::Result<SocketAddr> {
     #[cfg(target_os = "linux")]
     if let Some(name) = name.as_encoded_bytes().strip_prefix(b"@") {

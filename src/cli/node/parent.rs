@@ -9,7 +9,7 @@ pub fn end_with_parent() -> io::Result<()> {
     Ok(rustix::process::set_parent_process_death_signal(Some(Signal::TERM))?)
 }
 
-/// The same where the system sends no such signal: an orphan gets another parent.
+/// The fallback for systems without a parent-death signal: watches for a change of the parent.
 #[cfg(not(target_os = "linux"))]
 pub fn end_with_parent() -> io::Result<()> {
     use rustix::process::{getpid, getppid, kill_process};

@@ -1,4 +1,4 @@
-//! Which failures of a node another start cannot cure, so that a service manager need not try.
+//! Identifies the failures that a restart cannot fix, so that a service manager need not retry.
 
 use chainring::node::NodeError;
 use chainring::node::stores::StoresError;

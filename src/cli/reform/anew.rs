@@ -1,9 +1,8 @@
-//! A chain is begun anew from older data, where its only member is lost with its disk.
+//! Re-bootstraps a chain from older data, after its only member is lost with its disk.
 //!
-//! Nothing else can bring the chain back: what the member acknowledged after the others had been
-//! left out is on no other disk. So the operator has to say two things: whose data the chain begins
-//! with, and that the loss is accepted. The command is refused while the member answers, here or at
-//! any coordinator of the majority that has to agree.
+//! Writes that the member acknowledged alone are on no other disk. So the operator must name the
+//! node to restart from, and accept the loss. The command is refused while the member answers this
+//! program, or any coordinator of the deciding majority.
 
 use super::{AGAIN, PATIENCE, ReformArgs, confirmed};
 use crate::cli::common::plural::count;
@@ -14,7 +13,7 @@ use chainring_model::chain::encoding::REBOOTSTRAPPED;
 use std::process::ExitCode;
 use std::time::Instant;
 
-/// From where, and what is lost.
+/// A planned re-bootstrap: its source, and what it loses.
 #[derive(Debug, Eq, PartialEq)]
 struct Anew {
     chain: u32,
@@ -25,7 +24,7 @@ struct Anew {
     keys: u64,
 }
 
-/// Tells the node to begin the chain anew, and waits for the coordinators' decision.
+/// Tells the node to re-bootstrap the chain, and waits for the coordinators' decision.
 pub(super) fn run(args: &ReformArgs, cluster: &Cluster, node: u32) -> Result<ExitCode, String> {
     let of_node = cluster.node(node).map_err(|error| error.to_string())?;
     let look = || -> Result<Chain, String> {
@@ -83,7 +82,7 @@ pub(super) fn run(args: &ReformArgs, cluster: &Cluster, node: u32) -> Result<Exi
     ))
 }
 
-/// What beginning anew means, or why it cannot be.
+/// Plans a re-bootstrap from node `from`, or explains why it is impossible.
 fn judge(chain: &Chain, from: u32) -> Result<Anew, String> {
     let members: Vec<&NodeOfChain> = chain.members().collect();
     let [member] = members[..] else {

@@ -1,8 +1,8 @@
-//! Gives up members of a chain for want of which it has fewer copies than it is to keep.
+//! Force-removes lost members from a chain that is below `min-copies` without them.
 //!
-//! The coordinators of a chain leave members out by themselves, as long as `min-copies` are left.
-//! Beyond that they wait for the members that are gone, whose disks have what was acknowledged. An
-//! operator that knows these to be lost says so.
+//! Coordinators remove failed members by themselves only while `min-copies` remain. Beyond that
+//! they wait, since the missing disks have acknowledged writes, until an operator declares those
+//! members lost.
 
 use super::{AGAIN, PATIENCE, ReformArgs, confirmed, if_they_are_lost, list, once_suspected};
 use crate::cli::common::Where;
@@ -13,7 +13,7 @@ use chainring::status::NodeStatus;
 use std::process::ExitCode;
 use std::time::Instant;
 
-/// Which members of a chain to give up.
+/// The members to force-remove from one chain.
 #[derive(Debug, Eq, PartialEq)]
 struct Lost {
     chain: u32,
@@ -63,7 +63,8 @@ fn give_up(place: &Where, cluster: &Cluster, lost: &Lost) -> Result<(), String> 
     let mut refused = None;
     while start.elapsed() < PATIENCE {
         for node in cluster.nodes_of(lost.chain) {
-            // One that cannot be told need not be: the others tell the same coordinators.
+            // An unreachable node is no error: any other node passes the order to the same
+            // coordinators.
             refused = status::order(cluster, node, &order).err().or(refused);
         }
         std::thread::sleep(AGAIN);
@@ -116,8 +117,7 @@ fn one(report: &Report, node: u32) -> Result<Lost, String> {
     Err(format!("node {node} is not a member of any chain; see `{} status`", me()))
 }
 
-/// In each chain the members that do not answer, and that all coordinators which can be asked
-/// suspect.
+/// Returns each chain's unreachable members that all reachable coordinators suspect.
 fn all(report: &Report) -> Result<Vec<Lost>, String> {
     let mut found = Vec::new();
     for chain in &report.chains {
@@ -134,7 +134,7 @@ fn all(report: &Report) -> Result<Vec<Lost>, String> {
     Ok(found)
 }
 
-/// The members that do not answer, and that the coordinators which can be asked may yet suspect.
+/// Returns the unreachable members that the reachable coordinators do not all suspect yet.
 fn unsuspected(report: &Report) -> Vec<u32> {
     let mut nodes = Vec::new();
     for chain in report.chains.iter().filter(|it| it.coordinators.iter().any(|it| it.reachable)) {

@@ -1,8 +1,8 @@
 //! What is known of the nodes that could not be asked, so that an operator is told to start only
 //! those that do not run.
 //!
-//! Three things tell: how the connection failed, whether the node's peers hear it, and, on the
-//! node's own machine, whether a process holds its stores.
+//! The evidence is how the connection failed, whether peers hear the node, and, on its own machine,
+//! whether a process has locked its stores.
 
 use super::words::{nodes, note};
 use crate::cli::common::failure::{Cause, Failure};
@@ -26,7 +26,7 @@ pub struct Absences {
     unlisted: BTreeSet<u32>,
 }
 
-/// What is known of one of them.
+/// The evidence about one unreachable node.
 #[derive(Debug, Serialize)]
 struct Absence {
     cause: Cause,
@@ -39,13 +39,13 @@ struct Absence {
 }
 
 impl Absence {
-    /// Whether it is taken to work.
+    /// Returns whether the node is presumed to be running.
     fn is_alive(&self) -> bool {
         let is_gone = self.cause == Cause::NotListening && self.holds_stores == Some(false);
         !is_gone && self.heard_by_peers.unwrap_or(self.cause.is_refusal())
     }
 
-    /// What to tell an operator of it, unless that is to start it.
+    /// Returns advice on the node, or `None` if it only needs to be started.
     fn advice(&self) -> Option<&str> {
         match self.cause {
             Cause::NotListening | Cause::NoRoute if self.is_alive() => Some(
@@ -85,13 +85,13 @@ impl Absences {
         self.nodes.insert(node.id, Absence { cause, why, heard_by_peers, holds_stores });
     }
 
-    /// Whether a node that could not be asked is taken to work.
+    /// Returns whether an unreachable node is presumed to be running.
     pub fn is_alive(&self, node: u32) -> bool {
         self.nodes.get(&node).is_some_and(Absence::is_alive)
     }
 
-    /// Whether a node is taken to work only because its peers do not miss it, which may take them
-    /// a moment.
+    /// Returns whether a node is presumed running only on the word of its peers, which take a
+    /// moment to notice a failure.
     pub fn rests_on_peers(&self) -> bool {
         self.nodes.values().any(|absence| absence.is_alive() && !absence.cause.is_refusal())
     }
@@ -116,14 +116,15 @@ impl Absences {
         note(&stopped, &one, &several).into_iter().chain(others).chain(outdated).collect()
     }
 
-    /// The same where they are not, as the end of a sentence.
+    /// Returns the advice on these nodes while clients are not served, as the end of a sentence.
     pub fn remedy(&self, absent: &BTreeSet<u32>) -> String {
         let (stopped, unless, others) = self.sorted(absent);
         let start = (!stopped.is_empty()).then(|| format!(", start {}{unless}", nodes(&stopped)));
         start.into_iter().chain(others.iter().map(|other| format!("; {other}"))).collect()
     }
 
-    /// The nodes to start, the doubt about that, and a sentence for each kind of the others.
+    /// Groups the nodes by advice. Returns those to start, a caveat about them, and a sentence for
+    /// each other group.
     fn sorted(&self, absent: &BTreeSet<u32>) -> (BTreeSet<u32>, &'static str, Vec<String>) {
         let mut by_advice = BTreeMap::<_, BTreeSet<u32>>::new();
         for node in absent {

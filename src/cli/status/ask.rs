@@ -14,13 +14,13 @@ use std::time::{Duration, Instant};
 /// How long a node may take to accept a connection, and to answer.
 pub const PATIENCE: Duration = Duration::from_secs(2);
 
-/// What a node said of itself, or why it did not.
+/// A node's status, or the error in fetching it.
 pub type Answer<T> = Result<T, String>;
 
-/// The same, with the kind of failure.
+/// Like [`Answer`], with the cause of the failure.
 pub type Probed<T> = Result<T, Failure>;
 
-/// Asks one node what it says of itself.
+/// Fetches one node's status.
 pub fn probe<T: DeserializeOwned>(cluster: &Cluster, node: &NodeConfig) -> Probed<T> {
     // The password or a certificate cannot be read.
     let unread = |why| Cause::Password.because(why);
@@ -38,8 +38,8 @@ pub fn probe<T: DeserializeOwned>(cluster: &Cluster, node: &NodeConfig) -> Probe
     })
 }
 
-/// Does this for all nodes at the same time, each with its place in the file, so that the numbers
-/// are of about one moment and dead nodes delay no others.
+/// Runs a probe for all nodes in parallel, passing each one's index in the file. So the replies are
+/// from about one moment, and dead nodes delay no others.
 pub fn probe_each<T: Send>(
     cluster: &Cluster,
     probe: impl Fn(usize, &NodeConfig) -> Probed<T> + Sync,
@@ -52,8 +52,8 @@ pub fn probe_each<T: Send>(
     })
 }
 
-/// An error if no node has answered and one has turned this program away: then nothing is known,
-/// and nothing is down.
+/// Fails if no node answered and one refused this program. The cluster's state is then unknown, not
+/// down.
 pub fn refusal<T>(cluster: &Cluster, replies: &[Probed<T>]) -> Result<(), Failure> {
     if replies.iter().any(Result::is_ok) {
         return Ok(());
@@ -66,14 +66,14 @@ pub fn refusal<T>(cluster: &Cluster, replies: &[Probed<T>]) -> Result<(), Failur
     }
 }
 
-/// Asks all nodes; an error where none answers and one turns this program away.
+/// Fetches every node's status. It fails if none answers and one refuses this program.
 pub fn ask_each<T: DeserializeOwned + Send>(cluster: &Cluster) -> Result<Vec<Answer<T>>, String> {
     let replies = probe_each(cluster, |_, node| probe(cluster, node));
     refusal(cluster, &replies).map_err(|failure| failure.why)?;
     Ok(replies.into_iter().map(|reply| reply.map_err(|failure| failure.why)).collect())
 }
 
-/// The same, and an error where none of them answers.
+/// Like [`ask_each`], but fails whenever no node answers.
 pub fn ask_all<T>(place: &Where, cluster: &Cluster) -> Result<Vec<Answer<T>>, String>
 where
     T: DeserializeOwned + Send,
@@ -110,7 +110,7 @@ pub fn answering(cluster: &Cluster) -> BTreeSet<Id> {
     }
 }
 
-/// Says `CHAINRING` and these words to a node.
+/// Sends a `CHAINRING` subcommand to a node.
 pub fn tell<T: FromRedisValue>(
     cluster: &Cluster,
     node: &NodeConfig,
@@ -128,8 +128,8 @@ pub fn tell<T: FromRedisValue>(
     })
 }
 
-/// Gives a node an operator's order: `CHAINRING` and these words. A node of another cluster that is
-/// at its address hears nothing of it: it would take the order for its own cluster.
+/// Sends an operator's `CHAINRING` subcommand. It checks the node's identity first, since a node of
+/// another cluster at that address would obey too.
 pub fn order(cluster: &Cluster, node: &NodeConfig, words: &[&str]) -> Result<(), String> {
     probe::<Value>(cluster, node).map_err(|failure| failure.why)?;
     tell(cluster, node, words)

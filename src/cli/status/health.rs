@@ -17,7 +17,7 @@ pub struct Reply<T> {
     common: Common,
 }
 
-/// What a node of any protocol says.
+/// The status fields that chains and rings share.
 #[derive(Clone, Debug, Deserialize)]
 struct Common {
     version: String,
@@ -101,7 +101,7 @@ impl Health {
         verdict
     }
 
-    /// The nodes' warnings, and that their users differ.
+    /// Returns the nodes' warnings, and one more if their users differ.
     pub fn warnings(&self, cluster: &Cluster) -> Vec<String> {
         let warnings = self.sentences(|health| &health.warnings);
         self.other_users(&cluster.users_fingerprint()).into_iter().chain(warnings).collect()
@@ -119,14 +119,15 @@ impl Health {
             })
         });
         let lines = groups.iter().map(|((version, is_exact), of)| match of.len() {
-            // Builds that cannot hear each other have called themselves 0.1.0.
+            // Incompatible builds share the version 0.1.0, so that number does not show that they
+            // match.
             all if all == cluster.nodes.len() && *is_exact => format!("all run version {version}"),
             _ => format!("version {version}: {}", nodes(of)),
         });
         lines.collect()
     }
 
-    /// That nodes cannot hear each other because of their wire versions, if so.
+    /// Returns a message if the nodes' wire versions differ.
     fn other_wires(&self) -> Option<String> {
         let groups = self.groups(|said| said.health.wire_version);
         let said = groups.iter().map(|(wire, of)| format!("{wire} at {}", nodes(of)));
@@ -139,11 +140,11 @@ impl Health {
         })
     }
 
-    /// That the nodes have other users than each other, or than the file of this fingerprint. A
+    /// Returns a warning if users differ between nodes, or from the file with this fingerprint. A
     /// file without users is not compared: the command line needs no hashes.
     fn other_users(&self, of_file: &str) -> Option<String> {
         let groups = self.groups(|said| said.health.users.clone());
-        // A node's fingerprint may go on with one of the users' channels.
+        // A node's fingerprint may have a suffix for the users' channels.
         let is_as_file = groups.keys().all(|users| users.starts_with(of_file));
         if groups.len() <= 1 && is_as_file {
             return None;
@@ -160,7 +161,7 @@ impl Health {
         ))
     }
 
-    /// The nodes by what they say, of those that say it.
+    /// Groups the nodes by `key`, and skips those without one.
     fn groups<K: Ord>(&self, key: impl Fn(&Common) -> Option<K>) -> BTreeMap<K, BTreeSet<u32>> {
         let mut groups = BTreeMap::<K, BTreeSet<u32>>::new();
         for (node, said) in &self.0 {
@@ -171,7 +172,7 @@ impl Health {
         groups
     }
 
-    /// Each sentence once, behind the nodes that report it.
+    /// Returns each distinct message, prefixed with the nodes that report it.
     fn sentences(&self, of: fn(&NodeHealth) -> &Vec<String>) -> Vec<String> {
         let mut reporters = BTreeMap::<&str, BTreeSet<u32>>::new();
         for (node, said) in &self.0 {
@@ -188,7 +189,7 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    /// Of nodes 1, 2, … that report this; `null` is a node of 0.1.0.
+    /// Builds the health from the replies of nodes 1, 2, …; `null` is a node of 0.1.0.
     fn health(nodes: &[Value]) -> Health {
         let read = |health: &Value| {
             let reply = match health {

@@ -1,20 +1,20 @@
-//! How nodes hear each other: whose datagrams do not come through, and whose files differ.
+//! Problems between nodes: rejected datagrams, and settings that differ.
 
 use chainring::status::{DifferenceStatus, LinkStatus, NodeStatus, RingNodeStatus};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};
 
-/// How long ago a datagram in trouble came that is worth a word still.
+/// Maximum age of a link problem that is still reported.
 const LATELY_MS: u64 = 60_000;
 
-/// How long ago one came of a trouble that goes on.
+/// Maximum age of a link problem that counts as ongoing.
 const GOES_ON_MS: u64 = 5_000;
 
 /// What is wrong between the nodes of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Links {
-    /// What the nodes' files have to say alike and do not: of each setting, which node says what.
+    /// The settings that should agree but differ: by name, then by value, the nodes that have it.
     pub differences: BTreeMap<String, BTreeMap<String, BTreeSet<u32>>>,
     /// The nodes whose disks are nearly full, so that nothing can be added.
     pub full: BTreeSet<u32>,
@@ -22,7 +22,7 @@ pub struct Links {
     pub links: BTreeMap<u32, Vec<LinkStatus>>,
 }
 
-/// What a node says of itself, whatever it runs.
+/// The parts of a node's status that this module needs, for either protocol.
 pub struct Said<'a> {
     node: u32,
     settings: &'a BTreeMap<String, String>,
@@ -46,8 +46,8 @@ impl<'a> From<&'a RingNodeStatus> for Said<'a> {
 }
 
 impl Links {
-    /// Puts together what the nodes say that answer. What one that does not answer has told others
-    /// counts, too.
+    /// Combines the nodes' replies, including the settings that unreachable nodes sent to their
+    /// peers.
     pub fn of<'a, T: Into<Said<'a>>>(answered: impl Iterator<Item = T>) -> Self {
         let answered: Vec<Said<'_>> = answered.map(T::into).collect();
         let mut found = Links::default();
@@ -75,7 +75,7 @@ impl Links {
     /// The nodes whose datagrams others refuse at present because of their wire version.
     pub fn of_other_versions(&self) -> BTreeSet<u32> {
         let links = self.links.values().flatten().filter(|link| link.last_ms_ago < GOES_ON_MS);
-        // Nodes of every version say it in these words.
+        // This text is the same in every version.
         let links = links.filter(|link| link.what.contains("of another version"));
         links.filter_map(|link| link.node).collect()
     }

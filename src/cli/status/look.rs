@@ -1,4 +1,4 @@
-//! One look at a cluster: asks the nodes, and asks again where one moment does not tell.
+//! Determines a cluster's status, and polls again if one sample is inconclusive.
 
 use super::absence::Absences;
 use super::ask::{Answer, Probed, probe, probe_each, refusal};
@@ -17,23 +17,23 @@ use std::fmt::Display;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// How often the nodes are asked meanwhile.
+/// The polling interval.
 const AGAIN: Duration = Duration::from_millis(100);
 
-/// How a cluster is at this moment.
+/// A cluster's current status.
 pub struct Look {
-    /// In a word.
+    /// Healthy, degraded or down.
     pub state: State,
-    /// In full.
+    /// The full report.
     pub text: String,
     /// The number of a node that answers.
     pub answering: Option<u32>,
 }
 
-/// Of each chain whose head has writes that are not committed, the index that is.
+/// The commit index of each chain whose head has uncommitted writes.
 pub type Waiting = BTreeMap<u32, u64>;
 
-/// What a look needs of the report of a protocol.
+/// The operations that the reports of chains and rings share.
 trait Survey: Display + Serialize {
     type Status: Clone + DeserializeOwned + Send;
 
@@ -51,7 +51,7 @@ trait Survey: Display + Serialize {
         Waiting::new()
     }
 
-    /// These chains have committed nothing for [`SETTLES`].
+    /// Marks these chains as stalled: they have committed nothing for [`SETTLES`].
     fn stall(&mut self, _chains: Waiting) {}
 
     /// Leaves out the nodes that have left: they are not missing. Each has a warning instead.
@@ -148,10 +148,10 @@ impl Survey for RingReport {
     }
 }
 
-/// Looks at a cluster whose file is in `base`, if that is known.
+/// Determines a cluster's status. `base` is the directory of its file, if known.
 ///
 /// # Errors
-/// When no node answers, and one turns this program away: then nothing is known.
+/// When no node answers and one refuses this program, so that the status is unknown.
 pub fn look(cluster: &Cluster, base: Option<&Path>, json: bool) -> Result<Look, Failure> {
     match cluster.protocol {
         Protocol::Chain => look_at::<Report>(cluster, base, json),
@@ -203,7 +203,7 @@ fn look_at<R: Survey>(cluster: &Cluster, base: Option<&Path>, json: bool) -> Res
         }
         waited = Some(waiting);
         std::thread::sleep(AGAIN);
-        // Not again those that took long to fail, or that count wrong passwords.
+        // Do not retry nodes that timed out, or that would count another wrong password.
         let before: Vec<_> = replies.into_iter().map(Result::err).collect();
         replies = probe_each(cluster, |at, node| match &before[at] {
             Some(failure) if !matches!(failure.cause, Cause::NotListening | Cause::Closed) => {
@@ -214,7 +214,7 @@ fn look_at<R: Survey>(cluster: &Cluster, base: Option<&Path>, json: bool) -> Res
     }
 }
 
-/// A report with its verdict, which is said first.
+/// A report with its verdict, which is printed first.
 #[derive(Serialize)]
 struct Said<R> {
     verdict: Verdict,
@@ -233,7 +233,7 @@ struct Said<R> {
 impl<R: Display + Serialize> Said<R> {
     fn text(&self, cluster: &Cluster, json: bool) -> String {
         if json {
-            // Numbers, words and lists of them: all have a JSON form.
+            // Serializing these plain values to JSON cannot fail.
             return serde_json::to_string_pretty(self).unwrap_or_default();
         }
         let mut lines = vec![self.verdict.to_string(), self.report.to_string().trim_end().into()];

@@ -1,4 +1,4 @@
-//! What the nodes of a cluster know together.
+//! The combined status of a cluster of chains.
 
 use super::links::Links;
 use crate::cli::common::addresses;
@@ -31,9 +31,9 @@ pub struct Chain {
     pub chain: u32,
     /// The number of the newest view that any node knows.
     pub epoch: u64,
-    /// How many copies it is to keep, as far as any node says.
+    /// Its `min-copies`, if any node reports it.
     pub min_copies: Option<usize>,
-    /// How many copies suffice by an operator's word.
+    /// The lower number of copies that an operator has allowed by a forced removal.
     pub allowed: Option<u32>,
     /// The nodes whose replicas are in that view, from head to tail, then the learner, then all
     /// others.
@@ -51,13 +51,13 @@ pub struct NodeOfChain {
     pub actor: u32,
     /// Where Redis clients connect.
     pub resp: Option<Address>,
-    /// Its part in the newest view.
+    /// Its role in the newest view.
     pub role: Role,
     /// Why it cannot be asked; `None` if it was.
     pub unreachable: Option<String>,
-    /// The version of the program that it runs, if it was asked.
+    /// The version of the program that it runs, if it answered.
     pub version: Option<String>,
-    /// What its replica shows, if it was asked.
+    /// What its replica shows, if it answered.
     pub replica: Option<Replica>,
 }
 
@@ -65,19 +65,19 @@ pub struct NodeOfChain {
 #[derive(Clone, Copy, Debug, Eq, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
-    /// When it is the only member.
+    /// The only member.
     HeadAndTail,
-    /// When updates enter there.
+    /// The first member, which takes the writes.
     Head,
-    /// When it has a predecessor and a successor.
+    /// A member with a predecessor and a successor.
     Middle,
-    /// When it is the last member.
+    /// The last member.
     Tail,
-    /// When it is being taught to become the next tail.
+    /// A node that is copying the data to become the next tail.
     Learner,
-    /// When it was a member at the beginning and is none.
+    /// An initial member that is no longer in the view.
     Removed,
-    /// When it joins later than the beginning, and is no member.
+    /// A node that was added later, and is not in the view.
     Outside,
 }
 
@@ -88,7 +88,7 @@ impl Role {
     }
 }
 
-/// What a replica shows.
+/// A replica's reported state.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Replica {
     /// The newest view that it has installed.
@@ -104,15 +104,14 @@ pub struct Replica {
     pub keys: u64,
     /// Of a learner: what it is doing.
     pub learning: Option<Learning>,
-    /// Of a learner: how many keys it holds of as many as the tail does, in percent, if the tail
-    /// can be asked.
+    /// A learner's key count as a percentage of the tail's, if the tail is reachable.
     pub learned: Option<u64>,
-    /// Whether its data are whole: not what a learner had got so far.
+    /// Whether its data is complete, and not a learner's partial copy.
     pub whole: bool,
     /// Whether a coordinator has heard that it wants to join.
     pub wants_to_join: bool,
-    /// Of one that is not in the view: the nodes whose coordinators do not hear it, so that it has
-    /// to wait.
+    /// For a replica outside the view: the nodes whose coordinators cannot hear it, which delays
+    /// its join.
     pub unheard_by: Vec<u32>,
 }
 
@@ -135,7 +134,7 @@ pub struct Coordinator {
     pub false_suspicions: u64,
 }
 
-/// What a node said, or why it did not.
+/// A node's status, or the error in fetching it.
 type Answer = Result<NodeStatus, String>;
 
 impl Report {
@@ -156,7 +155,7 @@ impl Report {
 }
 
 impl Chain {
-    /// Those that are in the newest view, from head to tail.
+    /// Returns the members of the newest view, from head to tail.
     pub fn members(&self) -> impl Iterator<Item = &NodeOfChain> {
         self.nodes.iter().filter(|place| place.role.is_member())
     }
@@ -215,8 +214,8 @@ pub(super) fn seat<'a, T>(cluster: &Cluster, answers: &'a [T], actor: u32) -> (u
     found.map_or((0, None), |(node, answer)| (node.id, Some(answer)))
 }
 
-/// The cluster whose first views are shown if no node answers. Where all first coordinators of a
-/// chain are forgotten, each node may be one.
+/// Returns the cluster whose initial views are shown if no node answers. If all initial
+/// coordinators of a chain are forgotten, every node counts as a possible one.
 pub(super) fn as_at_first(cluster: &Cluster) -> Cluster {
     let mut assumed = cluster.clone();
     for node in &mut assumed.nodes {
@@ -250,7 +249,7 @@ struct Known {
     head_received: Option<u64>,
     tail_keys: Option<u64>,
     joining: Vec<u32>,
-    /// Which replica is not heard by the coordinator of which node.
+    /// Pairs of a replica and a node whose coordinator cannot hear it.
     unheard: Vec<(u32, u32)>,
 }
 

@@ -1,4 +1,4 @@
-//! What the nodes of a ring know together, as data and in words.
+//! The combined status of a ring, as data and as text.
 
 use super::Answer;
 use super::links::Links;
@@ -23,33 +23,32 @@ pub struct RingReport {
     pub cluster: u64,
     /// The number of the newest view that any node knows.
     pub epoch: u64,
-    /// Whether everyone has what that view gives them.
+    /// Whether every node has the ranges that this view assigns to it.
     pub stable: bool,
-    /// How many replicas a key is to have.
+    /// The configured number of replicas of a key.
     pub replicas: u8,
-    /// How many it has: fewer, where the ring has not so many nodes.
+    /// The actual number, which is lower if the ring has too few nodes.
     pub copies: usize,
     /// Whether a node can leave before another one has joined.
     pub can_spare_one: bool,
-    /// How many ranges the circle has.
+    /// Number of token ranges.
     pub ranges: u64,
-    /// How many of them have newcomers in this view, which fetch before they vote.
+    /// Number of ranges that are moving to new replicas. Those must fetch the data before they
+    /// count in a quorum.
     pub ranges_moving: u64,
-    /// How many ranges newcomers have still to fetch, all nodes together.
+    /// Number of ranges still to be fetched, summed over all nodes.
     pub ranges_left: u64,
-    /// How many ranges have no majority, because of nodes that are gone, as a majority of the
-    /// coordinators has been told.
+    /// Number of ranges that have lost their quorum, according to a majority of the coordinators.
     pub without_majority: u64,
     /// The first thousand of them.
     pub lost_ranges: Vec<RingLostStatus>,
     /// The coordinators' nodes that could not be asked, and why.
     pub unasked: BTreeMap<u32, String>,
-    /// Whether a majority of the coordinators was asked: what fewer say may be their own isolation.
+    /// Whether a majority of the coordinators answered. A minority may itself be cut off.
     pub judged: bool,
-    /// How many ranges have no majority as the one coordinator says that holds most of them to be
-    /// lost.
+    /// The highest number of ranges without a quorum that any one coordinator reports.
     pub claimed: u64,
-    /// How many copies of keys are missing, as far as the nodes have found in comparing.
+    /// Number of missing copies of keys that replicas have found by comparing their data.
     pub copies_missing: u64,
     /// What is wrong between the nodes.
     #[serde(flatten)]
@@ -69,21 +68,21 @@ pub struct NodeOfRing {
     pub actor: u32,
     /// Where Redis clients connect.
     pub resp: Option<Address>,
-    /// Its part in the newest view.
+    /// Its role in the newest view.
     pub role: Role,
     /// Why it cannot be asked; `None` if it was.
     pub unreachable: Option<String>,
-    /// The version of the program that it runs, if it was asked.
+    /// The version of the program that it runs, if it answered.
     pub version: Option<String>,
-    /// The newest view that its replica has installed, if it was asked.
+    /// The newest view that its replica has installed, if it answered.
     pub epoch: Option<u64>,
     /// How many tokens it has.
     pub tokens: u64,
-    /// How much of the circle it is the first replica of, in percent.
+    /// The percentage of the token space for which it is the first replica.
     pub share: f64,
     /// How many ranges it has still to fetch.
     pub ranges_left: u64,
-    /// Of so many that its view gives it.
+    /// Total number of ranges that it must fetch in its view.
     pub ranges: u64,
     /// Whether a majority of the coordinators was told that it is gone.
     pub suspected: bool,
@@ -96,28 +95,28 @@ pub struct NodeOfRing {
     pub waits_for_newcomer: bool,
     /// What comparing with its other replicas has found; `None` if it was not asked.
     pub copies: Option<RingCopiesStatus>,
-    /// How much room its store takes on the disk, if it was asked.
+    /// How much room its store takes on the disk, if it answered.
     pub bytes: Option<u64>,
-    /// How many operations take turns at the hottest key at its gateway, if it was asked.
+    /// Number of operations queued for the busiest key at its gateway, if it answered.
     pub hottest: Option<usize>,
 }
 
-/// So many operations that take turns at one key are worth a word.
+/// Number of operations queued for one key from which the key is reported as hot.
 const HOT: usize = 10;
 
 /// A replica's part in the newest view.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
-    /// When it is in the ring, and stays there.
+    /// In the ring, and staying.
     Member,
-    /// When it fetches what it is to hold.
+    /// Fetching the ranges that it will hold.
     Joining,
-    /// When others fetch what it holds.
+    /// Handing its ranges to other nodes.
     Leaving,
-    /// When no client waits for it any more.
+    /// Force-removed, so operations no longer wait for it.
     GivenUp,
-    /// When it is in no ring.
+    /// Not in the ring.
     Outside,
 }
 
@@ -199,7 +198,7 @@ impl RingReport {
 
     /// A few of the ranges that have no majority.
     pub fn names_of_lost(&self) -> String {
-        /// So many are named in words; data has more.
+        /// Maximum number of ranges in the text output. JSON has more.
         const NAMED: usize = 3;
         let mut names: Vec<_> =
             self.lost_ranges.iter().take(NAMED).map(|range| range.upto.as_str()).collect();
@@ -209,8 +208,8 @@ impl RingReport {
         names.join(", ")
     }
 
-    /// Why nothing can be judged of which nodes are gone; `None` where a majority of the
-    /// coordinators was asked.
+    /// Explains why the lost nodes cannot be determined; `None` if a majority of the coordinators
+    /// answered.
     pub fn cannot_judge(&self) -> Option<String> {
         if self.judged {
             return None;
@@ -242,8 +241,8 @@ impl RingReport {
     }
 }
 
-/// What the coordinators say. Each may be wrong, or isolated: what a majority of all of them says
-/// counts.
+/// The coordinators' reports. Any one may be wrong or cut off, so only a majority of all
+/// coordinators counts.
 struct Heard<'a> {
     majority: usize,
     asked: Vec<&'a RingCoordinatorStatus>,
@@ -265,7 +264,7 @@ impl<'a> Heard<'a> {
         Heard { majority, asked, unasked }
     }
 
-    /// What a majority names.
+    /// Returns the items that a majority of the coordinators reports.
     fn agreed<T: Ord>(&self, named: impl Fn(&'a RingCoordinatorStatus) -> Vec<T>) -> BTreeSet<T> {
         let mut votes = BTreeMap::<T, usize>::new();
         for one in self.asked.iter().flat_map(|one| named(one)) {
@@ -279,14 +278,16 @@ impl<'a> Heard<'a> {
         self.agreed(|one| one.suspects.clone())
     }
 
-    /// A majority says that it is so many, or more.
+    /// Returns the highest count of ranges without a quorum that a majority of the coordinators
+    /// confirms.
     fn without_majority(&self) -> u64 {
         let mut counts: Vec<_> = self.asked.iter().map(|one| one.without_majority).collect();
         counts.sort_unstable_by(|one, other| other.cmp(one));
         counts.get(self.majority - 1).copied().unwrap_or(0) // of none the majority is one
     }
 
-    /// The nodes that a majority names, and which of them a majority holds to be gone.
+    /// Returns the ranges that a majority reports as lost, each with its replicas that a majority
+    /// suspects.
     fn lost_ranges(&self) -> Vec<RingLostStatus> {
         let agreed = self.agreed(|one| {
             one.lost_ranges.iter().map(|range| range.upto.as_str()).collect::<Vec<_>>()
@@ -424,17 +425,17 @@ impl NodeOfRing {
         self.role != Role::Outside
     }
 
-    /// Whether clients wait for it: it is one of those that hold the ring's keys.
+    /// Returns whether the node holds keys, so that operations depend on it.
     pub fn is_holder(&self) -> bool {
         matches!(self.role, Role::Member | Role::Leaving)
     }
 
-    /// Whether no client waits for it any more.
+    /// Returns whether the node was force-removed.
     pub fn is_given_up(&self) -> bool {
         self.role == Role::GivenUp
     }
 
-    /// Whether others fetch what it holds.
+    /// Returns whether the node is handing its ranges to others.
     pub fn is_leaving(&self) -> bool {
         self.role == Role::Leaving
     }
@@ -595,7 +596,7 @@ ring, epoch 7 (joint): 2 members, 3 replicas per key, 257 ranges
         cluster.expect("a cluster file")
     }
 
-    /// What a node of that ring says if it holds these nodes to be gone.
+    /// Builds the status of a node that suspects the nodes in `gone`.
     fn status(node: u32, gone: &[u32], setting: &str) -> Answer<RingNodeStatus> {
         let view = RingViewStatus::from(&ring_of_three().first_ring());
         let lost = RingLostStatus { upto: "00aa".to_string(), gone: gone.to_vec() };
@@ -626,8 +627,7 @@ ring, epoch 7 (joint): 2 members, 3 replicas per key, 257 ranges
         })
     }
 
-    /// Of three coordinators one is isolated, holds all other nodes to be gone, and its file says
-    /// something else.
+    /// One of three coordinators is cut off, suspects all other nodes, and has a different setting.
     #[test]
     fn one_isolated_node_is_not_believed() {
         let cluster = ring_of_three();

@@ -1,5 +1,4 @@
-//! How a cluster is, in a word and an exit code: what a probe, a script and a tired operator look
-//! at first.
+//! Summarizes a cluster's status as one word and an exit code.
 //!
 //! *Healthy*: every node of the cluster file does what it is there for. *Degraded*: clients are
 //! served, and something is missing; the sentence says what the next failure costs. With a disk
@@ -25,16 +24,16 @@ use std::time::Duration;
 /// node.
 pub const SETTLES: Duration = Duration::from_secs(3);
 
-/// How a cluster is.
+/// A cluster's state, with its reason.
 #[derive(Clone, Debug, Eq, PartialEq, Serialize)]
 pub struct Verdict {
-    /// In a word.
+    /// Healthy, degraded or down.
     pub state: State,
     /// Why, and what to do.
     pub why: String,
 }
 
-/// How a cluster is, the better first.
+/// A cluster's state, from best to worst.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
@@ -64,7 +63,7 @@ impl Display for Verdict {
     }
 }
 
-/// So many of so many that there should be, and so many that are needed.
+/// The live, total and required numbers of copies or coordinators.
 #[derive(Clone, Copy, Debug)]
 struct Count {
     live: usize,
@@ -95,7 +94,7 @@ impl Count {
     }
 }
 
-/// The worst of several, with the names of what they are of.
+/// Combines named verdicts into one with the worst state.
 fn worst(verdicts: Vec<(String, Verdict)>) -> Verdict {
     let state = verdicts.iter().map(|(_, verdict)| verdict.state).max();
     let state = state.unwrap_or(State::Healthy);
@@ -112,7 +111,7 @@ fn worst(verdicts: Vec<(String, Verdict)>) -> Verdict {
 }
 
 impl Report {
-    /// How the cluster is.
+    /// Returns the cluster's verdict.
     pub fn verdict(&self, cluster: &Cluster, absent: &Absences) -> Verdict {
         let verdict = worst(
             (self.chains.iter())
@@ -131,7 +130,7 @@ impl Report {
     }
 }
 
-/// Of a chain that commits nothing, and is like this otherwise.
+/// Returns the verdict on a stalled chain, and appends the reason of its `otherwise` verdict.
 fn stalled(committed: u64, otherwise: &Verdict) -> Verdict {
     let why = format!(
         "writes are stalled: nothing has been committed after index {committed} for {} s. Check \
@@ -143,7 +142,7 @@ fn stalled(committed: u64, otherwise: &Verdict) -> Verdict {
 }
 
 impl Links {
-    /// What is not well, whatever else is.
+    /// Returns the problems that are reported with any verdict.
     fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         if !self.differences.is_empty() {
@@ -174,7 +173,7 @@ impl Links {
 }
 
 impl Chain {
-    /// On how many disks it acknowledges nothing less than.
+    /// Returns the minimum number of disks that an acknowledged write is on.
     pub fn least_copies(&self, cluster: &Cluster) -> usize {
         let kept = self.min_copies.unwrap_or_else(|| cluster.copies(self.chain));
         self.allowed.map_or(kept, |allowed| kept.min(allowed as usize)).max(1)
@@ -249,7 +248,8 @@ impl Chain {
 }
 
 impl Count {
-    /// Returns the advice for lost disks, with so many coordinators. It needs a node that answers.
+    /// Returns the advice for lost disks, given this count of coordinators. It needs a node that
+    /// answers.
     fn last_resort(self, is_asked: bool) -> &'static str {
         match (is_asked && self.of > 0, self.is_enough()) {
             (false, _) => "",
@@ -258,7 +258,7 @@ impl Count {
         }
     }
 
-    /// Of coordinators.
+    /// Describes this count as one of coordinators.
     fn words(self) -> String {
         match self.of {
             0 => "no coordinators".to_string(),
@@ -301,7 +301,7 @@ fn degraded(counts: &str, what: &str, copies: Count, deciding: Count, notes: &[S
     Verdict { state: State::Degraded, why }
 }
 
-/// Whether the failure of one more, which may be a copy and a coordinator at once, is one too many.
+/// Returns whether one more failed node, which may be both a copy and a coordinator, stops writes.
 fn next_failure_stops(copies: Count, deciding: Count) -> bool {
     copies.spare() == 0 || (deciding.of > 0 && deciding.spare() == 0)
 }
@@ -320,7 +320,7 @@ fn down(counts: &str, copies: Count, deciding: Count, remedy: &str) -> Verdict {
 }
 
 impl RingReport {
-    /// How the ring is.
+    /// Returns the ring's verdict.
     pub fn verdict(&self, absent: &Absences) -> Verdict {
         let deciding = Count::of_coordinators(&self.coordinators, absent);
         let members = || self.nodes.iter().filter(|place| place.role != ring::Role::Outside);
@@ -343,10 +343,10 @@ impl RingReport {
         let counts = format!("{of} of {}, {}", count(all, "node", "nodes"), deciding.words());
         let replicas = usize::from(self.replicas).min(all);
         let majority = replicas / 2 + 1;
-        // Of the keys that have lost most: those of which every node that is gone holds a copy.
+        // Assume the worst case: a key that had a copy on every missing node.
         let copies =
             Count { live: replicas.saturating_sub(missing), of: replicas, needed: majority };
-        // Where a majority of the coordinators cannot be asked, the nodes that are gone say enough.
+        // Without a majority of the coordinators to ask, judge by the unreachable nodes.
         if self.without_majority > 0 || of < majority || !self.judged && !copies.is_enough() {
             let what = match self.without_majority {
                 0 => "some keys have".to_string(),

@@ -1,4 +1,4 @@
-//! A report in words.
+//! Formats a status report as text.
 
 use super::report::{Chain, Coordinator, NodeOfChain, Replica, Report, Role};
 use crate::cli::common::plural::count;
@@ -11,7 +11,7 @@ impl Display for Report {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         for chain in &self.chains {
             write!(f, "{chain}")?;
-            // Where a chain stands still, suspicions are a result of that.
+            // In a stalled chain, suspicions are only a symptom.
             if !self.stalled.contains_key(&chain.chain) {
                 chain.write_suspicions(f)?;
             }
@@ -36,25 +36,25 @@ impl Display for Chain {
     }
 }
 
-/// These nodes, as a sentence names them.
+/// Formats node numbers for use in a sentence.
 pub(super) fn nodes(ids: &BTreeSet<u32>) -> String {
     let ids: Vec<_> = ids.iter().map(u32::to_string).collect();
     format!("node{} {}", if ids.len() == 1 { "" } else { "s" }, ids.join(", "))
 }
 
-/// What is to be said of these nodes, of one or of several; nothing of none.
+/// Returns a note on these nodes in the singular or plural, or `None` if there are none.
 pub(super) fn note(ids: &BTreeSet<u32>, one: &str, several: &str) -> Option<String> {
     let what = if ids.len() == 1 { one } else { several };
     (!ids.is_empty()).then(|| format!("{} {what}", nodes(ids)))
 }
 
-/// What to think of a view that no node of it was asked about.
+/// Returns the caveat for a view none of whose nodes answered.
 pub(super) fn unheard(is_so: bool) -> &'static str {
     if is_so { "; none of its nodes answers, so it may have changed since" } else { "" }
 }
 
 impl Chain {
-    /// How many copies there are, of as many as are to be kept.
+    /// Writes the number of copies, and `min-copies`.
     fn write_copies(&self, f: &mut Formatter<'_>, members: usize) -> fmt::Result {
         let Some(least) = self.min_copies else { return Ok(()) };
         write!(f, "  {}, min-copies = {least}", count(members, "copy", "copies"))?;
@@ -73,7 +73,7 @@ impl Chain {
         writeln!(f)
     }
 
-    /// Whether views change too easily.
+    /// Writes a note on false suspicions, which cause needless view changes.
     fn write_suspicions(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let wrong: u64 = self.coordinators.iter().map(|it| it.false_suspicions).sum();
         if wrong >= 3 {
@@ -87,15 +87,15 @@ impl Chain {
     }
 }
 
-/// What is said of a node.
+/// A node's line in the report.
 pub(super) struct Row {
-    /// Its part in the newest view.
+    /// Its role in the newest view.
     pub role: String,
     /// Its number; `None` for an actor that is not in the cluster file.
     pub node: Option<u32>,
     /// The `Id` of its replica.
     pub actor: u32,
-    /// How it is.
+    /// The node's state, as text.
     pub said: String,
 }
 
@@ -330,7 +330,7 @@ chain 1, epoch 7: 2 members
         assert!(!stalled.to_string().contains("`suspect`"), "{stalled}");
     }
 
-    /// A node that does not answer has told another one what its file says.
+    /// An unreachable node's settings are known from a peer.
     #[test]
     fn files_that_differ_and_links_in_trouble_are_named() {
         let newest = view(7, &[1, 2, 3], None);

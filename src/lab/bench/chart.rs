@@ -5,9 +5,9 @@ use plotters::prelude::*;
 
 /// What a chart shows.
 pub struct Chart {
-    /// What the cases differ in.
+    /// The label of the x axis.
     pub across: &'static str,
-    /// What the lines show.
+    /// The label of the y axis.
     pub up: &'static str,
     /// The cases, from left to right.
     pub cases: Vec<String>,
@@ -49,7 +49,7 @@ impl Chart {
             .x_label_area_size(44)
             .y_label_area_size(76)
             .build_cartesian_2d(-0.25..last + 0.25, 0.0..(highest * 1.05).max(f64::MIN_POSITIVE))?;
-        // A mark stands below each case and nowhere else.
+        // Label the axis only at the cases.
         let case = |at: &f64| {
             let is_case = (at.round() - at).abs() < 1e-6 && *at > -0.5;
             is_case
@@ -88,7 +88,7 @@ impl Chart {
     }
 }
 
-/// A number as a mark of an axis.
+/// Formats a number as an axis label.
 fn number(value: f64) -> String {
     match value {
         value if value >= 10_000.0 => format!("{:.0}k", value / 1000.0),

@@ -118,7 +118,7 @@ impl Machines for Nodes {
 impl Losses {
     /// Runs all cases at the same time, each on a store of its own, with faults of this length.
     pub fn run(length: Duration, dir: &Path) -> Result<Self, String> {
-        // A Redis that is not installed is known before anything has started.
+        // Fail before starting anything if Redis is not installed.
         sentinel::program()?;
         let cases = thread::scope(|scope| {
             let mut threads = Vec::new();
@@ -183,9 +183,8 @@ impl Case {
     }
 }
 
-/// Of the increments with these replies, how many are not in a counter that ends at `last`. Each
-/// number up to it stands for one increment. A lost one whose number went to an unacknowledged one
-/// is not counted.
+/// Counts the acknowledged increments, given by their replies, that a counter ending at `last` has
+/// lost. It misses a lost one whose number was reused by an unacknowledged increment.
 fn lost_increments(counts: &[u64], last: u64) -> usize {
     let kept: std::collections::HashSet<_> =
         counts.iter().filter(|count| **count <= last).collect();

@@ -1,5 +1,5 @@
-//! The load generator beside redis-benchmark, against one Redis that keeps nothing: this shows that
-//! the figures of a benchmark are those of the store, and not the limit of the generator.
+//! Compares the load generator with redis-benchmark, on one Redis without persistence. This shows
+//! whether the generator limits a benchmark's figures.
 
 use super::load::{End, Load};
 use super::machine::{Machine, Watch};
@@ -14,10 +14,10 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-/// How many clients there are, one number after the other.
+/// The client counts to measure.
 const CLIENTS: [usize; 3] = [1, 50, 256];
 
-/// Both, under the same loads.
+/// The results of both generators under the same loads.
 #[derive(Debug, Serialize)]
 pub struct Comparison {
     machine: Machine,
@@ -41,17 +41,17 @@ struct Pair {
     theirs: Driven,
 }
 
-/// What a load generator has driven.
+/// One generator's result in one round.
 #[derive(Clone, Copy, Debug, Serialize)]
 struct Driven {
     /// Operations a second.
     per_second: f64,
-    /// What it computed for one, in microseconds.
+    /// The generator's CPU time per operation, in microseconds.
     cpu_us: f64,
 }
 
 impl Comparison {
-    /// Compares both, so many times, for so many seconds each.
+    /// Runs both generators for `rounds` rounds.
     pub fn run(watch: Watch, load: &Load, rounds: u32, dir: &Path) -> Result<Self, String> {
         let mut system = System::redis_alone(&dir.join("redis"))?;
         system.fill(load.keys, load.value)?;

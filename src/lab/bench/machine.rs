@@ -1,4 +1,4 @@
-//! The machine that a benchmark ran on: its figures say nothing without it.
+//! Describes the machine that a benchmark ran on.
 
 use super::measure::Usage;
 use serde::Serialize;
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 /// A machine, and what else it did during the benchmark.
 #[derive(Debug, Serialize)]
 pub struct Machine {
-    /// What the processor calls itself.
+    /// The processor's model name.
     pub processor: String,
     /// How many cores there are for everything, the load generator too.
     pub cores: usize,
@@ -30,22 +30,22 @@ pub struct Machine {
     pub unix_time: u64,
 }
 
-/// A machine while a benchmark runs on it.
+/// Measures other work on the machine during a benchmark.
 pub struct Watch {
     machine: Machine,
     since: Instant,
-    /// What others had computed then.
+    /// The CPU time of other processes at the start.
     others: Option<Duration>,
 }
 
 /// How often a write is synced to learn how long that takes.
 const SYNCS: usize = 101;
 
-/// From so many cores on, other work has cost more than a store may gain by luck.
+/// Other work, in cores, from which the figures count as invalid.
 const BUSY: f64 = 0.25;
 
 impl Watch {
-    /// Looks at this machine, and at the disk that this directory is on.
+    /// Records the machine's properties, and measures the sync time in `dir`.
     pub fn begin(dir: &Path) -> Result<Self, String> {
         let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
         let field = |text: &str, name: &str| -> Option<String> {
@@ -98,7 +98,7 @@ impl fmt::Display for Machine {
     }
 }
 
-/// How long a small write takes to be synced there.
+/// Measures how long a small write in `dir` takes to sync.
 fn sync(dir: &Path) -> std::io::Result<Duration> {
     let path = dir.join("sync");
     let mut file = File::create(&path)?;

@@ -1,4 +1,4 @@
-//! What a run has shown, of the store and of what it cost.
+//! The throughput, latency and resource use of a round.
 
 use super::load::Taken;
 use hdrhistogram::Histogram;
@@ -6,7 +6,7 @@ use serde::Serialize;
 use std::fs;
 use std::time::Duration;
 
-/// What one run of one store has shown.
+/// The result of one round on one store.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Round {
     /// Operations a second.
@@ -15,11 +15,11 @@ pub struct Round {
     pub reads: Option<Latency>,
     /// How long writes took.
     pub writes: Option<Latency>,
-    /// What all nodes together computed for an operation, in microseconds.
+    /// CPU time of all nodes per operation, in microseconds.
     pub nodes_cpu_us: f64,
-    /// What the load generator computed for one.
+    /// CPU time of the load generator per operation, in microseconds.
     pub client_cpu_us: f64,
-    /// The memory of all nodes together that is no file's, in MiB, at the end.
+    /// Anonymous memory of all nodes at the end, in MiB.
     pub memory_mib: f64,
     /// How many writes were answered, those of the warm-up included.
     #[serde(skip)]
@@ -29,20 +29,20 @@ pub struct Round {
 /// How long operations took, in milliseconds.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Latency {
-    /// Half took at most so long.
+    /// The median.
     pub p50: f64,
-    /// Nine of ten.
+    /// The 90th percentile.
     pub p90: f64,
-    /// 99 of a hundred.
+    /// The 99th percentile.
     pub p99: f64,
-    /// 999 of a thousand.
+    /// The 99.9th percentile.
     pub p999: f64,
     /// The longest.
     pub max: f64,
 }
 
 impl Round {
-    /// What a run has shown whose nodes have used so much before and after.
+    /// Computes a round's result from its samples, and the nodes' resource use before and after.
     pub fn new(taken: &Taken, before: Usage, after: Usage) -> Result<Self, String> {
         let operations = (taken.reads.len() + taken.writes.len()) as f64;
         if operations == 0.0 {
@@ -82,7 +82,7 @@ impl Latency {
     }
 }
 
-/// The least, the middle and the largest of several numbers.
+/// The minimum, median and maximum of several numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Spread {
     /// The least.
@@ -94,7 +94,7 @@ pub struct Spread {
 }
 
 impl Spread {
-    /// Of at least one number.
+    /// Summarizes `numbers`, which must not be empty.
     pub fn of(numbers: impl Iterator<Item = f64>) -> Self {
         let mut all: Vec<_> = numbers.collect();
         all.sort_by(f64::total_cmp);
@@ -103,30 +103,30 @@ impl Spread {
     }
 }
 
-/// What processes have used.
+/// The resource use of some processes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Usage {
-    /// How long they have computed, all threads together.
+    /// CPU time of all threads.
     pub cpu: Duration,
-    /// How many bytes of memory they have that are no file's.
+    /// Anonymous memory, in bytes.
     pub memory: u64,
 }
 
 impl Usage {
-    /// What children of this process have computed that have ended and were waited for.
+    /// Returns the CPU time of this process's reaped children.
     pub fn of_ended_children() -> Duration {
         in_time(ticks(std::process::id(), CHILDREN).unwrap_or(0))
     }
 
-    /// What the machine has computed since it started, but not for this process, nor for children
-    /// of it that have ended and were waited for. `None` if the system does not say.
+    /// Returns the machine's CPU time since boot, without that of this process and its reaped
+    /// children. `None` if the system does not report it.
     pub fn of_others() -> Option<Duration> {
         let all = busy_ticks(&fs::read_to_string("/proc/stat").ok()?);
         let ours = ticks(std::process::id(), OWN)? + ticks(std::process::id(), CHILDREN)?;
         (all > 0).then(|| in_time(all.saturating_sub(ours)))
     }
 
-    /// What these processes have used until now. One that has ended counts for nothing.
+    /// Sums the resource use of these processes, and skips those that have exited.
     pub fn of(processes: &[u32]) -> Self {
         let own = processes.iter().filter_map(|process| ticks(*process, OWN));
         Usage {
@@ -136,21 +136,21 @@ impl Usage {
     }
 }
 
-/// Where a process' times stand in what the system says of it: its own, and its children's.
+/// Positions in `/proc/PID/stat` of a process's own CPU times, and of its children's.
 const OWN: usize = 11;
 const CHILDREN: usize = 13;
 
-/// How long a process has computed, in the ticks of the system's clock.
+/// Returns a process's CPU time, in clock ticks.
 fn ticks(process: u32, place: usize) -> Option<u64> {
     let text = fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
-    // Behind the program's name, which may hold anything.
+    // Skip the program's name, which may contain spaces and parentheses.
     let (_, fields) = text.rsplit_once(')')?;
     let mut times = fields.split_whitespace().skip(place);
     let (user, system): (u64, u64) = (times.next()?.parse().ok()?, times.next()?.parse().ok()?);
     Some(user + system)
 }
 
-/// In how many ticks a core was not free, by the text of `/proc/stat`.
+/// Sums the busy ticks in the text of `/proc/stat`.
 fn busy_ticks(text: &str) -> u64 {
     // User, nice, system, interrupts of both kinds, and what was stolen; not idle, nor waiting.
     const BUSY: [usize; 6] = [1, 2, 3, 6, 7, 8];
@@ -158,12 +158,12 @@ fn busy_ticks(text: &str) -> u64 {
     BUSY.iter().filter_map(|place| all.get(*place)?.parse::<u64>().ok()).sum()
 }
 
-/// So many ticks as time.
+/// Converts clock ticks to a duration.
 fn in_time(ticks: u64) -> Duration {
     Duration::from_secs_f64(ticks as f64 / rustix::param::clock_ticks_per_second() as f64)
 }
 
-/// How much memory a process has that is no file's, in bytes.
+/// Returns a process's anonymous memory, in bytes.
 fn memory(process: u32) -> Option<u64> {
     let text = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
     let line = text.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;

@@ -1,4 +1,4 @@
-//! A cluster of ours beside its peer: the faster of Redis and Valkey under that load.
+//! Compares a Chainring cluster with its peer: the faster of Redis and Valkey under that load.
 
 use super::measure::{Round, Spread};
 use chainring_proofs::checker::run::grouped;

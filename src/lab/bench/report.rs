@@ -1,4 +1,4 @@
-//! What a benchmark says: tables for people, and the same as data.
+//! A benchmark's results, as tables and as JSON.
 
 use super::chart::Chart;
 use super::load::Load;
@@ -35,11 +35,11 @@ pub struct Settings {
     pub value: usize,
     /// How many operations a client has under way.
     pub pipeline: usize,
-    /// How many operations are due a second, if not as many as are answered.
+    /// The fixed request rate per second. Without it, clients send as fast as they get replies.
     pub rate: Option<u32>,
     /// How often each store was measured, in turn with the others.
     pub rounds: u32,
-    /// How long each time.
+    /// The length of a round.
     pub seconds: f64,
     /// Whether the chains' retained logs were filled first.
     pub fill_log: bool,
@@ -54,19 +54,19 @@ pub struct Settings {
 pub struct Store {
     /// Its name in tables.
     pub name: String,
-    /// What it is, and what its answers mean.
+    /// A description of the store and its guarantees.
     pub what: String,
-    /// Whether it is a cluster of ours.
+    /// Whether it is a Chainring cluster.
     pub is_ours: bool,
     /// Whether it is Redis or Valkey.
     #[serde(skip)]
     pub may_be_peer: bool,
-    /// What all its nodes together computed while nothing was asked, in hundredths of a core.
+    /// CPU use of all its nodes while idle, in percent of a core.
     pub idle_percent: f64,
 }
 
 impl Store {
-    /// A store that computes so much while it is idle.
+    /// Describes `system`, with its idle CPU use.
     pub fn new(system: &System, idle_percent: f64) -> Self {
         let System { name, what, is_ours, .. } = system;
         Store {
@@ -89,7 +89,7 @@ impl fmt::Display for Store {
 /// One load, put on each store in turn.
 #[derive(Debug, Serialize)]
 pub struct Case {
-    /// How many of a hundred operations were reads.
+    /// The percentage of reads.
     pub reads: u8,
     /// The only command that was sent, with `--commands`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -100,9 +100,9 @@ pub struct Case {
     pub pipeline: usize,
     /// How many keys they used.
     pub keys: u64,
-    /// What each store has shown, in the order of the stores.
+    /// Each store's results, in the order of the stores.
     pub rounds: Vec<Vec<Round>>,
-    /// How many times as many operations a second each of ours had as each of the others.
+    /// The throughput of each Chainring cluster relative to each other store.
     pub ratios: Vec<Ratio>,
     /// The faster of Redis and Valkey, if one took part.
     pub peer: Option<String>,
@@ -110,15 +110,15 @@ pub struct Case {
     pub disk_bytes_per_write: Vec<Option<f64>>,
 }
 
-/// What is looked at of a round.
+/// Extracts one figure from a round.
 type Of<T> = fn(&Round) -> T;
 
 /// Two stores compared round by round: in each, one ran right after the other.
 #[derive(Debug, Serialize)]
 pub struct Ratio {
-    /// The store of ours.
+    /// The name of the Chainring cluster.
     pub of: String,
-    /// The other.
+    /// The name of the store that it is compared with.
     pub to: String,
     /// The ratio of their operations a second, over the rounds.
     #[serde(flatten)]
@@ -126,7 +126,7 @@ pub struct Ratio {
 }
 
 impl Case {
-    /// The case of these rounds, during which each store wrote so many bytes to disk.
+    /// Builds a case from each store's rounds, and the bytes that it wrote to disk during them.
     pub fn new(
         load: &Load,
         stores: &[Store],
@@ -141,7 +141,7 @@ impl Case {
                 ratios.push(Ratio { of: ours.name.clone(), to: other.name.clone(), spread });
             }
         }
-        // What was written before a round of pops is among the bytes.
+        // Pops get no figure, since their disk bytes include refilling the collection.
         let is_alone = load.command.and_then(Command::filled_by).is_none();
         let per_write = |(rounds, bytes): (&Vec<Round>, &Option<u64>)| {
             let written: u64 = rounds.iter().map(|round| round.written).sum();
@@ -155,7 +155,7 @@ impl Case {
         Case { reads, command, clients, pipeline, keys, rounds, ratios, peer, disk_bytes_per_write }
     }
 
-    /// What its share of reads is called, or its command.
+    /// Returns the case's title: its share of reads, or its command.
     pub fn title(&self) -> String {
         match (self.command, self.reads) {
             (Some(command), _) => command.name(),
@@ -165,7 +165,7 @@ impl Case {
         }
     }
 
-    /// Its number of clients, and what else it has that is not in the settings.
+    /// Returns the case's label: its number of clients, and whatever differs from `settings`.
     pub fn label(&self, settings: &Settings) -> String {
         let Case { clients, pipeline, keys, .. } = *self;
         match (pipeline == settings.pipeline, keys == settings.keys) {
@@ -234,7 +234,7 @@ impl Case {
 }
 
 impl Report {
-    /// The cases with each share of reads: what to call them, and the cases.
+    /// Groups the cases by share of reads, with a title for each group.
     fn shares(&self) -> impl Iterator<Item = (String, &[Case])> {
         let shares = self.cases.chunk_by(|one, next| one.title() == next.title());
         shares.map(|cases| (cases[0].title(), cases))
@@ -250,7 +250,7 @@ impl Report {
         Table { heads: cases[0].heads(&self.stores), rows: rows.collect() }
     }
 
-    /// A row for each load and each cluster of ours; `None` without a peer.
+    /// A row for each load and each Chainring cluster; `None` without a peer.
     fn beside_peers(&self) -> Option<Table> {
         let mut rows = Vec::new();
         for case in &self.cases {

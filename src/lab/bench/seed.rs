@@ -1,5 +1,5 @@
-//! The experiment that this project began with: what chains of several lengths answer while more
-//! and more of the operations are updates, by which node answers the reads.
+//! `bench --preset read-policies`: throughput under each read policy, for chains of several lengths
+//! and a growing share of writes.
 
 use super::chart::Chart;
 use super::load::{End, Load};
@@ -23,14 +23,14 @@ const CHAINS: [u32; 3] = [2, 5, 10];
 const CLIENTS: usize = 25;
 const OPERATIONS: u64 = 500;
 
-/// Of a hundred operations, how many are updates.
+/// The percentages of writes to measure.
 const UPDATES: std::ops::RangeInclusive<u8> = 0..=50;
 const STEP: usize = 5;
 
-/// What the reads are called, and the policy that makes them so.
+/// Each kind of read: its name in the report, and its `read-policy`.
 const READS: [(&str, &str); 3] = [("strong", "tail"), ("apportioned", "any"), ("weak", "eventual")];
 
-/// What the experiment has shown.
+/// The results of the experiment.
 #[derive(Debug, Serialize)]
 pub struct Experiment {
     machine: Machine,
@@ -40,14 +40,14 @@ pub struct Experiment {
     chains: Vec<Chain>,
 }
 
-/// What it has shown of one chain.
+/// The results for one chain length.
 #[derive(Debug, Serialize)]
 struct Chain {
     nodes: u32,
     points: Vec<Point>,
 }
 
-/// What a chain did at one share of updates.
+/// The results for one share of writes.
 #[derive(Debug, Serialize)]
 struct Point {
     updates: u8,
@@ -57,7 +57,7 @@ struct Point {
 }
 
 impl Experiment {
-    /// Carries it out, each point so many times, with the stores in this directory.
+    /// Runs the experiment, with `rounds` rounds for each point and the stores in `dir`.
     pub fn run(
         watch: Watch,
         (keys, value): (u64, usize),
@@ -100,7 +100,7 @@ impl Experiment {
         Ok(Experiment { machine: watch.end(), keys, value, rounds, chains })
     }
 
-    /// What all of it has in common, in a paragraph.
+    /// Describes the settings that all points share.
     fn setting(&self) -> String {
         format!(
             "{CLIENTS} clients with {OPERATIONS} operations each on {} keys with values of {} bytes; operations a \

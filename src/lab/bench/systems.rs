@@ -1,4 +1,4 @@
-//! The stores that are measured: clusters of ours and of others, as processes on this machine.
+//! Runs the measured stores, Chainring and others, as local processes.
 
 mod etcd;
 pub mod redis;
@@ -42,7 +42,7 @@ pub enum Other {
 }
 
 impl Other {
-    /// These, with `peers` replaced by those that are installed.
+    /// Returns `others`, with `peers` replaced by whichever of Redis and Valkey are installed.
     pub fn resolve(others: &[Other]) -> Vec<Other> {
         let mut all: Vec<_> = others.iter().copied().filter(|it| *it != Other::Peers).collect();
         if others.contains(&Other::Peers) {
@@ -73,19 +73,20 @@ pub enum Network {
 pub struct System {
     /// Its name in tables.
     pub name: String,
-    /// What it is, and what its answers mean.
+    /// A description of the store and its guarantees.
     pub what: String,
-    /// Whether it is a cluster of ours that the others are compared with.
+    /// Whether it is a Chainring cluster that the others are compared with.
     pub is_ours: bool,
     speech: Speech,
     doors: Vec<SocketAddr>,
     processes: Running,
 }
 
-/// What a store speaks.
+/// A store's client protocol.
 #[derive(Clone, Copy, Debug)]
 enum Speech {
-    /// Redis' protocol; after the writes of a batch, so many replicas are waited for.
+    /// Redis's protocol. With `wait`, each batch of writes ends with a `WAIT` for that many
+    /// replicas.
     Resp {
         wait: Option<u32>,
     },
@@ -99,11 +100,11 @@ enum Running {
     Others(Servers),
 }
 
-/// How long a store may take until it carries out operations.
+/// Maximum time until a started store serves.
 const START_TIME: Duration = Duration::from_secs(60);
 
 impl System {
-    /// Starts a cluster of ours with its data in this directory.
+    /// Starts a Chainring cluster with its data in this directory.
     pub fn ours(
         protocol: Protocol,
         nodes: u32,
@@ -113,7 +114,7 @@ impl System {
         Self::of(&prepare((protocol, nodes), network, |_| (), dir)?, How::default(), dir)
     }
 
-    /// Starts the same with the nodes of another build, to be compared with.
+    /// Starts a cluster from another build of Chainring, for comparison.
     pub fn before(
         program: &Path,
         (protocol, nodes): (Protocol, u32),
@@ -159,7 +160,8 @@ impl System {
         })
     }
 
-    /// Starts a store of others, in the same way.
+    /// Starts a store that `--against` names, with its data in `dir`: another product, or a variant
+    /// of the chain.
     pub fn other(which: Other, network: Network, dir: &Path) -> Result<Self, String> {
         let how = How { trace: which == Other::Traced, ..How::default() };
         let variant = |name, change| Self::variant(name, (change, how), network, dir);
@@ -173,7 +175,7 @@ impl System {
         }
     }
 
-    /// Starts one Redis that keeps nothing.
+    /// Starts one Redis without persistence.
     pub fn redis_alone(dir: &Path) -> Result<Self, String> {
         redis::alone(dir)
     }
@@ -257,12 +259,12 @@ impl System {
         }
     }
 
-    /// What its nodes have used until now.
+    /// Returns its nodes' resource use so far.
     pub fn usage(&self) -> Usage {
         Usage::of(&self.pids())
     }
 
-    /// Puts a load on the store, and says what it has shown.
+    /// Runs one round of a load, and returns its result.
     pub fn measure(&self, load: &Load) -> Result<Round, String> {
         let load = &self.prepare(load).map_err(|why| format!("{}: {why}", self.name))?;
         let pids = self.pids();
@@ -305,7 +307,7 @@ impl System {
         self.carry(&Load { command, pipeline: 16, ..load }, |_| ()).map(|_| load)
     }
 
-    /// Puts a load on the store, in the words that it understands.
+    /// Runs a load in the store's client protocol.
     fn carry(&self, load: &Load, mut tell: impl FnMut(Moment)) -> Result<Taken, String> {
         match self.speech {
             Speech::Resp { wait } => {
@@ -324,7 +326,7 @@ impl System {
     }
 }
 
-/// Makes the file and the stores of a cluster of ours, on free ports.
+/// Makes the file and the stores of a Chainring cluster, on free ports.
 fn prepare(
     (protocol, nodes): (Protocol, u32),
     network: Network,
@@ -343,7 +345,8 @@ fn prepare(
     Ok(cluster)
 }
 
-/// Lets another build make them: it may not know the formats of this one.
+/// Has another build create the cluster file and the stores, since it may not read this build's
+/// formats.
 fn prepare_by(
     program: &Path,
     (protocol, nodes): (Protocol, u32),

@@ -1,22 +1,22 @@
-//! Stores are measured in turn, round by round: what the machine does to one of them, it does to
-//! all of that round.
+//! Measures the stores in turn in each round, so that a disturbance of the machine affects them
+//! all.
 
 use super::load::Load;
 use super::measure::Round;
 use super::systems::System;
 use std::io::IsTerminal;
 
-/// One of those that are compared: a store, asked in its way.
+/// A store to compare, with its read policy.
 pub struct Entrant<'a> {
     /// What it is called.
     pub name: &'a str,
     /// The store.
     pub system: &'a System,
-    /// Which node answers reads, where the store leaves that to a connection.
+    /// The `read-policy` that connections set, if any.
     pub read_policy: Option<&'static str>,
 }
 
-/// Puts a load on each in turn, so many times; what each has shown, in their order.
+/// Runs `rounds` rounds of a load on each entrant in turn. Returns the results by entrant.
 pub fn in_turn(
     entrants: &[Entrant<'_>],
     load: &Load,
@@ -25,7 +25,7 @@ pub fn in_turn(
     let mut shown = vec![Vec::new(); entrants.len()];
     for round in 0..rounds as usize {
         for turn in 0..entrants.len() {
-            // Each is the first one in its turn.
+            // Rotate which entrant goes first.
             let at = (round + turn) % entrants.len();
             let Entrant { name, system, read_policy } = entrants[at];
             let (reads, clients) = (load.reads, load.clients);
@@ -33,7 +33,7 @@ pub fn in_turn(
                 "{reads} % reads, {clients} clients, round {} of {rounds}: {name}",
                 round + 1
             ));
-            // The same draws for all.
+            // All entrants of a round get the same seed.
             let load = Load { read_policy, seed: round as u64, ..*load };
             shown[at].push(system.measure(&load)?);
         }

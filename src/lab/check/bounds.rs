@@ -5,7 +5,7 @@ use crate::lab::table::Table;
 use chainring_proofs::catalogue::{Entry, Subject};
 use std::collections::BTreeMap;
 
-/// What is counted of a system. Operations are those of all its clients.
+/// The dimensions of a system. Operations are summed over its clients.
 const SIZES: [&str; 6] =
     ["nodes", "coordinators", "clients", "operations", "view changes", "crashes"];
 
@@ -24,7 +24,7 @@ pub fn table(entries: &[Entry]) -> Table {
     Table { heads, rows: parts.into_iter().map(row).collect() }
 }
 
-/// What a system is of, and its [`SIZES`].
+/// Returns the protocol that a system models, and its [`SIZES`].
 fn sizes(subject: &Subject) -> Option<(&'static str, [usize; 6])> {
     match subject {
         Subject::Chain(it) => {

@@ -82,7 +82,7 @@ impl Certificates {
         self.file.write_all(bytes).map_err(|error| error.to_string())
     }
 
-    /// Puts the file in its place; what was written, in words.
+    /// Completes the file, and returns a summary of it.
     pub(super) fn finish(self) -> Result<String, String> {
         let Certificates { path, file, bytes, seconds } = self;
         file.finish()?;
@@ -149,14 +149,14 @@ pub fn verify(args: &VerifyArgs) -> Result<ExitCode, String> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The models that a check explores if none is named, with their states on record. (What is on
-/// record of others may be of an earlier version.)
+/// Returns the default models, with their recorded state counts. (Other models' counts may be from
+/// an earlier version.)
 fn checked_by_default() -> BTreeMap<&'static str, Option<usize>> {
     let all = catalogue::all().into_iter().filter(|entry| entry.effort == Effort::Default);
     all.map(|entry| (entry.name, record::of(entry.name).map(|it| it.unique_states))).collect()
 }
 
-/// Confirms that a model has as many states as are on record of it, if any are.
+/// Checks a model's state count against the recorded one, if there is one.
 fn as_recorded(
     certificate: &Certificate,
     records: &BTreeMap<&str, Option<usize>>,
@@ -181,7 +181,7 @@ struct Print<'a> {
 }
 
 impl Print<'_> {
-    /// A model in a line, or in two.
+    /// Prints a model's result in one or two lines.
     fn model(&self, certificate: &Certificate, confirmed: &Result<Confirmed, Fault>, seconds: f64) {
         let (mark, width) = (self.colours.mark(confirmed.is_ok()), self.width);
         let name = &certificate.heading.model;

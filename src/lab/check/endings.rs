@@ -57,7 +57,7 @@ pub(super) fn check(
     if failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// A model in a line.
+/// Formats a model's result as one line.
 fn line(report: &Report, width: usize, colours: Colours) -> String {
     let claims: Vec<_> = report.verdicts.iter().map(|verdict| verdict.claim).collect();
     format!(

@@ -1,4 +1,4 @@
-//! `chainring check --from`: what could still go wrong, from a moment of a traced run on.
+//! `chainring check --from`: searches for violations from a given moment of a traced run.
 
 use crate::lab::draw;
 use chainring::config::Protocol;
@@ -50,19 +50,19 @@ pub struct FromArgs {
     out: PathBuf,
 }
 
-/// A state of an actor, as it runs.
+/// The state of an actor in a real node.
 type State = <ChainNode as Actor>::State;
 
-/// What was seen of a run until a moment.
+/// The state of a traced run, replayed up to some moment.
 struct Seen {
     until: Option<Duration>,
     /// When the last step was taken.
     last: Duration,
-    /// What each actor believed last.
+    /// Each actor's latest state.
     states: BTreeMap<Id, State>,
     /// The timers that are set: since when, and for how long.
     timers: HashMap<(Id, Timer), (Duration, Range<Duration>)>,
-    /// How often each message was sent, less how often it was heard.
+    /// The messages in flight: how often each was sent, minus how often it was received.
     under_way: HashMap<(Id, Id, Msg), i64>,
 }
 
@@ -83,7 +83,7 @@ impl Watcher<ChainNode> for Seen {
         }
         for command in step.out {
             match command {
-                // What is for clients arrives at no actor.
+                // Messages to clients reach no actor.
                 Command::Send(_, Msg::Opened(_) | Msg::Return(_) | Msg::Scanned(_)) => {}
                 Command::Send(dst, msg) => {
                     *self.under_way.entry((id, *dst, msg.clone())).or_default() += 1;
@@ -99,10 +99,10 @@ impl Watcher<ChainNode> for Seen {
     }
 }
 
-/// A model goes on from chains only.
+/// `--from` supports only chains.
 impl Watcher<RingNode> for Seen {}
 
-/// Explores it, watched until it is done; success only if nothing is found.
+/// Searches from the traced moment, and shows progress. Succeeds only if it finds no violation.
 pub fn check(
     args: &FromArgs,
     crashes: u8,
@@ -161,10 +161,10 @@ impl Seen {
         self.under_way.retain(|(src, dst, _), _| !is_standby(src) && !is_standby(dst));
     }
 
-    /// What the run has come to. An actor with a timer that is overdue does not run: its node was
-    /// killed, or sleeps.
+    /// Returns the state that the run has reached. An actor with an overdue timer counts as down,
+    /// since its node was killed or paused.
     fn moment(self) -> Result<Moment, String> {
-        /// A turn may take so long, where the machine has much else to do.
+        /// How late a timer may fire on a busy machine.
         const TURN: Duration = Duration::from_millis(500);
         let until = self.until.unwrap_or(self.last).min(self.last);
         let is_overdue = |(since, lasts): &(Duration, Range<Duration>)| {

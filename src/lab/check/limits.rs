@@ -14,7 +14,7 @@ const CUSTOM_SECONDS: u32 = 600;
 /// The default of `--max-memory` for a custom system.
 const CUSTOM_MEMORY: ByteSize = ByteSize::gib(2);
 
-/// Bytes a state that the table of visited states allocates at once when it grows.
+/// Bytes per state that the table of visited states allocates when it grows.
 const GROWTH_BYTES: u64 = 24;
 
 /// The bounds, as flags.

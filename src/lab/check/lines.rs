@@ -35,7 +35,7 @@ pub fn progress(place: Numbered, name: &str, known: Option<Record>, at: &Progres
 pub struct Colours(pub bool);
 
 impl Colours {
-    /// What is well in green, and what is not in red.
+    /// Returns the mark for a pass in green, or for a failure in red.
     pub fn mark(self, is_well: bool) -> String {
         let word = if is_well { "ok  " } else { "FAIL" };
         match (self.0, is_well) {
@@ -46,7 +46,7 @@ impl Colours {
     }
 }
 
-/// A model in a line.
+/// Formats a model's result as one line.
 pub fn line(report: &Report, width: usize, colours: Colours) -> String {
     let always = report.properties.iter().filter(|verdict| is_always(verdict)).count();
     let reached = report.properties.len() - always;
@@ -69,8 +69,8 @@ fn is_always(verdict: &Verdict) -> bool {
     verdict.expectation != Expectation::Sometimes
 }
 
-/// Models and properties: which holds in which, with a letter for each property. What a model has
-/// to reach is in one column, for each has its own.
+/// Renders a table of models and properties, with a letter for each property. Reachability
+/// properties share one column, since each model has its own.
 pub fn matrix(reports: &[Report]) -> String {
     let mut properties: Vec<&str> = Vec::new();
     for verdict in reports.iter().flat_map(|report| &report.properties) {
@@ -141,7 +141,7 @@ mod tests {
             progress(place, "chain-views", known, &at(93_892, 4)),
             "[12/80] chain-views 93,892 of 141,276 (66 %), 2 s left"
         );
-        // A protocol that has changed has other numbers than the record.
+        // After a change of the protocol, a search may exceed the recorded count.
         let more = progress(place, "chain-views", known, &at(150_000, 6));
         assert_eq!(more, "[12/80] chain-views 150,000 states, 6 s");
         assert_eq!(progress(place, "new", None, &at(0, 0)), "[12/80] new 0 states, 0 s");

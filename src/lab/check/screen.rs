@@ -59,7 +59,7 @@ impl Screen {
         })
     }
 
-    /// Removes the line.
+    /// Erases the progress line.
     pub fn clear(self) {
         if self.terminal {
             show!("\r\x1b[K");
@@ -67,7 +67,7 @@ impl Screen {
     }
 }
 
-/// Whether a log, of which no line is wiped, is written to at this moment.
+/// Returns whether a progress line is due, for output that is not a terminal.
 fn is_due(elapsed: Duration) -> bool {
     elapsed.as_secs().is_multiple_of(10)
 }

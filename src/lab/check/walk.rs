@@ -47,7 +47,7 @@ fn minutes(text: &str) -> Result<Duration, String> {
     time.ok_or_else(|| "write a number of minutes above 0, such as 10 or 0.5".to_string())
 }
 
-/// Walks; success only if no run fails.
+/// Runs random walks. Succeeds only if none fails.
 pub fn walk(
     protocol: Protocol,
     args: &WalkArgs,

@@ -8,22 +8,22 @@ use stateright::actor::{Command, Id};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Which part of a run is looked at.
+/// The part of a run to draw.
 #[derive(Clone, Copy, Debug)]
 pub struct Part {
-    /// Since the first step that was traced.
+    /// Its start, relative to the first traced step.
     pub from: Duration,
-    /// How long.
+    /// Its duration.
     pub lasts: Duration,
     /// How many rows a picture may have.
     pub rows: usize,
 }
 
-/// Executes traces again, and looks on.
+/// Collects the steps to draw while traces are replayed.
 struct Viewer {
     /// When the run began.
     began: Duration,
-    /// When the last step was taken, since then.
+    /// The time of the last step, relative to `began`.
     last: Duration,
     part: Part,
     events: Vec<Event>,
@@ -33,7 +33,7 @@ struct Viewer {
 /// The longest text of a message: a value may have a mebibyte.
 const LONGEST: usize = 300;
 
-/// What there is to be seen of a part of a run.
+/// Replays the traces, and returns a picture of `part`.
 pub fn picture(paths: &[PathBuf], part: Part) -> Result<Picture, String> {
     let began = trace::began(paths).map_err(|error| error.to_string())?;
     let last = Duration::ZERO;
@@ -81,7 +81,7 @@ fn decode_runs(heard: &mut Heard) {
 }
 
 impl Viewer {
-    /// An actor is called like this.
+    /// Sets an actor's display name.
     fn name(&mut self, id: Id, name: String) {
         let index = usize::from(id);
         if index >= self.names.len() {

@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 /// How long a client waits for an answer at all.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// How long it is waited for answers that the model has seen.
+/// How long to wait for replies that arrived in the model.
 const LAST_WORDS: Duration = Duration::from_secs(2);
 
-/// What clients have asked.
+/// The operations that clients have started.
 pub struct Clients {
     asked: Vec<Asked>,
     began: Instant,
@@ -30,12 +30,12 @@ struct Asked {
 }
 
 impl Clients {
-    /// None yet.
+    /// Creates an empty history.
     pub fn new() -> Self {
         Clients { asked: Vec::new(), began: Instant::now() }
     }
 
-    /// Waits until so many operations have been answered, but not for ever.
+    /// Waits, with a timeout, until `count` operations have been answered.
     pub fn wait(&self, count: usize) {
         let until = Instant::now() + LAST_WORDS;
         let answered = || self.asked.iter().filter(|it| it.answer.is_finished()).count();
@@ -44,7 +44,7 @@ impl Clients {
         }
     }
 
-    /// A client calls, and waits beside all this.
+    /// Sends a client's operation, and awaits its reply in the background.
     pub fn call(
         &mut self,
         client: &str,
@@ -66,7 +66,7 @@ impl Clients {
         Ok(())
     }
 
-    /// Whether no order of the operations on some key explains what clients were answered.
+    /// Returns whether the history of some key is not linearizable.
     pub fn are_wrong(self) -> bool {
         self.wait(self.asked.len());
         let mut keys = BTreeMap::<Key, Vec<Call>>::new();
@@ -96,7 +96,7 @@ fn nanos(since: Instant) -> u64 {
     since.elapsed().as_nanos() as u64 // five hundred years fit
 }
 
-/// An operation as a Redis client asks for it.
+/// Converts an operation to a Redis command.
 fn command(key: &Key, op: &Op) -> Result<redis::Cmd, String> {
     let mut command = match op {
         Op::Get => redis::cmd("GET"),
@@ -118,7 +118,7 @@ fn command(key: &Key, op: &Op) -> Result<redis::Cmd, String> {
     Ok(command)
 }
 
-/// What an answer says of an operation.
+/// Converts a Redis reply to an operation's outcome.
 fn outcome(op: &Op, answer: redis::Value) -> Result<Outcome, String> {
     match (op, answer) {
         (Op::Create(_), redis::Value::Nil) => Ok(Outcome::Refused(Refusal::Exists)),

@@ -1,11 +1,11 @@
-//! The side of a node that is led: it does what it is told, a step at a time.
+//! The node's side of `enact`: it takes one step at a time, on command.
 //!
-//! It connects to the socket of the process that leads, says which node it is, and `ready` when its
-//! links are up. Its actors start when it is told to `begin`: so nothing that they say then is
-//! lost. After that a command is a line, as schedules have it (`g0 > r0: Request { … }`, `c0:
-//! Drive`), or the beginning of one and `…`; the answer is `done` when the step is durable and all
-//! that was said in it has left, or a sentence. `? r1: Lapse…` asks when the first such timer would
-//! fire by itself, in microseconds; the answer is `never` if none is set.
+//! The node connects to the control socket, sends its number, and sends `ready` when its links are
+//! up. Its actors start on `begin`, so that their first messages are not lost. Each further command
+//! is a line of a schedule (`g0 > r0: Request { … }`, `c0: Drive`), or a prefix of one followed by
+//! `…`. The reply is an error message, or `done` once the step is durable and its messages are
+//! sent. `? r1: Lapse…` asks when the first such timer is due, in microseconds; the reply is
+//! `never` if none is set.
 
 use super::names;
 use chainring::config::Cluster;
@@ -23,21 +23,21 @@ use std::time::{Duration, Instant};
 /// How long a step may take to become possible: a message may be on its way.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// What leads a node's actors.
+/// Chooses the steps of a node's actors from the commands on the control socket.
 struct Led {
     socket: UnixStream,
     commands: Receiver<String>,
     /// Whether it has said that it is ready.
     is_ready: bool,
-    /// The command in hand, and since when.
+    /// The pending command, and when it arrived.
     asked: Option<(String, Instant)>,
-    /// Whether a step was chosen that is to be answered for.
+    /// Whether the last chosen step still needs its `done`.
     is_owed: bool,
     names: Vec<String>,
     doors: Vec<Id>,
 }
 
-/// What leads the actors of a node, at this socket.
+/// Connects to the control socket, and returns the scheduler for a node's actors.
 pub fn leader(node: u32, cluster: &Cluster, socket: &Path) -> Result<Leader, String> {
     let failed =
         |error| format!("cannot connect to the control socket {}: {error}", socket.display());
@@ -74,7 +74,7 @@ impl Lead for Led {
     }
 
     fn choose(&mut self, offers: &[Offer]) -> Option<Choice> {
-        // What an actor tells itself, and what clients call, is heard at once, and once.
+        // Deliver an actor's messages to itself, and clients' requests, immediately and only once.
         let is_own = |offer: &Offer| {
             offer.src.is_some_and(|src| src == offer.id || self.doors.contains(&src))
         };
@@ -96,7 +96,8 @@ impl Lead for Led {
                 None => format!("{}: {what}", name(offer.id)),
             }
         };
-        // The runtime prints released names, and a picture prints these by their meaning.
+        // Pictures name these two messages by their meaning, and the runtime by their wire
+        // variants.
         let released = asked.replace(": CommitQuery ", ": Unsure ");
         let wanted = without_starts(&released.replace(": Committed ", ": Durable "));
         let is_wanted = |offer: &Offer| match wanted.strip_suffix('…') {
@@ -129,8 +130,8 @@ impl Lead for Led {
     }
 }
 
-/// A line without the numbers that say which start of an actor it is of: a node that crashes takes
-/// all of its actors with it, and in a model one of them may crash alone.
+/// Strips the actors' start counters from a line. They can differ from the model's, where an actor
+/// may crash without the rest of its node.
 fn without_starts(line: &str) -> String {
     let mut plain = String::new();
     for part in line.split_inclusive(['/', ' ']) {

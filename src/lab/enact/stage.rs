@@ -15,10 +15,10 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-/// How long it is waited for a node that is started.
+/// Timeout for a node's start.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A cluster that is led, and its clients.
+/// A cluster under step-by-step control, and its clients.
 pub struct Stage {
     processes: Processes,
     leads: BTreeMap<u32, (UnixStream, BufReader<UnixStream>)>,
@@ -28,8 +28,8 @@ pub struct Stage {
     doors: BTreeMap<String, SocketAddr>,
     /// What clients have asked.
     pub clients: Clients,
-    /// How long each step takes at least: as much longer as a grant lasts than a lease. So what is
-    /// armed later in the model ends later, too.
+    /// The minimum duration of a step: the grant time minus the lease time. So timers that are set
+    /// later in the model also expire later here.
     slowness: Duration,
     /// The epoch of the model's first view; that of a new cluster is 1.
     first_epoch: u64,
@@ -105,7 +105,7 @@ impl Stage {
         for (number, row) in picture.rows.iter().enumerate() {
             let mut operations = picture.operations.iter().filter(is_of_run);
             if let Some(operation) = operations.find(|it| it.from == number) {
-                // What has ended in the model has ended here, before this one begins.
+                // Wait for the operations that precede this one in the model.
                 let ended = picture.operations.iter().filter(is_of_run);
                 let ended =
                     ended.filter(|it| it.ended.as_ref().is_some_and(|(row, _)| *row < number));
@@ -175,8 +175,8 @@ impl Stage {
         self.hear(node, "done")
     }
 
-    /// Whether a grant may end now: not while a lease goes on that ends before it. (Clocks may
-    /// differ a little.) Nothing else holds timers back here.
+    /// Checks that a grant may expire now: not while a lease that is due earlier is still valid,
+    /// allowing for small clock differences. No other rule holds timers back here.
     fn wait_for_lease(&mut self, node: u32, line: &str) -> Result<(), Stop> {
         let member = line.split_once(": Expire(").and_then(|(_, member)| member.strip_suffix(')'));
         let Some(member) = member else { return Ok(()) };
@@ -202,9 +202,9 @@ impl Stage {
         Ok(answer.parse().ok().map(Duration::from_micros))
     }
 
-    /// Lets a replica have a lease, and hear the newest request of a gateway again. A model may
-    /// grant leases at once, or let a replica that stands alone answer without one. A real replica
-    /// is silent then; but it sends heartbeats all the time, and gateways ask again.
+    /// Gets a replica a lease, and redelivers a gateway's newest request. A model may grant leases
+    /// instantly, or let a sole replica answer without one. A real replica answers only after a
+    /// heartbeat and the gateway's retry.
     fn renew_lease(&mut self, replica: &str, gateway: &str) -> Result<(), Stop> {
         if !replica.starts_with('r') {
             return Err("only replicas of chains have leases".into());
@@ -219,7 +219,7 @@ impl Stage {
     }
 }
 
-/// The nodes that come to be led, each with its connection.
+/// Accepts control connections, and yields each with its node's number.
 fn arrivals(listener: UnixListener) -> Receiver<(u32, UnixStream)> {
     let (tell, arriving) = channel();
     std::thread::spawn(move || {
@@ -238,7 +238,7 @@ fn arrivals(listener: UnixListener) -> Receiver<(u32, UnixStream)> {
     arriving
 }
 
-/// A line of a run, in a cluster whose first view has the epoch 1.
+/// Renumbers the epochs in a line of a run, so that `first` becomes 1.
 fn since_first(line: &str, first: u64) -> String {
     let mut parts = line.split("epoch: ");
     let mut shifted = parts.next().unwrap_or_default().to_string();

@@ -1,4 +1,4 @@
-//! The addresses of pages, and what a request for one comes to.
+//! The explorer's URLs and response types.
 
 use chainring_proofs::catalogue;
 use chainring_proofs::runs::{AnyMutant, Variant};
@@ -9,7 +9,7 @@ pub const STATERIGHT: &str = "stateright/";
 /// Stands for the real protocol where an address names a mutant.
 const WHOLE: &str = "whole";
 
-/// What comes of a request.
+/// The response to a request.
 pub enum Answer {
     Page(String),
     /// What stateright's Explorer has answered, with its media type.
@@ -18,7 +18,7 @@ pub enum Answer {
         kind: &'static str,
         body: String,
     },
-    /// It is at this address.
+    /// A redirect to this URL.
     Elsewhere(String),
     /// There is no such page, for this reason.
     Nothing(String),
@@ -26,12 +26,12 @@ pub enum Answer {
     Failed(String),
 }
 
-/// A name as a part of an address.
+/// Converts a name to a URL segment.
 pub fn slug(name: &str) -> String {
     name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-")
 }
 
-/// What these parts of an address name.
+/// Looks up the model and the mutant that these URL segments name.
 pub fn variant(model: &str, mutant: Option<&str>) -> Result<Variant, String> {
     let entry = catalogue::find(model).ok_or_else(|| catalogue::unknown(model))?;
     let named = |mutant: &str| {
@@ -58,7 +58,7 @@ pub fn stateright(variant: &Variant, path: Option<&str>) -> String {
 mod tests {
     use super::*;
 
-    /// Two mutants, or two properties of a model, with one address would be one to a browser.
+    /// No two mutants, and no two properties of a model, may share a URL.
     #[test]
     fn addresses_tell_mutants_and_properties_apart() {
         let are_different = |names: Vec<&str>| {

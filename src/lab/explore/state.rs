@@ -17,7 +17,7 @@ use tokio::sync::Semaphore;
 /// How this page and the index look.
 pub const STYLE: &str = concat!("<style>", include_str!("style.css"), "</style>");
 
-/// How long a run is searched for. (What a search has seen stays in memory until the process ends.)
+/// Time limit of a search. (Its visited states stay in memory until the process ends.)
 const LONGEST_SEARCH: Duration = Duration::from_secs(60);
 
 /// How wide a drawing is that has text beside it, and perhaps a scroll bar.
@@ -134,7 +134,7 @@ fn contents(state: &Inspection) -> String {
     html + if state.messages.is_empty() { "<li>none</ul>" } else { "</ul>" }
 }
 
-/// A field. Where it has changed, what both values begin and end with is written once.
+/// Renders a field. If it has changed, the common prefix and suffix of both values appear once.
 fn field(field: &Field) -> String {
     let words = |value: &Option<String>| -> Vec<String> {
         value.iter().flat_map(|value| value.split_inclusive(", ")).map(escaped).collect()
@@ -157,7 +157,7 @@ fn field(field: &Field) -> String {
     )
 }
 
-/// What is violated or reached here, and the ways on from here.
+/// Renders the properties violated or reached in this state, and links to the next steps.
 fn steps(variant: &Variant, path: &str, state: &Inspection) -> String {
     let (sight, mut html) = (&state.sight, String::new());
     for name in &sight.fallen {
@@ -199,7 +199,7 @@ fn steps(variant: &Variant, path: &str, state: &Inspection) -> String {
     html
 }
 
-/// What has to be reachable, each with a link to an example, and what has to hold.
+/// Renders the reachability properties, with links to examples, and the invariants.
 fn properties(variant: &Variant, sight: &Sight) -> String {
     let mut html = String::new();
     if !sight.sometimes.is_empty() {
@@ -220,7 +220,7 @@ fn properties(variant: &Variant, sight: &Sight) -> String {
     html
 }
 
-/// What a property says.
+/// Returns a property's description.
 fn sentence(property: &str) -> &'static str {
     claim::sentence(property).unwrap_or_default()
 }

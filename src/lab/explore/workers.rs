@@ -11,7 +11,7 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// How many run at a time. For one more, the least recently used one is stopped.
+/// Maximum number of workers. Beyond it, the least recently used one is stopped.
 pub const MOST: usize = 4;
 
 /// How many ports are tried: another program may take one before a worker binds it.
@@ -36,7 +36,7 @@ struct Worker {
     process: Child,
 }
 
-/// What a worker does: it serves until its parent has ended, however that ends.
+/// Runs a worker: serves the Explorer until the parent process exits.
 pub fn work(variant: &Variant, addr: SocketAddr, max_states: usize) -> ExitCode {
     std::thread::spawn(|| {
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
@@ -47,7 +47,7 @@ pub fn work(variant: &Variant, addr: SocketAddr, max_states: usize) -> ExitCode 
 }
 
 impl Workers {
-    /// None yet. The search of each pauses after so many states.
+    /// Creates an empty pool, whose searches pause after `max_states` states.
     pub fn new(max_states: usize) -> Self {
         Workers { running: Mutex::default(), max_states }
     }

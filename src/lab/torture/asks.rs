@@ -1,14 +1,14 @@
-//! What clients ask the front door, and what its answers tell of each key.
+//! The register workload's commands, and what their replies reveal about each key.
 
 use chainring_model::kv::{Op, Outcome, Refusal, Value};
 use chainring_proofs::history::search::Told;
 use chainring_proofs::simulate::dice::Dice;
 use std::collections::HashMap;
 
-/// A key: a number, and of which generation.
+/// A key, identified by a number and a generation.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Key {
-    /// Whether clients count in it.
+    /// Whether the key is a counter.
     pub counts: bool,
     /// The number among those that are in use at the same time.
     pub number: u64,
@@ -45,12 +45,12 @@ enum Reply {
     Removed,
 }
 
-/// What a client remembers, and chooses from.
+/// Generates a client's commands, from random numbers and the values that it has seen.
 pub struct Habits {
     client: u64,
     dice: Dice,
     written: u64,
-    /// The age of the keys in use.
+    /// The generation of the keys in use.
     age: u64,
     /// The value that it saw last, of each key.
     seen: HashMap<Key, Value>,
@@ -60,13 +60,13 @@ pub struct Habits {
 const KEYS: u64 = 3;
 
 impl Habits {
-    /// Those of a client.
+    /// Creates the generator of one client.
     pub fn new(seed: u64, client: u64) -> Self {
         let dice = Dice::new(seed.wrapping_mul(1_000_003).wrapping_add(client));
         Habits { client, dice, written: 0, age: 0, seen: HashMap::new() }
     }
 
-    /// The dice, for other choices of this client.
+    /// Returns the client's random number generator.
     pub fn dice(&mut self) -> &mut Dice {
         &mut self.dice
     }
@@ -77,7 +77,7 @@ impl Habits {
         Value::from(format!("{}-{}", self.client, self.written).as_str())
     }
 
-    /// The next command, where the keys in use are of this age.
+    /// Generates the next command, on keys of generation `age`.
     pub fn ask(&mut self, age: u64) -> Ask {
         self.age = age;
         let (counts, number) = (self.dice.below(5) == 0, self.dice.below(KEYS));
@@ -85,7 +85,8 @@ impl Habits {
         if counts { self.count(key) } else { self.register(key) }
     }
 
-    /// The first key of each sort stays the same one as long as it all lasts.
+    /// Returns a key of the current generation. Key 0 of each kind stays the same for the whole
+    /// run.
     fn key(&self, counts: bool, number: u64) -> Key {
         Key { counts, number, age: if number == 0 { 0 } else { self.age } }
     }
@@ -176,7 +177,7 @@ fn one(name: &str, key: Key, op: Op, reply: Reply) -> Ask {
 }
 
 impl Ask {
-    /// What a reply tells of each operation; nothing if it can be no reply to this.
+    /// Returns each operation's result, or `None` if this command cannot have such a reply.
     pub fn told(&self, reply: &redis::Value) -> Option<Vec<Told>> {
         use redis::Value::{Array, BulkString, Int, Nil, Okay};
         let value = |reply: &redis::Value| match reply {
@@ -204,7 +205,7 @@ impl Ask {
             (Reply::Removed, Int(count)) if *count == self.ops.len() as i64 => {
                 Some(all(Told::Outcome(Outcome::Done)))
             }
-            // Some were there, and it does not say which.
+            // The count does not say which of the keys existed.
             (Reply::Removed, Int(1)) => Some(all(Told::Nothing)),
             _ => None,
         }

@@ -11,20 +11,20 @@ pub struct Axis {
 }
 
 impl Axis {
-    /// Where a time is; what is before or behind the axis is at its end.
+    /// Returns the x coordinate of a time, clamped to the axis.
     pub fn place(&self, time: f64) -> f64 {
         let whole = (self.to - self.from).max(f64::MIN_POSITIVE);
         let part = ((time - self.from) / whole).clamp(0.0, 1.0);
         self.left + part * (self.right - self.left)
     }
 
-    /// Where a span of time begins, and how wide it is: as wide as can be seen.
+    /// Returns the x coordinate and the width of a time span, widened if needed to be visible.
     pub fn span(&self, from: f64, to: f64) -> (f64, f64) {
         let x = self.place(from);
         (x, (self.place(to) - x).max(1.5))
     }
 
-    /// The times below a drawing.
+    /// Draws the labels of the time axis.
     pub fn ticks(&self, y: f64) -> String {
         let step = round((self.to - self.from) / 10.0);
         let first = (self.from / step).ceil() as i64;
@@ -43,7 +43,7 @@ impl Axis {
         drawn
     }
 
-    /// Values over time, from 0 to the greatest, which is said.
+    /// Plots values over time, scaled from 0 to their labelled maximum.
     pub fn line(&self, name: &str, values: &[f64], y: f64, height: f64, colour: &str) -> String {
         let most = values.iter().copied().fold(1.0, f64::max);
         let length = (self.right - self.left) / values.len().max(1) as f64;
@@ -66,19 +66,19 @@ impl Axis {
     }
 }
 
-/// The next greater of 1, 2, 5, 10 …
+/// Rounds up to the series 1, 2, 5, 10 …
 fn round(least: f64) -> f64 {
     let power = 10_f64.powf(least.max(1e-9).log10().floor());
     let steps = [1.0, 2.0, 5.0, 10.0].into_iter().map(|step| step * power);
     steps.into_iter().find(|step| *step >= least).unwrap_or(power * 10.0)
 }
 
-/// Words at a place.
+/// Draws text at a position.
 pub fn text(x: f64, y: f64, class: &str, said: &str) -> String {
     format!("<text x=\"{x:.1}\" y=\"{y:.1}\" class=\"{class}\">{}</text>", escaped(said))
 }
 
-/// What HTML and SVG would take for their own.
+/// Escapes text for HTML and SVG.
 pub fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }

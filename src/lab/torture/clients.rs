@@ -13,14 +13,14 @@ use std::time::Duration;
 
 /// An operation on one key, as its client saw it.
 pub struct Seen {
-    /// The client, which is another one after each outcome that it does not know.
+    /// The client's process number, which changes after each unknown outcome.
     pub process: u64,
     /// The node that it asked.
     pub node: u32,
     pub key: Key,
     /// Times are in nanoseconds since the run began.
     pub call: Call,
-    /// Whether the node said that it did nothing, and never would.
+    /// Whether the node replied that the operation definitely had no effect.
     pub is_refused: bool,
 }
 
@@ -36,7 +36,7 @@ pub struct Clients {
 const SAME_KEYS: u64 = 50_000;
 
 impl Clients {
-    /// Starts so many clients of each workload.
+    /// Starts `each` clients for every workload.
     pub fn start(workloads: &[Workload], each: u64, shared: Shared) -> Result<Self, String> {
         let has_queue = workloads.contains(&Workload::Queue);
         let mut clients = Clients { shared: Arc::new(shared), threads: Vec::new(), has_queue };
@@ -58,7 +58,7 @@ impl Clients {
         self.shared.answered.load(Ordering::Relaxed)
     }
 
-    /// Stops them and empties the queues; what they saw, and which answers no node may give.
+    /// Stops the clients and drains the queues. Returns the histories, and any invalid replies.
     pub fn stop(mut self) -> (Vec<Seen>, Histories, Vec<String>) {
         self.shared.stop.store(true, Ordering::Relaxed);
         let threads = std::mem::take(&mut self.threads);
@@ -110,10 +110,10 @@ struct Client<'a> {
     seen: Vec<Seen>,
 }
 
-/// What became of a command.
+/// The outcome of a command.
 enum End {
     Answered(Vec<Told>),
-    /// When it has changed nothing, and told nothing.
+    /// It changed nothing, and returned no data.
     Refused,
     /// When it may have taken effect, or may yet.
     Unknown,
@@ -127,7 +127,7 @@ impl<'a> Client<'a> {
 
     fn run(mut self) -> Vec<Seen> {
         while !self.shared.stop.load(Ordering::Relaxed) {
-            // Now and then it goes on with another node, though nothing is wrong.
+            // Occasionally switch nodes even without a failure.
             if self.habits.dice().below(200) == 0 {
                 self.connection = None;
             }

@@ -1,4 +1,5 @@
-//! Histories in the form of Jepsen's `history.edn`: a map a line, for each beginning and each end.
+//! Writes histories in the format of Jepsen's `history.edn`: one map per line, for each invocation
+//! and completion.
 //!
 //! Values are pairs of a key and what is said of it, as Jepsen's `independent` has them. An end is
 //! `:ok`, `:fail` (it has not happened, and will not) or `:info` (it may have, or may yet); a
@@ -23,7 +24,7 @@ pub fn write(
     let mut events: Vec<(u64, Event<'_>)> = Vec::new();
     for seen in seen {
         events.push((seen.call.began, Event::Call(seen)));
-        // What is never known is told last.
+        // Operations with unknown outcomes complete at the end of the history.
         events.push((seen.call.ended.unwrap_or(u64::MAX), Event::End(seen)));
     }
     for (sent, op) in histories.all() {
@@ -52,7 +53,7 @@ enum Event<'a> {
     Call(&'a Seen),
     End(&'a Seen),
     Act(&'a Act, &'static str),
-    /// Of another workload than the registers, with its `:type`.
+    /// An event of a workload other than the registers, with its `:type`.
     Other(&'a Sent, &'a dyn Edn, &'static str),
 }
 
@@ -95,7 +96,7 @@ pub fn words(seen: &Seen) -> String {
     format!("{name}{asked}{}", told.map(|told| format!(" → {told}")).unwrap_or_default())
 }
 
-/// What its client was told beyond that it has happened.
+/// Formats the result that an operation returned, if any.
 fn told(call: &Call) -> Option<String> {
     match &call.told {
         Told::Outcome(Outcome::Value(value)) => Some(text(value)),
@@ -109,7 +110,7 @@ fn told(call: &Call) -> Option<String> {
     }
 }
 
-/// The name of an operation, and what it carries.
+/// Returns an operation's name and arguments.
 fn spell(op: &Op) -> (&'static str, String) {
     match op {
         Op::Get => ("read", "nil".to_string()),

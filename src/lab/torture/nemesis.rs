@@ -1,8 +1,8 @@
-//! What is done to a tortured cluster, and when.
+//! Schedules and injects the faults of a torture run.
 //!
-//! A seed decides what is done, to which nodes, for how long, and how long after the one before. A
-//! few things are done in a row, so that several go on at once, and are all undone. Then there is
-//! some calm, in which the cluster has to do what it is there for, before the next ones.
+//! A seed determines the faults, their targets, their durations and the gaps between them. Faults
+//! come in overlapping bursts. After each burst all are undone, and the cluster must serve during a
+//! quiet period.
 
 use super::nodes::{Nodes, State};
 use chainring_proofs::simulate::dice::Dice;
@@ -10,24 +10,24 @@ use chainring_runtime::transport::Faults;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// What was done to the cluster. Times are in nanoseconds since the run began.
+/// An injected fault. Times are in nanoseconds since the run began.
 pub struct Act {
     pub kind: Kind,
-    /// To how many nodes; 1 for what is done to links.
+    /// Number of affected nodes; 1 for a fault of links.
     pub count: usize,
     pub what: String,
     pub began: u64,
     pub ended: u64,
 }
 
-/// What an act is done to.
+/// The kind of a fault.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Kind {
     /// When processes are killed.
     Kill,
-    /// When processes sleep.
+    /// Processes are paused.
     Sleep,
-    /// When links are cut, or lose, double and delay.
+    /// Links are cut, or drop, duplicate and delay datagrams.
     Link,
     /// When a disk has no room.
     Disk,
@@ -38,7 +38,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// All of them, and what they are called.
+    /// All kinds, with their names.
     pub const ALL: [(Kind, &str); 6] = [
         (Kind::Kill, "killed"),
         (Kind::Sleep, "asleep"),
@@ -49,14 +49,14 @@ impl Kind {
     ];
 }
 
-/// How often what was done, in words; what is done to several nodes at once counts for each.
+/// Summarizes how often each kind of fault occurred, counting it once for each affected node.
 pub fn counted(acts: &[Act]) -> String {
     let of = |kind| acts.iter().filter(move |act| act.kind == kind).map(|act| act.count);
     let kinds = Kind::ALL.map(|(kind, name)| format!("{name} {}", of(kind).sum::<usize>()));
     format!("{} faults ({})", acts.len(), kinds.join(", "))
 }
 
-/// What does it.
+/// The fault injector.
 pub struct Nemesis {
     dice: Dice,
     /// Draws the jumps of clocks, if there are any.
@@ -65,9 +65,9 @@ pub struct Nemesis {
     /// The longest delay of a node in a staggered restart, in milliseconds.
     max_stagger: u64,
     acts: Vec<Act>,
-    /// What has to be undone, when, and which act that ends.
+    /// The active faults: when and how to undo each, and the index of its [`Act`].
     under_way: Vec<(Instant, Undo, usize)>,
-    /// Nodes that have ended by themselves, and what could not be done.
+    /// Unexpected exits of nodes, and errors in injecting or undoing faults.
     pub complaints: Vec<String>,
 }
 
@@ -76,11 +76,11 @@ struct Clocks {
     dice: Dice,
     /// When the next clock jumps, or the wrong one jumps back.
     next: Instant,
-    /// The node whose clock is wrong, and the act.
+    /// The node whose clock is wrong, and the index of that [`Act`].
     wrong: Option<(u32, usize)>,
 }
 
-/// How an act ends.
+/// How to undo a fault.
 enum Undo {
     Restart(Vec<u32>),
     Wake(Vec<u32>),
@@ -92,7 +92,7 @@ enum Undo {
     Nothing,
 }
 
-/// How often it looks whether there is something to do.
+/// The polling interval of the nemesis.
 const LOOK: Duration = Duration::from_millis(5);
 
 /// The ranges from which a clock's error is drawn, in milliseconds: from 50 ms to a year.
@@ -100,7 +100,7 @@ const CLOCK_ERRORS: [(u64, u64); 4] =
     [(50, 200), (200, 5000), (5000, 7_200_000), (7_200_000, 365 * 86_400_000)];
 
 impl Nemesis {
-    /// The one of a seed, in a run that began then.
+    /// Creates the nemesis for a run that began at `start`.
     pub fn new(seed: u64, start: Instant, max_stagger: u64) -> Self {
         let dice = Dice::new(seed);
         Nemesis {
@@ -120,7 +120,7 @@ impl Nemesis {
         self.clocks = Some(Clocks { dice, next: self.start + Duration::from_secs(1), wrong: None });
     }
 
-    /// Does one thing after the other for so long; then undoes all that is left.
+    /// Injects faults for `time`, and then undoes those still active.
     pub fn torture(&mut self, nodes: &mut Nodes, time: Duration) {
         let end = Instant::now() + time;
         let (mut next, mut left) = (Instant::now() + Duration::from_secs(1), self.row());
@@ -153,12 +153,12 @@ impl Nemesis {
         }
     }
 
-    /// What was done.
+    /// Returns the injected faults.
     pub fn acts(self) -> Vec<Act> {
         self.acts
     }
 
-    /// How many things are done in a row.
+    /// Draws the number of faults in a burst.
     fn row(&mut self) -> u64 {
         self.dice.within(1..6)
     }
@@ -169,7 +169,7 @@ impl Nemesis {
 
     fn act(&mut self, nodes: &mut Nodes) {
         let up = nodes.which_are(State::Up);
-        // The dice are cast in any case, so that what follows depends less on how long things take.
+        // Always draw all numbers, so that the random sequence depends less on timing.
         let (drawn, one, other) = (self.dice.below(100), self.dice.below(64), self.dice.below(64));
         let Some(victim) = up.get(one as usize % up.len().max(1)).copied() else { return };
         let others: Vec<_> =
@@ -242,7 +242,7 @@ impl Nemesis {
         self.began(Kind::Link, 1, what, time, Undo::Mend(links));
     }
 
-    /// All links lose, double and delay for a while.
+    /// Makes all links drop, duplicate and delay datagrams for a while.
     fn misbehave(&mut self, nodes: &mut Nodes) {
         let percent = |dice: &mut Dice, most: u64| dice.below(most) as f64 / 100.0;
         let (drop, duplicate) = (percent(&mut self.dice, 20), percent(&mut self.dice, 30));
@@ -312,7 +312,7 @@ impl Nemesis {
         let Some(coordinators) = (chance == 0).then(|| nodes.replaceable()).flatten() else {
             return Ok(());
         };
-        // A wrong clock is set right in the directory of its node, which may be about to go.
+        // Resetting a wrong clock needs its node's directory, which a replacement may delete.
         if self.clocks.as_ref().is_some_and(|clocks| clocks.wrong.is_some()) {
             self.jump(nodes);
         }
@@ -342,7 +342,7 @@ impl Nemesis {
         self.under_way.push((Instant::now() + time, undo, self.acts.len() - 1));
     }
 
-    /// Ends what is to end by now.
+    /// Undoes the faults whose time is up.
     fn undo(&mut self, nodes: &mut Nodes, now: Instant) {
         let (due, later) =
             std::mem::take(&mut self.under_way).into_iter().partition(|it| it.0 <= now);
@@ -360,7 +360,7 @@ impl Nemesis {
                         Undo::Mend(links) => Some(links),
                         _ => None,
                     });
-                    // What is cut by another act, too, stays cut.
+                    // A link stays cut while another active fault also cuts it.
                     let others: Vec<_> = others.flatten().collect();
                     let over = links.iter().filter(|link| !others.contains(link));
                     over.for_each(|(from, to)| nodes.links.mend(*from, *to));
@@ -369,7 +369,7 @@ impl Nemesis {
                 Undo::MakeRoom(victim) => self.complaints.extend(nodes.make_room(victim).err()),
                 Undo::ComeBack(victim) if nodes.come_back(victim) => {}
                 Undo::ComeBack(victim) => {
-                    // It is down, or asleep: it is told when it is there again.
+                    // The node is down or paused, so retry later.
                     let again = Instant::now() + Duration::from_millis(200);
                     self.under_way.push((again, Undo::ComeBack(victim), act));
                     continue;

@@ -30,22 +30,22 @@ pub struct Nodes {
     dir: PathBuf,
     processes: Processes,
     states: BTreeMap<u32, State>,
-    /// Those that have no room on their disks: they may end because of it.
+    /// The nodes whose disks are full, and which may therefore exit.
     full: BTreeSet<u32>,
-    /// Those whose process has lacked room at some time: it may be slow to end.
+    /// The nodes whose current process has had a full disk, and may still exit because of it.
     were_full: BTreeSet<u32>,
-    /// Those that have lost their disks, and were replaced.
+    /// The nodes that lost their disks and were replaced.
     replaced: Vec<u32>,
     /// The newest epoch for which other coordinators were asked for.
     requested: u64,
-    /// With how many nodes it began.
+    /// The initial number of nodes.
     first: usize,
-    /// Where nodes serve clients: an address of this run alone. The port of a node that is down is
-    /// free, and another cluster may take it; the clients of both would ask the wrong nodes.
+    /// The IP address for clients, unique to this run. On a shared address, another cluster could
+    /// take the port of a node that is down.
     home: Ipv4Addr,
 }
 
-/// How a node is.
+/// The state of a node's process.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum State {
     /// When its process runs.
@@ -56,17 +56,17 @@ pub enum State {
     Down,
 }
 
-/// Where nodes serve clients. Clones are the same list.
+/// The nodes' client addresses. Clones share the list.
 #[derive(Clone, Default)]
 pub struct Doors(Arc<Mutex<Vec<(u32, SocketAddr)>>>);
 
 impl Doors {
-    /// All of them, by node.
+    /// Returns each node's number and address.
     pub fn all(&self) -> Vec<(u32, SocketAddr)> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// One server that is no node.
+    /// Creates a list with one server that is not a Chainring node.
     #[cfg(test)]
     pub fn of(address: SocketAddr) -> Self {
         Doors(Arc::new(Mutex::new(vec![(1, address)])))
@@ -78,8 +78,8 @@ impl Doors {
     }
 }
 
-/// Longer than the usual ones, so that a node is seldom suspected because the machine is busy: what
-/// is done to nodes here takes longer still.
+/// Timeouts above the defaults, so that a busy machine seldom causes a suspicion. The injected
+/// faults last longer still.
 const TIMEOUTS: TimeoutsConfig = TimeoutsConfig {
     heartbeat: Some(100),
     lease: Some(1000),
@@ -90,8 +90,8 @@ const TIMEOUTS: TimeoutsConfig = TimeoutsConfig {
 /// How many nodes join in a run.
 const NEWCOMERS: usize = 2;
 
-/// As much as a file may have of a node without room, in bytes: all that its stores write is behind
-/// it. The first record of a trace fits, and has to: no restart goes on with a trace that lacks it.
+/// The file size limit that simulates a full disk, in bytes. Stores write only beyond this offset.
+/// A trace's first record must fit, since a node cannot restart with a trace that lacks it.
 const ROOM: u64 = 4096;
 
 /// How long a replaced node may run before it has learned of its removal.
@@ -139,7 +139,8 @@ impl Nodes {
         Ok(nodes)
     }
 
-    /// Brings all doors home, lays the links that are missing, and gives each node its file.
+    /// Moves all client addresses to `home`, creates the missing links, and writes each node's
+    /// cluster file.
     fn connect(&mut self) -> Result<(), String> {
         self.cluster.nodes.iter_mut().for_each(|node| node.resp.set_ip(self.home.into()));
         write(&self.dir.join(CLUSTER_FILE), &self.cluster.to_text())?;
@@ -152,13 +153,13 @@ impl Nodes {
         Ok(())
     }
 
-    /// The nodes that are like this, in order.
+    /// Returns the nodes in this state, in order.
     pub fn which_are(&self, state: State) -> Vec<u32> {
         let alike = self.states.iter().filter(|(_, it)| **it == state);
         alike.map(|(id, _)| *id).collect()
     }
 
-    /// Kills a node, awake or not.
+    /// Kills a node, even if it is paused.
     pub fn kill(&mut self, id: u32) -> Result<(), String> {
         self.states.insert(id, State::Down);
         self.processes.kill(id)
@@ -180,7 +181,7 @@ impl Nodes {
         self.processes.signal(id, Signal::STOP);
     }
 
-    /// Lets it go on.
+    /// Resumes a paused node.
     pub fn wake(&mut self, id: u32) {
         if self.states.get(&id) == Some(&State::Asleep) {
             self.states.insert(id, State::Up);
@@ -188,7 +189,7 @@ impl Nodes {
         }
     }
 
-    /// Leaves a node no room on its disk; whether that can be done here.
+    /// Simulates a full disk for a node. Returns whether this system supports that.
     pub fn fill_disk(&mut self, id: u32) -> bool {
         let is_full = self.limit(id, Some(ROOM));
         if is_full {
@@ -198,7 +199,7 @@ impl Nodes {
         is_full
     }
 
-    /// Gives it room again, and starts it if it has ended meanwhile.
+    /// Ends a node's simulated full disk, and restarts the node if it has exited.
     pub fn make_room(&mut self, id: u32) -> Result<(), String> {
         self.full.remove(&id);
         self.limit(id, getrlimit(Resource::Fsize).current);
@@ -225,7 +226,7 @@ impl Nodes {
         write(&node.directory(&self.dir).join("clock-shift"), &millis.to_string())
     }
 
-    /// Lets one more node join, if there are not enough; which.
+    /// Adds a node and returns its number, unless [`NEWCOMERS`] have joined already.
     pub fn join(&mut self) -> Result<Option<u32>, String> {
         if self.cluster.nodes.len() >= self.first + NEWCOMERS {
             return Ok(None);
@@ -262,7 +263,8 @@ impl Nodes {
     pub fn replace(&mut self, id: u32, returns: bool) -> Result<u32, String> {
         let lost = self.cluster.node(id).map_err(|error| error.to_string())?.clone();
         if returns {
-            // The links carry no requests for the list of nodes, so it gets the real addresses.
+            // The simulated links do not carry requests for the member list, so give the node the
+            // real addresses.
             write(&self.processes.own_file(id), &self.cluster.to_text())?;
         } else {
             let removed = std::fs::remove_dir_all(lost.directory(&self.dir));
@@ -329,26 +331,26 @@ impl Nodes {
         status::order(&self.cluster, asked, &words).ok().map(|()| what)
     }
 
-    /// Tells a node of a ring to leave it; whether it was told, and may do so.
+    /// Tells a node to leave the ring, if the ring can spare it. Returns whether it accepted.
     pub fn leave(&self, id: u32) -> bool {
         self.cluster.protocol == Protocol::Ring
             && self.cluster.nodes.len() > usize::from(self.cluster.ring.replicas)
             && join::belong(&self.cluster, id, "LEAVE").is_ok()
     }
 
-    /// Tells it to come back; whether it was told.
+    /// Tells a node to rejoin the ring. Returns whether it accepted.
     pub fn come_back(&self, id: u32) -> bool {
         join::belong(&self.cluster, id, "JOIN").is_ok()
     }
 
-    /// The nodes that have ended by themselves since the last call and should not have, each with
-    /// its last words.
+    /// Returns the nodes that have exited unexpectedly since the last call, each with the end of
+    /// its log.
     pub fn ended(&mut self) -> Vec<String> {
         self.processes.bound_logs();
         let mut complaints = Vec::new();
         for (id, status) in self.processes.reap() {
             self.states.insert(id, State::Down);
-            // A node that cannot store ends, in order and with a sentence.
+            // A node with a full disk may exit with an error, but must not crash.
             if self.full.contains(&id) && status.signal().is_none() {
                 continue;
             }
@@ -369,7 +371,7 @@ impl Nodes {
         complaints
     }
 
-    /// Ends all of them.
+    /// Stops all nodes.
     pub fn stop(&mut self) {
         self.processes.stop();
     }

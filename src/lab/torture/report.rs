@@ -1,8 +1,7 @@
-//! The report of a run: one HTML file that needs nothing else.
+//! The report of a run, as a self-contained HTML file.
 //!
-//! Everything has the same axis of time: what was done to the cluster, its views, how many
-//! operations were answered, and how long the slowest in a hundred took. Around each answer that no
-//! order explains, the operations on its key are drawn as bars, a row for each client.
+//! Faults, views, throughput and p99 latency share one time axis. Around each reply that violates
+//! linearizability, the operations on its key are drawn as bars, a row for each client.
 
 use super::chart::{Axis, escaped, text};
 use super::clients::Seen;
@@ -25,7 +24,7 @@ td, th { text-align: left; padding: .1rem 1rem .1rem 0; vertical-align: top }
 td.number, th.number { text-align: right }
 ";
 
-/// What acts are drawn in, by what they are done to.
+/// Returns the colour for a kind of fault.
 fn colour(kind: Kind) -> &'static str {
     match kind {
         Kind::Kill => "#c2410c",
@@ -77,7 +76,7 @@ pub fn page(command: &str, run: &Run, verdict: &Verdict) -> String {
     page
 }
 
-/// Of so many wrong keys the operations are drawn.
+/// Maximum number of keys with violations that are drawn.
 const WRONG: usize = 5;
 
 /// How wide drawings are, and where their axis of time begins.
@@ -99,14 +98,14 @@ fn answered(run: &Run) -> impl Iterator<Item = (u64, u64)> {
         .chain(others.map(|(sent, _)| (sent.began, sent.ended)))
 }
 
-/// Acts, views, throughput and latency.
+/// Draws faults, views, throughput and latency.
 fn over_time(run: &Run) -> String {
     let ends = answered(run).map(|(_, ended)| ended).chain(run.acts.iter().map(|act| act.ended));
     let axis =
         Axis { from: 0.0, to: seconds(ends.max().unwrap_or(1)), left: LEFT, right: WIDTH - 40.0 };
     let mut drawn = String::new();
     let mut y = 10.0;
-    // Below everything else, so that one sees what was going on when something sank.
+    // Draw the faults beneath the curves, so that a dip can be matched to its cause.
     let (rows, acts) = acts(run, &axis, y);
     y += rows * 14.0 + 16.0;
     let views = views(run, &axis, y);
@@ -129,7 +128,7 @@ fn over_time(run: &Run) -> String {
     format!("<svg viewBox=\"0 0 {WIDTH} {}\">{drawn}</svg>", y + 20.0)
 }
 
-/// The acts as bars, one above the other where they overlap; and how many rows that takes.
+/// Draws the faults as bars, stacked where they overlap. Also returns the number of rows.
 fn acts(run: &Run, axis: &Axis, top: f64) -> (f64, String) {
     let (mut rows, mut drawn) = (Vec::<u64>::new(), text(0.0, top + 10.0, "name", "faults"));
     for act in &run.acts {
@@ -152,7 +151,7 @@ fn acts(run: &Run, axis: &Axis, top: f64) -> (f64, String) {
     (rows.len() as f64, drawn)
 }
 
-/// When which view was first seen.
+/// Marks when each view was first seen.
 fn views(run: &Run, axis: &Axis, top: f64) -> String {
     let mut drawn = text(0.0, top + 10.0, "name", "views");
     let places: Vec<_> = run.views.values().map(|sight| axis.place(seconds(sight.at))).collect();
@@ -172,8 +171,7 @@ fn views(run: &Run, axis: &Axis, top: f64) -> String {
     drawn
 }
 
-/// Of each piece of time: how many operations were answered a second, and how long the slowest of a
-/// hundred took, in milliseconds.
+/// Returns the throughput per second, and the p99 latency in milliseconds, of each time slice.
 fn pieces(run: &Run, axis: &Axis) -> (Vec<f64>, Vec<f64>) {
     let mut took = vec![Vec::new(); PIECES];
     for (began, ended) in answered(run) {
@@ -189,9 +187,10 @@ fn pieces(run: &Run, axis: &Axis) -> (Vec<f64>, Vec<f64>) {
     (answered, slowest.collect())
 }
 
-/// The operations on a key around one of them, which has this colour: a row each, by client.
+/// Draws the operations on a key around `chosen`, which gets `colour`. Each has a row, sorted by
+/// client.
 fn around(run: &Run, chosen: &Seen, colour: &str) -> String {
-    /// So many are drawn before it.
+    /// Number of earlier operations to draw.
     const BEFORE: usize = 24;
     /// How wide a letter is, about.
     const LETTER: f64 = 6.5;
@@ -199,7 +198,7 @@ fn around(run: &Run, chosen: &Seen, colour: &str) -> String {
     let mut shown: Vec<&Seen> = (run.seen.iter())
         .filter(|seen| seen.key == chosen.key && !seen.is_refused && seen.call.began <= end)
         .collect();
-    // What had ended longest ago explains least.
+    // Prefer the operations that ended most recently.
     shown.sort_by_key(|seen| std::cmp::Reverse(seen.call.ended.unwrap_or(end).min(end)));
     let open = shown.iter().take_while(|seen| seen.call.ended.is_none_or(|ended| ended >= end));
     shown.truncate(open.count() + BEFORE);

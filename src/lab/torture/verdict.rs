@@ -1,4 +1,4 @@
-//! What is said of a run.
+//! Checks a run's histories, and prints the verdict.
 
 use super::Run;
 use super::asks::Key;
@@ -13,15 +13,15 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 use std::time::Duration;
 
-/// So many violations of a workload are printed.
+/// Maximum number of violations printed for a workload.
 const SHOWN: usize = 5;
 
 /// The verdict on a run.
 pub struct Verdict {
     keys: usize,
     operations: usize,
-    /// The keys whose histories no order explains, and the operation whose answer is the first that
-    /// none does: its place among all that were seen.
+    /// The keys whose histories are not linearizable, each with the index of its first offending
+    /// operation in the run's history.
     pub wrong: Vec<(Key, usize)>,
     /// The keys whose histories were too hard to judge.
     given_up: Vec<Key>,
@@ -80,7 +80,7 @@ impl Verdict {
 }
 
 impl Display for Verdict {
-    /// The last line says it in short.
+    /// Writes the findings, with a summary as the last line.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let (keys, operations) = (self.keys, grouped(self.operations));
         if let Some((Replayed { steps, fired, .. }, refinement)) = &self.replayed {

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-/// The first sight of a view.
+/// The first observation of a view.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Sight {
     /// In nanoseconds since the run began.
@@ -19,10 +19,10 @@ pub struct Sight {
     pub members: String,
 }
 
-/// What was seen of a view first, and when.
+/// By epoch, when each view was first seen, and its contents.
 type Seen = Arc<Mutex<BTreeMap<u64, (u64, Value)>>>;
 
-/// Asks the first nodes for their views, again and again, until it is stopped.
+/// Polls the cluster's initial nodes for their views until it is stopped.
 pub struct Watch {
     seen: Seen,
     stop: Arc<AtomicBool>,
@@ -55,7 +55,7 @@ impl Watch {
     pub fn stop(mut self, cluster: &Cluster) -> BTreeMap<u64, Sight> {
         self.stop.store(true, Ordering::Relaxed);
         for thread in self.threads.drain(..) {
-            // If it panicked, that was reported on stderr; others have seen what it saw.
+            // A thread's panic is already on stderr, and the other threads see the same views.
             let _ = thread.join();
         }
         let seen = std::mem::take(&mut *self.seen.lock().unwrap_or_else(PoisonError::into_inner));

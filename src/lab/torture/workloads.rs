@@ -30,7 +30,7 @@ impl Display for Workload {
     }
 }
 
-/// What became of a command.
+/// The outcome of a command.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Outcome {
     /// It took effect before its reply came.
@@ -44,7 +44,7 @@ pub enum Outcome {
 /// Who sent a command when, and what became of it. Times are nanoseconds since the run began.
 #[derive(Clone, Copy, Debug)]
 pub struct Sent {
-    /// The client, which is another one after each unknown outcome.
+    /// The client's process number, which changes after each unknown outcome.
     pub process: u64,
     pub node: u32,
     pub began: u64,
@@ -53,7 +53,7 @@ pub struct Sent {
     pub outcome: Outcome,
 }
 
-/// How an operation stands in `history.edn`.
+/// Formats an operation for `history.edn`.
 pub trait Edn {
     /// Its `:f` and its `:value`, with or without what the reply said.
     fn edn(&self, with_reply: bool) -> (&'static str, String);
@@ -68,19 +68,19 @@ pub struct Histories {
     pub large: Vec<(Sent, large::Op)>,
 }
 
-/// What a judge says of one workload.
+/// The result of checking one workload's history.
 #[derive(Clone, Debug, Default)]
 pub struct Finding {
     /// What holds if there is no violation.
     pub summary: String,
     /// What is wrong with the history, a sentence each.
     pub violations: Vec<String>,
-    /// Why the history shows too little, if it does.
+    /// Why the history is inconclusive, if it is.
     pub gap: Option<&'static str>,
 }
 
 impl Histories {
-    /// Adds those of another client.
+    /// Appends another client's histories.
     pub fn append(&mut self, mut other: Histories) {
         self.transactions.append(&mut other.transactions);
         self.queue.append(&mut other.queue);
@@ -111,7 +111,7 @@ impl Histories {
     }
 }
 
-/// An operation in a sentence about a violation.
+/// Describes an operation for a violation's message.
 fn described((sent, op): &(Sent, impl Edn)) -> String {
     let (name, value) = op.edn(sent.outcome == Outcome::Done);
     let [began, ended] = [sent.began, sent.ended].map(|nanos| nanos as f64 / 1e9);
@@ -125,7 +125,7 @@ fn described((sent, op): &(Sent, impl Edn)) -> String {
 
 #[cfg(test)]
 impl Sent {
-    /// A command between these milliseconds.
+    /// Creates a command with these start and end times, in milliseconds.
     fn between(began: u64, ended: u64, outcome: Outcome) -> Self {
         Sent { process: 0, node: 1, began: began * 1_000_000, ended: ended * 1_000_000, outcome }
     }
@@ -133,7 +133,8 @@ impl Sent {
 
 #[cfg(test)]
 impl Finding {
-    /// Panics unless the first violation has these words; with none, unless there is no violation.
+    /// Asserts that the first violation contains `words`, or that there is none if `words` is
+    /// empty.
     #[track_caller]
     fn assert(&self, words: &str) {
         match self.violations.first() {

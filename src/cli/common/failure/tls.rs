@@ -43,7 +43,8 @@ fn ping(node: &NodeConfig) -> RedisResult<()> {
     redis::cmd("PING").exec(&mut chainring_client::connect(address, PATIENCE)?)
 }
 
-/// What answers in another protocol than TLS: a node at its connection limit does, too.
+/// Diagnoses a server that answers a handshake without TLS, as a node at its connection limit also
+/// does.
 fn without_tls(cluster: &Cluster, node: &NodeConfig) -> Failure {
     let cause = ping(node).err().map(|error| Failure::of_reply(cluster, node, &error));
     match cause {

@@ -73,7 +73,7 @@ pub fn ask<T: FromRedisValue>(address: SocketAddr, words: &[&str]) -> Option<T> 
 }
 
 impl Scene {
-    /// Before any client has started.
+    /// Creates the shared state, with no client running.
     pub fn new(route: Route, waits: bool) -> Self {
         let (is_cut, has_begun, is_over, jobs) = Default::default();
         Scene { route, waits, is_cut, has_begun, is_over, jobs }
@@ -101,7 +101,7 @@ impl Scene {
         self.has_begun.load(Relaxed)
     }
 
-    /// Says whether clients reach only the machines on their side of the partition.
+    /// Sets whether clients reach only the machines on their side of the partition.
     pub fn separate_clients(&self, is_cut: bool) {
         self.is_cut.store(is_cut, Relaxed);
     }
@@ -124,7 +124,7 @@ impl Scene {
         !self.is_cut.load(Relaxed) || (home == 0) == (machine == 0)
     }
 
-    /// The machine to write to, by the nearest one that answers.
+    /// Asks the nearest reachable machine which machine takes writes.
     fn target(&self, home: usize) -> Option<usize> {
         let nearest = (home..home + MACHINES).map(|machine| machine % MACHINES);
         nearest.filter(|machine| self.reaches(home, *machine)).find_map(|machine| {

@@ -1,4 +1,4 @@
-//! etcd, as it comes: what is answered is synced by a majority, and reads are linearizable.
+//! etcd with its default guarantees: a majority syncs each write, and reads are linearizable.
 
 use super::servers::{Program, free};
 use super::{Running, Speech, System};

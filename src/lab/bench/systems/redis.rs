@@ -32,7 +32,7 @@ impl Server {
     }
 }
 
-/// Starts one server that keeps nothing: as fast as a server can be, for the load generator.
+/// Starts one server without persistence, as the fastest target for the load generator.
 pub fn alone(dir: &Path) -> Result<System, String> {
     let program = REDIS.find()?;
     let address = free(1)?[0];
@@ -58,7 +58,7 @@ pub fn start(server: Server, dir: &Path) -> Result<System, String> {
         let port = address.port().to_string();
         let mut words = vec!["--port", &port, "--bind", "127.0.0.1", "--save", ""];
         words.extend(["--appendonly", "yes", "--appendfsync", "always"]);
-        // A log that is written anew would cost time in some rounds and not in others.
+        // An AOF rewrite would slow down some rounds and not others.
         words.extend(["--auto-aof-rewrite-percentage", "0", "--repl-diskless-sync-delay", "0"]);
         if port != primary {
             words.extend(["--replicaof", "127.0.0.1", &primary]);

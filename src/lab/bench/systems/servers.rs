@@ -1,4 +1,4 @@
-//! Servers of others, as child processes.
+//! Runs third-party servers as child processes.
 
 use chainring::local::ports::somewhere;
 use std::fs::{self, File};
@@ -22,8 +22,8 @@ pub struct Program {
 }
 
 impl Program {
-    /// Looks for a program, which Debian and its kin have in this package, and which prints its
-    /// version behind `before`.
+    /// Finds an installed program. `package` is its Debian package, and `before` is the text that
+    /// precedes the number in its version output.
     pub fn find(name: &str, package: &str, before: &str) -> Result<Self, String> {
         let path = find(name).ok_or_else(|| {
             format!(
@@ -62,10 +62,10 @@ impl Program {
         Ok(servers)
     }
 
-    /// The program, which ends when this process does, however that ends.
+    /// Builds a command whose process dies with this one.
     fn command(&self) -> Command {
-        // Of util-linux, which every Debian has. Without it, a server outlives a benchmark that is
-        // killed with SIGKILL.
+        // `setpriv` is part of util-linux. Without it, a server outlives a benchmark that is killed
+        // with SIGKILL.
         let Some(setpriv) = find("setpriv") else { return Command::new(&self.path) };
         let mut command = Command::new(setpriv);
         command.args(["--pdeathsig", "KILL"]).arg(&self.path);
@@ -85,7 +85,7 @@ impl Servers {
         killed.map_err(|error| format!("cannot kill a server: {error}"))
     }
 
-    /// Whether one has ended, and what its log says last.
+    /// Returns the end of a server's log, if one has exited.
     pub fn ended(&mut self) -> Option<String> {
         let ended = |child: &mut Child| matches!(child.try_wait(), Ok(Some(_)));
         let place = self.children.iter_mut().position(ended)?;
@@ -104,10 +104,10 @@ impl Drop for Servers {
     }
 }
 
-/// Free ports on loopback, each another one.
+/// Returns distinct free ports on loopback.
 pub fn free(count: usize) -> Result<Vec<SocketAddr>, String> {
     let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
-    // All are held until all are chosen.
+    // Keep each socket open until all ports are chosen, so that they differ.
     let listeners = (0..count).map(|_| somewhere(bind)).collect::<Result<Vec<_>, _>>();
     let addresses = listeners.and_then(|all| all.iter().map(TcpListener::local_addr).collect());
     addresses.map_err(|error| format!("there is no free port: {error}"))

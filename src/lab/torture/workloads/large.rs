@@ -35,7 +35,7 @@ const SCRIPT: &str = "local value = string.rep(ARGV[1], ARGV[2]) \
     for i = 1, ARGV[3] do redis.call('HSET', KEYS[2], i, ARGV[1]) end \
     return redis.call('INCR', KEYS[1])";
 
-/// An operation. What a reply would have said is empty or 0 without one.
+/// An operation. Its result fields are empty or 0 if no reply came.
 #[derive(Clone, Debug)]
 pub enum Op {
     Write {

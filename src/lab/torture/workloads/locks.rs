@@ -132,7 +132,7 @@ impl Client<'_> {
             0 | 1 => self.session.pause(40),
             2 | 3 => {
                 self.act(lock, Action::Renew { token, lifetime: LONG });
-                // Often past the first deadline.
+                // This pause often outlasts the lock's first deadline.
                 self.session.pause(300);
             }
             _ => return,

@@ -112,7 +112,7 @@ fn take(session: &mut Session<'_>, queue: Queue, timeout: &str) -> Option<(Sent,
 pub fn drain(mut session: Session<'_>) -> Vec<(Sent, Op)> {
     let (mut history, mut answered) = (Vec::new(), Instant::now());
     let mut queues = vec![Queue::Popped, Queue::Moved];
-    // A queue that is not empty after as many pops as there were jobs repeats some.
+    // Bound the pops by the number of jobs: a queue that needs more has duplicates.
     let mut left = session.shared.jobs.load(Relaxed) + 1;
     while let Some(queue) = queues.last().filter(|_| left > 0 && answered.elapsed() < PATIENCE) {
         let Some((sent, op)) = take(&mut session, *queue, "0.01") else { continue };

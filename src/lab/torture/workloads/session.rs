@@ -31,12 +31,12 @@ pub struct Shared {
     pub appends: AtomicU64,
     pub jobs: AtomicU64,
     pub fills: AtomicU64,
-    /// Answers that no node may give: each is an error of its own.
+    /// Invalid replies, each of which fails the run.
     strange: Mutex<Vec<String>>,
 }
 
 impl Shared {
-    /// That of a run that began at `start`.
+    /// Creates the shared state of a run that began at `start`.
     pub fn new(seed: u64, start: Instant, doors: Doors, read_policy: Option<String>) -> Self {
         let (stop, answered, processes, appends, jobs, fills, strange) = Default::default();
         Shared {
@@ -66,11 +66,12 @@ impl Shared {
             let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
             wall.saturating_sub(self.start.elapsed()).as_millis() as i64
         };
-        // A pause between the two clocks makes a reading too early.
+        // A pause between reading the two clocks gives too early a result, so take the later of
+        // two.
         read().max(read())
     }
 
-    /// A number that no client has had.
+    /// Allocates a new process number for the history.
     pub fn process(&self) -> u64 {
         self.processes.fetch_add(1, Relaxed)
     }
@@ -87,7 +88,7 @@ impl Shared {
         Some((node, connection))
     }
 
-    /// Records an answer that no node may give.
+    /// Records an invalid reply.
     pub fn complain(&self, node: u32, command: &Cmd, answer: &str) {
         let packed = command.get_packed_command();
         let words = String::from_utf8_lossy(&packed).replace("\r\n", " ");
@@ -97,7 +98,7 @@ impl Shared {
         }
     }
 
-    /// The answers that no node may give.
+    /// Returns the recorded invalid replies.
     pub fn complaints(&self) -> Vec<String> {
         self.strange.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -127,7 +128,7 @@ pub fn is_refusal(reply: &Value) -> bool {
     ["TRYAGAIN", "OOM"].contains(&error.code()) || error.code() == "EXECABORT" && lacks_room
 }
 
-/// The number that a reply is, or that it spells.
+/// Parses an integer reply, or a string reply that holds a number.
 pub fn number<T: TryFrom<i64>>(reply: &Value) -> Option<T> {
     let number = match reply {
         Value::Int(number) => *number,
@@ -154,14 +155,14 @@ impl<'a> Session<'a> {
         thread::sleep(Duration::from_micros(self.dice.below(most * 1000)));
     }
 
-    /// Goes on under another number in the history.
+    /// Takes a new process number in the history.
     pub fn renumber(&mut self) {
         self.process = self.shared.process();
     }
 
     /// Sends commands as one pipeline; `None` if no node took the connection.
     pub fn send(&mut self, commands: &[Cmd]) -> Option<Exchange> {
-        // Now and then it goes on with another node, though nothing is wrong.
+        // Occasionally switch nodes even without a failure.
         let open = self.connection.take().filter(|_| self.dice.below(200) > 0);
         let Some((node, mut connection)) = open.or_else(|| self.shared.connect(&mut self.dice))
         else {
@@ -181,8 +182,8 @@ impl<'a> Session<'a> {
         Some(Exchange { node, began, ended, replies })
     }
 
-    /// What became of a command of an exchange, and what `read` makes of its reply. `read` returns
-    /// `None` for a reply that this command cannot have.
+    /// Returns the outcome of one command of an exchange, and its reply as parsed by `read`. `read`
+    /// returns `None` for an invalid reply.
     pub fn settle<T>(
         &mut self,
         exchange: &Exchange,

@@ -26,7 +26,7 @@ const SCRIPT: &str = "local replies = {} \
     end \
     return replies";
 
-/// A step of a transaction. What a reply would have said is empty or 0 without one.
+/// A step of a transaction. Its result fields are empty or 0 if no reply came.
 #[derive(Clone, Debug)]
 pub enum Step {
     /// `length` is that of the list afterwards.
@@ -66,7 +66,7 @@ impl Step {
         }
     }
 
-    /// The step with what this reply says.
+    /// Returns this step with its result filled in from `reply`.
     fn answered(&self, reply: &Value) -> Option<Step> {
         Some(match (self, reply) {
             (Step::Append { list, value, .. }, Value::Int(1..)) => {
@@ -117,14 +117,14 @@ fn draw(session: &mut Session<'_>, only_reads: bool) -> Step {
     let first = appends.load(Relaxed) / SAME_LISTS * LISTS;
     let list = (first + dice.below(LISTS)) as u32;
     match dice.below(40) {
-        // What was written long ago has to be there still.
+        // Read an old list, to check that its writes have survived.
         0 => Step::Read { list: dice.below(first) as u32, values: Box::default() },
         drawn if only_reads || drawn < 16 => Step::Read { list, values: Box::default() },
         _ => Step::Append { list, value: appends.fetch_add(1, Relaxed) as u32, length: 0 },
     }
 }
 
-/// The steps with what an array of replies says.
+/// Returns the steps with their results filled in from an array of replies.
 fn answered(steps: &[Step], reply: &Value) -> Option<Vec<Step>> {
     let replies = reply.as_sequence().filter(|replies| replies.len() == steps.len())?;
     steps.iter().zip(replies).map(|(step, reply)| step.answered(reply)).collect()
@@ -154,7 +154,7 @@ fn pipeline(session: &mut Session<'_>, steps: Vec<Step>) -> Vec<(Sent, Transacti
     let commands: Vec<_> = steps.iter().map(Step::command).collect();
     let Some(exchange) = session.send(&commands) else { return Vec::new() };
     let settle = |(at, step): (usize, Step)| {
-        // A process of a history has one operation under way.
+        // In a history, a process may have only one operation in flight.
         if at > 0 {
             session.renumber();
         }

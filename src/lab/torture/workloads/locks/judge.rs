@@ -18,7 +18,7 @@ struct Answered<'a> {
 }
 
 impl Answered<'_> {
-    /// How far the lock had come.
+    /// Returns the lock's position in its sequence of grants and releases.
     fn stage(&self) -> (u64, bool) {
         (self.state.counter, self.state.holder.is_none())
     }
@@ -39,7 +39,7 @@ fn millis(nanos: u64) -> i64 {
 /// Judges a history.
 pub fn judge(history: &[Entry]) -> Finding {
     let mut locks = BTreeMap::<u64, Vec<Answered<'_>>>::new();
-    // When the first release of each token of each lock began that may have taken effect.
+    // For each lock and token, the start of the first release that may have taken effect.
     let mut releases = HashMap::new();
     for entry @ (sent, Op { lock, action, state }) in history {
         if let Some(state) = *state {
@@ -74,7 +74,7 @@ pub fn judge(history: &[Entry]) -> Finding {
     Finding { summary, violations, gap: (grants == 0).then_some("no lock was granted") }
 }
 
-/// What one reply shows by itself.
+/// Checks that one reply is consistent in itself.
 fn check_reply(op: &Answered<'_>) -> Option<String> {
     let State { holder, counter, succeeded, deadline } = op.state;
     let is_possible = match op.action {
@@ -99,7 +99,7 @@ fn check_reply(op: &Answered<'_>) -> Option<String> {
 /// No operation finds the lock at an earlier stage than one that had ended before it began.
 fn check_order(ops: &mut [Answered<'_>]) -> Vec<String> {
     ops.sort_by_key(|op| op.sent.ended);
-    // For each operation, the furthest of those that had ended by then.
+    // For each operation, the one at the latest stage among those that had ended by then.
     let mut furthest = Vec::<&Answered<'_>>::new();
     for op in ops.iter() {
         furthest.push(furthest.last().copied().filter(|it| it.stage() >= op.stage()).unwrap_or(op));
@@ -147,7 +147,7 @@ mod tests {
     use super::super::LONG;
     use super::*;
 
-    /// An operation from this moment on, for 5 ms.
+    /// Creates an operation that starts at `began` and takes 5 ms.
     fn at(began: u64, action: Action, holder: Option<u64>, counter: u64) -> Entry {
         let deadline = match action {
             Action::Acquire { lifetime } | Action::Renew { lifetime, .. } => {

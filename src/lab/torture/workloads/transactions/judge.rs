@@ -1,4 +1,4 @@
-//! Strict serializability: each list has one order, and the graph of what has to come before what
+//! Checks strict serializability: each list has one order, and the transactions' dependency graph
 //! has no cycle.
 //!
 //! A transaction with an unknown outcome is in the graph if one of its values was seen. It may have
@@ -93,7 +93,7 @@ impl Lists {
         Ok(lists)
     }
 
-    /// The writer of the first known place of a list from this one on.
+    /// Returns the transaction that wrote the first known position of a list at or after `place`.
     fn next_writer(&self, list: u32, place: usize) -> Option<usize> {
         self.writers.range((list, place)..=(list, usize::MAX)).next().map(|(_, writer)| *writer)
     }
@@ -245,7 +245,7 @@ mod tests {
         Step::Read { list, values: values.into() }
     }
 
-    /// A transaction from this moment on, for 5 ms.
+    /// Creates a transaction that starts at `began` and takes 5 ms.
     fn at(began: u64, outcome: Outcome, steps: &[Step]) -> (Sent, Transaction) {
         let transaction = Transaction { steps: steps.to_vec(), is_pipelined: false };
         (Sent::between(began, began + 5, outcome), transaction)
