@@ -394,7 +394,8 @@ impl Chains {
             loop {
                 let answers = pending.await.unwrap_or(Err(dropped))?;
                 if reads.is_none() && this.events().trackers.has_clients() {
-                    Box::pin(this.await_invalidations(request.chain)).await;
+                    let (trackers, calls) = (&this.events().trackers, &this.0.calls);
+                    Box::pin(trackers.await_invalidations(this.node(), calls, request.chain)).await;
                 }
                 let mut retries =
                     |now| this.0.time_wait.retries(*refused_at.get_or_insert(now), now);

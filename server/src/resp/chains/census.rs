@@ -64,6 +64,23 @@ impl Census {
         }
     }
 
+    /// Registers a query of this node. Returns its number, and the channel for the responses.
+    pub fn begin(&self) -> (u64, mpsc::UnboundedReceiver<Vec<u64>>) {
+        let (number, (sender, answers)) = (fastrand::u64(..), mpsc::unbounded_channel());
+        let asked = &mut self.state().asked;
+        asked.retain(|_, answers| !answers.is_closed());
+        asked.insert(number, sender);
+        (number, answers)
+    }
+
+    /// Waits for queries of other nodes, and takes them.
+    pub async fn questions(&self) -> Vec<(u64, Topic, Vec<Vec<u8>>)> {
+        self.has_questions.notified().await;
+        let mut state = self.state();
+        state.bytes = 0;
+        std::mem::take(&mut state.questions)
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         lock(&self.state)
     }
@@ -86,12 +103,7 @@ impl Chains {
     ) -> Result<Vec<u64>, Failure> {
         // The responses arrive through the log, so only a chain member receives them.
         self.node().follows(0).ok_or(Failure::Unavailable)?;
-        let (number, (sender, mut answers)) = (fastrand::u64(..), mpsc::unbounded_channel());
-        {
-            let asked = &mut self.events().census.state().asked;
-            asked.retain(|_, answers| !answers.is_closed());
-            asked.insert(number, sender);
-        }
+        let (number, mut answers) = self.events().census.begin();
         let is_sharded = topic == Topic::Shard;
         self.signal(&Signal::Question { number, is_sharded, channels: channels.to_vec() }).await?;
         let (mut sums, mut answered) = (self.subscribers_here(topic, channels), 1);
@@ -114,12 +126,7 @@ impl Chains {
     /// Answers other nodes' subscriber-count queries, for as long as the node runs.
     pub(crate) async fn answer_census(self) {
         loop {
-            self.events().census.has_questions.notified().await;
-            let questions = {
-                let mut state = self.events().census.state();
-                state.bytes = 0;
-                std::mem::take(&mut state.questions)
-            };
+            let questions = self.events().census.questions().await;
             if self.node().follows(0).is_none() {
                 continue;
             }

@@ -104,7 +104,7 @@ impl Chains {
     /// cannot start yet. With several chains, their members have to be asked first.
     pub(in crate::resp) fn start_subscription(&self) -> Option<Start> {
         let member = self.node().member(0).filter(|_| self.node().count() == 1)?;
-        lock(&self.events().subscribers.state).delivery.start(member).map(|it| Arc::new(it.into()))
+        self.events().subscribers.start(member)
     }
 
     /// Waits until messages have been delivered up to the log index in `barrier`. Returns `None` if
@@ -117,6 +117,17 @@ impl Chains {
         }
         Some(())
     }
+
+    /// Waits until the trackers get the changes of each other chain, or are closed.
+    pub(in crate::resp) async fn await_other_chains(&self) {
+        let spawn = |chain| {
+            let this = self.clone();
+            tokio::spawn(async move {
+                this.events().trackers.follow(this.node(), &this.0.calls, chain).await;
+            });
+        };
+        self.events().trackers.await_other_chains(self.node(), spawn).await;
+    }
 }
 
 impl Subscribers {
@@ -127,6 +138,11 @@ impl Subscribers {
         let mailbox = Arc::new(Mailbox { client, mail, has_mail: Notify::new() });
         lock(&self.state).mailboxes.insert(mailbox.client.number, Arc::clone(&mailbox));
         Listener { all: self.clone(), mailbox, marked: AtomicUsize::new(0) }
+    }
+
+    /// Returns the log position at which a new subscription starts, if one can start now.
+    pub fn start(&self, member: Member) -> Option<Start> {
+        lock(&self.state).delivery.start(member).map(|it| Arc::new(it.into()))
     }
 
     pub(super) fn deliver<'a>(&self, index: u64, messages: impl Iterator<Item = Message<'a>>) {

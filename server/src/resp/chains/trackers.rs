@@ -9,7 +9,8 @@ mod table;
 
 pub(in crate::resp) use table::overlap;
 
-use super::Chains;
+use super::Backend;
+use super::calls::Calls;
 use crate::mutex::lock;
 use crate::resp::client::Client;
 use crate::resp::pushes::Push;
@@ -110,6 +111,27 @@ impl Trackers {
         self.progress.notify_waiters();
     }
 
+    /// Waits until the invalidations of the acknowledged writes to `chain` are queued. The tail
+    /// answers before other nodes learn of a commit, so without this wait a client would find the
+    /// old value in its cache after its own write.
+    pub async fn await_invalidations(&self, node: &dyn Backend, calls: &Calls, chain: usize) {
+        let mut barrier = Barrier::default();
+        let wait = async {
+            if chain != node.own_chain() {
+                self.await_changes(calls, chain).await;
+            }
+            while let Some(member) = node.member(chain).filter(|_| self.has_clients()) {
+                let progress = self.progress.notified();
+                if self.state().delivery.has_passed(&mut barrier, member) {
+                    return;
+                }
+                progress.await;
+            }
+        };
+        // The write has happened, so its reply must not wait for a failover.
+        let _ = tokio::time::timeout(WRITE_WAIT, wait).await;
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         lock(&self.state)
     }
@@ -133,29 +155,6 @@ impl State {
         for (client, target) in self.clients.values() {
             target.iter().chain([client]).for_each(|client| client.kill());
         }
-    }
-}
-
-impl Chains {
-    /// Waits until the invalidations of the acknowledged writes to `chain` are queued. The tail
-    /// answers before other nodes learn of a commit, so without this wait a client would find the
-    /// old value in its cache after its own write.
-    pub(super) async fn await_invalidations(&self, chain: usize) {
-        let (trackers, mut barrier) = (&self.events().trackers, Barrier::default());
-        let wait = async {
-            if chain != self.node().own_chain() {
-                self.await_changes(chain).await;
-            }
-            while let Some(member) = self.node().member(chain).filter(|_| trackers.has_clients()) {
-                let progress = trackers.progress.notified();
-                if trackers.state().delivery.has_passed(&mut barrier, member) {
-                    return;
-                }
-                progress.await;
-            }
-        };
-        // The write has happened, so its reply must not wait for a failover.
-        let _ = tokio::time::timeout(WRITE_WAIT, wait).await;
     }
 }
 

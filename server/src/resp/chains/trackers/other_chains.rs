@@ -4,8 +4,9 @@
 //! one member. `CLIENT TRACKING ON` waits until that has begun. The other members keep no changes
 //! for this node, so the trackers are closed if that member fails.
 
-use crate::resp::chains::Chains;
-use crate::resp::chains::calls::{FEW_TRIES, PAUSE, Request, Response};
+use super::Trackers;
+use crate::resp::chains::Backend;
+use crate::resp::chains::calls::{Calls, FEW_TRIES, PAUSE, Request, Response};
 use chainring_commands::tracking::Change;
 use stateright::actor::Id;
 use std::time::Duration;
@@ -20,13 +21,13 @@ const SILENCE: Duration = Duration::from_secs(3);
 /// The member at which a chain is read, and the last index that was applied.
 pub(super) type Source = (Id, u64);
 
-impl Chains {
+impl Trackers {
     /// Reads the other chains while there are trackers. Returns whether each one is being read.
-    fn follow_other_chains(&self) -> bool {
-        let sources = &mut self.events().trackers.state().sources;
-        for chain in (0..self.node().count()).filter(|chain| *chain != self.node().own_chain()) {
+    fn follow_other_chains(&self, node: &dyn Backend, spawn: impl Fn(usize)) -> bool {
+        let sources = &mut self.state().sources;
+        for chain in (0..node.count()).filter(|chain| *chain != node.own_chain()) {
             sources.entry(chain).or_insert_with(|| {
-                tokio::spawn(self.clone().follow(chain));
+                spawn(chain);
                 None
             });
         }
@@ -34,10 +35,11 @@ impl Chains {
     }
 
     /// Waits until each other chain is being read. If that fails, the trackers are closed.
-    pub(in crate::resp) async fn await_other_chains(&self) {
+    /// `spawn` starts a task that runs [`follow`](Self::follow) for a chain.
+    pub async fn await_other_chains(&self, node: &dyn Backend, spawn: impl Fn(usize)) {
         loop {
-            let progress = self.events().trackers.progress.notified();
-            if self.follow_other_chains() {
+            let progress = self.progress.notified();
+            if self.follow_other_chains(node, &spawn) {
                 return;
             }
             progress.await;
@@ -45,13 +47,12 @@ impl Chains {
     }
 
     /// Waits until the acknowledged entries of another chain are applied, or it is no longer read.
-    pub(super) async fn await_changes(&self, chain: usize) -> Option<()> {
-        let trackers = &self.events().trackers;
-        let source = || trackers.state().sources.get(&chain).copied().flatten();
-        let response = self.0.calls.call(source()?.0, Request::End, u32::MAX).await;
+    pub(super) async fn await_changes(&self, calls: &Calls, chain: usize) -> Option<()> {
+        let source = || self.state().sources.get(&chain).copied().flatten();
+        let response = calls.call(source()?.0, Request::End, u32::MAX).await;
         let Response::End(end) = response? else { return None };
         loop {
-            let progress = trackers.progress.notified();
+            let progress = self.progress.notified();
             if source()?.1 >= end {
                 return Some(());
             }
@@ -60,27 +61,19 @@ impl Chains {
     }
 
     /// Answers [`Request::Changes`]. A member without a lease may be behind, and stays silent.
-    pub(in crate::resp::chains) async fn changes_after(
-        &self,
-        after: Option<u64>,
-    ) -> Option<Response> {
-        let trackers = &self.events().trackers;
-        let progress = trackers.progress.notified();
-        let mut page = trackers.state().recent.read(after);
+    pub async fn changes_after(&self, node: &dyn Backend, after: Option<u64>) -> Option<Response> {
+        let progress = self.progress.notified();
+        let mut page = self.state().recent.read(after);
         if page.as_ref().is_some_and(|(last, _)| Some(*last) == after) {
             _ = timeout(HOLD, progress).await;
-            page = trackers.state().recent.read(after);
+            page = self.state().recent.read(after);
         }
         let Some((last, changes)) = page else { return Some(Response::Gone) };
-        self.has_lease().then(|| Response::Changes { last, changes: changes.into() })
+        has_lease(node).then(|| Response::Changes { last, changes: changes.into() })
     }
 
-    fn has_lease(&self) -> bool {
-        self.node().member(self.node().own_chain()).is_some_and(|member| member.has_lease)
-    }
-
-    async fn follow(self, chain: usize) {
-        let (trackers, calls) = (&self.events().trackers, &self.0.calls);
+    /// Reads another chain until that fails or no tracker is left.
+    pub async fn follow(&self, node: &dyn Backend, calls: &Calls, chain: usize) {
         let (mut source, mut heard, mut turn) = (None::<Source>, Instant::now(), fastrand::u32(..));
         loop {
             let (member, after) = source.unzip();
@@ -98,16 +91,16 @@ impl Chains {
             }
             // A node that reaches only another chain does not count as cut off, so its own lease
             // is checked here.
-            if response.is_some() && self.has_lease() || self.node().grace().is_some() {
+            if response.is_some() && has_lease(node) || node.grace().is_some() {
                 heard = Instant::now();
             }
-            let mut state = trackers.state();
+            let mut state = self.state();
             if let Some(Response::Changes { last, changes }) = &response {
                 state.update(&|table, tell| table.apply(&Change::decode(changes), tell));
                 source = member.zip(Some(*last));
                 state.sources.insert(chain, source);
             }
-            trackers.progress.notify_waiters();
+            self.progress.notify_waiters();
             let is_lost = matches!(response, Some(Response::Gone)) || heard.elapsed() > SILENCE;
             if is_lost || state.clients.is_empty() {
                 state.sources.remove(&chain);
@@ -115,4 +108,8 @@ impl Chains {
             }
         }
     }
+}
+
+fn has_lease(node: &dyn Backend) -> bool {
+    node.member(node.own_chain()).is_some_and(|member| member.has_lease)
 }
