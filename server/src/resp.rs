@@ -66,14 +66,16 @@
 //! other writers fails with `TRYAGAIN` after [`Limits::exchange_tries`] or
 //! [`Limits::exchange_time`].
 
+mod backend;
 mod budget;
-mod chains;
 mod client;
 mod command;
 mod commands;
 mod compat;
 mod connection;
 mod cursor;
+mod events;
+mod executor;
 mod guard;
 mod info_cache;
 mod item;
@@ -84,6 +86,7 @@ mod manual;
 mod monitor;
 mod monitors;
 mod password;
+mod peers;
 mod pushes;
 mod rare;
 mod ring;
@@ -96,21 +99,23 @@ mod split;
 mod stats;
 mod syntax;
 mod tls;
+mod topic;
 mod tracking;
 mod users;
 mod window;
 mod wire;
 mod words;
 
-pub use chains::Chains;
-pub(crate) use chains::{Backend, BackupSnapshot, Events, Network, ReadSnapshot};
+pub(crate) use backend::{Backend, BackupSnapshot, ReadSnapshot, Registers, Stored};
 #[doc(hidden)]
-pub use chains::{Failure, Run};
+pub use backend::{Failure, Run};
+pub(crate) use events::Events;
+pub use executor::Chains;
 pub use guard::Authenticator;
 pub use manual::commands_md;
 pub(crate) use monitor::Monitor;
 pub use password::PasswordHash;
-pub(crate) use ring::{Registers, Stored};
+pub(crate) use peers::calls::Network;
 pub use server::Server;
 pub use shared::{Limits, ServerOptions};
 pub(crate) use stats::{Histogram, Latencies};

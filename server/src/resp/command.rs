@@ -9,8 +9,9 @@ mod table;
 
 pub(super) use table::Table;
 
-use super::chains::{Chains, Start};
 use super::client::Client;
+use super::events::Start;
+use super::executor::Chains;
 use super::item::Item;
 use super::service::DynService;
 use super::settings::Settings;

@@ -1,6 +1,7 @@
 //! The representation of a data command from when it is parsed until the cluster has answered it.
 
-use super::chains::{Failure, Moves, encoded};
+use super::backend::{Failure, encoded};
+use super::events::Moves;
 use super::users::User;
 use chainring_commands::limits::Limits;
 use chainring_commands::{Reply, RunWriter, Spec};

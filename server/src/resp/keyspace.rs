@@ -1,6 +1,7 @@
 //! Lists, counts and deletes a database's keys, on chains, on a ring or through a custom `Service`.
 
-use super::chains::{Chains, Failure, encoded};
+use super::backend::{Failure, encoded};
+use super::executor::Chains;
 use super::item::content;
 use super::service::DynService;
 use super::words::number;

@@ -5,8 +5,9 @@
 //! [`Grant`](super::budget::Grant), and a command with a large reply waits for its turn. Its first
 //! attempt has found that out, and has changed nothing.
 
+use super::backend::{Failure, RunResult};
 use super::budget::Budget;
-use super::chains::{Chains, Failure, Request, RunResult};
+use super::executor::{Chains, Request};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use std::future::pending;

@@ -1,7 +1,8 @@
 //! Key lookup, listing and expiry on a ring, where each key is a separate replicated register and a
 //! command uses only one key.
 
-use super::chains::{Chains, RunOptions, encoded};
+use super::backend::{Stored, encoded};
+use super::executor::{Chains, RunOptions};
 use super::service::DynService;
 use super::{Position, ScanPage};
 use chainring_commands::limits::DATABASES;
@@ -9,7 +10,6 @@ use chainring_commands::register::{self, SEVERAL_KEYS};
 use chainring_commands::{Answer, Answers, Reply};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Op, Outcome, Refusal};
-use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 
 /// Maximum number of a page's keys that are read concurrently.
@@ -17,19 +17,6 @@ const CONCURRENCY: usize = 64;
 
 /// Page size for counting keys.
 const PAGE: usize = 1000;
-
-/// The interface that a ring's node provides in addition to [`Backend`](super::Backend).
-pub(crate) trait Registers: Send + Sync {
-    /// Lists keys like [`Service::scan`](super::Service::scan), with their expiry times.
-    fn list(&self, from: Position, limit: usize) -> BoxFuture<'_, Option<Stored>>;
-}
-
-/// One page of a ring's keys, across all databases.
-pub(crate) struct Stored {
-    /// Each key, with the earliest expiry time that a replica reported.
-    pub keys: Vec<(Key, Option<i64>)>,
-    pub next: Option<Position>,
-}
 
 /// Returns the storage key of the single key that a command uses on a ring, or an error if it uses
 /// several. Returns `None` if the command has no keys or the cluster uses chains.

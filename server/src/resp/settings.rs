@@ -1,8 +1,10 @@
 //! A connection's settings, subscriptions and transaction. `RESET` drops them all.
 
-use super::chains::{Listener, Pages, Topic};
 use super::client::Client;
+use super::events::Listener;
+use super::executor::Pages;
 use super::monitors::Monitoring;
+use super::topic::Topic;
 use super::tracking::Tracking;
 use super::users::User;
 use chainring_commands::glob::Pattern;

@@ -1,9 +1,9 @@
 //! A server's limits and options, and the state that its connections share.
 
 use super::budget::Budget;
-use super::chains::Chains;
 use super::client::Clients;
 use super::cursor::Cursors;
+use super::executor::Chains;
 use super::guard::Authenticator;
 use super::info_cache::InfoCache;
 use super::large::Large;

@@ -5,7 +5,7 @@ mod tally;
 
 pub(super) use tally::Tally;
 
-use super::chains::Chains;
+use super::executor::Chains;
 use super::item::Item;
 use super::ring;
 use super::service::DynService;

@@ -1,7 +1,8 @@
 //! The state of a connection that has `CLIENT TRACKING` on.
 
-use super::chains::{Chains, encoded};
+use super::backend::encoded;
 use super::client::Client;
+use super::executor::Chains;
 use super::item::Item;
 use super::pushes::{Keys, Push};
 use super::users::{Rights, User};

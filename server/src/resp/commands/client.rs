@@ -1,9 +1,9 @@
 //! `CLIENT`: inspects and manages this node's connections.
 
 use super::tracking::{CACHING, GETREDIR, TRACKING, TRACKINGINFO};
-use crate::resp::chains::Unblock;
 use crate::resp::client::{Filter, client_name};
 use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
+use crate::resp::events::Unblock;
 use crate::resp::settings::Replies;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::wire::Words;

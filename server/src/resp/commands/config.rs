@@ -1,7 +1,8 @@
 //! `CONFIG`: reads and changes the few supported settings.
 
-use crate::resp::chains::{Chains, MemoryLimit, encoded};
+use crate::resp::backend::encoded;
 use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
+use crate::resp::executor::{Chains, MemoryLimit};
 use crate::resp::item::{Item, content};
 use crate::resp::shared::Shared;
 use crate::resp::stats::SlowLog;

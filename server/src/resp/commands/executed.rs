@@ -4,8 +4,9 @@
 //! that stores its keys.
 
 use super::{function, script};
-use crate::resp::chains::{Chains, OVER_MEMORY, encoded};
+use crate::resp::backend::encoded;
 use crate::resp::command::{Action, Call, Channels, Command, CommandResult, Flags};
+use crate::resp::executor::{Chains, OVER_MEMORY};
 use crate::resp::item::{Item, Then, check_size};
 use crate::resp::ring;
 use crate::resp::split::{self, Kind, Split};

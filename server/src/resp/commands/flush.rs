@@ -7,8 +7,9 @@
 //! its connection closes. If a delete fails, the flush stops after that page and reports how many
 //! keys were deleted. A chain deletes a whole page in one log entry.
 
-use crate::resp::chains::{Chains, Failure};
+use crate::resp::backend::Failure;
 use crate::resp::command::{Action, Call, Command, CommandResult, Flags};
+use crate::resp::executor::Chains;
 use crate::resp::item::UNAVAILABLE;
 use crate::resp::service::DynService;
 use crate::resp::syntax::{Argument, Kind};

@@ -13,8 +13,8 @@ mod counters;
 
 pub(super) use counters::reset;
 
-use crate::resp::chains::Chains;
 use crate::resp::command::{Action, Call, Command, CommandResult, LOCAL};
+use crate::resp::executor::Chains;
 use crate::resp::info_cache::Count;
 use crate::resp::service::DynService;
 use crate::resp::shared::Shared;

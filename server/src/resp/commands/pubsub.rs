@@ -1,9 +1,10 @@
 //! `PUBSUB`: what clients have subscribed to.
 
-use crate::resp::chains::{Chains, Topic};
 use crate::resp::command::{Action, Call, Channels, Command, CommandResult, Flags, HELP, LOCAL};
+use crate::resp::executor::Chains;
 use crate::resp::item::{TOO_LARGE, failed};
 use crate::resp::syntax::{Argument, Kind, PATTERN};
+use crate::resp::topic::Topic;
 use crate::resp::users::Rights;
 use crate::resp::words::pattern;
 use chainring_commands::Reply;

@@ -1,7 +1,8 @@
 //! `SCRIPT`, which manages the nodes' script caches, and script lookup for `EVAL` and `EVALSHA`.
 
-use crate::resp::chains::{Chains, Scripts};
 use crate::resp::command::{Action, Call, Command, CommandResult, Flags, HELP, LOCAL};
+use crate::resp::executor::Chains;
+use crate::resp::peers::scripts::Scripts;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
 use chainring_commands::{Reply, Spec};

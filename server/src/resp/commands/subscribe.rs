@@ -12,12 +12,14 @@
 //! accepted even if a chain is down. If it may then miss messages, its connection is closed once a
 //! new one would miss none.
 
-use crate::resp::chains::{Chains, Start, Topic};
 use crate::resp::command::{
     ALL_KEYS, Action, Call, Change, Channels, Command, CommandResult, Flags,
 };
+use crate::resp::events::Start;
+use crate::resp::executor::Chains;
 use crate::resp::left_out;
 use crate::resp::syntax::{Argument, Kind};
+use crate::resp::topic::Topic;
 use crate::resp::users::Rights;
 use crate::resp::words::pattern;
 use chainring_commands::Reply;

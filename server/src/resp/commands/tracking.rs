@@ -1,8 +1,8 @@
 //! `CLIENT TRACKING` and the other subcommands for caches in clients.
 
-use crate::resp::chains::overlap;
 use crate::resp::client::Client;
 use crate::resp::command::{Action, Call, Command, CommandResult, LOCAL};
+use crate::resp::events::overlap;
 use crate::resp::syntax::{Argument, Kind, map};
 use crate::resp::tracking::{Options, Tracking};
 use crate::resp::words::{SYNTAX, printable};

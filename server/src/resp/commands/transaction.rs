@@ -7,9 +7,10 @@
 //! not hold up the node's other clients.
 
 use super::{executed, function, script};
-use crate::resp::chains::{Chains, Scripts};
 use crate::resp::command::{ALL_KEYS, Action, Call, Command, CommandResult, Flags, LOCAL};
+use crate::resp::executor::Chains;
 use crate::resp::item::{Item, TOO_LARGE, Then, check_size};
+use crate::resp::peers::scripts::Scripts;
 use crate::resp::ring;
 use crate::resp::settings::{Encoded, Needs, Transaction};
 use crate::resp::syntax::KEYS;

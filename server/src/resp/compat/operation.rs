@@ -3,7 +3,7 @@
 //! No operation both writes and returns the old value. So `SET … GET` and `GETSET` are built from
 //! several operations, as a get-and-set ([`Exchange`]) that is still linearizable.
 
-use crate::resp::chains::Failure;
+use crate::resp::backend::Failure;
 use crate::resp::command::{Action, Call, CommandResult};
 use crate::resp::item::{Item, Operation, UNAVAILABLE};
 use crate::resp::service::DynService;

@@ -9,8 +9,9 @@
 //! wakes it.
 
 use super::{Connection, Finished};
-use crate::resp::chains::{Moves, Purpose, Unblock, Waiter, encoded};
+use crate::resp::backend::encoded;
 use crate::resp::client::Client;
+use crate::resp::events::{Moves, Purpose, Unblock, Waiter};
 use crate::resp::item::{Item, Then};
 use crate::resp::users::{Refusal, Rights};
 use chainring_commands::{Answer, Reply, main_row};

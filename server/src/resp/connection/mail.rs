@@ -2,8 +2,8 @@
 //! messages.
 
 use super::{Connection, Finished, SlotState};
-use crate::resp::chains::{Listener, Start};
 use crate::resp::command::{Call, Change, Command};
+use crate::resp::events::{Listener, Start};
 use crate::resp::item::UNAVAILABLE;
 use crate::resp::wire::{Protocol, Words};
 use chainring_commands::Reply;

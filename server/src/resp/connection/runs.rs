@@ -9,10 +9,12 @@
 
 use super::{Connection, Finished, Permit, SlotState};
 use crate::resp::Share;
+use crate::resp::backend::{Failure, RunResult};
 use crate::resp::budget::ReadWindow;
-use crate::resp::chains::{Failure, RunOptions, RunResult, Scripts, Stamps};
+use crate::resp::executor::{RunOptions, Stamps};
 use crate::resp::item::{self, Item, TOO_LARGE, Then, UNAVAILABLE};
 use crate::resp::large::Timeouts;
+use crate::resp::peers::scripts::Scripts;
 use crate::resp::split::{Kind, Split};
 use crate::resp::wire::Protocol;
 use chainring_commands::{Answer, Answers, Reply};

@@ -8,7 +8,7 @@
 use super::{Connection, Finished};
 use crate::address::Address;
 use crate::resp::ClientAddresses;
-use crate::resp::chains::Topic;
+use crate::resp::topic::Topic;
 use crate::resp::words::pattern;
 use chainring_commands::Reply;
 use std::collections::BTreeSet;

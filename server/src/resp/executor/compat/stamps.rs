@@ -17,7 +17,7 @@ pub(in crate::resp) struct Stamps {
 impl Stamps {
     /// Assigns timestamps to `items` commands. Returns the time in milliseconds since 1970, and the
     /// first command's microsecond within that millisecond.
-    pub(super) fn next(&mut self, micros: i64, items: usize) -> (i64, u64) {
+    pub fn next(&mut self, micros: i64, items: usize) -> (i64, u64) {
         let millis = micros.div_euclid(1000);
         let unused = if millis == self.millis { self.unused } else { 0 };
         let first = (micros.rem_euclid(1000).unsigned_abs() / 2).max(unused).min(999);

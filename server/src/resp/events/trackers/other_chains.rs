@@ -5,8 +5,8 @@
 //! for this node, so the trackers are closed if that member fails.
 
 use super::Trackers;
-use crate::resp::chains::Backend;
-use crate::resp::chains::calls::{Calls, FEW_TRIES, PAUSE, Request, Response};
+use crate::resp::backend::Backend;
+use crate::resp::peers::calls::{Calls, FEW_TRIES, PAUSE, Request, Response};
 use chainring_commands::tracking::Change;
 use stateright::actor::Id;
 use std::time::Duration;

@@ -1,54 +1,23 @@
 //! Brings the messages of other chains to this node's subscribers.
 //!
-//! From its first subscription on, a node reads each other chain's [`Backlog`] at one member, and
+//! From its first subscription on, a node reads each other chain's backlog at one member, and
 //! turns to the next if that one fails. If none has its place any more, it closes its subscribers.
 
 use super::Chains;
-use super::backlog::{Backlog, Place, take_message};
-use super::calls::{FEW_TRIES, PAUSE, Request, Response, TRIES};
 use crate::mutex::lock;
+use crate::resp::events::Progress;
+use crate::resp::peers::backlog::{Place, take_message};
+use crate::resp::peers::calls::{FEW_TRIES, PAUSE, Request, Response, TRIES};
 use chainring_commands::Message;
-use chainring_model::front::delivery::Member;
-use chainring_model::kv::Value;
 use futures_util::future::{join, join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use stateright::actor::Id;
-use std::sync::Mutex;
 use std::time::Duration;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 /// How long a member waits for a message before it answers that there is none.
 const HOLD: Duration = Duration::from_millis(180);
-
-/// The index up to which a chain's messages are delivered, or `None` before they are read.
-type Progress = Option<u64>;
-
-pub(super) struct Relay {
-    backlog: Mutex<Backlog>,
-    has_grown: Notify,
-    /// The progress of each chain.
-    progress: Vec<watch::Sender<Progress>>,
-}
-
-impl Relay {
-    pub fn new(chains: usize) -> Self {
-        let progress = (0..chains).map(|_| watch::Sender::new(None)).collect();
-        Relay { backlog: Mutex::default(), has_grown: Notify::new(), progress }
-    }
-
-    /// Keeps the messages of an entry that the local replica has committed.
-    pub fn committed(&self, index: u64, messages: &[Value]) {
-        lock(&self.backlog).push(index, messages);
-        if !messages.is_empty() {
-            self.has_grown.notify_waiters();
-        }
-    }
-
-    pub fn poll(&self, member: Option<Member>) {
-        lock(&self.backlog).poll(member);
-    }
-}
 
 impl Chains {
     /// Waits until every message that was acknowledged before the call is in the mailboxes. Returns

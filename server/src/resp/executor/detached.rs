@@ -1,7 +1,8 @@
 //! Chains without a node, so that the tests in `tests/resp/` can execute the submitted commands
 //! themselves.
 
-use super::{Backend, Chains, Run};
+use super::Chains;
+use crate::resp::backend::{Backend, Run};
 use chainring_commands::Placement;
 use chainring_model::kv::Effects;
 use std::sync::Arc;

@@ -9,63 +9,40 @@
 //! A ring accepts these runs of commands too, but each run addresses the register of one key: see
 //! [`ring`](super::ring).
 
-mod audience;
-mod backlog;
 mod backup;
-mod calls;
-mod census;
+mod compat;
+mod delivery;
 mod detached;
 mod large_reads;
 mod memory;
-mod peers;
 mod relay;
-mod scripts;
-mod stamps;
-mod subscribers;
+mod sharing;
 mod time_wait;
-mod trackers;
-mod updates;
-mod waiters;
 
-pub(super) use audience::Topic;
-pub(crate) use backup::BackupSnapshot;
 pub(super) use backup::Pages;
-pub(crate) use calls::Network;
-pub use chainring_model::front::resend::Failure;
-pub(crate) use large_reads::ReadSnapshot;
+pub(super) use compat::Stamps;
 pub(super) use memory::{MemoryLimit, OVER_MEMORY};
-pub(super) use scripts::Scripts;
-pub(super) use stamps::Stamps;
-pub(super) use subscribers::{Listener, Start};
-pub(super) use trackers::overlap;
-pub(super) use waiters::{Moves, Purpose, Unblock, Waiter};
 
-use super::Registers;
+use super::backend::{Backend, Failure, Run, RunResult, encoded};
 use super::cursor::Cursors;
+use super::events::{Events, Relay};
+use super::peers::calls::Calls;
+use super::peers::scripts::Scripts;
+use super::peers::updates::{Session, Updates};
 use super::users::User;
-use calls::Calls;
-use census::Census;
-use chainring_commands::CountReceivers;
 use chainring_commands::limits::{ENTRY_BYTES, Limits};
-use chainring_commands::{Answer, Answers, Header, Message, Placement, RunWriter, decode_signal};
+use chainring_commands::{Answer, Answers, Header, RunWriter};
 use chainring_model::chain::Reads;
-use chainring_model::front::delivery::Member;
-use chainring_model::kv::{Effects, Key, Table, Value};
-use futures_util::future::BoxFuture;
-use relay::Relay;
+use chainring_model::kv::{Key, Value};
 use stateright::actor::Id;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::iter::once;
 use std::sync::{Arc, Mutex, OnceLock};
-use subscribers::Subscribers;
 use time_wait::{TimeWait, lacks_time};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep};
-use trackers::Trackers;
-use updates::{Session, Updates};
-use waiters::Waiters;
 
 /// A handle for executing batches of commands on a cluster's chains or ring. Only a node can create
 /// it.
@@ -88,102 +65,6 @@ struct Inner {
     limits: OnceLock<Limits>,
 }
 
-/// The interface that a node provides to its client connections. Chains are numbered from 0.
-pub(crate) trait Backend: Send + Sync {
-    /// Returns how keys are spread over the chains.
-    fn placement(&self) -> Placement;
-    /// Returns the cluster's agreed time in microseconds since 1970, if this node knows it.
-    fn micros(&self) -> Option<i64>;
-    /// Returns the cluster's agreed time for the header of a [`Run`]. The timestamp is needed only
-    /// while a node of release 0.1.8 may execute the commands.
-    fn stamp(&self) -> Option<i64> {
-        self.micros()
-    }
-    /// See [`Service::full`](super::Service::full).
-    fn full(&self, chain: usize) -> Option<String>;
-    /// See [`Service::size_hint`](super::Service::size_hint).
-    fn size_hint(&self, key: &[u8]) -> usize;
-    /// Returns how many members the shortest chain has.
-    fn members(&self) -> usize;
-    /// Returns the local replica's commit index, if the replica is a member of `chain` and holds a
-    /// lease.
-    fn follows(&self, chain: usize) -> Option<u64>;
-    /// Returns the number of keys that have expired in this node's chain since the node started.
-    fn expired(&self) -> u64;
-
-    /// Returns the node's limits on commands, and whether the cluster's feature level allows them.
-    fn limits(&self) -> (Limits, bool) {
-        (Limits::FIXED, false)
-    }
-
-    /// Returns the free bytes of the node's disk.
-    fn disk_room(&self) -> u64 {
-        u64::MAX
-    }
-
-    /// Ends this node's slow scripts, and returns whether there were any.
-    fn kill_scripts(&self) -> bool {
-        false
-    }
-
-    /// Returns the chain of the local replica.
-    fn own_chain(&self) -> usize {
-        0
-    }
-
-    /// Takes a snapshot after the local replica's next step, if that is a chain member.
-    fn snapshot(&self) -> BoxFuture<'_, Option<ReadSnapshot>> {
-        Box::pin(std::future::ready(None))
-    }
-
-    /// Returns the local replica's state, if the replica is a member of `chain`.
-    fn member(&self, chain: usize) -> Option<Member> {
-        self.follows(chain).map(|it| Member { committed: it, received: it, has_lease: true })
-    }
-
-    /// Returns for how much longer busy nodes postpone deadlines, if they do.
-    fn grace(&self) -> Option<std::time::Duration> {
-        None
-    }
-
-    /// Takes a snapshot of the local replica that includes every write acknowledged so far. Returns
-    /// `None` unless the replica is a chain member with a lease. Waits without a timeout for
-    /// pending log entries to commit.
-    fn freeze(&self) -> BoxFuture<'_, Option<BackupSnapshot>> {
-        Box::pin(std::future::ready(None))
-    }
-
-    /// Returns the interface for listing a ring's keys, or `None` in a cluster of chains.
-    fn registers(&self) -> Option<&dyn Registers> {
-        None
-    }
-
-    /// Returns the number of chains.
-    fn count(&self) -> usize {
-        self.placement().chains as usize
-    }
-
-    /// Returns the chain of a key.
-    fn place(&self, key: &[u8]) -> usize {
-        self.placement().place(key) as usize
-    }
-}
-
-/// A group of one connection's commands, sent together to be included in a batch.
-#[doc(hidden)]
-pub struct Run {
-    pub bytes: Value,
-    /// On a ring, the key that the commands operate on. `None` on a chain, or if they have no key.
-    pub key: Option<Key>,
-    /// The Lua scripts that the commands call.
-    pub scripts: Vec<Value>,
-    /// The read policy for the commands, or `None` if they must go through the replicated log.
-    pub reads: Option<Reads>,
-    /// Whether the request, once sent, waits for its result without a deadline.
-    pub is_persistent: bool,
-    pub reply_to: oneshot::Sender<RunResult>,
-}
-
 /// A [`Run`] for a chain, before it is submitted.
 #[derive(Clone)]
 pub(super) struct Request {
@@ -194,9 +75,6 @@ pub(super) struct Request {
     reads: Option<Reads>,
     is_persistent: bool,
 }
-
-/// The encoded answers (at least one) to the commands of a [`Run`], or the reason for its failure.
-pub(crate) type RunResult = Result<Value, Failure>;
 
 /// The options shared by all commands of a [`Run`].
 #[derive(Clone, Copy, Default)]
@@ -212,46 +90,6 @@ pub(super) struct RunOptions<'a> {
     pub(super) key: Option<&'a Key>,
     /// The user whose rights apply inside scripts and transactions.
     pub(super) user: Option<&'a User>,
-}
-
-/// The blocked clients and subscribers that wait for the replica's commits.
-#[derive(Default)]
-pub(crate) struct Events {
-    pub(super) trackers: Trackers,
-    pub(super) waiters: Waiters,
-    pub(super) subscribers: Subscribers,
-    census: Census,
-    /// Set in a cluster of several chains.
-    relay: OnceLock<Relay>,
-    is_backing_up: std::sync::atomic::AtomicBool,
-}
-
-impl Events {
-    /// Wakes blocked clients and delivers messages for the committed entry at `index`.
-    pub(crate) fn committed(&self, index: u64, effects: &Effects) {
-        self.trackers.committed(index, effects);
-        let rows = effects.writes.iter().filter(|(key, _)| key.table() == Table::Keys);
-        self.waiters.wake(rows.map(|(key, value)| (&key[..], value.is_some())));
-        let messages = effects.messages.iter().filter_map(|bytes| Message::decode(bytes));
-        self.relay.get().inspect(|relay| relay.committed(index, &effects.messages));
-        self.subscribers.deliver(index, messages);
-        let signals = effects.messages.iter().filter_map(|bytes| decode_signal(bytes));
-        signals.for_each(|signal| self.census.receive(signal));
-    }
-
-    /// Disconnects all subscribers if the local replica has skipped log entries or is not a chain
-    /// member.
-    pub(crate) fn poll(&self, member: Option<Member>) {
-        self.trackers.poll(member);
-        self.relay.get().inspect(|relay| relay.poll(member));
-        self.subscribers.poll(member);
-    }
-
-    /// Returns the function that counts a message's receivers at all nodes.
-    pub(crate) fn receivers(&self) -> CountReceivers {
-        let all = self.subscribers.clone();
-        Arc::new(move |kind, channel| all.receivers(kind, channel).map(|count| count as u32))
-    }
 }
 
 impl Chains {
@@ -447,13 +285,6 @@ impl Chains {
         let swept = self.ask(chain, reads, &encoded(RunWriter::sweep)).await;
         swept.is_ok_and(|answers| Answers::new(&answers).next() == Some(Answer::Reply(b":1\r\n")))
     }
-}
-
-/// Returns the encoding of the commands that `write` appends, without a header.
-pub(super) fn encoded(write: impl FnOnce(&mut RunWriter)) -> Vec<u8> {
-    let mut items = RunWriter::without_header();
-    write(&mut items);
-    items.into_bytes()
 }
 
 impl fmt::Debug for Chains {

@@ -4,26 +4,16 @@
 //! then has a lower index, so a snapshot of the committed entries before that one is not stale.
 //! This needs no lease. A node without such a snapshot sends the read to a replica like any other.
 
-use super::{Chains, Request, RunResult, encoded, lacks_time};
+use super::{Chains, Request, lacks_time};
+use crate::resp::backend::{ReadSnapshot, RunResult, encoded};
 use chainring_commands::{Answer, Answers, RunWriter};
 use chainring_model::chain::Reads;
-use chainring_model::kv::Value;
 use futures_util::FutureExt;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
 
 /// How long a read waits for the node's replica to catch up.
 const CATCH_UP: Duration = Duration::from_secs(2);
-
-/// Executes an encoded run, and returns its answers.
-type Read = dyn FnOnce(&[u8]) -> Value + Send;
-
-/// The committed rows of a replica, for one read.
-pub(crate) struct ReadSnapshot {
-    /// The index of the last entry that it includes.
-    pub index: u64,
-    pub read: Box<Read>,
-}
 
 impl Chains {
     /// Executes a request that was too large to be brief. `turn` is kept for as long as a snapshot

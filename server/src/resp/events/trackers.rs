@@ -9,10 +9,10 @@ mod table;
 
 pub(in crate::resp) use table::overlap;
 
-use super::Backend;
-use super::calls::Calls;
 use crate::mutex::lock;
+use crate::resp::backend::Backend;
 use crate::resp::client::Client;
+use crate::resp::peers::calls::Calls;
 use crate::resp::pushes::Push;
 use chainring_commands::tracking::Change;
 use chainring_commands::{Bytes, Table as Rows};
@@ -83,7 +83,7 @@ impl Trackers {
     }
 
     #[inline]
-    pub(super) fn has_clients(&self) -> bool {
+    pub fn has_clients(&self) -> bool {
         self.has_clients.load(Relaxed)
     }
 

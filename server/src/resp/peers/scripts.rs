@@ -142,7 +142,7 @@ impl Scripts {
     }
 
     /// Applies a [`Change::Scripts`].
-    pub(super) fn merge(&self, flushes: u64, script: Option<Value>) {
+    pub fn merge(&self, flushes: u64, script: Option<Value>) {
         let mut cache = self.cache();
         if flushes > cache.flushes {
             *cache = Cache { flushes, ..Cache::default() };
@@ -155,7 +155,7 @@ impl Scripts {
     }
 
     /// Returns the changes that copy the cache to another node.
-    pub(super) fn as_changes(&self) -> Vec<Change> {
+    pub fn as_changes(&self) -> Vec<Change> {
         let Cache { by_sha, by_age, flushes, .. } = &*self.cache();
         let scripts = by_age.iter().map(|sha| by_sha.get(sha).map(|it| it.0.clone()));
         scripts.chain([None]).map(|script| Change::Scripts { flushes: *flushes, script }).collect()

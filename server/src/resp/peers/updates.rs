@@ -4,8 +4,8 @@
 //! receiver has chosen, with all of the sender's state. It ends when either node restarts or finds
 //! the other silent. Nothing is stored.
 
-use super::audience::Topic;
 use crate::mutex::lock;
+use crate::resp::topic::Topic;
 use chainring_model::kv::Value;
 use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
@@ -20,7 +20,7 @@ const UPDATE_BYTES: usize = 64 << 10;
 const QUEUED_BYTES: usize = 64 << 20;
 
 #[derive(Clone, Deserialize, Serialize)]
-pub(super) enum Change {
+pub(in crate::resp) enum Change {
     /// Makes the sender find out whether its session still exists.
     Nothing,
     /// So many of the sender's connections have this subscription.
@@ -48,7 +48,7 @@ impl Change {
 pub(in crate::resp) struct Updates {
     state: Mutex<State>,
     /// Wakes the tasks that send updates.
-    pub(super) queued: Notify,
+    pub queued: Notify,
     progressed: Notify,
 }
 
@@ -76,7 +76,7 @@ impl Link {
 
 impl Updates {
     /// Sets the nodes that get the changes.
-    pub(super) fn set_nodes(&self, nodes: &[Id]) {
+    pub fn set_nodes(&self, nodes: &[Id]) {
         let links = &mut lock(&self.state).links;
         links.retain(|node, _| nodes.contains(node));
         nodes.iter().for_each(|node| _ = links.entry(*node).or_default());
@@ -84,12 +84,12 @@ impl Updates {
     }
 
     /// Lists the nodes that have not been found silent.
-    pub(super) fn live(&self) -> Vec<Id> {
+    pub fn live(&self) -> Vec<Id> {
         lock(&self.state).links.iter().filter(|it| !it.1.is_silent).map(|it| *it.0).collect()
     }
 
     /// Queues a change for one node or for all, to leave with the next update.
-    pub(super) fn queue(&self, to: Option<Id>, change: &Change) {
+    pub fn queue(&self, to: Option<Id>, change: &Change) {
         let State { mark, links } = &mut *lock(&self.state);
         *mark += 1;
         for (_, link) in links.iter_mut().filter(|it| to.is_none_or(|to| to == *it.0)) {
@@ -100,7 +100,7 @@ impl Updates {
     }
 
     /// Queues a change, and has it sent now.
-    pub(super) fn send(&self, to: Option<Id>, change: &Change) {
+    pub fn send(&self, to: Option<Id>, change: &Change) {
         self.queue(to, change);
         self.queued.notify_waiters();
     }
@@ -126,7 +126,7 @@ impl Updates {
     }
 
     /// Begins a session with `state`. Changes that are made while that runs follow it.
-    pub(super) fn begin(&self, node: Id, state: impl FnOnce() -> Vec<Change>) {
+    pub fn begin(&self, node: Id, state: impl FnOnce() -> Vec<Change>) {
         let queue = Some([(0, Change::Nothing)].into());
         self.change(node, |link| *link = Link { queue, room: QUEUED_BYTES, is_silent: false });
         let state = state();
@@ -137,7 +137,7 @@ impl Updates {
     }
 
     /// Returns the changes of the next update, or `None` without a session.
-    pub(super) fn next(&self, node: Id) -> Option<Vec<Change>> {
+    pub fn next(&self, node: Id) -> Option<Vec<Change>> {
         let (state, mut bytes) = (lock(&self.state), 0);
         let changes = state.links.get(&node)?.queue.as_ref()?.iter().map(|it| &it.1);
         let fits = |change: &&Change| {
@@ -148,7 +148,7 @@ impl Updates {
     }
 
     /// Drops the oldest `count` changes, which the node has acknowledged.
-    pub(super) fn acknowledge(&self, node: Id, count: usize) {
+    pub fn acknowledge(&self, node: Id, count: usize) {
         self.change(node, |link| {
             let Some(queue) = &mut link.queue else { return };
             let charged = queue.drain(..count).filter(|(mark, _)| *mark > 0);
@@ -160,7 +160,7 @@ impl Updates {
     }
 
     /// Ends the session with a silent node, and the waits for it.
-    pub(super) fn give_up(&self, node: Id) {
+    pub fn give_up(&self, node: Id) {
         self.change(node, |link| *link = Link { is_silent: true, ..Link::default() });
     }
 
@@ -173,7 +173,7 @@ impl Updates {
 }
 
 /// The receiver's side of the sessions with one node.
-pub(super) struct Session {
+pub(in crate::resp) struct Session {
     /// The number of the last update that was applied.
     last: Option<u64>,
     /// The number that begins the next session. It is random, so no delayed update has it.
@@ -182,7 +182,7 @@ pub(super) struct Session {
 
 /// What an update is to its receiver.
 #[derive(Debug, PartialEq)]
-pub(super) enum Arrival {
+pub(in crate::resp) enum Arrival {
     First,
     Next,
     Repeated,

@@ -4,7 +4,9 @@
 //! old versions of overwritten rows in memory. A backup is aborted if these versions reach the
 //! store's memory limit, or if the client is idle.
 
-use super::{Chains, Events, encoded};
+use super::Chains;
+use crate::resp::backend::{BackupSnapshot, encoded};
+use crate::resp::events::Events;
 use chainring_commands::{Reply, Rows, recreate};
 use std::io;
 use std::sync::Arc;
@@ -27,16 +29,6 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Interval between the no-op writes that wake an idle replica so that it provides the snapshot.
 const NUDGE: Duration = Duration::from_millis(500);
-
-/// The committed rows of a replica as of one log index.
-pub(crate) struct BackupSnapshot {
-    /// The number of the replica's chain in the cluster file.
-    pub chain: u32,
-    pub index: u64,
-    pub rows: Box<dyn Rows + Send>,
-    /// Returns whether keeping the snapshot any longer would inflate the store's file.
-    pub is_too_old: Box<dyn Fn() -> bool + Send>,
-}
 
 /// A guard that prevents the node from starting a second backup.
 struct Running(Arc<Events>);

@@ -1,25 +1,13 @@
 //! Which subscriptions a message reaches, and the counts of another node's subscriptions.
 
+use crate::resp::topic::Topic;
 use chainring_commands::MessageKind;
 use chainring_commands::glob::Pattern;
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The steps that matching a channel may take for each pattern, and beyond that for all together.
 const STEPS_EACH: usize = 1 << 13;
 const STEPS_SHARED: usize = 1 << 24;
-
-/// The kind of a subscription.
-#[derive(Clone, Copy, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
-pub(in crate::resp) enum Topic {
-    Channel,
-    Pattern,
-    Shard,
-}
-
-impl Topic {
-    pub const ALL: [Topic; 3] = [Topic::Channel, Topic::Pattern, Topic::Shard];
-}
 
 /// A value for each channel, pattern and shard channel that has subscribers at one node.
 #[derive(Default)]

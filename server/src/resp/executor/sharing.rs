@@ -1,14 +1,15 @@
 //! Shares subscriptions, scripts and cursors with the other nodes, and answers their requests.
 //!
-//! A command that makes a change can wait until its [update](super::updates) is acknowledged. A
+//! A command that makes a change can wait until its update is acknowledged. A
 //! command that misses a script or a cursor first [catches up](Chains::catch_up).
 
-use super::calls::{FEW_TRIES, Network, PAUSE, Packet, Request, Response, TRIES};
-use super::scripts::Scripts;
-use super::updates::{Arrival, Change};
-use super::{Chains, Failure};
+use super::Chains;
 use crate::mutex::lock;
 use crate::resp::Position;
+use crate::resp::backend::Failure;
+use crate::resp::peers::calls::{FEW_TRIES, Network, PAUSE, Packet, Request, Response, TRIES};
+use crate::resp::peers::scripts::Scripts;
+use crate::resp::peers::updates::{Arrival, Change};
 use chainring_commands::limits::ENTRY_BYTES;
 use chainring_model::kv::{Key, Value};
 use chainring_runtime::codec::decode_message;

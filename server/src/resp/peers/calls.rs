@@ -15,14 +15,14 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 /// How long each try waits for the response.
-pub(super) const PAUSE: Duration = Duration::from_millis(100);
+pub(in crate::resp) const PAUSE: Duration = Duration::from_millis(100);
 
 /// The number of tries after which a node counts as silent. Tries are counted instead of time, so
 /// that a node that was paused does not blame the others.
-pub(super) const TRIES: u32 = 15;
+pub(in crate::resp) const TRIES: u32 = 15;
 
 /// The same for a request that its sender can do without.
-pub(super) const FEW_TRIES: u32 = 5;
+pub(in crate::resp) const FEW_TRIES: u32 = 5;
 
 /// A node's way to the others.
 pub(crate) trait Network: Send + Sync {
@@ -33,7 +33,7 @@ pub(crate) trait Network: Send + Sync {
 }
 
 #[derive(Deserialize, Serialize)]
-pub(super) enum Packet {
+pub(in crate::resp) enum Packet {
     /// A request, with a random ticket that its response repeats.
     Request(u64, Request),
     Response(u64, Response),
@@ -42,7 +42,7 @@ pub(super) enum Packet {
 }
 
 #[derive(Deserialize, Serialize)]
-pub(super) enum Request {
+pub(in crate::resp) enum Request {
     /// Ends the slow scripts. The response is `Killed`.
     Kill,
     /// Carries an [update](super::updates). The response is `Done` or `BeginAt`.
@@ -58,7 +58,7 @@ pub(super) enum Request {
 }
 
 #[derive(Deserialize, Serialize)]
-pub(super) enum Response {
+pub(in crate::resp) enum Response {
     Killed { was_busy: bool },
     Done,
     BeginAt(u64),
@@ -70,7 +70,7 @@ pub(super) enum Response {
 
 /// The requests of this node that wait for their responses.
 #[derive(Default)]
-pub(super) struct Calls {
+pub(in crate::resp) struct Calls {
     pub network: OnceLock<Arc<dyn Network>>,
     waiting: Mutex<HashMap<u64, oneshot::Sender<Response>>>,
 }

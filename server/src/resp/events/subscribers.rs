@@ -7,23 +7,20 @@
 //!
 //! A node also knows how many subscribers the other nodes have.
 
-use super::audience::{Audiences, Match, Topic};
-use super::updates::{Change, Updates};
-use super::{Chains, encoded};
+use super::audience::{Audiences, Match};
 use crate::mutex::lock;
 use crate::resp::client::Client;
+use crate::resp::peers::updates::{Change, Updates};
+use crate::resp::topic::Topic;
 use crate::resp::users::Rights;
 use crate::resp::wire::Protocol;
 use chainring_commands::{Message, MessageKind, Reply};
-use chainring_model::chain::Reads;
 use chainring_model::front::delivery::{Barrier, Delivery, Member};
 use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
-use tokio::time::timeout;
 
 /// Maximum bytes of messages queued for one connection, as in Redis.
 const MAX_BYTES: usize = 32 << 20;
@@ -35,7 +32,7 @@ const SHARED_NAME: usize = 256 << 10;
 #[derive(Clone, Default)]
 pub(in crate::resp) struct Subscribers {
     state: Arc<Mutex<State>>,
-    pub(super) updates: Arc<Updates>,
+    pub updates: Arc<Updates>,
 }
 
 #[derive(Default)]
@@ -74,62 +71,6 @@ pub(in crate::resp) struct Listener {
     marked: AtomicUsize,
 }
 
-impl Chains {
-    /// Waits until the local replica has committed every entry that was acknowledged before the
-    /// call. Returns `None` if it is not a chain member.
-    pub(super) async fn await_own_chain(&self) -> Option<()> {
-        // After a process pause, the replica's status shows an expired lease until the replica
-        // handles an event. Send a read to make it handle one.
-        let nothing = encoded(|run| run.literal(b"+OK\r\n"));
-        self.ask(self.node().own_chain(), Some(Reads::Any), &nothing).await.ok()?;
-        self.pass(&Mutex::default()).await
-    }
-
-    /// Waits for `work` until the deadline, and beyond it while a node is busy.
-    pub(in crate::resp) async fn within<T>(
-        &self,
-        mut left: Duration,
-        work: impl Future<Output = T>,
-    ) -> Option<T> {
-        let mut work = std::pin::pin!(work);
-        loop {
-            match timeout(left, &mut work).await {
-                Ok(done) => return Some(done),
-                Err(_) => left = self.node().grace()?,
-            }
-        }
-    }
-
-    /// Returns the log position at which a new subscription starts, or `None` if the subscription
-    /// cannot start yet. With several chains, their members have to be asked first.
-    pub(in crate::resp) fn start_subscription(&self) -> Option<Start> {
-        let member = self.node().member(0).filter(|_| self.node().count() == 1)?;
-        self.events().subscribers.start(member)
-    }
-
-    /// Waits until messages have been delivered up to the log index in `barrier`. Returns `None` if
-    /// the local replica is not a chain member.
-    pub(in crate::resp) async fn pass(&self, barrier: &Mutex<Barrier>) -> Option<()> {
-        while let Some(progress) =
-            self.events().subscribers.wait_at(barrier, self.node().member(self.node().own_chain())?)
-        {
-            let _ = progress.await; // ends when its sender is dropped
-        }
-        Some(())
-    }
-
-    /// Waits until the trackers get the changes of each other chain, or are closed.
-    pub(in crate::resp) async fn await_other_chains(&self) {
-        let spawn = |chain| {
-            let this = self.clone();
-            tokio::spawn(async move {
-                this.events().trackers.follow(this.node(), &this.0.calls, chain).await;
-            });
-        };
-        self.events().trackers.await_other_chains(self.node(), spawn).await;
-    }
-}
-
 impl Subscribers {
     /// Creates the mailbox of a client.
     pub fn listen(&self, client: &Arc<Client>) -> Listener {
@@ -155,12 +96,12 @@ impl Subscribers {
     }
 
     /// Delivers messages of another chain.
-    pub(super) fn relay<'a>(&self, messages: impl Iterator<Item = Message<'a>>) {
+    pub fn relay<'a>(&self, messages: impl Iterator<Item = Message<'a>>) {
         let state = lock(&self.state);
         messages.for_each(|message| state.deliver(message));
     }
 
-    pub(super) fn close_all(&self) {
+    pub fn close_all(&self) {
         lock(&self.state).close_all(&self.updates);
     }
 
@@ -174,7 +115,11 @@ impl Subscribers {
 
     /// Returns `None` if messages have been delivered up to `barrier`. Otherwise returns a receiver
     /// that completes when the caller should check again.
-    fn wait_at(&self, barrier: &Mutex<Barrier>, member: Member) -> Option<oneshot::Receiver<()>> {
+    pub fn wait_at(
+        &self,
+        barrier: &Mutex<Barrier>,
+        member: Member,
+    ) -> Option<oneshot::Receiver<()>> {
         let mut state = lock(&self.state);
         let has_passed = state.delivery.has_passed(&mut lock(barrier), member);
         (!has_passed).then(|| {
@@ -189,7 +134,7 @@ impl Subscribers {
         lock(&self.state).here.receivers(kind, channel, Group::len)
     }
 
-    pub(super) fn start_counting(&self) {
+    pub fn start_counting(&self) {
         lock(&self.state).is_counting = true;
     }
 
@@ -230,7 +175,7 @@ impl Subscribers {
     }
 
     /// Applies a [`Change::Subscribers`] of another node.
-    pub(super) fn set_count(&self, node: Id, topic: Topic, name: &[u8], count: usize) {
+    pub fn set_count(&self, node: Id, topic: Topic, name: &[u8], count: usize) {
         let mut state = lock(&self.state);
         let counts = state.elsewhere.entry(node).or_default();
         match count {
@@ -240,12 +185,12 @@ impl Subscribers {
     }
 
     /// Stops counting the subscribers of another node.
-    pub(super) fn forget(&self, node: Id) {
+    pub fn forget(&self, node: Id) {
         lock(&self.state).elsewhere.remove(&node);
     }
 
     /// Returns the changes that tell another node of all subscriptions.
-    pub(super) fn as_changes(&self) -> Vec<Change> {
+    pub fn as_changes(&self) -> Vec<Change> {
         let here = &lock(&self.state).here;
         let of = |topic| here.of(topic).map(move |(name, group)| change(topic, name, group.len()));
         Topic::ALL.into_iter().flat_map(of).collect()

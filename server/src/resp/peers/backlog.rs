@@ -18,21 +18,21 @@ const PAGE_BYTES: usize = 256 << 10;
 
 /// A place in the stream: after the entry at `index`, and `offset` bytes more.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Serialize)]
-pub(super) struct Place {
+pub(in crate::resp) struct Place {
     pub index: u64,
     pub offset: usize,
 }
 
 /// A piece of the stream, and the place after it.
 #[derive(Deserialize, Serialize)]
-pub(super) struct Page {
+pub(in crate::resp) struct Page {
     pub bytes: Value,
     pub next: Place,
 }
 
 /// Invariant: `entries` has every entry with messages after `floor` and up to `through`.
 #[derive(Default)]
-pub(super) struct Backlog {
+pub(in crate::resp) struct Backlog {
     floor: u64,
     through: u64,
     /// Each entry's index, and its messages behind their lengths.
@@ -108,7 +108,7 @@ impl Backlog {
 }
 
 /// Takes the first message off a piece of the stream, if it is whole.
-pub(super) fn take_message<'a>(stream: &mut &'a [u8]) -> Option<&'a [u8]> {
+pub(in crate::resp) fn take_message<'a>(stream: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (length, rest) = stream.split_first_chunk()?;
     let (message, rest) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
     *stream = rest;

@@ -1,0 +1,97 @@
+//! What a node provides to its Redis server. The chain and the ring each implement it.
+
+mod registers;
+mod run;
+mod snapshots;
+
+pub use chainring_model::front::resend::Failure;
+pub(crate) use registers::{Registers, Stored};
+pub use run::Run;
+pub(super) use run::{RunResult, encoded};
+pub(crate) use snapshots::{BackupSnapshot, ReadSnapshot};
+
+use chainring_commands::Placement;
+use chainring_commands::limits::Limits;
+use chainring_model::front::delivery::Member;
+use futures_util::future::BoxFuture;
+
+/// The interface that a node provides to its client connections. Chains are numbered from 0.
+pub(crate) trait Backend: Send + Sync {
+    /// Returns how keys are spread over the chains.
+    fn placement(&self) -> Placement;
+    /// Returns the cluster's agreed time in microseconds since 1970, if this node knows it.
+    fn micros(&self) -> Option<i64>;
+    /// Returns the cluster's agreed time for the header of a [`Run`]. The timestamp is needed only
+    /// while a node of release 0.1.8 may execute the commands.
+    fn stamp(&self) -> Option<i64> {
+        self.micros()
+    }
+    /// See [`Service::full`](super::Service::full).
+    fn full(&self, chain: usize) -> Option<String>;
+    /// See [`Service::size_hint`](super::Service::size_hint).
+    fn size_hint(&self, key: &[u8]) -> usize;
+    /// Returns how many members the shortest chain has.
+    fn members(&self) -> usize;
+    /// Returns the local replica's commit index, if the replica is a member of `chain` and holds a
+    /// lease.
+    fn follows(&self, chain: usize) -> Option<u64>;
+    /// Returns the number of keys that have expired in this node's chain since the node started.
+    fn expired(&self) -> u64;
+
+    /// Returns the node's limits on commands, and whether the cluster's feature level allows them.
+    fn limits(&self) -> (Limits, bool) {
+        (Limits::FIXED, false)
+    }
+
+    /// Returns the free bytes of the node's disk.
+    fn disk_room(&self) -> u64 {
+        u64::MAX
+    }
+
+    /// Ends this node's slow scripts, and returns whether there were any.
+    fn kill_scripts(&self) -> bool {
+        false
+    }
+
+    /// Returns the chain of the local replica.
+    fn own_chain(&self) -> usize {
+        0
+    }
+
+    /// Takes a snapshot after the local replica's next step, if that is a chain member.
+    fn snapshot(&self) -> BoxFuture<'_, Option<ReadSnapshot>> {
+        Box::pin(std::future::ready(None))
+    }
+
+    /// Returns the local replica's state, if the replica is a member of `chain`.
+    fn member(&self, chain: usize) -> Option<Member> {
+        self.follows(chain).map(|it| Member { committed: it, received: it, has_lease: true })
+    }
+
+    /// Returns for how much longer busy nodes postpone deadlines, if they do.
+    fn grace(&self) -> Option<std::time::Duration> {
+        None
+    }
+
+    /// Takes a snapshot of the local replica that includes every write acknowledged so far. Returns
+    /// `None` unless the replica is a chain member with a lease. Waits without a timeout for
+    /// pending log entries to commit.
+    fn freeze(&self) -> BoxFuture<'_, Option<BackupSnapshot>> {
+        Box::pin(std::future::ready(None))
+    }
+
+    /// Returns the interface for listing a ring's keys, or `None` in a cluster of chains.
+    fn registers(&self) -> Option<&dyn Registers> {
+        None
+    }
+
+    /// Returns the number of chains.
+    fn count(&self) -> usize {
+        self.placement().chains as usize
+    }
+
+    /// Returns the chain of a key.
+    fn place(&self, key: &[u8]) -> usize {
+        self.placement().place(key) as usize
+    }
+}
