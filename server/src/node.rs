@@ -1,7 +1,7 @@
 //! A node: a replica, its gateways and perhaps a coordinator, their stores, a UDP socket and a
 //! Redis server, in one process.
 //!
-//! The actors, the UDP socket and client connections share one event-loop thread (`turns`), so a
+//! The actors, the UDP socket and client connections share one thread (`event_loop`), so a
 //! request passes from its connection to the gateway, the replica and back without waking another
 //! thread. During a long step a spare thread does the rest of that work (`takeover`). Another
 //! thread syncs the stores. The cluster file can give connections their own threads (`loops`).
@@ -35,6 +35,7 @@ mod activity;
 mod alarm;
 mod chain;
 mod descriptors;
+mod event_loop;
 mod follow;
 mod host;
 mod http;
@@ -60,7 +61,6 @@ mod takeover;
 mod time;
 mod topics;
 pub mod trace;
-mod turns;
 mod watchdog;
 mod witness;
 
@@ -81,6 +81,7 @@ use chainring_runtime::trace::TraceFile;
 use chainring_runtime::transport::{
     Endpoint, Key, Post, Transport, TransportConfig, TransportCounters, TransportError,
 };
+use event_loop::Turns;
 use futures_util::future::{BoxFuture, join};
 use host::{Host, Jobs};
 use level::Level;
@@ -110,7 +111,6 @@ use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use topics::dispatch;
-use turns::Turns;
 use watchdog::Watchdog;
 
 /// Maximum size in memory of the messages that wait for the actors. The largest entry has to fit.

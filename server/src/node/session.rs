@@ -6,5 +6,5 @@
 
 pub(crate) mod batches;
 pub(crate) mod client;
+mod key_locks;
 pub(crate) mod sizes;
-mod turns;

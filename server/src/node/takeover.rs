@@ -11,8 +11,8 @@
 
 use super::NodeError;
 use super::activity::Activity;
+use super::event_loop::Turns;
 use super::host::{Jobs, STACK_BYTES};
-use super::turns::Turns;
 use super::watchdog::Watchdog;
 use chainring_model::busy::INTERVAL;
 use chainring_runtime::clock::{BootClock, Clock};

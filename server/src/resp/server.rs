@@ -2,7 +2,7 @@
 
 use super::Service;
 use super::connection::Connection;
-use super::monitor::Monitor;
+use super::metrics::Monitor;
 use super::service::DynService;
 use super::shared::{ServerOptions, Shared};
 use super::socket::{LINGER, serve_socket};

@@ -11,8 +11,8 @@
 //!
 //! A node has one such client per chain, and `NodeService` routes operations to them.
 
+use super::key_locks::KeyLocks;
 use super::sizes::Sizes;
-use super::turns::KeyLocks;
 use crate::node::protocol::{ClientEvent, Protocol, Traffic};
 use crate::resp::{LARGE, Share, Window};
 use chainring_model::chain::Reads;
