@@ -81,7 +81,7 @@ use chainring_runtime::trace::TraceFile;
 use chainring_runtime::transport::{
     Endpoint, Key, Post, Transport, TransportConfig, TransportCounters, TransportError,
 };
-use event_loop::Turns;
+use event_loop::EventLoop;
 use futures_util::future::{BoxFuture, join};
 use host::{Host, Jobs};
 use level::Level;
@@ -433,8 +433,8 @@ impl<P: Operate> Running<P> {
         let witness = witness.start(transport_ref.post())?;
         witness.await_verdict(&mut receiver).await?;
         admit(&members, || ()).await?; // a late reply may report that this node was removed
-        let turns = driver.start(Router::new(routes, large.post()))?;
-        let turns = Turns::new(turns, receiver, Arc::clone(&activity))?;
+        let started = driver.start(Router::new(routes, large.post()))?;
+        let event_loop = EventLoop::new(started, receiver, Arc::clone(&activity))?;
         let (mut actors, notifier) = (JoinSet::new(), witness.notifier());
         actors.spawn(async { Err(witness.run_background().await) });
         actors.spawn(until_removed(Arc::clone(&members)));
@@ -458,7 +458,7 @@ impl<P: Operate> Running<P> {
             clocks: Clocks::new(time),
             http: http.address(),
         });
-        actors.spawn(takeover::run(jobs, turns, Watchdog::new(&context, heartbeats, journal)));
+        actors.spawn(takeover::run(jobs, event_loop, Watchdog::new(&context, heartbeats, journal)));
         beside.spawn(watch_clocks(Arc::clone(&context), clocks));
         let chains = start_tasks(&context, upgrade, heard.calls, &mut beside, is_led);
         actors.spawn(audit(Arc::clone(&context), &inboxes, heard.audit));
@@ -495,7 +495,7 @@ impl<P: Operate> Running<P> {
         let server = Server::bind(address, front, options).await.map_err(failed)?;
         server.answer_as_redis(context.members.tuning.answer_as_redis == Some(true));
         self.resp = server.local_addr().map_err(failed)?;
-        self.http.attach(Arc::clone(context), server.monitor(), peers);
+        self.http.attach(Arc::clone(context), server.metrics(), peers);
         self.server = Some(server.on(self.loops.handles.clone()));
         Ok(self)
     }

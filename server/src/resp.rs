@@ -113,7 +113,7 @@ pub(crate) use events::Events;
 pub use executor::Chains;
 pub use guard::Authenticator;
 pub use manual::commands_md;
-pub(crate) use metrics::Monitor;
+pub(crate) use metrics::ServerMetrics;
 pub use password::PasswordHash;
 pub(crate) use peers::calls::Network;
 pub use server::Server;

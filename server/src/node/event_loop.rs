@@ -18,7 +18,7 @@ use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
 /// A node's actors, with the socket and the timer that wake them.
-pub(super) struct Turns<A: Actor + 'static, O> {
+pub(super) struct EventLoop<A: Actor + 'static, O> {
     pub actors: Loop<A, O>,
     receiver: Receiver<A::Msg>,
     socket: AsyncFd<UdpSocket>,
@@ -31,7 +31,7 @@ pub(super) struct Turns<A: Actor + 'static, O> {
     waits: ShortWaits,
 }
 
-impl<A: Actor<Msg: DeserializeOwned> + 'static, O: Outbox<A::Msg>> Turns<A, O> {
+impl<A: Actor<Msg: DeserializeOwned> + 'static, O: Outbox<A::Msg>> EventLoop<A, O> {
     /// Registers the socket and a timer with the current runtime.
     ///
     /// # Errors
@@ -43,7 +43,16 @@ impl<A: Actor<Msg: DeserializeOwned> + 'static, O: Outbox<A::Msg>> Turns<A, O> {
     ) -> Result<Self, DriverError> {
         let socket = socket(&receiver).map_err(DriverError::Socket)?;
         let (alarm, waits) = (Alarm::new().map_err(DriverError::Socket)?, ShortWaits::default());
-        Ok(Turns { actors, receiver, socket, alarm, activity, more: false, awaited: None, waits })
+        Ok(EventLoop {
+            actors,
+            receiver,
+            socket,
+            alarm,
+            activity,
+            more: false,
+            awaited: None,
+            waits,
+        })
     }
 
     /// Receives datagrams and runs the actors, up to a step that may take long. Returns `None` once
@@ -55,7 +64,7 @@ impl<A: Actor<Msg: DeserializeOwned> + 'static, O: Outbox<A::Msg>> Turns<A, O> {
     /// # Errors
     /// When an actor, the socket or the timer fails.
     pub async fn run(&mut self, mut is_resumed: bool) -> Result<Option<Detached<A>>, DriverError> {
-        let Turns { actors, receiver, socket, alarm, activity, more, awaited, waits } = self;
+        let EventLoop { actors, receiver, socket, alarm, activity, more, awaited, waits } = self;
         let (mut arrived, follows_step) = (true, is_resumed);
         loop {
             let next = if std::mem::take(&mut is_resumed) {

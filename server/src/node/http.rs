@@ -16,7 +16,7 @@ pub(super) use peers::{PeerMessages, peer_listener};
 use super::NodeError;
 use super::operate::{Context, Operate};
 use crate::config::Http;
-use crate::resp::{Histogram, Monitor};
+use crate::resp::{Histogram, ServerMetrics};
 use peers::Peers;
 use ready::Readiness;
 use server::Response;
@@ -83,7 +83,7 @@ impl Port {
     pub fn attach<P: Operate>(
         &mut self,
         node: Arc<Context<P>>,
-        server: Monitor,
+        server: ServerMetrics,
         messages: PeerMessages,
     ) {
         let source = Arc::new(Source::new(node, server, self.syncs()));

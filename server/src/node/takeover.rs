@@ -11,7 +11,7 @@
 
 use super::NodeError;
 use super::activity::Activity;
-use super::event_loop::Turns;
+use super::event_loop::EventLoop;
 use super::host::{Jobs, STACK_BYTES};
 use super::watchdog::Watchdog;
 use chainring_model::busy::INTERVAL;
@@ -31,19 +31,20 @@ type Outcome = Result<(), DriverError>;
 /// Runs the loop on the node's thread until the actors stop, or the returned future is dropped.
 pub(super) async fn run<A, O>(
     jobs: Jobs,
-    turns: Turns<A, O>,
+    event_loop: EventLoop<A, O>,
     watchdog: Watchdog,
 ) -> Result<(), NodeError>
 where
     A: Actor<Msg: DeserializeOwned> + 'static,
     O: Outbox<A::Msg> + 'static,
-    Turns<A, O>: Send,
+    EventLoop<A, O>: Send,
 {
     let (mut done, outcome) = oneshot::channel();
     let job = move |runtime: &Runtime| {
         let _context = runtime.enter();
-        let (turns, activity) = (Mutex::new((turns, None)), Arc::clone(&watchdog.activity));
-        let shared = Shared { runtime, turns, activity, step_ended: Notify::new() };
+        let (event_loop, activity) =
+            (Mutex::new((event_loop, None)), Arc::clone(&watchdog.activity));
+        let shared = Shared { runtime, event_loop, activity, step_ended: Notify::new() };
         let outcome = thread::scope(|scope| {
             let ((_alive, alive), (wake, woken)) = (mpsc::channel(), mpsc::sync_channel(1));
             let named = |name: &str| thread::Builder::new().name(name.into());
@@ -66,7 +67,7 @@ struct Shared<'a, A: Actor + 'static, O> {
     runtime: &'a Runtime,
     /// The loop, and the error with which it has failed on the spare thread. Only the thread that
     /// holds this lock drives the runtime.
-    turns: Mutex<(Turns<A, O>, Option<DriverError>)>,
+    event_loop: Mutex<(EventLoop<A, O>, Option<DriverError>)>,
     activity: Arc<Activity>,
     step_ended: Notify,
 }
@@ -76,7 +77,7 @@ impl<A: Actor<Msg: DeserializeOwned> + 'static, O: Outbox<A::Msg>> Shared<'_, A,
     fn lead(&self, done: &mut oneshot::Sender<Outcome>) -> Outcome {
         let panicked =
             |_| DriverError::Panicked { place: "the spare thread", what: "see the log".into() };
-        let (mut locked, mut is_resumed) = (self.turns.lock().map_err(panicked)?, false);
+        let (mut locked, mut is_resumed) = (self.event_loop.lock().map_err(panicked)?, false);
         loop {
             let mut next = self.runtime.block_on(pin!(async {
                 tokio::select! {
@@ -96,9 +97,9 @@ impl<A: Actor<Msg: DeserializeOwned> + 'static, O: Outbox<A::Msg>> Shared<'_, A,
                     self.activity.lease_is_unknown.store(true, SeqCst);
                 }
                 self.activity.step.set(None);
-                locked = self.turns.try_lock().or_else(|_| {
+                locked = self.event_loop.try_lock().or_else(|_| {
                     self.step_ended.notify_one();
-                    self.turns.lock().map_err(panicked)
+                    self.event_loop.lock().map_err(panicked)
                 })?;
                 locked.1.take().map_or(Ok(()), Err)?;
                 next = locked.0.actors.resume(step)?;
@@ -110,8 +111,8 @@ impl<A: Actor<Msg: DeserializeOwned> + 'static, O: Outbox<A::Msg>> Shared<'_, A,
     /// Runs the loop and the node's tasks until the running step ends or counts as hung.
     fn take_over(&self) {
         let Activity { policy, step, .. } = &*self.activity;
-        let Ok(mut locked) = self.turns.try_lock() else { return };
-        let (turns, failure @ None) = &mut *locked else { return };
+        let Ok(mut locked) = self.event_loop.try_lock() else { return };
+        let (event_loop, failure @ None) = &mut *locked else { return };
         let ended = async {
             while step.get().is_some() {
                 self.step_ended.notified().await;
@@ -123,7 +124,7 @@ impl<A: Actor<Msg: DeserializeOwned> + 'static, O: Outbox<A::Msg>> Shared<'_, A,
                 biased;
                 _ = tokio::time::timeout(left, ended) => {}
                 // Beside a step, the loop neither detaches another one nor ends without an error.
-                failed = turns.run(false) => *failure = failed.err(),
+                failed = event_loop.run(false) => *failure = failed.err(),
             }
         });
     }

@@ -10,9 +10,9 @@ use std::sync::atomic::Ordering;
 
 /// A handle for reading a server's statistics. All counters are totals since startup.
 #[derive(Clone)]
-pub(crate) struct Monitor(pub(super) Arc<Shared>);
+pub(crate) struct ServerMetrics(pub(super) Arc<Shared>);
 
-impl Monitor {
+impl ServerMetrics {
     /// Returns the fields of `INFO` about connections, commands and the process.
     pub fn fields(&self) -> Lines {
         info::figures(&self.0)

@@ -2,7 +2,7 @@
 
 use super::Service;
 use super::connection::Connection;
-use super::metrics::Monitor;
+use super::metrics::ServerMetrics;
 use super::service::DynService;
 use super::shared::{ServerOptions, Shared};
 use super::socket::{LINGER, serve_socket};
@@ -79,8 +79,8 @@ impl<S: Service> Server<S> {
     }
 
     /// Returns a handle that reads the server's statistics while it runs.
-    pub(crate) fn monitor(&self) -> Monitor {
-        Monitor(Arc::clone(&self.shared))
+    pub(crate) fn metrics(&self) -> ServerMetrics {
+        ServerMetrics(Arc::clone(&self.shared))
     }
 
     /// Returns the listening address, with the actual port if 0 was requested.

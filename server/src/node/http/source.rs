@@ -3,7 +3,7 @@
 use crate::config::NodeConfig;
 use crate::node::observe::SeenView;
 use crate::node::operate::{Context, Operate};
-use crate::resp::{Histogram, Monitor};
+use crate::resp::{Histogram, ServerMetrics};
 use chainring_runtime::driver::Outbox;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ pub(super) type Fields = BTreeMap<String, String>;
 /// The sources of statistics: the node, its Redis server and its histogram of disk sync durations.
 pub(super) struct Source {
     pub node: Arc<dyn NodeInfo>,
-    pub server: Monitor,
+    pub server: ServerMetrics,
     pub syncs: Arc<Histogram>,
 }
 
@@ -36,7 +36,11 @@ pub(super) trait NodeInfo: Send + Sync {
 }
 
 impl Source {
-    pub fn new<P: Operate>(node: Arc<Context<P>>, server: Monitor, syncs: Arc<Histogram>) -> Self {
+    pub fn new<P: Operate>(
+        node: Arc<Context<P>>,
+        server: ServerMetrics,
+        syncs: Arc<Histogram>,
+    ) -> Self {
         Source { node, server, syncs }
     }
 

@@ -74,7 +74,7 @@ struct Inner<P: Protocol> {
     sizes: Arc<Sizes>,
     /// The number of operations that ended as unknown or unavailable.
     late: AtomicU64,
-    turns: KeyLocks,
+    key_locks: KeyLocks,
     /// The length of the longest per-key queue of client commands.
     hottest: AtomicUsize,
     committed: OnceLock<Box<Committed>>,
@@ -142,7 +142,7 @@ impl<P: Traffic> GatewayClient<P> {
             writes: Window::new(),
             sizes,
             late: AtomicU64::new(0),
-            turns: KeyLocks::default(),
+            key_locks: KeyLocks::default(),
             hottest: AtomicUsize::new(0),
             committed: OnceLock::new(),
             tickets: AtomicU64::new(0),
@@ -249,7 +249,7 @@ impl<P: Traffic> GatewayClient<P> {
 
     /// Returns the length of the longest per-key queue of operations or client commands.
     pub fn hottest(&self) -> usize {
-        self.0.turns.longest().max(self.0.hottest.load(Ordering::Relaxed))
+        self.0.key_locks.longest().max(self.0.hottest.load(Ordering::Relaxed))
     }
 
     /// Records the length of the longest per-key queue in the batching task, which this client
@@ -272,7 +272,8 @@ impl<P: Traffic> GatewayClient<P> {
         let incarnation = self.opened().await;
         let is_write = !op.is_read();
         let _turn = if P::SERIALIZES_KEY_WRITES && op.batch().is_none() {
-            let Some(turn) = client.wait(client.turns.wait(key.clone(), !is_write)).await else {
+            let Some(turn) = client.wait(client.key_locks.wait(key.clone(), !is_write)).await
+            else {
                 return UNSENT;
             };
             Some(turn)
