@@ -1,7 +1,7 @@
 //! The chain's implementation of [`Operate`].
 
 mod audit;
-mod chains;
+mod backend;
 mod digests;
 mod handover;
 mod leave;
@@ -24,7 +24,7 @@ use tokio::task::JoinSet;
 
 impl Operate for ChainProtocol {
     fn chains(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Chains> {
-        Some(chains::start(node, tasks))
+        Some(backend::start(node, tasks))
     }
 
     fn gone(node: &Context<Self>) -> BTreeSet<Id> {

@@ -1,10 +1,10 @@
 //! The ring's implementation of [`Operate`].
 
+mod backend;
 mod batches;
 mod keyless;
 mod lists;
 mod pace;
-mod registers;
 mod removed;
 mod rewrites;
 mod status;
@@ -25,7 +25,7 @@ use tokio::task::JoinSet;
 
 impl Operate for RingProtocol {
     fn chains(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Chains> {
-        Some(registers::start(node, tasks))
+        Some(backend::start(node, tasks))
     }
 
     fn gone(node: &Context<Self>) -> BTreeSet<Id> {
