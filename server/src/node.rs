@@ -65,7 +65,7 @@ mod watchdog;
 mod witness;
 
 use crate::config::{self, Cluster, KeysError, NodeConfig, Tuning};
-use crate::resp::{Chains, Server, ServerOptions};
+use crate::resp::{Executor, Server, ServerOptions};
 use crate::status::me;
 use activity::Activity;
 use chain::ChainProtocol;
@@ -460,11 +460,11 @@ impl<P: Operate> Running<P> {
         });
         actors.spawn(takeover::run(jobs, event_loop, Watchdog::new(&context, heartbeats, journal)));
         beside.spawn(watch_clocks(Arc::clone(&context), clocks));
-        let chains = start_tasks(&context, upgrade, heard.calls, &mut beside, is_led);
+        let executor = start_tasks(&context, upgrade, heard.calls, &mut beside, is_led);
         actors.spawn(audit(Arc::clone(&context), &inboxes, heard.audit));
         let (server, resp, stopping) = (None, node.resp, heard.stopping);
         let loops = Loops::start(cluster.loops).map_err(NodeError::Loops)?;
-        let front = NodeService::of(Arc::clone(&context), chains);
+        let front = NodeService::of(Arc::clone(&context), executor);
         Running { actors, inboxes, context, stopping, notifier, server, loops, beside, resp, http }
             .open(front, server_options, heard.peers)
             .await
@@ -595,31 +595,31 @@ async fn open_stores<P: Protocol>(
     }
 }
 
-/// Starts the background tasks that need only the node's context. Returns the handle for sending
-/// batches to the chains, or `None` in a ring or under a test scheduler.
+/// Starts the background tasks that need only the node's context. Returns the executor of
+/// commands, or `None` under a test scheduler.
 fn start_tasks<P: Operate>(
     context: &Arc<Context<P>>,
     upgrade: Upgrade,
     calls: mpsc::Receiver<(Id, chainring_model::kv::Value)>,
     beside: &mut JoinSet<()>,
     is_led: bool,
-) -> Option<Chains> {
+) -> Option<Executor> {
     context.check_removals();
     beside.spawn(upgrade_stores(Arc::clone(context), upgrade));
     beside.spawn(links::watch(Arc::clone(context)));
     beside.spawn(watch_disks(Arc::clone(context)));
     // A test scheduler replays a model's single-key operations, so disable command batches and the
     // background tasks that could interfere with the schedule.
-    let chains = if is_led { None } else { P::chains(context, beside) };
-    if let Some(chains) = &chains {
-        chains.connect(Arc::clone(context) as _, calls, beside);
+    let executor = if is_led { None } else { P::executor(context, beside) };
+    if let Some(executor) = &executor {
+        executor.connect(Arc::clone(context) as _, calls, beside);
     }
     if !is_led {
         beside.spawn(watch_contact(Arc::clone(context)));
         beside.spawn(watch_coordinators(Arc::clone(context)));
     }
     beside.spawn(P::run_background(Arc::clone(context)));
-    chains
+    executor
 }
 
 /// Raises the stores' format once no node may go back to a release that lacks it.

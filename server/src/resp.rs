@@ -10,7 +10,7 @@
 //!    rights. Without any [`User`], every client may do everything.
 //! 3. The entry's handler in `commands` returns a reply, or an *item*: the command, encoded for the
 //!    cluster.
-//! 4. `connection` queues the items, and sends several at once, as a *run*, to [`Chains`].
+//! 4. `connection` queues the items, and sends several at once, as a *run*, to the `executor`.
 //! 5. The run joins the runs of other connections in a batch, and [`chainring_commands`] executes
 //!    it. That crate alone defines what commands on data mean.
 //!
@@ -21,7 +21,7 @@
 //! two exceptions:
 //!
 //! - `MGET`, `MSET`, `DEL`, `UNLINK` and `EXISTS` are split by keys if they span chains or keys of
-//!   a ring, or are too large for one batch.
+//!   a ring, or, at feature level 1, are too large for one batch.
 //! - `SCAN`, `KEYS`, `FLUSHALL` and `FLUSHDB` work a page at a time, and `DBSIZE` sums the key
 //!   counts of several chains or of the pages of a ring. These commands wait for the connection's
 //!   earlier commands, and block its later commands.
@@ -110,7 +110,8 @@ pub(crate) use backend::{Backend, BackupSnapshot, ReadSnapshot, Registers, Store
 #[doc(hidden)]
 pub use backend::{Failure, Run};
 pub(crate) use events::Events;
-pub use executor::Chains;
+pub use executor::Executor as Chains;
+pub(crate) use executor::Executor;
 pub use guard::Authenticator;
 pub use manual::commands_md;
 pub(crate) use metrics::ServerMetrics;

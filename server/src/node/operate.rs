@@ -29,7 +29,7 @@ pub(crate) use stopping::Stopping;
 
 use crate::node::observe::Observe;
 use crate::node::shaper::Heartbeats;
-use crate::resp::{Chains, Lines, MembershipRequest};
+use crate::resp::{Executor, Lines, MembershipRequest};
 use crate::status::NodeHealth;
 use chainring_model::extension::Extension;
 use chainring_model::roster::Replicated;
@@ -50,9 +50,9 @@ pub(crate) struct AuditLink<Msg> {
 
 /// The protocol-specific part of a node's status, operator commands and background tasks.
 pub(crate) trait Operate: Observe<View: Replicated> {
-    /// Creates the [`Chains`] handle through which connections submit commands, and starts its
+    /// Creates the [`Executor`] through which connections submit commands, and starts its
     /// background tasks.
-    fn chains(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Chains>;
+    fn executor(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Executor>;
 
     /// Returns the replicas that this node's actors suspect or consider failed.
     fn gone(node: &Context<Self>) -> BTreeSet<Id>;

@@ -7,7 +7,7 @@ use crate::address::Address;
 use crate::node::operate::{Context, Operate};
 use crate::node::session::client::GatewayClient;
 use crate::resp::{
-    Chains, ClientAddresses, DEADLINE, Lines, MembershipRequest, Position, ScanPage, Service,
+    ClientAddresses, DEADLINE, Executor, Lines, MembershipRequest, Position, ScanPage, Service,
     Stored,
 };
 use chainring_model::chain::Reads;
@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The [`Service`] of a node. Clones share the node.
-pub(crate) struct NodeService<P: Operate>(Arc<Context<P>>, Option<Chains>);
+pub(crate) struct NodeService<P: Operate>(Arc<Context<P>>, Option<Executor>);
 
 impl<P: Operate> Clone for NodeService<P> {
     fn clone(&self) -> Self {
@@ -27,8 +27,8 @@ impl<P: Operate> Clone for NodeService<P> {
 }
 
 impl<P: Operate> NodeService<P> {
-    pub fn of(node: Arc<Context<P>>, chains: Option<Chains>) -> Self {
-        NodeService(node, chains)
+    pub fn of(node: Arc<Context<P>>, executor: Option<Executor>) -> Self {
+        NodeService(node, executor)
     }
 }
 
@@ -43,7 +43,7 @@ impl<P: Operate> Service for NodeService<P> {
         }
     }
 
-    fn chains(&self) -> Option<Chains> {
+    fn chains(&self) -> Option<Executor> {
         self.1.clone()
     }
 
@@ -69,7 +69,7 @@ impl<P: Operate> Service for NodeService<P> {
         Some(ScanPage { keys: keys.into_iter().map(|(key, _)| key).collect(), next })
     }
 
-    /// Returns `None`, since the server counts a node's keys through its [`Chains`].
+    /// Returns `None`, since the server counts a node's keys through its [`Executor`].
     async fn size(&self) -> Option<u64> {
         None
     }

@@ -11,7 +11,7 @@ pub(super) use table::Table;
 
 use super::client::Client;
 use super::events::Start;
-use super::executor::Chains;
+use super::executor::Executor;
 use super::item::Item;
 use super::service::DynService;
 use super::settings::Settings;
@@ -263,9 +263,9 @@ impl Command {
 impl<'a> Call<'a> {
     /// Returns the handle to the chains or the ring, or an error reply if this server is not a
     /// cluster node.
-    pub(super) fn chains(&self) -> Result<&'a Chains, Reply> {
-        let Some(chains) = self.shared.executor() else { return Err(words::NO_NODE) };
-        Ok(chains)
+    pub(super) fn executor(&self) -> Result<&'a Executor, Reply> {
+        let Some(executor) = self.shared.executor() else { return Err(words::NO_NODE) };
+        Ok(executor)
     }
 
     /// Looks the command up in the table, and checks its arity and the client's rights.

@@ -78,7 +78,7 @@ pub(super) const COMMANDS: &[&Command] = &[
 ];
 
 /// Further commands that the server answers by itself if it has chains or a ring.
-const WITH_CHAINS: &[&Command] = &[
+const WITH_EXECUTOR: &[&Command] = &[
     &transaction::MULTI,
     &transaction::EXEC,
     &transaction::DISCARD,
@@ -116,7 +116,7 @@ pub(super) static OF_RING: LazyLock<Table> = LazyLock::new(|| {
 });
 
 fn own() -> impl Iterator<Item = &'static Command> {
-    COMMANDS.iter().chain(WITH_CHAINS).copied()
+    COMMANDS.iter().chain(WITH_EXECUTOR).copied()
 }
 
 /// Lists the commands that are sent to the replicas. Omits commands for which the node has its own

@@ -42,7 +42,7 @@ use super::backend::RunResult;
 use super::budget::{BULK, Grant, ReadWindow};
 use super::client::{Client, Registration};
 use super::command::{Action, Call, Command, Exclusive, NO_AUTH, Table};
-use super::executor::Chains;
+use super::executor::Executor;
 use super::item::UNAVAILABLE;
 use super::large::LARGE_BYTES;
 use super::service::DynService;
@@ -192,7 +192,7 @@ impl Connection {
     ) -> Self {
         shared.guard.log_in_default(&client);
         let table = match shared.executor() {
-            Some(chains) if chains.is_ring() => &*commands::OF_RING,
+            Some(executor) if executor.is_ring() => &*commands::OF_RING,
             Some(_) => &*commands::OF_CHAINS,
             None => &*compat::TABLE,
         };
@@ -690,8 +690,8 @@ impl Connection {
         match done {
             Ok(Action::AfterDelivery { change, subscribes, is_optional }) => {
                 let may_start = subscribes && !self.is_delivered && self.runs.is_empty();
-                let chains = self.shared.chains.as_ref().filter(|_| may_start);
-                let start = chains.and_then(Chains::start_subscription);
+                let executor = self.shared.chains.as_ref().filter(|_| may_start);
+                let start = executor.and_then(Executor::start_subscription);
                 if self.is_delivered || start.is_some() {
                     let (Ok(reply) | Err(reply)) = change(&mut call, start.as_ref());
                     if let Reply::Pushes(_) = reply {

@@ -1,5 +1,5 @@
-//! A connection's interface to the cluster's chains, which execute groups of commands called
-//! *runs*.
+//! A connection's interface to the cluster's chains or ring, which execute groups of commands
+//! called *runs*.
 //!
 //! A run consists of the commands that one connection has ready to send, encoded for
 //! [`chainring_commands`]. The node gathers the runs of all connections into batches. The entries
@@ -47,7 +47,7 @@ use tokio::time::{Instant, sleep};
 /// A handle for executing batches of commands on a cluster's chains or ring. Only a node can create
 /// it.
 #[derive(Clone)]
-pub struct Chains(Arc<Inner>);
+pub struct Executor(Arc<Inner>);
 
 struct Inner {
     node: Box<dyn Backend>,
@@ -92,7 +92,7 @@ pub(super) struct RunOptions<'a> {
     pub(super) user: Option<&'a User>,
 }
 
-impl Chains {
+impl Executor {
     pub(crate) fn new(
         node: impl Backend + 'static,
         queues: Vec<mpsc::UnboundedSender<Run>>,
@@ -103,7 +103,7 @@ impl Chains {
         if node.count() > 1 {
             events.relay.get_or_init(|| Relay::new(node.count()));
         }
-        Chains(Arc::new(Inner {
+        Executor(Arc::new(Inner {
             node: Box::new(node),
             queues,
             events,
@@ -203,12 +203,12 @@ impl Chains {
     /// Sends a request to its chain.
     pub(super) fn submit(&self, mut request: Request) -> impl Future<Output = RunResult> + use<> {
         let (this, reads) = (self.clone(), request.reads);
-        let submit = |chains: &Chains, request: &Request| {
+        let submit = |executor: &Executor, request: &Request| {
             let (reply_to, answers) = oneshot::channel();
             let Request { chain, bytes, key, scripts, reads, is_persistent } = request.clone();
             // Sending fails only at shutdown, when the batching task has ended. The reply channel
             // is then dropped, which is handled below.
-            let _ = chains.0.queues[chain].send(Run {
+            let _ = executor.0.queues[chain].send(Run {
                 bytes,
                 key,
                 scripts,
@@ -287,7 +287,7 @@ impl Chains {
     }
 }
 
-impl fmt::Debug for Chains {
+impl fmt::Debug for Executor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Chains({})", self.node().count())
     }

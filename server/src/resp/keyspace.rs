@@ -1,7 +1,7 @@
 //! Lists, counts and deletes a database's keys, on chains, on a ring or through a custom `Service`.
 
 use super::backend::{Failure, encoded};
-use super::executor::Chains;
+use super::executor::Executor;
 use super::item::content;
 use super::service::DynService;
 use super::words::number;
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 pub(super) struct Listing<'a> {
     pub(super) service: &'a dyn DynService,
     /// The chains, or the ring.
-    pub(super) chains: Option<&'a Chains>,
+    pub(super) executor: Option<&'a Executor>,
     pub(super) db: u8,
     /// If set, only keys of this Redis type are listed.
     pub(super) kind: Option<&'a [u8]>,
@@ -26,8 +26,8 @@ pub(super) struct Listing<'a> {
 impl Listing<'_> {
     /// See [`Service::scan`](super::Service::scan).
     pub(super) async fn page(&self, from: Position, limit: usize) -> Option<ScanPage> {
-        let Some(chains) = self.chains.filter(|chains| !chains.is_ring()) else {
-            let mut page = match self.chains {
+        let Some(executor) = self.executor.filter(|executor| !executor.is_ring()) else {
+            let mut page = match self.executor {
                 Some(ring) => ring::page((self.service, ring), self.db, from, limit).await?,
                 None => self.service.scan(from, limit).await?,
             };
@@ -35,63 +35,63 @@ impl Listing<'_> {
             return Some(page);
         };
         let limit = u32::try_from(limit).unwrap_or(u32::MAX);
-        let start = chains.limits().map(|_| list_start(self.pattern, from.after.as_deref()));
+        let start = executor.limits().map(|_| list_start(self.pattern, from.after.as_deref()));
         let after = start.as_deref().or(from.after.as_deref());
         let item = encoded(|run| run.list(self.db, after, limit, self.kind));
-        slice(chains, from.part, Some(Reads::Any), &item).await.ok()
+        slice(executor, from.part, Some(Reads::Any), &item).await.ok()
     }
 }
 
 /// Deletes one batch of keys from database `db`, or from all databases if `None`. Returns the
 /// position of the next batch.
 pub(super) async fn flush(
-    chains: &Chains,
+    executor: &Executor,
     db: Option<u8>,
     from: Position,
 ) -> Result<Option<Position>, Failure> {
     let item = encoded(|run| run.flush(db, from.after.as_deref()));
-    Ok(slice(chains, from.part, None, &item).await?.next)
+    Ok(slice(executor, from.part, None, &item).await?.next)
 }
 
 async fn slice(
-    chains: &Chains,
+    executor: &Executor,
     part: usize,
     reads: Option<Reads>,
     item: &[u8],
 ) -> Result<ScanPage, Failure> {
-    let answers = chains.ask(part, reads, item).await?;
+    let answers = executor.ask(part, reads, item).await?;
     let Some(Answer::Page(page)) = Answers::new(&answers).next() else {
         return Err(Failure::TooLarge);
     };
     let next = match page.next {
         Some(after) => Some(Position { part, after: Some(after.into()) }),
         None => {
-            (part + 1 < chains.node().count()).then_some(Position { part: part + 1, after: None })
+            (part + 1 < executor.node().count()).then_some(Position { part: part + 1, after: None })
         }
     };
     Ok(ScanPage { keys: page.names.into_iter().map(Key::from).collect(), next })
 }
 
 /// Counts a database's keys in all chains, or in the ring.
-pub(super) async fn size(chains: &Chains, db: u8) -> Option<u64> {
-    if chains.is_ring() {
-        return Some(ring::counts(chains).await?[usize::from(db)][0]);
+pub(super) async fn size(executor: &Executor, db: u8) -> Option<u64> {
+    if executor.is_ring() {
+        return Some(ring::counts(executor).await?[usize::from(db)][0]);
     }
-    let replies = of_each(chains, |run| run.command(db, ["DBSIZE"], false, 0)).await?;
+    let replies = of_each(executor, |run| run.command(db, ["DBSIZE"], false, 0)).await?;
     replies.iter().map(|reply| u64::try_from(number(reply)?).ok()).sum()
 }
 
 /// Returns the number of keys and the number of keys with a TTL for each non-empty database, keyed
 /// by its name in `INFO`, such as `db0`.
-pub(super) async fn counts(chains: &Chains) -> Option<BTreeMap<String, [u64; 2]>> {
+pub(super) async fn counts(executor: &Executor) -> Option<BTreeMap<String, [u64; 2]>> {
     let mut counts = BTreeMap::<String, [u64; 2]>::new();
-    if chains.is_ring() {
-        let all = ring::counts(chains).await?.into_iter().enumerate();
+    if executor.is_ring() {
+        let all = ring::counts(executor).await?.into_iter().enumerate();
         return Some(
             all.filter(|(_, it)| it[0] > 0).map(|(db, it)| (format!("db{db}"), it)).collect(),
         );
     }
-    for reply in of_each(chains, RunWriter::keyspace).await? {
+    for reply in of_each(executor, RunWriter::keyspace).await? {
         for (db, fields) in str::from_utf8(&reply).ok()?.lines().filter_map(|it| it.split_once(':'))
         {
             let numbers =
@@ -104,10 +104,10 @@ pub(super) async fn counts(chains: &Chains) -> Option<BTreeMap<String, [u64; 2]>
 }
 
 /// Sends a read to every chain, and returns the content of each integer or bulk reply.
-async fn of_each(chains: &Chains, write: impl FnOnce(&mut RunWriter)) -> Option<Vec<Vec<u8>>> {
+async fn of_each(executor: &Executor, write: impl FnOnce(&mut RunWriter)) -> Option<Vec<Vec<u8>>> {
     let (item, mut replies) = (encoded(write), Vec::new());
-    for chain in 0..chains.node().count() {
-        let answers = chains.ask(chain, Some(Reads::Any), &item).await.ok()?;
+    for chain in 0..executor.node().count() {
+        let answers = executor.ask(chain, Some(Reads::Any), &item).await.ok()?;
         let Answer::Reply(reply) = Answers::new(&answers).next()? else { return None };
         replies.push(content(reply)?.to_vec());
     }

@@ -7,7 +7,7 @@
 
 use super::backend::{Failure, RunResult};
 use super::budget::Budget;
-use super::executor::{Chains, Request};
+use super::executor::{Executor, Request};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use std::future::pending;
@@ -70,7 +70,7 @@ impl Large {
     pub async fn run(
         &self,
         ordinary: &Budget,
-        chains: &Chains,
+        executor: &Executor,
         request: Request,
         began: std::time::Instant,
         timeouts: Timeouts,
@@ -85,7 +85,7 @@ impl Large {
         }
         tokio::select! {
             biased;
-            result = chains.run_large(request, turn) => result,
+            result = executor.run_large(request, turn) => result,
             () = timeouts.result => Err(Failure::Unknown),
         }
     }

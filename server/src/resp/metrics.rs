@@ -3,7 +3,7 @@
 use super::commands::info;
 use super::shared::Shared;
 use super::stats::CommandStats;
-use super::{Chains, Lines};
+use super::{Executor, Lines};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -34,7 +34,7 @@ impl ServerMetrics {
     }
 
     /// Returns the chains behind the server, if it has any.
-    pub fn chains(&self) -> Option<&Chains> {
+    pub fn chains(&self) -> Option<&Executor> {
         self.0.chains.as_ref()
     }
 }

@@ -2,7 +2,7 @@
 //! command uses only one key.
 
 use super::backend::{Stored, encoded};
-use super::executor::{Chains, RunOptions};
+use super::executor::{Executor, RunOptions};
 use super::service::DynService;
 use super::{Position, ScanPage};
 use chainring_commands::limits::DATABASES;
@@ -21,17 +21,17 @@ const PAGE: usize = 1000;
 /// Returns the storage key of the single key that a command uses on a ring, or an error if it uses
 /// several. Returns `None` if the command has no keys or the cluster uses chains.
 pub(super) fn register<'a>(
-    chains: &Chains,
+    executor: &Executor,
     mut keys: impl Iterator<Item = (u8, &'a [u8])>,
 ) -> Result<Option<Key>, Reply> {
-    let Some(first) = keys.next().filter(|_| chains.is_ring()) else { return Ok(None) };
+    let Some(first) = keys.next().filter(|_| executor.is_ring()) else { return Ok(None) };
     if keys.any(|other| other != first) {
         return Err(Reply::error(SEVERAL_KEYS));
     }
     Ok(Some(Key::from(&*register::key(first.0, first.1))))
 }
 
-impl Chains {
+impl Executor {
     pub(super) fn is_ring(&self) -> bool {
         self.node().registers().is_some()
     }
@@ -49,7 +49,7 @@ impl Chains {
 
 /// Lists a page of a database's keys. An expired key is deleted and omitted.
 pub(super) async fn page(
-    (service, ring): (&dyn DynService, &Chains),
+    (service, ring): (&dyn DynService, &Executor),
     db: u8,
     from: Position,
     limit: usize,
@@ -75,7 +75,7 @@ pub(super) async fn page(
 
 /// Scans all keys. Returns, for each database, the number of keys (including expired keys) and the
 /// number of keys with a TTL.
-pub(super) async fn counts(ring: &Chains) -> Option<[[u64; 2]; DATABASES as usize]> {
+pub(super) async fn counts(ring: &Executor) -> Option<[[u64; 2]; DATABASES as usize]> {
     let (mut counts, mut from) = ([[0; 2]; DATABASES as usize], Some(Position::default()));
     while let Some(position) = from {
         let page = ring.node().registers()?.list(position, PAGE).await?;

@@ -3,7 +3,7 @@
 use super::budget::Budget;
 use super::client::Clients;
 use super::cursor::Cursors;
-use super::executor::Chains;
+use super::executor::Executor;
 use super::guard::Authenticator;
 use super::info_cache::InfoCache;
 use super::large::Large;
@@ -58,10 +58,10 @@ pub struct Limits {
     /// Maximum number of `SCAN` cursors that the server remembers.
     pub cursors: usize,
     /// Maximum attempts of a `SET … GET` that conflicts with other writers, for a service without
-    /// [`Chains`].
+    /// [`Chains`](super::Chains).
     pub exchange_tries: usize,
     /// Maximum time for retrying a `SET … GET` that conflicts with other writers, for a service
-    /// without [`Chains`].
+    /// without [`Chains`](super::Chains).
     pub exchange_time: Duration,
     /// How long a shutdown waits for operations in flight and for clients to read their replies.
     pub drain_time: Duration,
@@ -89,9 +89,9 @@ impl From<Limits> for ServerOptions {
 pub(super) struct Shared {
     pub(super) limits: Limits,
     /// The result of [`Service::chains`](super::Service::chains), unless it is a ring.
-    pub(super) chains: Option<Chains>,
+    pub(super) chains: Option<Executor>,
     /// The result of [`Service::chains`](super::Service::chains), if it is a ring.
-    pub(super) ring: Option<Chains>,
+    pub(super) ring: Option<Executor>,
     pub(super) started: Instant,
     /// Total number of connections accepted since startup.
     pub(super) connections: AtomicU64,
@@ -153,7 +153,7 @@ impl Limits {
 impl Shared {
     pub(super) fn new(
         ServerOptions { mut limits, guard, tls }: ServerOptions,
-        chains: Option<Chains>,
+        executor: Option<Executor>,
     ) -> Self {
         // A limit of zero would prevent all progress.
         limits.operations = limits.operations.max(1);
@@ -163,9 +163,9 @@ impl Shared {
         limits.scan_page = limits.scan_page.max(1);
         limits.connections = limits.connections.clamp(1, Semaphore::MAX_PERMITS);
         Shared {
-            large: Large::new(chains.as_ref().map_or(0, |it| it.node().limits().0.command_bytes)),
-            ring: chains.clone().filter(Chains::is_ring),
-            chains: chains.filter(|chains| !chains.is_ring()),
+            large: Large::new(executor.as_ref().map_or(0, |it| it.node().limits().0.command_bytes)),
+            ring: executor.clone().filter(Executor::is_ring),
+            chains: executor.filter(|executor| !executor.is_ring()),
             started: Instant::now(),
             connections: AtomicU64::new(0),
             rejected: AtomicU64::new(0),
@@ -188,7 +188,7 @@ impl Shared {
     }
 
     /// Returns the chains or the ring, whichever executes this server's commands.
-    pub(super) fn executor(&self) -> Option<&Chains> {
+    pub(super) fn executor(&self) -> Option<&Executor> {
         self.chains.as_ref().or(self.ring.as_ref())
     }
 
@@ -223,7 +223,7 @@ impl Shared {
     }
 
     pub(super) fn cursors(&self) -> MutexGuard<'_, Cursors> {
-        let cursors = self.executor().map_or(&self.cursors, Chains::cursors);
+        let cursors = self.executor().map_or(&self.cursors, Executor::cursors);
         // After a panic under the lock, at worst one cursor is lost.
         let mut cursors = lock(cursors);
         cursors.capacity = self.limits.cursors;

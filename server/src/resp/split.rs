@@ -5,7 +5,7 @@ mod tally;
 
 pub(super) use tally::Tally;
 
-use super::executor::Chains;
+use super::executor::Executor;
 use super::item::Item;
 use super::ring;
 use super::service::DynService;
@@ -55,8 +55,14 @@ impl Kind {
 }
 
 impl Split {
-    pub(super) fn new(chains: &Chains, kind: Kind, db: u8, reads: Reads, parts: Vec<Part>) -> Self {
-        let (chains, reads) = (chains.clone(), kind.is_read().then_some(reads));
+    pub(super) fn new(
+        executor: &Executor,
+        kind: Kind,
+        db: u8,
+        reads: Reads,
+        parts: Vec<Part>,
+    ) -> Self {
+        let (executor, reads) = (executor.clone(), kind.is_read().then_some(reads));
         let name: &[u8] = match kind {
             Kind::Get => b"MGET", // unlike GET, it takes a key of any type
             Kind::Exists => b"EXISTS",
@@ -64,12 +70,12 @@ impl Split {
             Kind::Delete => b"DEL",
         };
         let item = move |(key, value): Part| {
-            let (node, words) = (chains.node(), [name, &key].into_iter().chain(value.as_deref()));
+            let (node, words) = (executor.node(), [name, &key].into_iter().chain(value.as_deref()));
             let item = Item::new(node.place(&key), reads, |run| run.command(db, words, false, 0));
             // On a ring, every command transfers the stored value between nodes.
-            let moves_value = kind == Kind::Get || chains.is_ring();
+            let moves_value = kind == Kind::Get || executor.is_ring();
             let stored = if moves_value { node.size_hint(&key) } else { 0 };
-            let key = ring::register(&chains, once((db, &key[..]))).unwrap_or_default();
+            let key = ring::register(&executor, once((db, &key[..]))).unwrap_or_default();
             Item { key, stored, ..item }
         };
         Split { kind, parts, item: Box::new(item) }

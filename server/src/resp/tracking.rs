@@ -2,7 +2,7 @@
 
 use super::backend::encoded;
 use super::client::Client;
-use super::executor::Chains;
+use super::executor::Executor;
 use super::item::Item;
 use super::pushes::{Keys, Push};
 use super::users::{Rights, User};
@@ -25,7 +25,7 @@ pub(super) struct Options {
 
 /// Dropping this ends the tracking.
 pub(super) struct Tracking {
-    chains: Chains,
+    executor: Executor,
     client: Arc<Client>,
     /// Identifies the tracker in log entries, which all nodes see.
     id: u64,
@@ -42,9 +42,9 @@ pub(super) struct Tracking {
 
 impl Tracking {
     /// Creates the state. Tracking starts with [`set`](Self::set).
-    pub fn new(chains: &Chains, client: &Arc<Client>) -> Self {
+    pub fn new(executor: &Executor, client: &Arc<Client>) -> Self {
         Tracking {
-            chains: chains.clone(),
+            executor: executor.clone(),
             client: Arc::clone(client),
             id: fastrand::u64(1..),
             user: client.user(),
@@ -58,7 +58,7 @@ impl Tracking {
     /// Sets the options.
     pub fn set(&mut self, options: Options) {
         let clients = (Arc::clone(&self.client), options.redirect.clone());
-        self.chains.events().trackers.enter(self.id, clients, &options.prefixes);
+        self.executor.events().trackers.enter(self.id, clients, &options.prefixes);
         self.options = options;
         self.set_broken(false);
     }
@@ -87,7 +87,7 @@ impl Tracking {
         let is_tracked = if self.is_excepted { !opts_out } else { !opts_in };
         let reading = if is_tracked { Reading::of(&item.bytes) } else { Reading::default() };
         let needs_notes = reading.has_script && !is_broadcast;
-        let has_notes = self.chains.limits().is_some();
+        let has_notes = self.executor.limits().is_some();
         if needs_notes && !has_notes {
             self.client.push(reply + 1, Push::Invalidation(None));
         } else if reading.may_wait && !reading.keys.is_empty() {
@@ -95,7 +95,7 @@ impl Tracking {
             let keys = reading.keys.into_iter().map(Bytes::from).collect();
             self.client.push(reply + 1, Push::Invalidation(Some(keys)));
         } else if reading.has_script || !reading.keys.is_empty() {
-            self.chains.events().trackers.read(self.id, reply, &reading.keys);
+            self.executor.events().trackers.read(self.id, reply, &reading.keys);
             item.reads = match item.reads {
                 _ if needs_notes => None,
                 // It could miss a write whose invalidation has already passed.
@@ -123,7 +123,7 @@ impl Tracking {
 
 impl Drop for Tracking {
     fn drop(&mut self) {
-        self.chains.events().trackers.leave(self.id);
+        self.executor.events().trackers.leave(self.id);
         self.client.show_tracking("", -1);
     }
 }

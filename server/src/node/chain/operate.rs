@@ -14,7 +14,7 @@ use crate::node::chain::ChainProtocol;
 use crate::node::operate::{AuditLink, Context, Operate};
 use crate::node::protocol::Role;
 use crate::node::shaper::Heartbeats;
-use crate::resp::{Chains, Lines, MembershipRequest};
+use crate::resp::{Executor, Lines, MembershipRequest};
 use crate::status::NodeHealth;
 use chainring_model::chain::Msg;
 use stateright::actor::Id;
@@ -23,7 +23,7 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 
 impl Operate for ChainProtocol {
-    fn chains(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Chains> {
+    fn executor(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Executor> {
         Some(backend::start(node, tasks))
     }
 

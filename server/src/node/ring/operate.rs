@@ -13,7 +13,7 @@ use crate::node::observe::ActorStatus;
 use crate::node::operate::{Context, Operate};
 use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
-use crate::resp::{Chains, Lines, MembershipRequest};
+use crate::resp::{Executor, Lines, MembershipRequest};
 use crate::status::me;
 use chainring_model::coordinator;
 use chainring_model::ring::msg::Belong;
@@ -24,7 +24,7 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 
 impl Operate for RingProtocol {
-    fn chains(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Chains> {
+    fn executor(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Executor> {
         Some(backend::start(node, tasks))
     }
 

@@ -29,13 +29,13 @@ pub(super) const BACKUP: Command = Command {
 };
 
 fn begin(call: &mut Call<'_>) -> CommandResult {
-    let Some(chains) = call.shared.chains.clone() else {
+    let Some(executor) = call.shared.chains.clone() else {
         call.client.grant(Rights::READ);
         return Ok(Action::Reply(Reply::OK));
     };
     let backup = Arc::clone(call.settings.backup.get_or_insert_default());
     Action::exclusive(|_, _| async move {
-        match chains.back_up().await {
+        match executor.back_up().await {
             Ok((chain, index, pages)) => {
                 *backup.lock().await = Some(pages);
                 Reply::Array(vec![Reply::Integer(chain.into()), Reply::count(index as usize)])

@@ -263,7 +263,8 @@ fn unblock(call: &mut Call<'_>) -> CommandResult {
     };
     let client = u64::try_from(call.integer(2)?).ok();
     let found = call.shared.chains.as_ref().zip(client);
-    let was_blocked = found.is_some_and(|(chains, it)| chains.events().waiters.unblock(it, how));
+    let was_blocked =
+        found.is_some_and(|(executor, it)| executor.events().waiters.unblock(it, how));
     Ok(Action::Reply(Reply::Integer(was_blocked.into())))
 }
 

@@ -2,7 +2,7 @@
 
 use crate::resp::backend::encoded;
 use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
-use crate::resp::executor::{Chains, MemoryLimit};
+use crate::resp::executor::{Executor, MemoryLimit};
 use crate::resp::item::{Item, content};
 use crate::resp::shared::Shared;
 use crate::resp::stats::SlowLog;
@@ -146,7 +146,7 @@ impl Parameter {
                 name.map(|(name, _)| name.to_string()).unwrap_or_default()
             }
             Parameter::MaxMemory => {
-                shared.chains.as_ref().map_or(0, |chains| chains.memory().get()).to_string()
+                shared.chains.as_ref().map_or(0, |executor| executor.memory().get()).to_string()
             }
             Parameter::MaxMemoryPolicy => "noeviction".to_string(),
             Parameter::Timeout => "0".to_string(),
@@ -171,14 +171,14 @@ fn get(call: &mut Call<'_>) -> CommandResult {
     };
     let mut pairs: Vec<_> = matching.map(pair).collect();
     let is_asked = patterns.iter().any(|pattern| pattern.matches(NOTIFY.as_bytes()));
-    let Some(chains) =
+    let Some(executor) =
         call.shared.chains.clone().filter(|_| is_asked && !call.settings.transaction.is_running)
     else {
         return Ok(Action::Reply(Reply::Map(pairs)));
     };
     Action::exclusive(|_, _| async move {
         // The timeout lets the other settings be returned while the chain is down.
-        let flags = tokio::time::timeout(NOTIFY_TIME, notifications(&chains)).await;
+        let flags = tokio::time::timeout(NOTIFY_TIME, notifications(&executor)).await;
         pairs.extend(flags.ok().flatten().map(|flags| (Reply::text(NOTIFY), flags)));
         Reply::Map(pairs)
     })
@@ -189,9 +189,9 @@ fn get(call: &mut Call<'_>) -> CommandResult {
 const NOTIFY: &str = "notify-keyspace-events";
 const NOTIFY_TIME: Duration = Duration::from_secs(1);
 
-async fn notifications(chains: &Chains) -> Option<Reply> {
+async fn notifications(executor: &Executor) -> Option<Reply> {
     let item = encoded(|run| run.notifications(None));
-    let answers = chains.ask(0, Some(Reads::Any), &item).await.ok()?;
+    let answers = executor.ask(0, Some(Reads::Any), &item).await.ok()?;
     let Answer::Reply(reply) = Answers::new(&answers).next()? else { return None };
     Some(Reply::bulk(content(reply)?))
 }
@@ -205,11 +205,11 @@ fn set(call: &mut Call<'_>) -> CommandResult {
     if let [[name, flags]] = settings
         && name.eq_ignore_ascii_case(NOTIFY.as_bytes())
         && flags.len() <= u8::MAX.into()
-        && let Some(chains) = &call.shared.chains
+        && let Some(executor) = &call.shared.chains
     {
         call.needs(Rights::ADMIN)?;
         let item = Item::new(0, None, |run| run.notifications(Some(flags)));
-        return match chains.node().count() {
+        return match executor.node().count() {
             1 => Ok(Action::Run(item.into())),
             _ => super::function::change_everywhere(call, item.bytes),
         };
@@ -270,7 +270,7 @@ fn set(call: &mut Call<'_>) -> CommandResult {
     slower_than.inspect(|micros| slow_log.slower_than.store(*micros, Relaxed));
     length.inspect(|max| slow_log.set_max_len(*max));
     if let Some(bytes) = memory {
-        call.chains()?.memory().set(bytes);
+        call.executor()?.memory().set(bytes);
     }
     call.settings.reads = reads;
     Ok(Action::Reply(Reply::OK))

@@ -6,7 +6,7 @@
 use super::{function, script};
 use crate::resp::backend::encoded;
 use crate::resp::command::{Action, Call, Channels, Command, CommandResult, Flags};
-use crate::resp::executor::{Chains, OVER_MEMORY};
+use crate::resp::executor::{Executor, OVER_MEMORY};
 use crate::resp::item::{Item, Then, check_size};
 use crate::resp::ring;
 use crate::resp::split::{self, Kind, Split};
@@ -65,7 +65,7 @@ pub(super) fn row(spec: &'static Spec) -> Command {
 
 fn change_functions(call: &mut Call<'_>) -> CommandResult {
     let routed = route(call)?;
-    if call.chains()?.node().count() == 1 {
+    if call.executor()?.node().count() == 1 {
         return Ok(routed);
     }
     function::change_everywhere(call, encoded(|run| run.command(0, call.words, false, 0)))
@@ -80,54 +80,54 @@ fn has_one_key(spec: &Spec) -> bool {
 
 /// Does what [`route`] does, for the commands that clients send most.
 fn route_one_key(call: &mut Call<'_>) -> CommandResult {
-    let (chains, Some(spec)) = (call.chains()?, call.row.spec) else { return Err(NO_NODE) };
+    let (executor, Some(spec)) = (call.executor()?, call.row.spec) else { return Err(NO_NODE) };
     let (db, words) = (call.settings.db, call.words);
-    check_limits(call, chains, spec)?;
-    check_size(chains.limits(), words.iter().map(|word| word.len()).sum())?;
-    let chain = place(chains, once(words[1]))?.unwrap_or(0);
+    check_limits(call, executor, spec)?;
+    check_size(executor.limits(), words.iter().map(|word| word.len()).sum())?;
+    let chain = place(executor, once(words[1]))?.unwrap_or(0);
     let reads = spec.is_read_only().then_some(call.settings.reads);
     let mut item = Box::new(Item::new(chain, reads, |run| run.command(db, words, false, 0)));
     if call.shared.ring.is_some() {
-        item.key = ring::register(chains, once((db, words[1])))?;
+        item.key = ring::register(executor, once((db, words[1])))?;
     }
     if spec.name() == "get" {
-        item.stored = chains.node().size_hint(words[1]);
+        item.stored = executor.node().size_hint(words[1]);
     }
     Ok(Action::Run(item))
 }
 
 /// Encodes a command as an [`Item`] for the replicas, or splits it by key.
 fn route(call: &mut Call<'_>) -> CommandResult {
-    let (chains, spec, words) = (call.chains()?, call.row.spec.ok_or(NO_NODE)?, call.words);
-    check_limits(call, chains, spec)?;
+    let (executor, spec, words) = (call.executor()?, call.row.spec.ok_or(NO_NODE)?, call.words);
+    check_limits(call, executor, spec)?;
     let keys = || spec.keys(words).map(|at| words[at]);
-    let register = ring::register(chains, keys().map(|key| (call.settings.db, key)));
-    let chain = register.and_then(|key| Ok((place(chains, keys())?, key)));
+    let register = ring::register(executor, keys().map(|key| (call.settings.db, key)));
+    let chain = register.and_then(|key| Ok((place(executor, keys())?, key)));
     let bytes: usize = words.iter().map(|word| word.len()).sum();
     let fetches = spec.name() == "mget";
-    let stored = if fetches { keys().map(|key| chains.node().size_hint(key)).sum() } else { 0 };
+    let stored = if fetches { keys().map(|key| executor.node().size_hint(key)).sum() } else { 0 };
     let (db, kind) = (call.settings.db, Kind::of(spec.name()).filter(|_| words.len() > 2));
-    let limits = chains.limits();
+    let limits = executor.limits();
     let is_large = || bytes + stored > ATOMIC_BYTES || keys().nth(ATOMIC_KEYS).is_some();
     if let Some(kind) = kind
         && (chain.is_err() || limits.is_none() && is_large())
     {
         call.check_own_bounds()?;
         let parts = split::parts(kind, words, &**call.service, (KEY_BYTES, usize::MAX))?;
-        return Ok(Action::Split(Split::new(chains, kind, db, call.settings.reads, parts)));
+        return Ok(Action::Split(Split::new(executor, kind, db, call.settings.reads, parts)));
     }
     let (chain, key) = chain?;
     check_size(limits, bytes)?;
-    let mut item = item(call, chains, (spec, chain.unwrap_or(0)), words)?;
+    let mut item = item(call, executor, (spec, chain.unwrap_or(0)), words)?;
     let keys = || keys().map(Key::from).collect();
     if spec.may_block() {
         item.then = Then::Block(spec, db, keys());
         item.is_blocking_pop = item.writes && (spec.name() != "xreadgroup" || has_block(words));
     } else if limits.is_none() && kind.is_some_and(|kind| kind != Kind::Set) {
         item.then = Then::Split(spec, db, keys());
-    } else if chains.events().waiters.blocked() > 0
+    } else if executor.events().waiters.blocked() > 0
         && matches!(spec.name(), "lpush" | "rpush")
-        && let Some(moves) = chains.events().waiters.moves_from(main_row(db, words[1]))
+        && let Some(moves) = executor.events().waiters.moves_from(main_row(db, words[1]))
     {
         item.then = Then::Feed(moves);
     }
@@ -155,15 +155,15 @@ fn has_block(words: &[&[u8]]) -> bool {
 
 fn item(
     call: &Call<'_>,
-    chains: &Chains,
+    executor: &Executor,
     (spec, chain): (&Spec, usize),
     words: &[&[u8]],
 ) -> Result<Item, Reply> {
     let (db, writes) = (call.settings.db, !spec.is_read_only());
     if spec.is_eval() {
-        let script = script::called(chains, spec, words)?;
+        let script = script::called(executor, spec, words)?;
         let words = script::by_sha(spec, &script, words);
-        let reads = script::tries_read(chains, spec, &script).then_some(Reads::Any);
+        let reads = script::tries_read(executor, spec, &script).then_some(Reads::Any);
         let item = Item::new(chain, reads, |run| run.command(db, words, false, 0));
         let inner = Some(Box::new((call.client.user(), vec![script])));
         return Ok(Item { inner, writes: !spec.name().ends_with("_ro"), ..item });
@@ -174,7 +174,7 @@ fn item(
         (false, false) => Some(call.settings.reads),
         (false, true) => None,
     };
-    let receivers = receivers(chains, spec, words);
+    let receivers = receivers(executor, spec, words);
     let item = Item::new(chain, reads, |run| run.command(db, words, spec.may_block(), receivers));
     // A read without key arguments, such as `RANDOMKEY`, may return any key, so the replica needs
     // the user's key patterns. So it does for the keys that a function or a sort finds by itself.
@@ -186,8 +186,8 @@ fn item(
 
 /// Refuses a command that is too large, needs a single chain in a cluster with several, or would
 /// add data while `maxmemory` is exceeded.
-pub(super) fn check_limits(call: &Call<'_>, chains: &Chains, spec: &Spec) -> Result<(), Reply> {
-    match chains.limits() {
+pub(super) fn check_limits(call: &Call<'_>, executor: &Executor, spec: &Spec) -> Result<(), Reply> {
+    match executor.limits() {
         None => call.words.iter().try_for_each(|word| check_length("value", word, VALUE_BYTES))?,
         Some(limits) => {
             if let Some(word) = call.words.iter().find(|word| word.len() > limits.value_bytes)
@@ -198,11 +198,12 @@ pub(super) fn check_limits(call: &Call<'_>, chains: &Chains, spec: &Spec) -> Res
         }
     }
     let has_all_keys = spec.needs_admin() && spec.key_range().0 == 0;
-    if has_all_keys && chains.node().count() > 1 {
+    if has_all_keys && executor.node().count() > 1 {
         return Err(SEVERAL_CHAINS);
     }
     // Skip this check during `EXEC`, where `maxmemory` applies to the transaction as a whole.
-    if spec.denies_oom() && !call.settings.transaction.is_running && chains.memory().is_exceeded() {
+    if spec.denies_oom() && !call.settings.transaction.is_running && executor.memory().is_exceeded()
+    {
         return Err(OVER_MEMORY);
     }
     Ok(())
@@ -210,25 +211,25 @@ pub(super) fn check_limits(call: &Call<'_>, chains: &Chains, spec: &Spec) -> Res
 
 /// Returns the chain that has all of these keys, or `None` if there are no keys.
 pub(super) fn place<'a>(
-    chains: &Chains,
+    executor: &Executor,
     keys: impl Iterator<Item = &'a [u8]>,
 ) -> Result<Option<usize>, Reply> {
-    if chains.node().count() == 1 {
+    if executor.node().count() == 1 {
         return Ok(Some(0));
     }
-    let mut places = keys.map(|key| chains.node().place(key));
+    let mut places = keys.map(|key| executor.node().place(key));
     let first = places.next();
     if places.all(|place| Some(place) == first) { Ok(first) } else { Err(CROSS_SLOT) }
 }
 
 /// Returns the least reply to `PUBLISH`: the number of this node's subscriptions that it reaches.
-pub(super) fn receivers(chains: &Chains, spec: &Spec, words: &[&[u8]]) -> u32 {
+pub(super) fn receivers(executor: &Executor, spec: &Spec, words: &[&[u8]]) -> u32 {
     let kind = match spec.name() {
         "publish" => MessageKind::Plain,
         "spublish" => MessageKind::Sharded,
         _ => return 0,
     };
-    u32::try_from(chains.events().subscribers.receivers_here(kind, words[1])).unwrap_or(u32::MAX)
+    u32::try_from(executor.events().subscribers.receivers_here(kind, words[1])).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@
 
 use crate::resp::backend::Failure;
 use crate::resp::command::{Action, Call, Command, CommandResult, Flags};
-use crate::resp::executor::Chains;
+use crate::resp::executor::Executor;
 use crate::resp::item::UNAVAILABLE;
 use crate::resp::service::DynService;
 use crate::resp::syntax::{Argument, Kind};
@@ -85,7 +85,7 @@ fn start(call: &mut Call<'_>) -> CommandResult {
     let db = (call.command.name == FLUSHDB.name).then_some(call.settings.db);
     Action::exclusive(move |service, shared| async move {
         match &shared.chains {
-            Some(chains) => flush_chains(chains, db).await,
+            Some(executor) => flush_chains(executor, db).await,
             None => {
                 let db = db.filter(|_| shared.ring.is_some());
                 flush(&*service, db, shared.limits.scan_page).await
@@ -95,11 +95,11 @@ fn start(call: &mut Call<'_>) -> CommandResult {
 }
 
 /// Deletes the keys of database `db`, or of all databases if `None`, one batch at a time.
-async fn flush_chains(chains: &Chains, db: Option<u8>) -> Reply {
+async fn flush_chains(executor: &Executor, db: Option<u8>) -> Reply {
     let mut from = Position::default();
     loop {
         let is_first = from == Position::default();
-        match keyspace::flush(chains, db, from).await {
+        match keyspace::flush(executor, db, from).await {
             Ok(Some(next)) => from = next,
             Ok(None) => return Reply::OK,
             Err(Failure::Unavailable) if is_first => return UNAVAILABLE,

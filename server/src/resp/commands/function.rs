@@ -15,11 +15,11 @@ pub(super) fn is_change(spec: &Spec) -> bool {
 /// Sends a change to each of several chains. Chain 0 answers and is last, so a change that was
 /// interrupted can be sent again, although the chains that have it refuse it.
 pub(super) fn change_everywhere(call: &Call<'_>, item: Vec<u8>) -> CommandResult {
-    let chains = call.chains()?.clone();
+    let executor = call.executor()?.clone();
     Action::exclusive(move |_, _| async move {
-        let (mut last, first) = (IN_PART, chains.node().count() - 1);
+        let (mut last, first) = (IN_PART, executor.node().count() - 1);
         for chain in (0..=first).rev() {
-            let answers = match chains.ask(chain, None, &item).await {
+            let answers = match executor.ask(chain, None, &item).await {
                 Ok(answers) => answers,
                 Err(failure) if chain == first => return failed(failure, true),
                 Err(_) => return IN_PART,

@@ -14,7 +14,7 @@ mod counters;
 pub(super) use counters::reset;
 
 use crate::resp::command::{Action, Call, Command, CommandResult, LOCAL};
-use crate::resp::executor::Chains;
+use crate::resp::executor::Executor;
 use crate::resp::info_cache::Count;
 use crate::resp::service::DynService;
 use crate::resp::shared::Shared;
@@ -83,7 +83,7 @@ fn info(call: &mut Call<'_>) -> CommandResult {
     if wanted.has("keyspace") && !call.settings.transaction.is_running {
         return Action::exclusive(move |service, shared| async move {
             let keys = match &shared.chains {
-                Some(chains) => databases(chains, &shared).await,
+                Some(executor) => databases(executor, &shared).await,
                 None if shared.ring.is_some() => {
                     count(&service, &shared).await;
                     shared.info_cache.databases().clone()
@@ -123,14 +123,14 @@ impl Sections {
 
 /// Returns the `# Keyspace` fields of a cluster of chains, or the cached fields if counting the
 /// keys times out.
-async fn databases(chains: &Chains, shared: &Shared) -> Lines {
-    let _ = tokio::time::timeout(COUNT_TIME, count_databases(chains, shared)).await;
+async fn databases(executor: &Executor, shared: &Shared) -> Lines {
+    let _ = tokio::time::timeout(COUNT_TIME, count_databases(executor, shared)).await;
     shared.info_cache.databases().clone()
 }
 
 /// Counts the keys of each database for `# Keyspace`. Returns their sum.
-async fn count_databases(chains: &Chains, shared: &Shared) -> Option<u64> {
-    let counts = keyspace::counts(chains).await?;
+async fn count_databases(executor: &Executor, shared: &Shared) -> Option<u64> {
+    let counts = keyspace::counts(executor).await?;
     let lines = counts.iter().map(|(db, [keys, expires])| {
         (db.clone(), format!("keys={keys},expires={expires},avg_ttl=0"))
     });
@@ -275,7 +275,7 @@ fn clients(shared: &Shared) -> Lines {
     all.extend(lines(&[("cluster_connections", "0")]));
     all.push(line("maxclients", shared.limits.connections));
     all.push(line("mem_clients", shared.budget.used() + shared.large.budget.used()));
-    let events = shared.chains.as_ref().map(Chains::events);
+    let events = shared.chains.as_ref().map(Executor::events);
     all.push(line("blocked_clients", events.map_or(0, |events| events.waiters.blocked())));
     let (keys, in_groups) = events.map_or((0, 0), |events| events.waiters.keys());
     all.extend([
@@ -314,10 +314,10 @@ fn memory() -> Lines {
 }
 
 fn memory_settings(shared: &Shared) -> Lines {
-    let chains = shared.executor();
-    let limit = chains.map_or(0, |chains| chains.memory().get());
+    let executor = shared.executor();
+    let limit = executor.map_or(0, |executor| executor.memory().get());
     let mut all = vec![line("maxmemory", limit), line("maxmemory_human", human_size(limit))];
-    all.push(line("number_of_cached_scripts", chains.map_or(0, |it| it.scripts().count())));
+    all.push(line("number_of_cached_scripts", executor.map_or(0, |it| it.scripts().count())));
     all.extend(lines(&[("maxmemory_policy", "noeviction"), ("mem_allocator", "mimalloc")]));
     all
 }
@@ -360,12 +360,16 @@ fn stats(shared: &Shared) -> Lines {
 }
 
 fn trackers(shared: &Shared) -> [usize; 4] {
-    shared.chains.as_ref().map_or([0; 4], |chains| chains.events().trackers.totals())
+    shared.chains.as_ref().map_or([0; 4], |executor| executor.events().trackers.totals())
 }
 
 /// Returns the numbers of subscribers, subscribed channels and subscribed patterns.
 fn subscribers(shared: &Shared) -> [usize; 3] {
-    shared.chains.as_ref().map(|chains| chains.events().subscribers.totals()).unwrap_or_default()
+    shared
+        .chains
+        .as_ref()
+        .map(|executor| executor.events().subscribers.totals())
+        .unwrap_or_default()
 }
 
 /// Reports the node as a master without replicas, since every node serves every key. The service's

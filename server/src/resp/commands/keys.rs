@@ -38,7 +38,7 @@ async fn list(service: &dyn DynService, shared: &Shared, wanted: &KeyFilter) -> 
     let mut from = Position::default();
     let listing = Listing {
         service,
-        chains: shared.executor(),
+        executor: shared.executor(),
         db: wanted.db,
         kind: None,
         pattern: &wanted.text,

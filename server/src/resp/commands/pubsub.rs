@@ -1,7 +1,7 @@
 //! `PUBSUB`: what clients have subscribed to.
 
 use crate::resp::command::{Action, Call, Channels, Command, CommandResult, Flags, HELP, LOCAL};
-use crate::resp::executor::Chains;
+use crate::resp::executor::Executor;
 use crate::resp::item::{TOO_LARGE, failed};
 use crate::resp::syntax::{Argument, Kind, PATTERN};
 use crate::resp::topic::Topic;
@@ -64,8 +64,8 @@ const NUMPAT: Command = Command {
     arity: 2,
     summary: "Returns the number of patterns that have subscribers.",
     run: |call| {
-        describe(call, |chains| {
-            Reply::count(chains.events().subscribers.names(Topic::Pattern).len())
+        describe(call, |executor| {
+            Reply::count(executor.events().subscribers.names(Topic::Pattern).len())
         })
     },
     ..ROW
@@ -77,15 +77,15 @@ const ASKED_BYTES: usize = 1 << 20;
 /// Replies once this node has the other nodes' changes. `EXEC` cannot wait for them.
 fn describe(
     call: &Call<'_>,
-    reply: impl FnOnce(&Chains) -> Reply + Send + 'static,
+    reply: impl FnOnce(&Executor) -> Reply + Send + 'static,
 ) -> CommandResult {
-    let chains = call.chains()?.clone();
+    let executor = call.executor()?.clone();
     if call.settings.transaction.is_running {
-        return Ok(Action::Reply(reply(&chains)));
+        return Ok(Action::Reply(reply(&executor)));
     }
     Action::exclusive(|_, _| async move {
-        chains.catch_up(&|| false).await;
-        reply(&chains)
+        executor.catch_up(&|| false).await;
+        reply(&executor)
     })
 }
 
@@ -96,8 +96,8 @@ fn channels(call: &Call<'_>, topic: Topic) -> CommandResult {
         _ => return Err(Reply::error("ERR unknown subcommand or wrong number of arguments")),
     };
     let client = Arc::clone(call.client);
-    describe(call, move |chains| {
-        let mut names = chains.events().subscribers.names(topic);
+    describe(call, move |executor| {
+        let mut names = executor.events().subscribers.names(topic);
         names.retain(|name| client.may_use_channel(name, None));
         names.retain(|name| wanted.as_ref().is_none_or(|pattern| pattern.matches(name)));
         Reply::Array(names.into_iter().map(Reply::bulk).collect())
@@ -105,14 +105,15 @@ fn channels(call: &Call<'_>, topic: Topic) -> CommandResult {
 }
 
 fn counts(call: &Call<'_>, topic: Topic) -> CommandResult {
-    let chains = call.chains()?.clone();
+    let executor = call.executor()?.clone();
     let names: Vec<_> = call.words[2..].iter().map(|name| name.to_vec()).collect();
     // A member of release 0.1.8 tells of its subscribers only when it is asked through the log.
-    let asks_log =
-        chains.limits().is_none() && chains.node().count() == 1 && chains.node().members() > 1;
+    let asks_log = executor.limits().is_none()
+        && executor.node().count() == 1
+        && executor.node().members() > 1;
     if !asks_log || names.is_empty() || call.settings.transaction.is_running {
-        return describe(call, move |chains| {
-            let count = |name: &Vec<u8>| chains.events().subscribers.count(topic, name) as u64;
+        return describe(call, move |executor| {
+            let count = |name: &Vec<u8>| executor.events().subscribers.count(topic, name) as u64;
             pairs(names.iter().map(count).collect(), names)
         });
     }
@@ -120,7 +121,7 @@ fn counts(call: &Call<'_>, topic: Topic) -> CommandResult {
         return Err(TOO_LARGE);
     }
     Action::exclusive(move |_, _| async move {
-        match chains.subscribers(topic, &names).await {
+        match executor.subscribers(topic, &names).await {
             Ok(counts) => pairs(counts, names),
             Err(failure) => failed(failure, false),
         }

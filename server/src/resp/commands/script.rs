@@ -1,7 +1,7 @@
 //! `SCRIPT`, which manages the nodes' script caches, and script lookup for `EVAL` and `EVALSHA`.
 
 use crate::resp::command::{Action, Call, Command, CommandResult, Flags, HELP, LOCAL};
-use crate::resp::executor::Chains;
+use crate::resp::executor::Executor;
 use crate::resp::peers::scripts::Scripts;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
@@ -62,13 +62,13 @@ const KILL: Command = Command {
 
 pub(super) fn kill(call: &mut Call<'_>) -> CommandResult {
     const NOT_BUSY: Reply = Reply::error("NOTBUSY No scripts in execution right now.");
-    let chains = call.chains()?.clone();
+    let executor = call.executor()?.clone();
     let may_kill = call.client.rights().has(Rights::WRITE);
-    if !may_kill || chains.limits().is_none() || call.settings.transaction.is_running {
+    if !may_kill || executor.limits().is_none() || call.settings.transaction.is_running {
         return Err(NOT_BUSY);
     }
     Action::exclusive(|_, _| async move {
-        if chains.kill_scripts().await { Reply::OK } else { NOT_BUSY }
+        if executor.kill_scripts().await { Reply::OK } else { NOT_BUSY }
     })
 }
 
@@ -80,7 +80,7 @@ fn flush(call: &mut Call<'_>) -> CommandResult {
 }
 
 fn load_everywhere(call: &mut Call<'_>) -> CommandResult {
-    let script = load(call.chains()?, call.words[2])?;
+    let script = load(call.executor()?, call.words[2])?;
     let sha = Reply::bulk(Scripts::sha(&script));
     change(call, move |scripts| scripts.add(&script), sha)
 }
@@ -91,62 +91,62 @@ fn change(
     change: impl FnOnce(&Scripts) + Send + 'static,
     reply: Reply,
 ) -> CommandResult {
-    let chains = call.chains()?.clone();
+    let executor = call.executor()?.clone();
     if call.settings.transaction.is_running {
-        change(chains.scripts());
+        change(executor.scripts());
         return Ok(Action::Reply(reply));
     }
     Action::exclusive(|_, _| async move {
         // A flush that this node has missed would undo the change.
-        chains.catch_up(&|| false).await;
-        change(chains.scripts());
-        chains.updates().reach(None, chains.updates().mark()).await;
+        executor.catch_up(&|| false).await;
+        change(executor.scripts());
+        executor.updates().reach(None, executor.updates().mark()).await;
         reply
     })
 }
 
 fn exists(call: &mut Call<'_>) -> CommandResult {
-    let chains = call.chains()?.clone();
+    let executor = call.executor()?.clone();
     let shas: Vec<Option<[u8; 40]>> =
         call.words[2..].iter().map(|&it| it.try_into().ok()).collect();
-    let known = move |chains: &Chains| {
+    let known = move |executor: &Executor| {
         Vec::from_iter(
-            shas.iter().map(|sha| sha.and_then(|it| chains.scripts().get(&it)).is_some()),
+            shas.iter().map(|sha| sha.and_then(|it| executor.scripts().get(&it)).is_some()),
         )
     };
     let reply = |known: Vec<bool>| Reply::Array(known.into_iter().map(Reply::count).collect());
-    let here = known(&chains);
+    let here = known(&executor);
     if call.settings.transaction.is_running || !here.contains(&false) {
         return Ok(Action::Reply(reply(here)));
     }
     Action::exclusive(move |_, _| async move {
-        chains.catch_up(&|| !known(&chains).contains(&false)).await;
-        reply(known(&chains))
+        executor.catch_up(&|| !known(&executor).contains(&false)).await;
+        reply(known(&executor))
     })
 }
 
-fn load(chains: &Chains, text: &[u8]) -> Result<Value, Reply> {
-    chains.scripts().load(text).map_err(|reply| Reply::encoded(&reply))
+fn load(executor: &Executor, text: &[u8]) -> Result<Value, Reply> {
+    executor.scripts().load(text).map_err(|reply| Reply::encoded(&reply))
 }
 
 /// Finds or loads the script that an `EVAL` or `EVALSHA` calls.
-pub(super) fn called(chains: &Chains, spec: &Spec, words: &[&[u8]]) -> Result<Value, Reply> {
+pub(super) fn called(executor: &Executor, spec: &Spec, words: &[&[u8]]) -> Result<Value, Reply> {
     if spec.name().starts_with("evalsha") {
         let unknown = Reply::error("NOSCRIPT No matching script. Please use EVAL.");
-        return chains
+        return executor
             .scripts()
             .get(words[1])
             .or_else(|| Scripts::missing(words[1]))
             .ok_or(unknown);
     }
-    load(chains, words[1])
+    load(executor, words[1])
 }
 
 /// Returns whether to try a call as a read. It goes to the log if it turns out to write.
-pub(super) fn tries_read(chains: &Chains, spec: &Spec, script: &Value) -> bool {
-    chains.limits().is_some()
+pub(super) fn tries_read(executor: &Executor, spec: &Spec, script: &Value) -> bool {
+    executor.limits().is_some()
         && !Scripts::is_missing(script)
-        && (spec.name().ends_with("_ro") || chains.scripts().tries_read(script))
+        && (spec.name().ends_with("_ro") || executor.scripts().tries_read(script))
 }
 
 /// Rewrites a call as an `EVALSHA`, so that a batch carries the script's text only once.

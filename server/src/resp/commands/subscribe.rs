@@ -16,7 +16,7 @@ use crate::resp::command::{
     ALL_KEYS, Action, Call, Change, Channels, Command, CommandResult, Flags,
 };
 use crate::resp::events::Start;
-use crate::resp::executor::Chains;
+use crate::resp::executor::Executor;
 use crate::resp::left_out;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::topic::Topic;
@@ -142,7 +142,7 @@ fn may_be_sentinel_client(call: &Call<'_>, topic: Topic, new: &[&[u8]]) -> bool 
     let has_only_events = |topic| {
         call.settings.subscriptions.names(topic).iter().all(|name| is_of_sentinels(name, topic))
     };
-    call.shared.chains.as_ref().is_some_and(|chains| chains.node().count() > 1)
+    call.shared.chains.as_ref().is_some_and(|executor| executor.node().count() > 1)
         && new.len() + count(call, topic) <= MAX_EVENTS
         && new.iter().all(|name| is_of_sentinels(name, topic))
         && Topic::ALL.into_iter().all(has_only_events)
@@ -199,7 +199,7 @@ fn subscribe(call: &mut Call<'_>, topic: Topic, from: Option<&Start>) -> Result<
     patterns.iter().try_for_each(|text| pattern(text).map(drop))?;
     if may_be_sentinel_client(call, topic, names) {
         if can_get_messages(call, topic) {
-            listen_or_close_later(call, call.chains()?);
+            listen_or_close_later(call, call.executor()?);
         }
     } else if let Err(refusal) = listen(call) {
         let has = &call.settings.subscriptions;
@@ -232,33 +232,33 @@ fn subscribe(call: &mut Call<'_>, topic: Topic, from: Option<&Start>) -> Result<
 
 /// Registers the connection to receive published messages, unless it is already registered.
 fn listen(call: &mut Call<'_>) -> Result<(), Reply> {
-    let chains = call.shared.chains.as_ref();
-    let chains = chains.ok_or_else(|| left_out::needs_chain(call.command.name))?;
-    if chains.has_old_chain() {
+    let executor = call.shared.chains.as_ref();
+    let executor = executor.ok_or_else(|| left_out::needs_chain(call.command.name))?;
+    if executor.has_old_chain() {
         return Err(OLD_CHAIN);
     }
     call.needs(Rights::READ)?;
-    listen_as_member(call, chains)
+    listen_as_member(call, executor)
 }
 
-fn listen_as_member(call: &mut Call<'_>, chains: &Chains) -> Result<(), Reply> {
-    chains.node().member(chains.node().own_chain()).ok_or(NO_MEMBER)?;
+fn listen_as_member(call: &mut Call<'_>, executor: &Executor) -> Result<(), Reply> {
+    executor.node().member(executor.node().own_chain()).ok_or(NO_MEMBER)?;
     if call.settings.subscriptions.listener().is_none() {
-        call.settings.subscriptions.listen(chains.events().subscribers.listen(call.client));
+        call.settings.subscriptions.listen(executor.events().subscribers.listen(call.client));
     }
     Ok(())
 }
 
 /// Registers the connection for the messages that the node gets. Unless those are all, closes it
 /// when every chain delivers, so that its client notices the gap and subscribes again.
-fn listen_or_close_later(call: &mut Call<'_>, chains: &Chains) {
-    if listen_as_member(call, chains).is_ok() && chains.is_relaying() {
+fn listen_or_close_later(call: &mut Call<'_>, executor: &Executor) {
+    if listen_as_member(call, executor).is_ok() && executor.is_relaying() {
         return;
     }
-    let (chains, client, limit) =
-        (chains.clone(), Arc::clone(call.client), call.service.deadline());
+    let (executor, client, limit) =
+        (executor.clone(), Arc::clone(call.client), call.service.deadline());
     call.settings.subscriptions.closer.insert(JoinSet::new()).spawn(async move {
-        while !chains.await_live_chains(limit).await {
+        while !executor.await_live_chains(limit).await {
             sleep(POLL_INTERVAL).await;
         }
         client.kill();

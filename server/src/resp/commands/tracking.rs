@@ -111,7 +111,7 @@ fn target(call: &Call<'_>, at: usize) -> Result<Arc<Client>, Reply> {
 fn turn_on(call: &mut Call<'_>, mut new: Options, prefixes: &[Bytes]) -> CommandResult {
     const FIRST: &str = "before disabling tracking for this client, and then re-enabling it with a \
         different mode.";
-    let chains = call.shared.chains.as_ref().ok_or(NO_CHAIN)?;
+    let executor = call.shared.chains.as_ref().ok_or(NO_CHAIN)?;
     let old = call.settings.tracking.as_ref().map(|tracking| &tracking.options);
     if !new.is_broadcast && !prefixes.is_empty() {
         return refuse("PREFIX option requires BCAST mode to be enabled");
@@ -127,23 +127,23 @@ fn turn_on(call: &mut Call<'_>, mut new: Options, prefixes: &[Bytes]) -> Command
     if new.is_broadcast {
         new.prefixes = joined(&old.unwrap_or(&new).prefixes, prefixes)?;
     }
-    chains.node().member(chains.node().own_chain()).ok_or(NO_MEMBER)?;
-    let may_wait = old.is_none() && chains.node().count() > 1;
-    if may_wait && chains.limits().is_none() {
+    executor.node().member(executor.node().own_chain()).ok_or(NO_MEMBER)?;
+    let may_wait = old.is_none() && executor.node().count() > 1;
+    if may_wait && executor.limits().is_none() {
         return Err(Reply::error(
             "TRYAGAIN this needs feature level 2: upgrade and start all nodes",
         ));
     } else if may_wait && call.settings.transaction.is_running {
         return refuse("with several chains, send CLIENT TRACKING ON outside of a transaction");
     }
-    let create = || Box::new(Tracking::new(chains, call.client));
+    let create = || Box::new(Tracking::new(executor, call.client));
     call.settings.tracking.get_or_insert_with(create).set(new);
     if !may_wait {
         return Ok(Action::Reply(Reply::OK));
     }
-    let chains = chains.clone();
+    let executor = executor.clone();
     Action::exclusive(|_, _| async move {
-        chains.await_other_chains().await;
+        executor.await_other_chains().await;
         Reply::OK
     })
 }

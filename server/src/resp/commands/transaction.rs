@@ -8,7 +8,7 @@
 
 use super::{executed, function, script};
 use crate::resp::command::{ALL_KEYS, Action, Call, Command, CommandResult, Flags, LOCAL};
-use crate::resp::executor::Chains;
+use crate::resp::executor::Executor;
 use crate::resp::item::{Item, TOO_LARGE, Then, check_size};
 use crate::resp::peers::scripts::Scripts;
 use crate::resp::ring;
@@ -140,8 +140,8 @@ pub(super) fn queue(call: &mut Call<'_>) -> Option<Reply> {
 /// Encodes a command of a long transaction. Returns `None` if that has to wait for `EXEC`.
 fn encode_early(call: &mut Call<'_>, spec: &Spec) -> Option<()> {
     let is_early = call.settings.transaction.bytes > LONG_BYTES && spec.name() != "select";
-    let chains = call.shared.chains.as_ref().filter(|it| is_early && it.limits().is_some())?;
-    let chain = executed::place(chains, spec.keys(call.words).map(|at| call.words[at])).ok()?;
+    let executor = call.shared.chains.as_ref().filter(|it| is_early && it.limits().is_some())?;
+    let chain = executed::place(executor, spec.keys(call.words).map(|at| call.words[at])).ok()?;
     let (transaction, user) = (&mut call.settings.transaction, call.client.user());
     let after = transaction.steps.as_ref()?.len();
     if transaction.encoded.last().is_none_or(|last| (last.after, last.chain) != (after, chain)) {
@@ -151,7 +151,7 @@ fn encode_early(call: &mut Call<'_>, spec: &Spec) -> Option<()> {
     }
     let last = transaction.encoded.last_mut()?;
     let known = last.needs.scripts.len();
-    encode(chains, spec, call.words, &mut last.items, &mut last.needs).ok()?;
+    encode(executor, spec, call.words, &mut last.items, &mut last.needs).ok()?;
     transaction.bytes += last.needs.scripts.get(known).map_or(0, |script| script.len());
     last.count += 1;
     Some(())
@@ -159,7 +159,7 @@ fn encode_early(call: &mut Call<'_>, spec: &Spec) -> Option<()> {
 
 /// Encodes a step that the replicas execute. Fails with its reply if its script is not valid.
 fn encode(
-    chains: &Chains,
+    executor: &Executor,
     spec: &Spec,
     words: &[&[u8]],
     run: &mut RunWriter,
@@ -168,16 +168,16 @@ fn encode(
     needs.writes |= !spec.is_read_only();
     needs.may_publish |= executed::may_publish(spec);
     if spec.is_eval() {
-        let script = script::called(chains, spec, words)?;
+        let script = script::called(executor, spec, words)?;
         run.command(0, script::by_sha(spec, &script, words), false, 0);
-        needs.is_logged = needs.is_logged || !script::tries_read(chains, spec, &script);
+        needs.is_logged = needs.is_logged || !script::tries_read(executor, spec, &script);
         if !Scripts::is_missing(&script)
             || needs.scripts.len() < MAX_FETCHED_SCRIPTS && !needs.scripts.contains(&script)
         {
             needs.add_script(script);
         }
     } else {
-        run.command(0, words, false, executed::receivers(chains, spec, words));
+        run.command(0, words, false, executed::receivers(executor, spec, words));
         needs.is_logged |= !spec.is_read_only();
     }
     Ok(())
@@ -191,16 +191,16 @@ fn check(call: &mut Call<'_>) -> Result<Option<&'static Spec>, Reply> {
         return Err(NOT_INSIDE);
     }
     let Some(spec) = call.row.spec.or_else(|| step(call.words)) else { return Ok(None) };
-    let chains = call.chains()?;
-    if chains.is_ring() && !register::takes(spec) {
+    let executor = call.executor()?;
+    if executor.is_ring() && !register::takes(spec) {
         return Err(Reply::Error(register::refusal(spec).into()));
     }
     if (matches!(spec.name(), "keys" | "scan" | "dbsize") || function::is_change(spec))
-        && chains.node().count() > 1
+        && executor.node().count() > 1
     {
         return Err(executed::SEVERAL_CHAINS);
     }
-    executed::check_limits(call, chains, spec).map(|()| Some(spec))
+    executed::check_limits(call, executor, spec).map(|()| Some(spec))
 }
 
 /// Looks up the definition of a queued command that replicas execute. Returns `None` if the node
@@ -224,10 +224,10 @@ fn watch(call: &mut Call<'_>) -> CommandResult {
     }
     let (db, keys) = (call.settings.db, &call.words[1..]);
     let bytes = transaction.bytes + keys.iter().map(|key| key.len()).sum::<usize>();
-    let chain = executed::place(call.chains()?, keys.iter().copied());
+    let chain = executed::place(call.executor()?, keys.iter().copied());
     let chain = chain.and_then(|chain| chain.filter(|_| bytes <= ENTRY_BYTES).ok_or(TOO_LARGE));
     let chain = chain.inspect_err(|_| call.settings.transaction.fail_watch())?;
-    let key = ring::register(call.chains()?, keys.iter().map(|key| (db, *key)));
+    let key = ring::register(call.executor()?, keys.iter().map(|key| (db, *key)));
     let key = key.inspect_err(|_| call.settings.transaction.fail_watch())?;
     // On a ring, only a Paxos proposer sees a key's version, so `WATCH` takes the write path.
     let item = Item::new(chain, key.is_none().then_some(Reads::Any), |run| run.watch(db, keys));
@@ -247,12 +247,12 @@ fn exec(call: &mut Call<'_>) -> CommandResult {
     if is_unwatched {
         return Ok(Action::Reply(Reply::NilArray));
     }
-    let (chains, steps) = (call.chains()?, steps.unwrap_or_default());
+    let (executor, steps) = (call.executor()?, steps.unwrap_or_default());
     let steps: Vec<Vec<&[u8]>> =
         steps.iter().map(|words| words.iter().map(Vec::as_slice).collect()).collect();
     let specs = steps.iter().filter_map(|words| step(words).zip(Some(words)));
     let keys = specs.flat_map(|(spec, words)| spec.keys(words).map(|at| words[at]));
-    let chain = executed::place(chains, keys.chain(watched.keys().map(|(_, key)| &key[..])))?;
+    let chain = executed::place(executor, keys.chain(watched.keys().map(|(_, key)| &key[..])))?;
     let chain = chain.or_else(|| encoded.iter().find_map(|part| part.chain));
     if encoded.iter().any(|part| part.chain.is_some() && part.chain != chain) {
         return Err(executed::CROSS_SLOT);
@@ -265,7 +265,8 @@ fn exec(call: &mut Call<'_>) -> CommandResult {
         return Err(USER_CHANGED);
     }
     let of_watches = watched.keys().map(|(db, key)| (*db, &key[..]));
-    let key = ring::register(chains, keys_in_databases(call.settings.db, &steps).chain(of_watches));
+    let key =
+        ring::register(executor, keys_in_databases(call.settings.db, &steps).chain(of_watches));
     // Use the error code `EXECABORT`, which client libraries recognize in a reply to `EXEC`.
     let why = &SEVERAL_KEYS["ERR ".len()..];
     let key =
@@ -281,7 +282,7 @@ fn exec(call: &mut Call<'_>) -> CommandResult {
             while let Some(part) = encoded.next_if(|part| part.after == place) {
                 timer.leave_out(|| made.append(part, run));
             }
-            made.add(call, chains, words, run);
+            made.add(call, executor, words, run);
             if made.replied > ENTRY_BYTES { Err(TOO_LARGE) } else { timer.check() }
         });
         encoded.for_each(|part| made.append(part, run));
@@ -292,7 +293,7 @@ fn exec(call: &mut Call<'_>) -> CommandResult {
     let then = if db == call.settings.db { Then::Nothing } else { Then::Select(db) };
     let (reads, inner) = ((!is_logged).then_some(Reads::Any), (user, scripts));
     let item = Item { key, reads, writes, may_publish, inner: Some(Box::new(inner)), then, ..item };
-    check_size(chains.limits(), item.size()).map(|()| Action::Run(item.into()))
+    check_size(executor.limits(), item.size()).map(|()| Action::Run(item.into()))
 }
 
 /// Lists the keys of a transaction that starts in `db`, each with its database.
@@ -368,8 +369,14 @@ impl Steps {
         needs.scripts.into_iter().for_each(|script| self.needs.add_script(script));
     }
 
-    fn add(&mut self, call: &mut Call<'_>, chains: &Chains, words: &[&[u8]], run: &mut RunWriter) {
-        let reply = match self.add_command(call, chains, words, run) {
+    fn add(
+        &mut self,
+        call: &mut Call<'_>,
+        executor: &Executor,
+        words: &[&[u8]],
+        run: &mut RunWriter,
+    ) {
+        let reply = match self.add_command(call, executor, words, run) {
             Ok(()) => return,
             Err(reply) => reply,
         };
@@ -384,7 +391,7 @@ impl Steps {
     fn add_command(
         &mut self,
         call: &mut Call<'_>,
-        chains: &Chains,
+        executor: &Executor,
         words: &[&[u8]],
         run: &mut RunWriter,
     ) -> Result<(), Reply> {
@@ -394,7 +401,7 @@ impl Steps {
             let Action::Reply(reply) = (call.row.run)(call)? else { return Err(NOT_INSIDE) };
             return Err(reply);
         };
-        encode(chains, spec, words, run, &mut self.needs)?;
+        encode(executor, spec, words, run, &mut self.needs)?;
         self.db = selected(spec, words).unwrap_or(self.db);
         Ok(())
     }

@@ -41,6 +41,6 @@ fn replicas(call: &Call<'_>) -> Result<Reply, Reply> {
     match call.integer(last) {
         Err(_) => Err(Reply::error("ERR timeout is not an integer or out of range")),
         Ok(..0) => Err(Reply::error("ERR timeout is negative")),
-        Ok(_) => Ok(Reply::count(call.chains()?.node().members().saturating_sub(1))),
+        Ok(_) => Ok(Reply::count(call.executor()?.node().members().saturating_sub(1))),
     }
 }

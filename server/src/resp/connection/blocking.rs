@@ -69,7 +69,8 @@ impl Connection {
     /// Registers a blocking command as a waiter before its first attempt, so that it misses no
     /// write.
     pub(super) fn prepare_to_block(&mut self, item: &Item) {
-        let (Then::Block(spec, db, keys), Some(chains)) = (&item.then, &self.shared.chains) else {
+        let (Then::Block(spec, db, keys), Some(executor)) = (&item.then, &self.shared.chains)
+        else {
             return;
         };
         let is_move = matches!(spec.name(), "blmove" | "brpoplpush");
@@ -81,7 +82,8 @@ impl Connection {
         // A move such as `BLMOVE` waits only on its source key, not on its destination.
         let mut rows: Vec<_> = keys.iter().map(|key| main_row(*db, key)).collect();
         let destination = rows.pop_if(|_| is_move);
-        let waiter = chains.events().waiters.enter(self.client.number, rows, purpose, destination);
+        let waiter =
+            executor.events().waiters.enter(self.client.number, rows, purpose, destination);
         self.blocking = Some(Blocking {
             waiter,
             chain: item.chain,
@@ -109,7 +111,7 @@ impl Connection {
     /// Returns whether the first command queued for `chain` stays blocked after `answer`, and if so
     /// schedules its wake-up.
     pub(super) fn goes_on_waiting(&mut self, chain: usize, answer: &Answer<'_>) -> bool {
-        let (Some(blocking), Some(chains)) = (&mut self.blocking, &self.shared.chains) else {
+        let (Some(blocking), Some(executor)) = (&mut self.blocking, &self.shared.chains) else {
             return false;
         };
         if !self.runs.first(chain).is_some_and(|it| matches!(it.item.then, Then::Block(..))) {
@@ -136,7 +138,7 @@ impl Connection {
             _ => return false,
         }
         blocking.turns = 0;
-        let interval = if chains.node().follows(chain).is_some() { INTERVAL } else { POLL };
+        let interval = if executor.node().follows(chain).is_some() { INTERVAL } else { POLL };
         let woken = blocking.waiter.rest();
         self.wake_after(interval, woken);
         true

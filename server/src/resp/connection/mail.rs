@@ -38,8 +38,8 @@ impl Connection {
     /// Holds back the confirmation in `slot`, and all later data commands, until the other nodes
     /// know of the change, and messages have been delivered up to the log position `start`.
     pub(super) fn confirm_after(&mut self, slot: u64, start: Option<Start>) {
-        let Some(chains) = &self.shared.chains else { return };
-        self.unconfirmed.push_back(Unconfirmed { slot, start, mark: chains.updates().mark() });
+        let Some(executor) = &self.shared.chains else { return };
+        self.unconfirmed.push_back(Unconfirmed { slot, start, mark: executor.updates().mark() });
         if self.unconfirmed.len() == 1 {
             self.await_confirmation();
         }
@@ -66,12 +66,12 @@ impl Connection {
         let Some(Unconfirmed { start, mark, .. }) = self.unconfirmed.front().cloned() else {
             return;
         };
-        let Some(chains) = self.shared.chains.clone() else { return };
+        let Some(executor) = self.shared.chains.clone() else { return };
         let (client, deadline) = (self.client(), self.service.deadline());
         self.running.push(Box::pin(async move {
-            chains.updates().reach(None, mark).await;
+            executor.updates().reach(None, mark).await;
             let Some(start) = start else { return Finished::Barrier(true) };
-            let passed = chains.within(deadline, chains.pass(&start)).await;
+            let passed = executor.within(deadline, executor.pass(&start)).await;
             if passed == Some(None) {
                 client.kill();
                 return std::future::pending().await;
@@ -91,8 +91,8 @@ impl Connection {
         self.exclusive = Some(Box::new(move |service, shared| {
             Box::pin(async move {
                 let has_passed = match &shared.chains {
-                    Some(chains) if is_optional => chains.await_live_chains(BRIEF_WAIT).await,
-                    Some(chains) => chains.await_delivery(service.deadline()).await,
+                    Some(executor) if is_optional => executor.await_live_chains(BRIEF_WAIT).await,
+                    Some(executor) => executor.await_delivery(service.deadline()).await,
                     None => false,
                 };
                 if has_passed { Reply::OK } else { UNAVAILABLE }

@@ -279,10 +279,10 @@ impl Connection {
         let (is_logged, began) = (options.reads.is_none(), self.began);
         let (room, deadline) = (room.filter(|_| !is_logged), self.service.deadline());
         let of = if self.shared.ring.is_some() { 0 } else { chain };
-        if let Some(chains) = self.shared.executor().filter(|_| !options.is_brief) {
+        if let Some(executor) = self.shared.executor().filter(|_| !options.is_brief) {
             let items = &mut items.map(|item| &item.bytes[..]);
-            let request = chains.request(of, options, items, scripts, &mut self.runs.stamps);
-            let (shared, chains) = (Arc::clone(&self.shared), chains.clone());
+            let request = executor.request(of, options, items, scripts, &mut self.runs.stamps);
+            let (shared, executor) = (Arc::clone(&self.shared), executor.clone());
             let mut timeouts = Timeouts::default();
             if let Some(blocking) = self.blocking.as_ref().filter(|_| run.is_persistent) {
                 timeouts.turn = blocking.abandoned(Duration::ZERO);
@@ -293,7 +293,7 @@ impl Connection {
             }
             self.running.push_operation(Box::pin(async move {
                 let result =
-                    shared.large.run(&shared.budget, &chains, request, began, timeouts).await;
+                    shared.large.run(&shared.budget, &executor, request, began, timeouts).await;
                 Finished::Run(chain, result, began)
             }));
         } else if let Some(bytes) = expects.filter(|_| !is_logged && room.is_none()) {
@@ -303,10 +303,10 @@ impl Connection {
             self.running.push(Box::pin(async move {
                 Finished::Room(chain, shared.budget.room(bytes, has_permit).await)
             }));
-        } else if let Some(chains) = self.shared.executor() {
+        } else if let Some(executor) = self.shared.executor() {
             let items = &mut items.map(|item| &item.bytes[..]);
-            let request = chains.request(of, options, items, scripts, &mut self.runs.stamps);
-            let result = chains.submit(request);
+            let request = executor.request(of, options, items, scripts, &mut self.runs.stamps);
+            let result = executor.submit(request);
             let blocking = self.blocking.as_ref().filter(|_| run.is_persistent);
             let abandoned = blocking.map(|blocking| blocking.abandoned(deadline));
             self.running.push_operation(Box::pin(async move {
@@ -363,9 +363,10 @@ impl Connection {
                     }
                     self.window.note(bytes.len(), self.shared.limits.operations);
                     let mut reply = item::reply(&answers, bytes);
-                    if let (Reply::Error(text), Some(chains)) = (&mut reply, self.shared.executor())
+                    if let (Reply::Error(text), Some(executor)) =
+                        (&mut reply, self.shared.executor())
                     {
-                        chains.explain(text);
+                        executor.explain(text);
                     }
                     reply
                 }
@@ -385,13 +386,14 @@ impl Connection {
     /// Learns from a command that was not executed. Returns whether it stays first in its queue, to
     /// be sent again as a large one.
     fn note_refusal(&mut self, chain: usize, answer: &Answer) -> bool {
-        let chains = self.shared.executor().filter(|chains| chains.limits().is_some());
-        let Some((chains, Queued { item, .. })) = chains.zip(self.runs.queues[chain].first_mut())
+        let executor = self.shared.executor().filter(|executor| executor.limits().is_some());
+        let Some((executor, Queued { item, .. })) =
+            executor.zip(self.runs.queues[chain].first_mut())
         else {
             return false;
         };
         if *answer == Answer::NeedsWrite {
-            item.scripts().iter().for_each(|script| chains.scripts().note_write(script));
+            item.scripts().iter().for_each(|script| executor.scripts().note_write(script));
         }
         // Another client has taken the large element.
         item.is_large &= !matches!(answer, Answer::Blocked(_));
@@ -460,10 +462,10 @@ impl Connection {
     fn split(&mut self, chain: usize, command: Queued) {
         let Queued { slot, ref item, protocol } = command;
         let split = if let Then::Split(spec, db, keys) = &item.then
-            && let Some((chains, kind)) = self.shared.executor().zip(Kind::of(spec.name()))
+            && let Some((executor, kind)) = self.shared.executor().zip(Kind::of(spec.name()))
         {
             let parts = keys.iter().map(|key| (key.clone(), None)).collect();
-            Split::new(chains, kind, *db, item.reads.unwrap_or_default(), parts)
+            Split::new(executor, kind, *db, item.reads.unwrap_or_default(), parts)
         } else {
             return self.answer(command, TOO_LARGE);
         };

@@ -4,7 +4,7 @@
 //! old versions of overwritten rows in memory. A backup is aborted if these versions reach the
 //! store's memory limit, or if the client is idle.
 
-use super::Chains;
+use super::Executor;
 use crate::resp::backend::{BackupSnapshot, encoded};
 use crate::resp::events::Events;
 use chainring_commands::{Reply, Rows, recreate};
@@ -59,7 +59,7 @@ impl Pages {
     }
 }
 
-impl Chains {
+impl Executor {
     /// Begins a backup of the node's chain, and returns the chain's number and the log index.
     ///
     /// # Errors

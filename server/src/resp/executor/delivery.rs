@@ -1,6 +1,6 @@
 //! Waits until acknowledged entries have reached this node's subscribers and trackers.
 
-use super::Chains;
+use super::Executor;
 use crate::resp::backend::encoded;
 use crate::resp::events::Start;
 use chainring_model::chain::Reads;
@@ -9,7 +9,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 use tokio::time::timeout;
 
-impl Chains {
+impl Executor {
     /// Waits until the local replica has committed every entry that was acknowledged before the
     /// call. Returns `None` if it is not a chain member.
     pub(super) async fn await_own_chain(&self) -> Option<()> {

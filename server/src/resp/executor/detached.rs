@@ -1,7 +1,7 @@
 //! Chains without a node, so that the tests in `tests/resp/` can execute the submitted commands
 //! themselves.
 
-use super::Chains;
+use super::Executor;
 use crate::resp::backend::{Backend, Run};
 use chainring_commands::Placement;
 use chainring_model::kv::Effects;
@@ -15,14 +15,14 @@ struct Detached {
     committed: Arc<AtomicU64>,
 }
 
-impl Chains {
+impl Executor {
     /// Creates a handle that forwards all submitted commands to `runs`. Also returns a function
     /// that the test calls to report a committed log entry.
     #[doc(hidden)]
     pub fn detached(chains: u32, runs: UnboundedSender<Run>) -> (Self, impl Fn(u64, &Effects)) {
         let committed = Arc::<AtomicU64>::default();
         let backend = Detached { chains, committed: Arc::clone(&committed) };
-        let chains = Chains::new(backend, vec![runs; chains as usize], Arc::default());
+        let chains = Executor::new(backend, vec![runs; chains as usize], Arc::default());
         let events = Arc::clone(chains.events());
         (chains, move |index, effects: &Effects| {
             committed.store(index, Relaxed);

@@ -4,7 +4,7 @@
 //! then has a lower index, so a snapshot of the committed entries before that one is not stale.
 //! This needs no lease. A node without such a snapshot sends the read to a replica like any other.
 
-use super::{Chains, Request, lacks_time};
+use super::{Executor, Request, lacks_time};
 use crate::resp::backend::{ReadSnapshot, RunResult, encoded};
 use chainring_commands::{Answer, Answers, RunWriter};
 use chainring_model::chain::Reads;
@@ -15,7 +15,7 @@ use tokio::task::spawn_blocking;
 /// How long a read waits for the node's replica to catch up.
 const CATCH_UP: Duration = Duration::from_secs(2);
 
-impl Chains {
+impl Executor {
     /// Executes a request that was too large to be brief. `turn` is kept for as long as a snapshot
     /// is read, even if the client leaves.
     pub(in crate::resp) async fn run_large(

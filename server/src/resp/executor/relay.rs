@@ -3,7 +3,7 @@
 //! From its first subscription on, a node reads each other chain's backlog at one member, and
 //! turns to the next if that one fails. If none has its place any more, it closes its subscribers.
 
-use super::Chains;
+use super::Executor;
 use crate::mutex::lock;
 use crate::resp::events::Progress;
 use crate::resp::peers::backlog::{Place, take_message};
@@ -19,7 +19,7 @@ use tokio::time::{sleep, timeout};
 /// How long a member waits for a message before it answers that there is none.
 const HOLD: Duration = Duration::from_millis(180);
 
-impl Chains {
+impl Executor {
     /// Waits until every message that was acknowledged before the call is in the mailboxes. Returns
     /// `false` if the deadline passes first, or the node's replica is not a chain member.
     pub(in crate::resp) async fn await_delivery(&self, deadline: Duration) -> bool {
@@ -105,7 +105,7 @@ impl Chains {
             let start = progress.subscribe().wait_for(Option::is_some).await.map(|it| *it);
             let Ok(Some(index)) = start else { return };
             let place = Place { index, offset: 0 };
-            Reader { chains: this, progress, place, stream: Vec::new() }.run(chain).await;
+            Reader { executor: this, progress, place, stream: Vec::new() }.run(chain).await;
         });
         join_all(readers).await;
     }
@@ -113,7 +113,7 @@ impl Chains {
 
 /// Reads the messages of one other chain.
 struct Reader<'a> {
-    chains: &'a Chains,
+    executor: &'a Executor,
     progress: &'a watch::Sender<Progress>,
     place: Place,
     /// The start of a message whose rest is in later pages.
@@ -124,8 +124,8 @@ impl Reader<'_> {
     async fn run(&mut self, chain: usize) {
         let (mut stuck_at, mut tries) = (None, FEW_TRIES);
         loop {
-            let (mut members, mut is_gone) = (self.chains.0.calls.others(Some(chain)), false);
-            let live = self.chains.updates().live();
+            let (mut members, mut is_gone) = (self.executor.0.calls.others(Some(chain)), false);
+            let live = self.executor.updates().live();
             fastrand::shuffle(&mut members);
             members.sort_by_key(|member| !live.contains(member));
             let before = self.place;
@@ -138,9 +138,9 @@ impl Reader<'_> {
             if is_gone
                 && stuck_at == Some(self.place)
                 && let Ok(Some(index)) =
-                    timeout(PAUSE * FEW_TRIES, self.chains.ask_end(chain)).await
+                    timeout(PAUSE * FEW_TRIES, self.executor.ask_end(chain)).await
             {
-                self.chains.events().subscribers.close_all();
+                self.executor.events().subscribers.close_all();
                 (self.place, self.stream, is_gone) =
                     (Place { index, offset: 0 }, Vec::new(), false);
                 self.progress.send_replace(Some(index));
@@ -153,7 +153,7 @@ impl Reader<'_> {
     /// Reads at one member for as long as that works. Returns whether it lacks the place.
     async fn read_at(&mut self, member: Id, tries: u32) -> bool {
         loop {
-            let response = self.chains.0.calls.call(member, Request::Read(self.place), tries);
+            let response = self.executor.0.calls.call(member, Request::Read(self.place), tries);
             let (page, has_lease) = match response.await {
                 Some(Response::Page { page, has_lease }) => (page, has_lease),
                 other => return other.is_some(),
@@ -161,7 +161,7 @@ impl Reader<'_> {
             self.stream.extend_from_slice(&page.bytes);
             let mut rest = &self.stream[..];
             let messages = std::iter::from_fn(|| take_message(&mut rest));
-            self.chains.events().subscribers.relay(messages.filter_map(Message::decode));
+            self.executor.events().subscribers.relay(messages.filter_map(Message::decode));
             if rest.len() < self.stream.len() {
                 self.stream = rest.to_vec();
             }

@@ -1,9 +1,9 @@
 //! Shares subscriptions, scripts and cursors with the other nodes, and answers their requests.
 //!
 //! A command that makes a change can wait until its update is acknowledged. A
-//! command that misses a script or a cursor first [catches up](Chains::catch_up).
+//! command that misses a script or a cursor first [catches up](Executor::catch_up).
 
-use super::Chains;
+use super::Executor;
 use crate::mutex::lock;
 use crate::resp::Position;
 use crate::resp::backend::Failure;
@@ -35,7 +35,7 @@ const REQUESTS: usize = 4096;
 /// The number of responses to `Kill` that are remembered, so that each request kills once.
 const KILLS: usize = 256;
 
-impl Chains {
+impl Executor {
     /// Starts the tasks that talk to the other nodes, whose messages arrive in `inbox`.
     pub(crate) fn connect(
         &self,

@@ -4,7 +4,7 @@ use crate::node::chain::ChainProtocol;
 use crate::node::operate::Context;
 use crate::node::protocol::Role;
 use crate::node::session::batches::gather;
-use crate::resp::{Backend, BackupSnapshot, Chains, Events, ReadSnapshot};
+use crate::resp::{Backend, BackupSnapshot, Events, Executor, ReadSnapshot};
 use crate::status::nearly_full;
 use chainring_commands::limits::Limits;
 use chainring_commands::{Placement, long_string_len, read_at};
@@ -41,7 +41,7 @@ struct Node {
 }
 
 /// Starts the tasks that batch client commands, delete expired keys and poll the replica's status.
-pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<()>) -> Chains {
+pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<()>) -> Executor {
     let runs = context.clients.iter().map(|client| {
         let (runs, gathered) = mpsc::unbounded_channel();
         tasks.spawn(gather(client.clone(), gathered, Arc::clone(&context.activity)));
@@ -67,10 +67,10 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
         }
         listener.committed(index, effects);
     });
-    let chains = Chains::new(node.clone(), queues, Arc::clone(&events));
+    let executor = Executor::new(node.clone(), queues, Arc::clone(&events));
     _ = context.clocks.time.receivers.set(events.receivers());
-    tasks.spawn(sweep(node.clone(), chains.clone(), was_large));
-    tasks.spawn(chains.clone().answer_census());
+    tasks.spawn(sweep(node.clone(), executor.clone(), was_large));
+    tasks.spawn(executor.clone().answer_census());
     tasks.spawn(async move {
         let mut look = interval(POLL_INTERVAL);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -79,12 +79,12 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
             events.poll(node.member(node.own()));
         }
     });
-    chains
+    executor
 }
 
 /// Deletes expired keys through ordinary write requests while this node is the chain's head. It is
 /// safe for two nodes to do so concurrently.
-async fn sweep(node: Node, chains: Chains, was_large: Arc<AtomicBool>) {
+async fn sweep(node: Node, executor: Executor, was_large: Arc<AtomicBool>) {
     let [mut look, mut slices] = [POLL_INTERVAL, SLICES].map(interval);
     look.set_missed_tick_behavior(MissedTickBehavior::Delay);
     slices.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -93,7 +93,7 @@ async fn sweep(node: Node, chains: Chains, was_large: Arc<AtomicBool>) {
         let view = node.context.gateway(node.own()).and_then(|gateway| gateway.view());
         if view.and_then(|view| view.head()) == Some(node.context.node.replica()) {
             let mut is_first = true;
-            while chains.sweep(node.own(), std::mem::take(&mut is_first)).await {
+            while executor.sweep(node.own(), std::mem::take(&mut is_first)).await {
                 if !was_large.swap(false, Relaxed) {
                     slices.tick().await;
                 }

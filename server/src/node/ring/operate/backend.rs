@@ -5,7 +5,7 @@ use super::lists;
 use crate::node::operate::Context;
 use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
-use crate::resp::{Backend, Chains, Position, Registers, Stored};
+use crate::resp::{Backend, Executor, Position, Registers, Stored};
 use chainring_commands::Placement;
 use chainring_commands::limits::Limits;
 use chainring_model::kv::Key;
@@ -29,20 +29,20 @@ struct Node {
 }
 
 /// Starts the tasks that batch client commands and delete expired keys.
-pub(super) fn start(context: &Arc<Context<RingProtocol>>, tasks: &mut JoinSet<()>) -> Chains {
+pub(super) fn start(context: &Arc<Context<RingProtocol>>, tasks: &mut JoinSet<()>) -> Executor {
     let (runs, gathered) = mpsc::unbounded_channel();
     let (keyless, of_keyless) = mpsc::unbounded_channel();
     tasks.spawn(super::keyless::execute_all(Arc::clone(&context.clocks.time), of_keyless));
     let sizes = Arc::clone(context.registry.sizes());
     tasks.spawn(gather(context.clients[0].clone(), sizes, gathered, keyless));
-    let ring = Chains::new(Node { context: Arc::clone(context) }, vec![runs], Arc::default());
+    let ring = Executor::new(Node { context: Arc::clone(context) }, vec![runs], Arc::default());
     tasks.spawn(delete_due_keys(Arc::clone(context), ring.clone()));
     ring
 }
 
 /// Deletes the replica's expired keys by ordinary commands, so that each expiry time is checked
 /// again against a quorum's value.
-async fn delete_due_keys(node: Arc<Context<RingProtocol>>, ring: Chains) {
+async fn delete_due_keys(node: Arc<Context<RingProtocol>>, ring: Executor) {
     let Some(replica) = node.registry.with_role(Role::Replica).next() else {
         return std::future::pending().await;
     };

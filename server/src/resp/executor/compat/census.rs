@@ -2,7 +2,7 @@
 
 use crate::resp::backend::{Failure, encoded};
 use crate::resp::events::compat::Signal;
-use crate::resp::executor::Chains;
+use crate::resp::executor::Executor;
 use crate::resp::topic::Topic;
 use chainring_runtime::codec::encode;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use std::time::Duration;
 /// Maximum time to wait for the members' subscriber counts after the query has committed.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-impl Chains {
+impl Executor {
     /// Counts this node's subscribers of each channel.
     fn subscribers_here(&self, topic: Topic, channels: &[Vec<u8>]) -> Vec<u64> {
         channels
@@ -54,11 +54,11 @@ impl Chains {
             if self.node().follows(0).is_none() {
                 continue;
             }
-            let chains = &self;
+            let executor = &self;
             let answers = questions.into_iter().map(|(number, topic, channels)| async move {
-                let counts = chains.subscribers_here(topic, &channels);
+                let counts = executor.subscribers_here(topic, &channels);
                 // If this response is lost, the querying node reports an error to its client.
-                let _ = chains.signal(&Signal::Counts { number, counts }).await;
+                let _ = executor.signal(&Signal::Counts { number, counts }).await;
             });
             futures_util::future::join_all(answers).await;
         }
