@@ -84,6 +84,7 @@ mod large;
 mod left_out;
 mod manual;
 mod metrics;
+mod mode;
 mod monitors;
 mod password;
 mod peers;

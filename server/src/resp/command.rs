@@ -264,7 +264,7 @@ impl<'a> Call<'a> {
     /// Returns the handle to the chains or the ring, or an error reply if this server is not a
     /// cluster node.
     pub(super) fn executor(&self) -> Result<&'a Executor, Reply> {
-        let Some(executor) = self.shared.executor() else { return Err(words::NO_NODE) };
+        let Some(executor) = self.shared.mode.executor() else { return Err(words::NO_NODE) };
         Ok(executor)
     }
 

@@ -45,6 +45,7 @@ use super::command::{Action, Call, Command, Exclusive, NO_AUTH, Table};
 use super::executor::Executor;
 use super::item::UNAVAILABLE;
 use super::large::LARGE_BYTES;
+use super::mode::Mode;
 use super::service::DynService;
 use super::settings::{Replies, Settings};
 use super::shared::Shared;
@@ -191,10 +192,10 @@ impl Connection {
         client: Registration,
     ) -> Self {
         shared.guard.log_in_default(&client);
-        let table = match shared.executor() {
-            Some(executor) if executor.is_ring() => &*commands::OF_RING,
-            Some(_) => &*commands::OF_CHAINS,
-            None => &*compat::TABLE,
+        let table = match shared.mode {
+            Mode::Chains(_) => &*commands::OF_CHAINS,
+            Mode::Ring(_) => &*commands::OF_RING,
+            Mode::Service => &*compat::TABLE,
         };
         Connection {
             service,
@@ -690,7 +691,7 @@ impl Connection {
         match done {
             Ok(Action::AfterDelivery { change, subscribes, is_optional }) => {
                 let may_start = subscribes && !self.is_delivered && self.runs.is_empty();
-                let executor = self.shared.chains.as_ref().filter(|_| may_start);
+                let executor = self.shared.mode.chains().filter(|_| may_start);
                 let start = executor.and_then(Executor::start_subscription);
                 if self.is_delivered || start.is_some() {
                     let (Ok(reply) | Err(reply)) = change(&mut call, start.as_ref());

@@ -3,6 +3,7 @@
 use super::backend::{Failure, encoded};
 use super::executor::Executor;
 use super::item::content;
+use super::mode::Mode;
 use super::service::DynService;
 use super::words::number;
 use super::{Position, ScanPage, ring};
@@ -14,8 +15,7 @@ use std::collections::BTreeMap;
 /// The source and scope of a listing of keys.
 pub(super) struct Listing<'a> {
     pub(super) service: &'a dyn DynService,
-    /// The chains, or the ring.
-    pub(super) executor: Option<&'a Executor>,
+    pub(super) mode: &'a Mode,
     pub(super) db: u8,
     /// If set, only keys of this Redis type are listed.
     pub(super) kind: Option<&'a [u8]>,
@@ -26,14 +26,21 @@ pub(super) struct Listing<'a> {
 impl Listing<'_> {
     /// See [`Service::scan`](super::Service::scan).
     pub(super) async fn page(&self, from: Position, limit: usize) -> Option<ScanPage> {
-        let Some(executor) = self.executor.filter(|executor| !executor.is_ring()) else {
-            let mut page = match self.executor {
-                Some(ring) => ring::page((self.service, ring), self.db, from, limit).await?,
-                None => self.service.scan(from, limit).await?,
-            };
-            page.keys.retain(|_| self.kind.is_none_or(|kind| kind.eq_ignore_ascii_case(b"string")));
-            return Some(page);
+        let mut page = match self.mode {
+            Mode::Chains(executor) => return self.page_of_chain(executor, from, limit).await,
+            Mode::Ring(ring) => ring::page((self.service, ring), self.db, from, limit).await?,
+            Mode::Service => self.service.scan(from, limit).await?,
         };
+        page.keys.retain(|_| self.kind.is_none_or(|kind| kind.eq_ignore_ascii_case(b"string")));
+        Some(page)
+    }
+
+    async fn page_of_chain(
+        &self,
+        executor: &Executor,
+        from: Position,
+        limit: usize,
+    ) -> Option<ScanPage> {
         let limit = u32::try_from(limit).unwrap_or(u32::MAX);
         let start = executor.limits().map(|_| list_start(self.pattern, from.after.as_deref()));
         let after = start.as_deref().or(from.after.as_deref());
@@ -72,26 +79,28 @@ async fn slice(
     Ok(ScanPage { keys: page.names.into_iter().map(Key::from).collect(), next })
 }
 
-/// Counts a database's keys in all chains, or in the ring.
-pub(super) async fn size(executor: &Executor, db: u8) -> Option<u64> {
-    if executor.is_ring() {
-        return Some(ring::counts(executor).await?[usize::from(db)][0]);
-    }
+/// Counts a database's keys.
+pub(super) async fn size(service: &dyn DynService, mode: &Mode, db: u8) -> Option<u64> {
+    let executor = match mode {
+        Mode::Chains(executor) => executor,
+        Mode::Ring(ring) => return Some(ring::counts(ring).await?[usize::from(db)][0]),
+        Mode::Service => return service.size().await,
+    };
     let replies = of_each(executor, |run| run.command(db, ["DBSIZE"], false, 0)).await?;
     replies.iter().map(|reply| u64::try_from(number(reply)?).ok()).sum()
 }
 
 /// Returns the number of keys and the number of keys with a TTL for each non-empty database, keyed
 /// by its name in `INFO`, such as `db0`.
-pub(super) async fn counts(executor: &Executor) -> Option<BTreeMap<String, [u64; 2]>> {
+pub(super) async fn counts(mode: &Mode) -> Option<BTreeMap<String, [u64; 2]>> {
     let mut counts = BTreeMap::<String, [u64; 2]>::new();
-    if executor.is_ring() {
-        let all = ring::counts(executor).await?.into_iter().enumerate();
+    if let Mode::Ring(ring) = mode {
+        let all = ring::counts(ring).await?.into_iter().enumerate();
         return Some(
             all.filter(|(_, it)| it[0] > 0).map(|(db, it)| (format!("db{db}"), it)).collect(),
         );
     }
-    for reply in of_each(executor, RunWriter::keyspace).await? {
+    for reply in of_each(mode.chains()?, RunWriter::keyspace).await? {
         for (db, fields) in str::from_utf8(&reply).ok()?.lines().filter_map(|it| it.split_once(':'))
         {
             let numbers =

@@ -35,6 +35,6 @@ impl ServerMetrics {
 
     /// Returns the chains behind the server, if it has any.
     pub fn chains(&self) -> Option<&Executor> {
-        self.0.chains.as_ref()
+        self.0.mode.chains()
     }
 }

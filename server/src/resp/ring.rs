@@ -3,6 +3,7 @@
 
 use super::backend::{Stored, encoded};
 use super::executor::{Executor, RunOptions};
+use super::mode::Mode;
 use super::service::DynService;
 use super::{Position, ScanPage};
 use chainring_commands::limits::DATABASES;
@@ -21,10 +22,10 @@ const PAGE: usize = 1000;
 /// Returns the storage key of the single key that a command uses on a ring, or an error if it uses
 /// several. Returns `None` if the command has no keys or the cluster uses chains.
 pub(super) fn register<'a>(
-    executor: &Executor,
+    mode: &Mode,
     mut keys: impl Iterator<Item = (u8, &'a [u8])>,
 ) -> Result<Option<Key>, Reply> {
-    let Some(first) = keys.next().filter(|_| executor.is_ring()) else { return Ok(None) };
+    let Some(first) = keys.next().filter(|_| mode.is_ring()) else { return Ok(None) };
     if keys.any(|other| other != first) {
         return Err(Reply::error(SEVERAL_KEYS));
     }
@@ -32,10 +33,6 @@ pub(super) fn register<'a>(
 }
 
 impl Executor {
-    pub(super) fn is_ring(&self) -> bool {
-        self.node().registers().is_some()
-    }
-
     /// Deletes a key on a ring if it has expired. Returns whether the key still exists, or `None`
     /// if the request failed.
     pub(crate) async fn expire(&self, db: u8, name: &[u8]) -> Option<bool> {

@@ -7,6 +7,7 @@ use super::executor::Executor;
 use super::guard::Authenticator;
 use super::info_cache::InfoCache;
 use super::large::Large;
+use super::mode::Mode;
 use super::monitors::Monitors;
 use super::stats::Stats;
 use super::tls::Tls;
@@ -88,10 +89,7 @@ impl From<Limits> for ServerOptions {
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) limits: Limits,
-    /// The result of [`Service::chains`](super::Service::chains), unless it is a ring.
-    pub(super) chains: Option<Executor>,
-    /// The result of [`Service::chains`](super::Service::chains), if it is a ring.
-    pub(super) ring: Option<Executor>,
+    pub(super) mode: Mode,
     pub(super) started: Instant,
     /// Total number of connections accepted since startup.
     pub(super) connections: AtomicU64,
@@ -164,8 +162,7 @@ impl Shared {
         limits.connections = limits.connections.clamp(1, Semaphore::MAX_PERMITS);
         Shared {
             large: Large::new(executor.as_ref().map_or(0, |it| it.node().limits().0.command_bytes)),
-            ring: executor.clone().filter(Executor::is_ring),
-            chains: executor.filter(|executor| !executor.is_ring()),
+            mode: Mode::of(executor),
             started: Instant::now(),
             connections: AtomicU64::new(0),
             rejected: AtomicU64::new(0),
@@ -187,14 +184,9 @@ impl Shared {
         }
     }
 
-    /// Returns the chains or the ring, whichever executes this server's commands.
-    pub(super) fn executor(&self) -> Option<&Executor> {
-        self.chains.as_ref().or(self.ring.as_ref())
-    }
-
     /// Returns the node's limits on commands, once they are in use.
     pub(super) fn command_limits(&self) -> Option<&chainring_commands::limits::Limits> {
-        self.executor()?.limits()
+        self.mode.executor()?.limits()
     }
 
     /// Returns the parser's limits for the request of a client that has logged in.
@@ -215,7 +207,10 @@ impl Shared {
 
     /// Returns the number of databases.
     pub(super) fn databases(&self) -> u8 {
-        if self.executor().is_some() { chainring_commands::limits::DATABASES } else { 1 }
+        match self.mode {
+            Mode::Chains(_) | Mode::Ring(_) => chainring_commands::limits::DATABASES,
+            Mode::Service => 1,
+        }
     }
 
     pub(super) fn connected(&self) -> usize {
@@ -223,7 +218,7 @@ impl Shared {
     }
 
     pub(super) fn cursors(&self) -> MutexGuard<'_, Cursors> {
-        let cursors = self.executor().map_or(&self.cursors, Executor::cursors);
+        let cursors = self.mode.executor().map_or(&self.cursors, Executor::cursors);
         // After a panic under the lock, at worst one cursor is lost.
         let mut cursors = lock(cursors);
         cursors.capacity = self.limits.cursors;

@@ -5,8 +5,8 @@ mod tally;
 
 pub(super) use tally::Tally;
 
-use super::executor::Executor;
 use super::item::Item;
+use super::mode::Mode;
 use super::ring;
 use super::service::DynService;
 use super::words::check_length;
@@ -55,14 +55,16 @@ impl Kind {
 }
 
 impl Split {
+    /// Returns `None` for a custom `Service`, whose commands make their own parts.
     pub(super) fn new(
-        executor: &Executor,
+        mode: &Mode,
         kind: Kind,
         db: u8,
         reads: Reads,
         parts: Vec<Part>,
-    ) -> Self {
-        let (executor, reads) = (executor.clone(), kind.is_read().then_some(reads));
+    ) -> Option<Self> {
+        let (executor, mode) = (mode.executor()?.clone(), mode.clone());
+        let reads = kind.is_read().then_some(reads);
         let name: &[u8] = match kind {
             Kind::Get => b"MGET", // unlike GET, it takes a key of any type
             Kind::Exists => b"EXISTS",
@@ -73,12 +75,12 @@ impl Split {
             let (node, words) = (executor.node(), [name, &key].into_iter().chain(value.as_deref()));
             let item = Item::new(node.place(&key), reads, |run| run.command(db, words, false, 0));
             // On a ring, every command transfers the stored value between nodes.
-            let moves_value = kind == Kind::Get || executor.is_ring();
+            let moves_value = kind == Kind::Get || mode.is_ring();
             let stored = if moves_value { node.size_hint(&key) } else { 0 };
-            let key = ring::register(&executor, once((db, &key[..]))).unwrap_or_default();
+            let key = ring::register(&mode, once((db, &key[..]))).unwrap_or_default();
             Item { key, stored, ..item }
         };
-        Split { kind, parts, item: Box::new(item) }
+        Some(Split { kind, parts, item: Box::new(item) })
     }
 }
 

@@ -29,7 +29,7 @@ pub(super) const BACKUP: Command = Command {
 };
 
 fn begin(call: &mut Call<'_>) -> CommandResult {
-    let Some(executor) = call.shared.chains.clone() else {
+    let Some(executor) = call.shared.mode.chains().cloned() else {
         call.client.grant(Rights::READ);
         return Ok(Action::Reply(Reply::OK));
     };

@@ -262,7 +262,7 @@ fn unblock(call: &mut Call<'_>) -> CommandResult {
         _ => return Err(SYNTAX),
     };
     let client = u64::try_from(call.integer(2)?).ok();
-    let found = call.shared.chains.as_ref().zip(client);
+    let found = call.shared.mode.chains().zip(client);
     let was_blocked =
         found.is_some_and(|(executor, it)| executor.events().waiters.unblock(it, how));
     Ok(Action::Reply(Reply::Integer(was_blocked.into())))

@@ -146,7 +146,7 @@ impl Parameter {
                 name.map(|(name, _)| name.to_string()).unwrap_or_default()
             }
             Parameter::MaxMemory => {
-                shared.chains.as_ref().map_or(0, |executor| executor.memory().get()).to_string()
+                shared.mode.chains().map_or(0, |executor| executor.memory().get()).to_string()
             }
             Parameter::MaxMemoryPolicy => "noeviction".to_string(),
             Parameter::Timeout => "0".to_string(),
@@ -171,8 +171,12 @@ fn get(call: &mut Call<'_>) -> CommandResult {
     };
     let mut pairs: Vec<_> = matching.map(pair).collect();
     let is_asked = patterns.iter().any(|pattern| pattern.matches(NOTIFY.as_bytes()));
-    let Some(executor) =
-        call.shared.chains.clone().filter(|_| is_asked && !call.settings.transaction.is_running)
+    let Some(executor) = call
+        .shared
+        .mode
+        .chains()
+        .cloned()
+        .filter(|_| is_asked && !call.settings.transaction.is_running)
     else {
         return Ok(Action::Reply(Reply::Map(pairs)));
     };
@@ -205,7 +209,7 @@ fn set(call: &mut Call<'_>) -> CommandResult {
     if let [[name, flags]] = settings
         && name.eq_ignore_ascii_case(NOTIFY.as_bytes())
         && flags.len() <= u8::MAX.into()
-        && let Some(executor) = &call.shared.chains
+        && let Some(executor) = call.shared.mode.chains()
     {
         call.needs(Rights::ADMIN)?;
         let item = Item::new(0, None, |run| run.notifications(Some(flags)));
@@ -232,7 +236,7 @@ fn set(call: &mut Call<'_>) -> CommandResult {
                 None => "argument must be one of tail, any, eventual",
             },
             Parameter::MaxMemory if memory.is_some() => "duplicate parameter",
-            Parameter::MaxMemory if call.shared.chains.is_some() => {
+            Parameter::MaxMemory if call.shared.mode.is_chains() => {
                 call.needs(Rights::ADMIN)?;
                 match MemoryLimit::parse(value) {
                     Ok(bytes) => {

@@ -14,17 +14,14 @@ pub(super) const DBSIZE: Command = Command {
         it is the sum of their counts; on a ring it takes a walk through all keys.",
     run: |call| {
         let db = call.settings.db;
-        if call.shared.chains.as_ref().is_some_and(|executor| executor.node().count() == 1) {
+        if call.shared.mode.chains().is_some_and(|executor| executor.node().count() == 1) {
             let reads = Some(call.settings.reads);
             return Ok(Action::Run(
                 Item::new(0, reads, |run| run.command(db, call.words, false, 0)).into(),
             ));
         }
         Action::exclusive(move |service, shared| async move {
-            let size = match shared.executor() {
-                Some(executor) => keyspace::size(executor, db).await,
-                None => service.size().await,
-            };
+            let size = keyspace::size(&*service, &shared.mode, db).await;
             match size {
                 Some(keys) => Reply::Integer(i64::try_from(keys).unwrap_or(i64::MAX)),
                 None => UNAVAILABLE,

@@ -87,8 +87,8 @@ fn route_one_key(call: &mut Call<'_>) -> CommandResult {
     let chain = place(executor, once(words[1]))?.unwrap_or(0);
     let reads = spec.is_read_only().then_some(call.settings.reads);
     let mut item = Box::new(Item::new(chain, reads, |run| run.command(db, words, false, 0)));
-    if call.shared.ring.is_some() {
-        item.key = ring::register(executor, once((db, words[1])))?;
+    if call.shared.mode.is_ring() {
+        item.key = ring::register(&call.shared.mode, once((db, words[1])))?;
     }
     if spec.name() == "get" {
         item.stored = executor.node().size_hint(words[1]);
@@ -101,7 +101,7 @@ fn route(call: &mut Call<'_>) -> CommandResult {
     let (executor, spec, words) = (call.executor()?, call.row.spec.ok_or(NO_NODE)?, call.words);
     check_limits(call, executor, spec)?;
     let keys = || spec.keys(words).map(|at| words[at]);
-    let register = ring::register(executor, keys().map(|key| (call.settings.db, key)));
+    let register = ring::register(&call.shared.mode, keys().map(|key| (call.settings.db, key)));
     let chain = register.and_then(|key| Ok((place(executor, keys())?, key)));
     let bytes: usize = words.iter().map(|word| word.len()).sum();
     let fetches = spec.name() == "mget";
@@ -114,7 +114,8 @@ fn route(call: &mut Call<'_>) -> CommandResult {
     {
         call.check_own_bounds()?;
         let parts = split::parts(kind, words, &**call.service, (KEY_BYTES, usize::MAX))?;
-        return Ok(Action::Split(Split::new(executor, kind, db, call.settings.reads, parts)));
+        let split = Split::new(&call.shared.mode, kind, db, call.settings.reads, parts);
+        return split.map(Action::Split).ok_or(NO_NODE);
     }
     let (chain, key) = chain?;
     check_size(limits, bytes)?;

@@ -11,6 +11,7 @@ use crate::resp::backend::Failure;
 use crate::resp::command::{Action, Call, Command, CommandResult, Flags};
 use crate::resp::executor::Executor;
 use crate::resp::item::UNAVAILABLE;
+use crate::resp::mode::Mode;
 use crate::resp::service::DynService;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
@@ -84,12 +85,10 @@ fn start(call: &mut Call<'_>) -> CommandResult {
     }
     let db = (call.command.name == FLUSHDB.name).then_some(call.settings.db);
     Action::exclusive(move |service, shared| async move {
-        match &shared.chains {
-            Some(executor) => flush_chains(executor, db).await,
-            None => {
-                let db = db.filter(|_| shared.ring.is_some());
-                flush(&*service, db, shared.limits.scan_page).await
-            }
+        match &shared.mode {
+            Mode::Chains(executor) => flush_chains(executor, db).await,
+            Mode::Ring(_) => flush(&*service, db, shared.limits.scan_page).await,
+            Mode::Service => flush(&*service, None, shared.limits.scan_page).await,
         }
     })
 }

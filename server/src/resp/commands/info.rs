@@ -16,6 +16,7 @@ pub(super) use counters::reset;
 use crate::resp::command::{Action, Call, Command, CommandResult, LOCAL};
 use crate::resp::executor::Executor;
 use crate::resp::info_cache::Count;
+use crate::resp::mode::Mode;
 use crate::resp::service::DynService;
 use crate::resp::shared::Shared;
 use crate::resp::syntax::{Argument, Kind};
@@ -82,13 +83,13 @@ fn info(call: &mut Call<'_>) -> CommandResult {
     let (wanted, local) = (Sections::of(&call.words[1..]), call.client.local);
     if wanted.has("keyspace") && !call.settings.transaction.is_running {
         return Action::exclusive(move |service, shared| async move {
-            let keys = match &shared.chains {
-                Some(executor) => databases(executor, &shared).await,
-                None if shared.ring.is_some() => {
+            let keys = match &shared.mode {
+                Mode::Chains(_) => databases(&shared).await,
+                Mode::Ring(_) => {
                     count(&service, &shared).await;
                     shared.info_cache.databases().clone()
                 }
-                None => keyspace(count(&service, &shared).await),
+                Mode::Service => keyspace(count(&service, &shared).await),
             };
             reply(&wanted, &*service, &shared, local, &keys)
         });
@@ -123,14 +124,14 @@ impl Sections {
 
 /// Returns the `# Keyspace` fields of a cluster of chains, or the cached fields if counting the
 /// keys times out.
-async fn databases(executor: &Executor, shared: &Shared) -> Lines {
-    let _ = tokio::time::timeout(COUNT_TIME, count_databases(executor, shared)).await;
+async fn databases(shared: &Shared) -> Lines {
+    let _ = tokio::time::timeout(COUNT_TIME, count_databases(shared)).await;
     shared.info_cache.databases().clone()
 }
 
 /// Counts the keys of each database for `# Keyspace`. Returns their sum.
-async fn count_databases(executor: &Executor, shared: &Shared) -> Option<u64> {
-    let counts = keyspace::counts(executor).await?;
+async fn count_databases(shared: &Shared) -> Option<u64> {
+    let counts = keyspace::counts(&shared.mode).await?;
     let lines = counts.iter().map(|(db, [keys, expires])| {
         (db.clone(), format!("keys={keys},expires={expires},avg_ttl=0"))
     });
@@ -167,9 +168,9 @@ async fn count(service: &Arc<dyn DynService>, shared: &Arc<Shared>) -> Option<u6
         let (service, shared) = (Arc::clone(service), Arc::clone(shared));
         tokio::spawn(async move {
             let at = Instant::now();
-            let keys = match &shared.ring {
-                Some(ring) => count_databases(ring, &shared).await,
-                None => service.size().await,
+            let keys = match &shared.mode {
+                Mode::Chains(_) | Mode::Ring(_) => count_databases(&shared).await,
+                Mode::Service => service.size().await,
             };
             shared.info_cache.counted.send_modify(|count| {
                 let before = count.filter(|count| count.is_known && keys.is_none());
@@ -275,7 +276,7 @@ fn clients(shared: &Shared) -> Lines {
     all.extend(lines(&[("cluster_connections", "0")]));
     all.push(line("maxclients", shared.limits.connections));
     all.push(line("mem_clients", shared.budget.used() + shared.large.budget.used()));
-    let events = shared.chains.as_ref().map(Executor::events);
+    let events = shared.mode.chains().map(Executor::events);
     all.push(line("blocked_clients", events.map_or(0, |events| events.waiters.blocked())));
     let (keys, in_groups) = events.map_or((0, 0), |events| events.waiters.keys());
     all.extend([
@@ -314,7 +315,7 @@ fn memory() -> Lines {
 }
 
 fn memory_settings(shared: &Shared) -> Lines {
-    let executor = shared.executor();
+    let executor = shared.mode.executor();
     let limit = executor.map_or(0, |executor| executor.memory().get());
     let mut all = vec![line("maxmemory", limit), line("maxmemory_human", human_size(limit))];
     all.push(line("number_of_cached_scripts", executor.map_or(0, |it| it.scripts().count())));
@@ -360,16 +361,12 @@ fn stats(shared: &Shared) -> Lines {
 }
 
 fn trackers(shared: &Shared) -> [usize; 4] {
-    shared.chains.as_ref().map_or([0; 4], |executor| executor.events().trackers.totals())
+    shared.mode.chains().map_or([0; 4], |executor| executor.events().trackers.totals())
 }
 
 /// Returns the numbers of subscribers, subscribed channels and subscribed patterns.
 fn subscribers(shared: &Shared) -> [usize; 3] {
-    shared
-        .chains
-        .as_ref()
-        .map(|executor| executor.events().subscribers.totals())
-        .unwrap_or_default()
+    shared.mode.chains().map(|executor| executor.events().subscribers.totals()).unwrap_or_default()
 }
 
 /// Reports the node as a master without replicas, since every node serves every key. The service's

@@ -36,13 +36,8 @@ async fn list(service: &dyn DynService, shared: &Shared, wanted: &KeyFilter) -> 
     let most = shared.command_limits().map_or(limits.keys, |_| NODE_KEYS);
     let (mut keys, mut bytes) = (Vec::new(), 0);
     let mut from = Position::default();
-    let listing = Listing {
-        service,
-        executor: shared.executor(),
-        db: wanted.db,
-        kind: None,
-        pattern: &wanted.text,
-    };
+    let listing =
+        Listing { service, mode: &shared.mode, db: wanted.db, kind: None, pattern: &wanted.text };
     loop {
         let Some(page) = listing.page(from, limits.scan_page).await else {
             return UNAVAILABLE;

@@ -123,7 +123,7 @@ impl Page {
 
     async fn list(self, service: &dyn DynService, shared: &Shared) -> Reply {
         let is_known = || self.cursor == 0 || shared.cursors().position(self.cursor).is_some();
-        if let Some(executor) = shared.executor().filter(|_| !is_known()) {
+        if let Some(executor) = shared.mode.executor().filter(|_| !is_known()) {
             executor.catch_up(&is_known).await;
         }
         let from = match self.cursor {
@@ -133,14 +133,14 @@ impl Page {
                 None => return NO_CURSOR,
             },
         };
-        let (executor, db, kind) = (shared.executor(), self.wanted.db, self.kind.as_deref());
-        let listing = Listing { service, executor, db, kind, pattern: &self.wanted.text };
+        let (mode, db, kind) = (&shared.mode, self.wanted.db, self.kind.as_deref());
+        let listing = Listing { service, mode, db, kind, pattern: &self.wanted.text };
         let Some(page) = listing.page(from, self.count).await else {
             return UNAVAILABLE;
         };
         shared.cursors().note_use(self.cursor);
         let next = page.next.clone().map_or(0, |at| shared.cursors().remember(at));
-        executor
+        mode.executor()
             .inspect(|it| it.share_cursor(self.cursor, page.next.as_ref().map(|at| (next, at))));
         let mut keys = Vec::new();
         matching(&page, &self.wanted, &mut keys).await;

@@ -142,7 +142,7 @@ fn may_be_sentinel_client(call: &Call<'_>, topic: Topic, new: &[&[u8]]) -> bool 
     let has_only_events = |topic| {
         call.settings.subscriptions.names(topic).iter().all(|name| is_of_sentinels(name, topic))
     };
-    call.shared.chains.as_ref().is_some_and(|executor| executor.node().count() > 1)
+    call.shared.mode.chains().is_some_and(|executor| executor.node().count() > 1)
         && new.len() + count(call, topic) <= MAX_EVENTS
         && new.iter().all(|name| is_of_sentinels(name, topic))
         && Topic::ALL.into_iter().all(has_only_events)
@@ -176,7 +176,7 @@ fn stop(call: &mut Call<'_>, change: Change) -> CommandResult {
 /// Returns whether the command subscribes to messages from the replicated log. Sentinel event
 /// channels do not count, because Sentinel clients must not wait for a chain that is failing over.
 fn starts_messages(call: &Call<'_>, topic: Topic) -> bool {
-    let node = call.shared.chains.as_ref().filter(|it| !it.has_old_chain()).map(|it| it.node());
+    let node = call.shared.mode.chains().filter(|it| !it.has_old_chain()).map(|it| it.node());
     let Some(member) = node.and_then(|node| node.member(node.own_chain())) else { return false };
     member.has_lease
         || node.is_some_and(|node| node.count() > 1)
@@ -205,7 +205,7 @@ fn subscribe(call: &mut Call<'_>, topic: Topic, from: Option<&Start>) -> Result<
         let has = &call.settings.subscriptions;
         if names.len() + count(call, topic) > MAX_EVENTS {
             let text = format!("ERR a connection can have at most {MAX_EVENTS} subscriptions");
-            return Err(if call.shared.chains.is_some() {
+            return Err(if call.shared.mode.is_chains() {
                 refusal
             } else {
                 Reply::Error(text.into())
@@ -232,7 +232,7 @@ fn subscribe(call: &mut Call<'_>, topic: Topic, from: Option<&Start>) -> Result<
 
 /// Registers the connection to receive published messages, unless it is already registered.
 fn listen(call: &mut Call<'_>) -> Result<(), Reply> {
-    let executor = call.shared.chains.as_ref();
+    let executor = call.shared.mode.chains();
     let executor = executor.ok_or_else(|| left_out::needs_chain(call.command.name))?;
     if executor.has_old_chain() {
         return Err(OLD_CHAIN);

@@ -111,7 +111,7 @@ fn target(call: &Call<'_>, at: usize) -> Result<Arc<Client>, Reply> {
 fn turn_on(call: &mut Call<'_>, mut new: Options, prefixes: &[Bytes]) -> CommandResult {
     const FIRST: &str = "before disabling tracking for this client, and then re-enabling it with a \
         different mode.";
-    let executor = call.shared.chains.as_ref().ok_or(NO_CHAIN)?;
+    let executor = call.shared.mode.chains().ok_or(NO_CHAIN)?;
     let old = call.settings.tracking.as_ref().map(|tracking| &tracking.options);
     if !new.is_broadcast && !prefixes.is_empty() {
         return refuse("PREFIX option requires BCAST mode to be enabled");

@@ -140,7 +140,7 @@ pub(super) fn queue(call: &mut Call<'_>) -> Option<Reply> {
 /// Encodes a command of a long transaction. Returns `None` if that has to wait for `EXEC`.
 fn encode_early(call: &mut Call<'_>, spec: &Spec) -> Option<()> {
     let is_early = call.settings.transaction.bytes > LONG_BYTES && spec.name() != "select";
-    let executor = call.shared.chains.as_ref().filter(|it| is_early && it.limits().is_some())?;
+    let executor = call.shared.mode.chains().filter(|it| is_early && it.limits().is_some())?;
     let chain = executed::place(executor, spec.keys(call.words).map(|at| call.words[at])).ok()?;
     let (transaction, user) = (&mut call.settings.transaction, call.client.user());
     let after = transaction.steps.as_ref()?.len();
@@ -192,7 +192,7 @@ fn check(call: &mut Call<'_>) -> Result<Option<&'static Spec>, Reply> {
     }
     let Some(spec) = call.row.spec.or_else(|| step(call.words)) else { return Ok(None) };
     let executor = call.executor()?;
-    if executor.is_ring() && !register::takes(spec) {
+    if call.shared.mode.is_ring() && !register::takes(spec) {
         return Err(Reply::Error(register::refusal(spec).into()));
     }
     if (matches!(spec.name(), "keys" | "scan" | "dbsize") || function::is_change(spec))
@@ -227,7 +227,7 @@ fn watch(call: &mut Call<'_>) -> CommandResult {
     let chain = executed::place(call.executor()?, keys.iter().copied());
     let chain = chain.and_then(|chain| chain.filter(|_| bytes <= ENTRY_BYTES).ok_or(TOO_LARGE));
     let chain = chain.inspect_err(|_| call.settings.transaction.fail_watch())?;
-    let key = ring::register(call.executor()?, keys.iter().map(|key| (db, *key)));
+    let key = ring::register(&call.shared.mode, keys.iter().map(|key| (db, *key)));
     let key = key.inspect_err(|_| call.settings.transaction.fail_watch())?;
     // On a ring, only a Paxos proposer sees a key's version, so `WATCH` takes the write path.
     let item = Item::new(chain, key.is_none().then_some(Reads::Any), |run| run.watch(db, keys));
@@ -265,8 +265,10 @@ fn exec(call: &mut Call<'_>) -> CommandResult {
         return Err(USER_CHANGED);
     }
     let of_watches = watched.keys().map(|(db, key)| (*db, &key[..]));
-    let key =
-        ring::register(executor, keys_in_databases(call.settings.db, &steps).chain(of_watches));
+    let key = ring::register(
+        &call.shared.mode,
+        keys_in_databases(call.settings.db, &steps).chain(of_watches),
+    );
     // Use the error code `EXECABORT`, which client libraries recognize in a reply to `EXEC`.
     let why = &SEVERAL_KEYS["ERR ".len()..];
     let key =

@@ -69,7 +69,7 @@ impl Connection {
     /// Registers a blocking command as a waiter before its first attempt, so that it misses no
     /// write.
     pub(super) fn prepare_to_block(&mut self, item: &Item) {
-        let (Then::Block(spec, db, keys), Some(executor)) = (&item.then, &self.shared.chains)
+        let (Then::Block(spec, db, keys), Some(executor)) = (&item.then, self.shared.mode.chains())
         else {
             return;
         };
@@ -111,7 +111,8 @@ impl Connection {
     /// Returns whether the first command queued for `chain` stays blocked after `answer`, and if so
     /// schedules its wake-up.
     pub(super) fn goes_on_waiting(&mut self, chain: usize, answer: &Answer<'_>) -> bool {
-        let (Some(blocking), Some(executor)) = (&mut self.blocking, &self.shared.chains) else {
+        let (Some(blocking), Some(executor)) = (&mut self.blocking, self.shared.mode.chains())
+        else {
             return false;
         };
         if !self.runs.first(chain).is_some_and(|it| matches!(it.item.then, Then::Block(..))) {

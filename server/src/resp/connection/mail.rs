@@ -38,7 +38,7 @@ impl Connection {
     /// Holds back the confirmation in `slot`, and all later data commands, until the other nodes
     /// know of the change, and messages have been delivered up to the log position `start`.
     pub(super) fn confirm_after(&mut self, slot: u64, start: Option<Start>) {
-        let Some(executor) = &self.shared.chains else { return };
+        let Some(executor) = self.shared.mode.chains() else { return };
         self.unconfirmed.push_back(Unconfirmed { slot, start, mark: executor.updates().mark() });
         if self.unconfirmed.len() == 1 {
             self.await_confirmation();
@@ -66,7 +66,7 @@ impl Connection {
         let Some(Unconfirmed { start, mark, .. }) = self.unconfirmed.front().cloned() else {
             return;
         };
-        let Some(executor) = self.shared.chains.clone() else { return };
+        let Some(executor) = self.shared.mode.chains().cloned() else { return };
         let (client, deadline) = (self.client(), self.service.deadline());
         self.running.push(Box::pin(async move {
             executor.updates().reach(None, mark).await;
@@ -90,7 +90,7 @@ impl Connection {
         self.queue(SlotState::Exclusive, false);
         self.exclusive = Some(Box::new(move |service, shared| {
             Box::pin(async move {
-                let has_passed = match &shared.chains {
+                let has_passed = match shared.mode.chains() {
                     Some(executor) if is_optional => executor.await_live_chains(BRIEF_WAIT).await,
                     Some(executor) => executor.await_delivery(service.deadline()).await,
                     None => false,

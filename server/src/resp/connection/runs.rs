@@ -203,7 +203,7 @@ fn next_run(queue: &Queue<Queued>, before: u64) -> Option<(queue::Run, RunOption
 impl Connection {
     /// Queues a command, or one part of a split command, for its chain. The reply goes to `slot`.
     pub(super) fn enqueue(&mut self, slot: u64, mut item: Box<Item>) {
-        if self.shared.chains.is_none() {
+        if self.shared.mode.sends_by_key() {
             item.chain = self.runs.queue_of_key(&item);
         }
         self.prepare_to_block(&item);
@@ -216,7 +216,7 @@ impl Connection {
         }
         if let ([script], Some(last)) = (item.scripts(), runs.queues[item.chain].commands().back())
         {
-            item.shares_scripts = self.shared.chains.is_some()
+            item.shares_scripts = self.shared.mode.is_chains()
                 && last.item.scripts().iter().any(|it| it.as_ptr() == script.as_ptr());
         }
         runs.count_in(&item);
@@ -238,9 +238,9 @@ impl Connection {
         let mut any = false;
         // Limit concurrent reads on a ring, where each key is a separate request that may return a
         // large value.
-        let width = if self.shared.chains.is_none() { self.window.width() } else { usize::MAX };
+        let width = if self.shared.mode.sends_by_key() { self.window.width() } else { usize::MAX };
         let mut reading = self.runs.queues.iter().filter(|queue| queue.is_reading()).count();
-        let spans_chains = self.runs.queues.len() > 1 && self.shared.chains.is_some();
+        let spans_chains = self.runs.queues.len() > 1 && self.shared.mode.is_chains();
         for chain in 0..self.runs.queues.len() {
             let held = if spans_chains { self.runs.first_held_message(chain) } else { None };
             let before = held.map_or(before, |held| held.min(before));
@@ -268,7 +268,7 @@ impl Connection {
         let items = queue.commands().range(..run.count).map(|queued| &*queued.item);
         let stored: usize = items.clone().map(|item| item.stored).sum();
         // A chain's reads are mostly local, so only their memory counts.
-        let free = if self.shared.chains.is_some() { ReadWindow::LARGE } else { 0 };
+        let free = if self.shared.mode.is_chains() { ReadWindow::LARGE } else { 0 };
         let expects = self.window.expects().max(Some(stored).filter(|stored| *stored > free));
         let mut scripts: Vec<Value> = Vec::new();
         for script in items.clone().flat_map(Item::scripts) {
@@ -278,8 +278,8 @@ impl Connection {
         }
         let (is_logged, began) = (options.reads.is_none(), self.began);
         let (room, deadline) = (room.filter(|_| !is_logged), self.service.deadline());
-        let of = if self.shared.ring.is_some() { 0 } else { chain };
-        if let Some(executor) = self.shared.executor().filter(|_| !options.is_brief) {
+        let of = if self.shared.mode.is_ring() { 0 } else { chain };
+        if let Some(executor) = self.shared.mode.executor().filter(|_| !options.is_brief) {
             let items = &mut items.map(|item| &item.bytes[..]);
             let request = executor.request(of, options, items, scripts, &mut self.runs.stamps);
             let (shared, executor) = (Arc::clone(&self.shared), executor.clone());
@@ -303,7 +303,7 @@ impl Connection {
             self.running.push(Box::pin(async move {
                 Finished::Room(chain, shared.budget.room(bytes, has_permit).await)
             }));
-        } else if let Some(executor) = self.shared.executor() {
+        } else if let Some(executor) = self.shared.mode.executor() {
             let items = &mut items.map(|item| &item.bytes[..]);
             let request = executor.request(of, options, items, scripts, &mut self.runs.stamps);
             let result = executor.submit(request);
@@ -364,7 +364,7 @@ impl Connection {
                     self.window.note(bytes.len(), self.shared.limits.operations);
                     let mut reply = item::reply(&answers, bytes);
                     if let (Reply::Error(text), Some(executor)) =
-                        (&mut reply, self.shared.executor())
+                        (&mut reply, self.shared.mode.executor())
                     {
                         executor.explain(text);
                     }
@@ -386,7 +386,7 @@ impl Connection {
     /// Learns from a command that was not executed. Returns whether it stays first in its queue, to
     /// be sent again as a large one.
     fn note_refusal(&mut self, chain: usize, answer: &Answer) -> bool {
-        let executor = self.shared.executor().filter(|executor| executor.limits().is_some());
+        let executor = self.shared.mode.executor().filter(|executor| executor.limits().is_some());
         let Some((executor, Queued { item, .. })) =
             executor.zip(self.runs.queues[chain].first_mut())
         else {
@@ -402,7 +402,7 @@ impl Connection {
 
     fn fail_run(&mut self, chain: usize, failure: Failure, began: Instant) {
         let is_late = failure != Failure::TooLarge;
-        if is_late && self.runs.queues[chain].is_reading() && self.shared.chains.is_none() {
+        if is_late && self.runs.queues[chain].is_reading() && self.shared.mode.sends_by_key() {
             self.window.note_failure();
         }
         for (command, failure) in self.runs.queues[chain].on_failure(failure) {
@@ -461,12 +461,14 @@ impl Connection {
     /// Splits an oversized command by key, or refuses it if it cannot be split.
     fn split(&mut self, chain: usize, command: Queued) {
         let Queued { slot, ref item, protocol } = command;
-        let split = if let Then::Split(spec, db, keys) = &item.then
-            && let Some((executor, kind)) = self.shared.executor().zip(Kind::of(spec.name()))
-        {
-            let parts = keys.iter().map(|key| (key.clone(), None)).collect();
-            Split::new(executor, kind, *db, item.reads.unwrap_or_default(), parts)
-        } else {
+        let Then::Split(spec, db, keys) = &item.then else {
+            return self.answer(command, TOO_LARGE);
+        };
+        let parts = keys.iter().map(|key| (key.clone(), None)).collect();
+        let reads = item.reads.unwrap_or_default();
+        let Some(split) = Kind::of(spec.name())
+            .and_then(|kind| Split::new(&self.shared.mode, kind, *db, reads, parts))
+        else {
             return self.answer(command, TOO_LARGE);
         };
         self.runs.count_out(item);

@@ -23,7 +23,7 @@ pub(in crate::resp) fn totals(shared: &Shared) -> [(&'static str, u64); 13] {
         ("acl_access_denied_cmd", load(commands)),
         ("acl_access_denied_key", load(keys)),
         ("acl_access_denied_channel", load(channels)),
-        ("expired_keys", shared.chains.as_ref().map_or(0, |executor| executor.node().expired())),
+        ("expired_keys", shared.mode.chains().map_or(0, |executor| executor.node().expired())),
         ("evicted_keys", 0),
     ]
 }

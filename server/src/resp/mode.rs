@@ -1,0 +1,54 @@
+//! Whether a server stands in front of chains, a ring or a custom `Service`.
+
+use super::executor::Executor;
+
+/// What executes a server's commands on keys.
+#[derive(Clone, Debug)]
+pub(super) enum Mode {
+    /// One or more chains, each with a log of its keys' writes.
+    Chains(Executor),
+    /// A ring, where each key is a separate register.
+    Ring(Executor),
+    /// A custom [`Service`](super::Service), which takes single-key operations.
+    Service,
+}
+
+impl Mode {
+    /// Returns the mode for a result of [`Service::chains`](super::Service::chains).
+    pub fn of(executor: Option<Executor>) -> Self {
+        match executor {
+            Some(executor) if executor.node().registers().is_some() => Mode::Ring(executor),
+            Some(executor) => Mode::Chains(executor),
+            None => Mode::Service,
+        }
+    }
+
+    /// Returns the executor of the chains or the ring.
+    pub fn executor(&self) -> Option<&Executor> {
+        match self {
+            Mode::Chains(executor) | Mode::Ring(executor) => Some(executor),
+            Mode::Service => None,
+        }
+    }
+
+    /// Returns the executor for features that only chains have.
+    pub fn chains(&self) -> Option<&Executor> {
+        match self {
+            Mode::Chains(executor) => Some(executor),
+            Mode::Ring(_) | Mode::Service => None,
+        }
+    }
+
+    pub fn is_chains(&self) -> bool {
+        matches!(self, Mode::Chains(_))
+    }
+
+    pub fn is_ring(&self) -> bool {
+        matches!(self, Mode::Ring(_))
+    }
+
+    /// Returns whether each key needs its own request, so that order is kept only for each key.
+    pub fn sends_by_key(&self) -> bool {
+        matches!(self, Mode::Ring(_) | Mode::Service)
+    }
+}
