@@ -66,10 +66,10 @@ pub(super) enum Finished {
     /// A single-key operation has completed. Holds its queue's index, its reply, and the number of
     /// bytes read.
     Operation(usize, Reply, usize),
-    /// A group of commands has completed. Holds the chain's index, the result, and the time it was
+    /// A group of commands has completed. Holds its queue's index, the result, and the time it was
     /// sent.
     Run(usize, RunResult, Instant),
-    /// Memory was reserved for the large replies to the next request to this chain. Holds `None` if
+    /// Memory was reserved for the large replies to the next request of this queue. Holds `None` if
     /// the cluster stalled instead.
     Room(usize, Option<Share>),
     /// The blocking command should be retried, or has timed out.
@@ -441,10 +441,10 @@ impl Connection {
                     self.held += weight;
                 }
             }
-            Finished::Run(chain, result, began) => self.take_run(chain, result, began),
-            Finished::Room(chain, room) => {
-                if !self.runs.give_room(chain, room) {
-                    self.refuse_unsent(chain);
+            Finished::Run(queue, result, began) => self.take_run(queue, result, began),
+            Finished::Room(queue, room) => {
+                if !self.runs.give_room(queue, room) {
+                    self.refuse_unsent(queue);
                 }
             }
             Finished::Woken => {
@@ -456,8 +456,8 @@ impl Connection {
             Finished::Switched(switches, gone) => self.publish_switches(&switches, gone),
             Finished::Permit(permit) => self.take_permit(permit),
             Finished::Intake(grant, asked) => self.take_intake(grant, asked),
-            Finished::Operation(chain, reply, fetched) => {
-                self.take_operation(chain, reply, fetched)
+            Finished::Operation(queue, reply, fetched) => {
+                self.take_operation(queue, reply, fetched)
             }
         }
     }

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 /// A command or transaction, encoded for execution by the replicas.
 pub(super) struct Item {
+    /// The chain that stores the command's keys, or 0 if the cluster has no chains.
     pub(super) chain: usize,
     /// On a ring, the key that the command operates on, if any.
     pub(super) key: Option<Key>,

@@ -5,7 +5,7 @@
 //! I/O.
 //!
 //! There is one command queue per chain. On a ring or with a custom `Service`, there is instead one
-//! queue per key with pending commands, and `chain` is the index of that queue.
+//! queue per key with pending commands. A queue's `number` is its index in [`Runs::queues`].
 
 use super::{Connection, Finished, Permit, SlotState};
 use crate::resp::Share;
@@ -40,7 +40,7 @@ const PART_BYTES: usize = 4 << 20;
 /// A connection's commands that are waiting to be sent to the cluster or are in flight.
 #[derive(Default)]
 pub(super) struct Runs {
-    /// The queue of each chain.
+    /// The queue of each chain, or of each key with pending commands.
     pub(super) queues: Vec<Queue<Queued>>,
     /// The memory reserved for the replies to a queue's next request, with the index of that queue.
     rooms: Vec<(usize, Share)>,
@@ -107,14 +107,14 @@ impl Runs {
         dropped.len()
     }
 
-    /// Returns the first command queued for `chain`.
-    pub(super) fn first(&self, chain: usize) -> Option<&Queued> {
-        self.queues[chain].commands().front()
+    /// Returns the first command of a queue.
+    pub(super) fn first(&self, number: usize) -> Option<&Queued> {
+        self.queues[number].commands().front()
     }
 
-    /// Replaces the encoded arguments of the first command queued for `chain`.
-    pub(super) fn rewrite_first(&mut self, chain: usize, bytes: Vec<u8>) {
-        if let Some(first) = self.queues[chain].first_mut() {
+    /// Replaces the encoded arguments of the first command of a queue.
+    pub(super) fn rewrite_first(&mut self, number: usize, bytes: Vec<u8>) {
+        if let Some(first) = self.queues[number].first_mut() {
             self.bytes = self.bytes - first.item.bytes.len() + bytes.len();
             first.item.bytes = bytes;
         }
@@ -122,14 +122,14 @@ impl Runs {
 
     /// Resumes a queue that was waiting to reserve memory for its replies. Returns whether the
     /// reservation succeeded.
-    pub(super) fn give_room(&mut self, chain: usize, room: Option<Share>) -> bool {
-        self.queues[chain].on_returned();
-        room.map(|room| self.rooms.push((chain, room))).is_some()
+    pub(super) fn give_room(&mut self, number: usize, room: Option<Share>) -> bool {
+        self.queues[number].on_returned();
+        room.map(|room| self.rooms.push((number, room))).is_some()
     }
 
     /// Frees the memory that is reserved for empty queues.
     pub(super) fn release_rooms(&mut self) {
-        self.rooms.retain(|(chain, _)| !self.queues[*chain].commands().is_empty());
+        self.rooms.retain(|(number, _)| !self.queues[*number].commands().is_empty());
     }
 
     /// Returns the index of the queue that holds commands on `item`'s key, or else of an unused
@@ -201,30 +201,31 @@ fn next_run(queue: &Queue<Queued>, before: u64) -> Option<(queue::Run, RunOption
 }
 
 impl Connection {
-    /// Queues a command, or one part of a split command, for its chain. The reply goes to `slot`.
+    /// Queues a command, or one part of a split command. The reply goes to `slot`.
     pub(super) fn enqueue(&mut self, slot: u64, mut item: Box<Item>) {
-        if self.shared.mode.sends_by_key() {
-            item.chain = self.runs.queue_of_key(&item);
-        }
+        let number = if self.shared.mode.sends_by_key() {
+            self.runs.queue_of_key(&item)
+        } else {
+            item.chain
+        };
         self.prepare_to_block(&item);
         if let Some(tracking) = &self.settings.tracking {
             tracking.prepare(slot, &mut item);
         }
         let (runs, protocol) = (&mut self.runs, self.client.protocol());
-        if runs.queues.len() <= item.chain {
-            runs.queues.resize_with(item.chain + 1, || Queue::new(Rules::default()));
+        if runs.queues.len() <= number {
+            runs.queues.resize_with(number + 1, || Queue::new(Rules::default()));
         }
-        if let ([script], Some(last)) = (item.scripts(), runs.queues[item.chain].commands().back())
-        {
+        if let ([script], Some(last)) = (item.scripts(), runs.queues[number].commands().back()) {
             item.shares_scripts = self.shared.mode.is_chains()
                 && last.item.scripts().iter().any(|it| it.as_ptr() == script.as_ptr());
         }
         runs.count_in(&item);
         runs.is_held_up = item.holds_up();
-        runs.queues[item.chain].push(Queued { slot, item, protocol });
+        runs.queues[number].push(Queued { slot, item, protocol });
     }
 
-    /// Sends the next group of commands to each chain that has no request in flight. Returns
+    /// Sends the next group of commands from each queue that has no request in flight. Returns
     /// whether it sent anything.
     pub(super) fn send_runs(&mut self) -> bool {
         if self.runs.is_empty() {
@@ -241,28 +242,28 @@ impl Connection {
         let width = if self.shared.mode.sends_by_key() { self.window.width() } else { usize::MAX };
         let mut reading = self.runs.queues.iter().filter(|queue| queue.is_reading()).count();
         let spans_chains = self.runs.queues.len() > 1 && self.shared.mode.is_chains();
-        for chain in 0..self.runs.queues.len() {
-            let held = if spans_chains { self.runs.first_held_message(chain) } else { None };
+        for number in 0..self.runs.queues.len() {
+            let held = if spans_chains { self.runs.first_held_message(number) } else { None };
             let before = held.map_or(before, |held| held.min(before));
-            if self.send_run(chain, before, reading < width) {
+            if self.send_run(number, before, reading < width) {
                 (any, reading) =
-                    (true, reading + usize::from(self.runs.queues[chain].is_reading()));
+                    (true, reading + usize::from(self.runs.queues[number].is_reading()));
             }
         }
         any
     }
 
-    fn send_run(&mut self, chain: usize, before: u64, may_read: bool) -> bool {
-        let room = self.runs.rooms.iter().position(|(of, _)| *of == chain);
+    fn send_run(&mut self, number: usize, before: u64, may_read: bool) -> bool {
+        let room = self.runs.rooms.iter().position(|(of, _)| *of == number);
         let room = room.map(|index| self.runs.rooms.swap_remove(index).1);
-        let queue = &self.runs.queues[chain];
+        let queue = &self.runs.queues[number];
         let may_leave =
             |options: &RunOptions| may_read || room.is_some() || options.reads.is_none();
         let Some((run, options)) = next_run(queue, before).filter(|(_, it)| may_leave(it)) else {
             return false;
         };
         if self.pipeline.sheds() {
-            self.refuse_unsent(chain);
+            self.refuse_unsent(number);
             return true;
         }
         let items = queue.commands().range(..run.count).map(|queued| &*queued.item);
@@ -278,10 +279,10 @@ impl Connection {
         }
         let (is_logged, began) = (options.reads.is_none(), self.began);
         let (room, deadline) = (room.filter(|_| !is_logged), self.service.deadline());
-        let of = if self.shared.mode.is_ring() { 0 } else { chain };
+        let chain = queue.commands()[0].item.chain;
         if let Some(executor) = self.shared.mode.executor().filter(|_| !options.is_brief) {
             let items = &mut items.map(|item| &item.bytes[..]);
-            let request = executor.request(of, options, items, scripts, &mut self.runs.stamps);
+            let request = executor.request(chain, options, items, scripts, &mut self.runs.stamps);
             let (shared, executor) = (Arc::clone(&self.shared), executor.clone());
             let mut timeouts = Timeouts::default();
             if let Some(blocking) = self.blocking.as_ref().filter(|_| run.is_persistent) {
@@ -294,18 +295,18 @@ impl Connection {
             self.running.push_operation(Box::pin(async move {
                 let result =
                     shared.large.run(&shared.budget, &executor, request, began, timeouts).await;
-                Finished::Run(chain, result, began)
+                Finished::Run(number, result, began)
             }));
         } else if let Some(bytes) = expects.filter(|_| !is_logged && room.is_none()) {
             // Reserve memory first, so that only a few reads with large replies are in flight.
             let (shared, has_permit) =
                 (Arc::clone(&self.shared), matches!(self.permit, Permit::Held(..)));
             self.running.push(Box::pin(async move {
-                Finished::Room(chain, shared.budget.room(bytes, has_permit).await)
+                Finished::Room(number, shared.budget.room(bytes, has_permit).await)
             }));
         } else if let Some(executor) = self.shared.mode.executor() {
             let items = &mut items.map(|item| &item.bytes[..]);
-            let request = executor.request(of, options, items, scripts, &mut self.runs.stamps);
+            let request = executor.request(chain, options, items, scripts, &mut self.runs.stamps);
             let result = executor.submit(request);
             let blocking = self.blocking.as_ref().filter(|_| run.is_persistent);
             let abandoned = blocking.map(|blocking| blocking.abandoned(deadline));
@@ -319,7 +320,7 @@ impl Connection {
                     },
                 };
                 room.into_iter().for_each(|room| room.leave(result.is_ok(), deadline));
-                Finished::Run(chain, result, began)
+                Finished::Run(number, result, began)
             }));
         } else if let Some(operation) = &queue.commands()[0].item.operation {
             let result = operation.start();
@@ -327,35 +328,35 @@ impl Connection {
                 let result = result.await;
                 room.into_iter().for_each(|room| room.leave(result.is_ok(), deadline));
                 match result {
-                    Ok((reply, fetched)) => Finished::Operation(chain, reply, fetched),
-                    Err(failure) => Finished::Run(chain, Err(failure), began),
+                    Ok((reply, fetched)) => Finished::Operation(number, reply, fetched),
+                    Err(failure) => Finished::Run(number, Err(failure), began),
                 }
             }));
         }
-        self.runs.queues[chain].on_sent(run);
+        self.runs.queues[number].on_sent(run);
         true
     }
 
-    /// Handles the result of the group of commands that was sent to `chain` at `began`.
-    pub(super) fn take_run(&mut self, chain: usize, result: RunResult, began: Instant) {
+    /// Handles the result of the group of commands that was sent from a queue at `began`.
+    pub(super) fn take_run(&mut self, number: usize, result: RunResult, began: Instant) {
         let answers = match result {
             Ok(answers) => answers,
-            Err(failure) => return self.fail_run(chain, failure, began),
+            Err(failure) => return self.fail_run(number, failure, began),
         };
         self.pipeline.has_progressed = true;
-        for answer in Answers::new(&answers).take(self.runs.queues[chain].on_returned()) {
-            if !matches!(answer, Answer::Reply(_)) && self.note_refusal(chain, &answer) {
+        for answer in Answers::new(&answers).take(self.runs.queues[number].on_returned()) {
+            if !matches!(answer, Answer::Reply(_)) && self.note_refusal(number, &answer) {
                 break;
             }
             // A blocking command that keeps waiting counts as blocked, regardless of the replica's
             // answer.
             let kind = match &answer {
-                _ if self.goes_on_waiting(chain, &answer) => queue::Answer::Blocked,
+                _ if self.goes_on_waiting(number, &answer) => queue::Answer::Blocked,
                 Answer::Reply(_) | Answer::Watched(_) | Answer::Blocked(_) => queue::Answer::Reply,
                 Answer::NeedsWrite => queue::Answer::NeedsWrite,
                 _ => queue::Answer::TooLarge,
             };
-            let Some(command) = self.runs.queues[chain].on_answer(kind) else { break };
+            let Some(command) = self.runs.queues[number].on_answer(kind) else { break };
             let reply = match answer {
                 Answer::Reply(bytes) => {
                     if bytes.starts_with(b"-") && !command.item.scripts().is_empty() {
@@ -377,7 +378,7 @@ impl Connection {
                     Reply::OK
                 }
                 Answer::Blocked(blocked) => Reply::encoded(blocked.on_timeout),
-                _ => return self.split(chain, command),
+                _ => return self.split(number, command),
             };
             self.answer(command, reply);
         }
@@ -385,10 +386,10 @@ impl Connection {
 
     /// Learns from a command that was not executed. Returns whether it stays first in its queue, to
     /// be sent again as a large one.
-    fn note_refusal(&mut self, chain: usize, answer: &Answer) -> bool {
+    fn note_refusal(&mut self, number: usize, answer: &Answer) -> bool {
         let executor = self.shared.mode.executor().filter(|executor| executor.limits().is_some());
         let Some((executor, Queued { item, .. })) =
-            executor.zip(self.runs.queues[chain].first_mut())
+            executor.zip(self.runs.queues[number].first_mut())
         else {
             return false;
         };
@@ -400,26 +401,26 @@ impl Connection {
         *answer == Answer::TooLarge && !std::mem::replace(&mut item.is_large, true)
     }
 
-    fn fail_run(&mut self, chain: usize, failure: Failure, began: Instant) {
+    fn fail_run(&mut self, number: usize, failure: Failure, began: Instant) {
         let is_late = failure != Failure::TooLarge;
-        if is_late && self.runs.queues[chain].is_reading() && self.shared.mode.sends_by_key() {
+        if is_late && self.runs.queues[number].is_reading() && self.shared.mode.sends_by_key() {
             self.window.note_failure();
         }
-        for (command, failure) in self.runs.queues[chain].on_failure(failure) {
+        for (command, failure) in self.runs.queues[number].on_failure(failure) {
             self.answer(command, item::failed(failure, true));
         }
         if is_late && self.note_failure(began) {
-            self.refuse_unsent(chain);
+            self.refuse_unsent(number);
             self.leave_if_cut_off();
         }
     }
 
     /// Handles the reply to a single operation, which has read `fetched` bytes.
-    pub(super) fn take_operation(&mut self, chain: usize, reply: Reply, fetched: usize) {
+    pub(super) fn take_operation(&mut self, number: usize, reply: Reply, fetched: usize) {
         self.pipeline.has_progressed = true;
         self.window.note(fetched, self.shared.limits.operations);
-        self.runs.queues[chain].on_returned();
-        if let Some(command) = self.runs.queues[chain].on_answer(queue::Answer::Reply) {
+        self.runs.queues[number].on_returned();
+        if let Some(command) = self.runs.queues[number].on_answer(queue::Answer::Reply) {
             self.answer(command, reply);
         }
     }
@@ -450,16 +451,16 @@ impl Connection {
         }
     }
 
-    /// Refuses all commands for a chain that are not in flight.
-    pub(super) fn refuse_unsent(&mut self, chain: usize) {
-        let queue = &mut self.runs.queues[chain];
+    /// Refuses all commands of a queue that are not in flight.
+    pub(super) fn refuse_unsent(&mut self, number: usize) {
+        let queue = &mut self.runs.queues[number];
         for command in queue.withdraw(0..queue.commands().len()) {
             self.answer(command, UNAVAILABLE);
         }
     }
 
     /// Splits an oversized command by key, or refuses it if it cannot be split.
-    fn split(&mut self, chain: usize, command: Queued) {
+    fn split(&mut self, number: usize, command: Queued) {
         let Queued { slot, ref item, protocol } = command;
         let Then::Split(spec, db, keys) = &item.then else {
             return self.answer(command, TOO_LARGE);
@@ -476,6 +477,6 @@ impl Connection {
         // queued.
         let parts = self.gather(slot, split).inspect(|item| self.runs.count_in(item));
         let parts = parts.map(|item| Queued { slot, item: Box::new(item), protocol }).collect();
-        self.runs.queues[chain].push_parts(parts);
+        self.runs.queues[number].push_parts(parts);
     }
 }
