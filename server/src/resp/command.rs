@@ -13,6 +13,7 @@ use super::client::Client;
 use super::events::Start;
 use super::executor::Executor;
 use super::item::Item;
+use super::secrets::Secrets;
 use super::service::DynService;
 use super::settings::Settings;
 use super::shared::Shared;
@@ -53,11 +54,31 @@ pub(super) struct Command {
     pub(super) arguments: &'static [Argument],
     /// The subcommands of a container such as `CLIENT`.
     pub(super) subcommands: &'static [Command],
+    /// What happens to the command after `MULTI`.
+    pub(super) in_multi: InMulti,
+    /// What `MONITOR` and the slow log must not show. It covers the subcommands too.
+    pub(super) secrets: Secrets,
+    /// Whether the handler only copies its argument into the reply, so that it may be long.
+    pub(super) echoes: bool,
+    /// Whether a ring refuses the command.
+    pub(super) needs_chain: bool,
+    /// Whether `CLIENT CACHING` lasts through the command and its subcommands.
+    pub(super) keeps_caching: bool,
     /// The definition of the command, if replicas execute it. It overrides `flags.words`,
     /// `arguments` and `differs`, and determines the keys and rights that depend on the arguments.
     pub(super) spec: Option<&'static Spec>,
     /// The handler, called after the arity and rights were checked.
     pub(super) run: fn(&mut Call<'_>) -> CommandResult,
+}
+
+/// What happens to a command after `MULTI`.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum InMulti {
+    Queued,
+    /// It runs at once.
+    Immediate,
+    /// It is refused, and so is the transaction.
+    Refused,
 }
 
 /// Which arguments of a command are channels.
@@ -176,6 +197,11 @@ impl Command {
         differs: None,
         arguments: &[],
         subcommands: &[],
+        in_multi: InMulti::Queued,
+        secrets: Secrets::None,
+        echoes: false,
+        needs_chain: false,
+        keeps_caching: false,
         spec: None,
         run: |call| Ok(Action::Reply(call.command.help())),
     };
@@ -300,15 +326,14 @@ impl<'a> Call<'a> {
 
     /// Limits the argument lengths of commands that the server answers itself, because their
     /// handlers copy, hash and convert arguments without yielding. Data commands have their own
-    /// checks, and `ECHO` and `PING` only copy the argument into the reply.
+    /// checks.
     fn check_lengths(&self) -> Result<(), Reply> {
         if self.row.spec.is_none_or(|spec| spec.may_block()) {
             self.check_own_bounds()?;
         }
-        let Command { spec: None, keys: (0, ..), name, .. } = *self.row else { return Ok(()) };
-        if matches!(name, "ECHO" | "PING") {
+        let Command { spec: None, keys: (0, ..), echoes: false, .. } = *self.row else {
             return Ok(());
-        }
+        };
         self.words.iter().try_for_each(|word| words::check_length("argument", word, VALUE_BYTES))
     }
 

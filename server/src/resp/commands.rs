@@ -40,7 +40,7 @@ mod wait;
 mod tests;
 
 use super::command::{Command, Table};
-use chainring_commands::{Spec, register};
+use chainring_commands::Spec;
 use std::sync::LazyLock;
 
 /// The commands that every server answers by itself.
@@ -106,12 +106,7 @@ pub(super) static OF_CHAINS: LazyLock<Table> = LazyLock::new(|| {
 
 /// The command table of a node in a ring.
 pub(super) static OF_RING: LazyLock<Table> = LazyLock::new(|| {
-    let (commands, lacking) = OF_CHAINS.commands.iter().copied().partition(|command| {
-        let is_common = COMMANDS.iter().any(|common| common.name == command.name);
-        // Libraries send `SUNSUBSCRIBE` to clean up any connection.
-        let needs_messages = matches!(command.name, "SSUBSCRIBE" | "PUBSUB");
-        is_common || command.spec.map_or(!needs_messages, register::takes)
-    });
+    let (commands, lacking) = OF_CHAINS.commands.iter().copied().partition(|it| !it.needs_chain);
     Table::new(commands, lacking, transaction::queue)
 });
 

@@ -664,7 +664,8 @@ impl Connection {
             self.settings.replies = Replies::On;
         }
         if let Some(tracking) = &mut self.settings.tracking {
-            tracking.begin(words[0], self.settings.transaction.steps.is_some());
+            let keeps_caching = self.table.find(words[0]).is_some_and(|it| it.keeps_caching);
+            tracking.begin(keeps_caching, self.settings.transaction.steps.is_some());
         }
         let mut call = Call {
             command: &Command::NEW,

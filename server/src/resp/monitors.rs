@@ -2,6 +2,7 @@
 
 use super::client::Client;
 use super::pushes::Push;
+use super::secrets::Secrets;
 use super::users::Rights;
 use super::wire::Words;
 use crate::mutex::lock;
@@ -41,14 +42,19 @@ impl Monitors {
         self.has_clients.load(Relaxed)
     }
 
-    /// Shows a command of `sender`, whose reply has the number `reply`. A command that `is_hidden`
-    /// makes no line.
+    /// Shows a command of `sender`, whose reply has the number `reply`. A hidden command is `None`,
+    /// and makes no line.
     #[cold]
-    pub fn show(&self, (sender, reply): (&Client, u64), db: u8, words: &Words, is_hidden: bool) {
-        let line = (!is_hidden).then(|| {
+    pub fn show(
+        &self,
+        (sender, reply): (&Client, u64),
+        db: u8,
+        command: Option<(&Words, Secrets)>,
+    ) {
+        let line = command.map(|(words, secrets)| {
             let now = UNIX_EPOCH.elapsed().unwrap_or_default();
             let (time, micros, peer) = (now.as_secs(), now.subsec_micros(), sender.peer);
-            let line = format!("+{time}.{micros:06} [{db} {peer}]{}\r\n", quoted(words));
+            let line = format!("+{time}.{micros:06} [{db} {peer}]{}\r\n", quoted(words, secrets));
             Bytes::from(line.as_bytes())
         });
         for (client, start) in &mut *self.clients() {
@@ -75,16 +81,16 @@ impl Drop for Monitoring {
 }
 
 /// Quotes a command's words, each behind a space, and hides the credentials.
-fn quoted(words: &Words<'_>) -> String {
-    let is = |word: &[u8], name: &str| word.eq_ignore_ascii_case(name.as_bytes());
+fn quoted(words: &Words<'_>, secrets: Secrets) -> String {
     let mut line = String::new();
     for (at, word) in words.iter().enumerate() {
         if line.len() >= LINE_BYTES {
             return format!("{line} \"... ({} more arguments)\"", words.len() - at);
         }
         // A mistyped `HELLO` can have its password anywhere.
-        let is_plain = at == 1 && word.len() == 1 || at == 2 && is(word, "auth");
-        let is_secret = at > 0 && (is(words[0], "auth") || is(words[0], "hello") && !is_plain);
+        let is_plain = at == 1 && word.len() == 1 || at == 2 && word.eq_ignore_ascii_case(b"auth");
+        let is_secret = at > 0
+            && (secrets == Secrets::Arguments || secrets == Secrets::AuthOption && !is_plain);
         let mut rest = if is_secret { b"(redacted)".iter() } else { word.iter() };
         line += " \"";
         while line.len() < LINE_BYTES
@@ -108,14 +114,16 @@ fn quoted(words: &Words<'_>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::resp::commands::OF_CHAINS;
 
     #[test]
     fn a_line_is_bounded_and_has_no_password() {
-        let long = quoted(&[b"SET", &vec![b'x'; 2 * LINE_BYTES], b"v"]);
+        let long = quoted(&[b"SET", &vec![b'x'; 2 * LINE_BYTES], b"v"], Secrets::None);
         assert_eq!(&long[LINE_BYTES..], r#"... (65544 more bytes)" "... (1 more arguments)""#);
         for line in ["auth secret", "AUTH a secret", "hello 3 auth a secret", "HELLO secret"] {
             let words = Vec::from_iter(line.split(' ').map(str::as_bytes));
-            assert!(quoted(&words).ends_with(r#" "(redacted)""#), "{line}");
+            let secrets = OF_CHAINS.find(words[0]).unwrap().secrets;
+            assert!(quoted(&words, secrets).ends_with(r#" "(redacted)""#), "{line}");
         }
     }
 }

@@ -76,9 +76,9 @@ impl Tracking {
     }
 
     /// Begins a command. `CLIENT CACHING` lasts through `CLIENT` commands and a transaction.
-    pub fn begin(&mut self, name: &[u8], is_in_transaction: bool) {
+    pub fn begin(&mut self, keeps_caching: bool, is_in_transaction: bool) {
         self.is_excepted &= self.stays_excepted || is_in_transaction;
-        self.stays_excepted = name.eq_ignore_ascii_case(b"client");
+        self.stays_excepted = keeps_caching;
     }
 
     /// Tracks the reads of an item before it is sent. Its reply has the number `reply`.

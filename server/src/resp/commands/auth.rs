@@ -5,9 +5,10 @@
 //! of a pipeline is allowed.
 
 use crate::resp::client::Client;
-use crate::resp::command::{Action, Call, Command, CommandResult, OPEN};
+use crate::resp::command::{Action, Call, Command, CommandResult, InMulti, OPEN};
 use crate::resp::guard::{Authenticator, CacheLookup};
 use crate::resp::password::LONGEST;
+use crate::resp::secrets::Secrets;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::DEFAULT;
 use crate::resp::words::SYNTAX;
@@ -19,6 +20,8 @@ pub(super) const AUTH: Command = Command {
     arity: -2,
     flags: OPEN,
     group: "connection",
+    in_multi: InMulti::Refused,
+    secrets: Secrets::Arguments,
     summary: "Logs in as a user of the cluster file; `default` if no name is given.",
     differs: Some((
         "AUTH, HELLO AUTH",

@@ -3,6 +3,7 @@
 use super::backup::BACKUP;
 use crate::resp::MembershipRequest;
 use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
+use crate::resp::secrets::Secrets;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::words::{NO_NODE, NOT_AN_INTEGER};
 use chainring_commands::Reply;
@@ -12,6 +13,7 @@ const ROW: Command = Command { flags: LOCAL, group: "server", ..Command::NEW };
 pub(super) const CHAINRING: Command = Command {
     name: "CHAINRING",
     arity: -2,
+    secrets: Secrets::Settings,
     summary: "Commands specific to Chainring.",
     subcommands: &[
         STATUS,

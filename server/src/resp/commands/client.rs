@@ -2,7 +2,7 @@
 
 use super::tracking::{CACHING, GETREDIR, TRACKING, TRACKINGINFO};
 use crate::resp::client::{Filter, client_name};
-use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
+use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, InMulti, LOCAL};
 use crate::resp::events::Unblock;
 use crate::resp::settings::Replies;
 use crate::resp::syntax::{Argument, Kind};
@@ -17,6 +17,7 @@ pub(super) const CLIENT: Command = Command {
     name: "CLIENT",
     arity: -2,
     since: "2.4.0",
+    keeps_caching: true,
     summary: "Inspects and manages the connections of this node.",
     subcommands: &[
         CACHING,
@@ -142,6 +143,7 @@ const REPLY: Command = Command {
     name: "REPLY",
     arity: 3,
     since: "3.2.0",
+    in_multi: InMulti::Immediate,
     summary: "Turns the connection's replies on or off, or skips the next one.",
     arguments: &[Argument::new("ON|OFF|SKIP", Kind::Text)],
     run: |call| {

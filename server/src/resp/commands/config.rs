@@ -4,6 +4,7 @@ use crate::resp::backend::encoded;
 use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
 use crate::resp::executor::{Executor, MemoryLimit};
 use crate::resp::item::{Item, content};
+use crate::resp::secrets::Secrets;
 use crate::resp::shared::Shared;
 use crate::resp::stats::SlowLog;
 use crate::resp::syntax::{Argument, Kind};
@@ -20,6 +21,7 @@ const ROW: Command = Command { flags: LOCAL, group: "server", since: "2.0.0", ..
 pub(super) const CONFIG: Command = Command {
     name: "CONFIG",
     arity: -2,
+    secrets: Secrets::Settings,
     summary: "Settings.",
     differs: Some((
         "CONFIG",

@@ -13,7 +13,7 @@ use crate::resp::split::{self, Kind, Split};
 use crate::resp::users::Rights;
 use crate::resp::words::{NO_NODE, check_length};
 use chainring_commands::limits::{KEY_BYTES, VALUE_BYTES};
-use chainring_commands::{MessageKind, Reply, Spec, main_row};
+use chainring_commands::{MessageKind, Reply, Spec, main_row, register};
 use chainring_model::chain::Reads;
 use chainring_model::kv::Key;
 use std::iter::once;
@@ -52,6 +52,7 @@ pub(super) fn row(spec: &'static Spec) -> Command {
         group: spec.group(),
         since: spec.since(),
         summary: spec.summary(),
+        needs_chain: !register::takes(spec),
         spec: Some(spec),
         run: match spec.name() {
             "function|kill" => script::kill,

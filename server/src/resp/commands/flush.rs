@@ -36,7 +36,7 @@ pub(super) const FLUSHALL: Command = Command {
          limits of one command",
     )),
     arguments: &[FLUSH_MODE],
-    run: start,
+    run: |call| start(call, None),
     ..Command::NEW
 };
 
@@ -47,7 +47,7 @@ pub(super) const FLUSHDB: Command = Command {
     group: "server",
     summary: "The same as FLUSHALL, for the current database.",
     arguments: &[FLUSH_MODE],
-    run: start,
+    run: |call| start(call, Some(call.settings.db)),
     ..Command::NEW
 };
 
@@ -79,11 +79,11 @@ pub(super) fn is_flush_mode(words: &Words<'_>) -> bool {
     words.len() <= 1 && words.iter().all(|how| is_known(how))
 }
 
-fn start(call: &mut Call<'_>) -> CommandResult {
+/// Flushes database `db`, or all databases if `None`.
+fn start(call: &Call<'_>, db: Option<u8>) -> CommandResult {
     if !is_flush_mode(&call.words[1..]) {
         return Err(SYNTAX);
     }
-    let db = (call.command.name == FLUSHDB.name).then_some(call.settings.db);
     Action::exclusive(move |service, shared| async move {
         match &shared.mode {
             Mode::Chains(executor) => flush_chains(executor, db).await,

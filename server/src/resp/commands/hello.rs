@@ -2,7 +2,8 @@
 
 use super::auth::Login;
 use crate::resp::client::{Client, client_name};
-use crate::resp::command::{Action, Call, Command, CommandResult, OPEN};
+use crate::resp::command::{Action, Call, Command, CommandResult, InMulti, OPEN};
+use crate::resp::secrets::Secrets;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
 use crate::resp::wire::{Protocol, Words};
@@ -15,6 +16,8 @@ pub(super) const HELLO: Command = Command {
     flags: OPEN,
     group: "connection",
     since: "6.0.0",
+    in_multi: InMulti::Refused,
+    secrets: Secrets::AuthOption,
     summary: "Switches to RESP2 or RESP3 and returns information about the server.",
     differs: Some((
         "HELLO",

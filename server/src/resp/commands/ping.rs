@@ -13,6 +13,7 @@ pub(super) const PING: Command = Command {
     arity: -1,
     flags: Flags::new(&["fast"], Rights::LOGIN),
     group: "connection",
+    echoes: true,
     summary: "Returns `PONG`, or the message. A node that cannot reach a majority returns a \
         `MASTERDOWN` error, unless the connection has `read-policy eventual`.",
     arguments: &[Argument::new("message", Kind::Text).optional()],
@@ -25,6 +26,7 @@ pub(super) const ECHO: Command = Command {
     arity: 2,
     flags: LOCAL,
     group: "connection",
+    echoes: true,
     summary: "Returns the message.",
     arguments: &[Argument::new("message", Kind::Text)],
     run: |call| Ok(Action::Reply(Reply::bulk(call.words[1]))),

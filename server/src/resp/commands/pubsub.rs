@@ -21,6 +21,7 @@ const ROW: Command = Command {
 pub(super) const PUBSUB: Command = Command {
     name: "PUBSUB",
     flags: LOCAL,
+    needs_chain: true,
     summary: "Describes the subscriptions at all nodes.",
     subcommands: &[CHANNELS, NUMSUB, NUMPAT, SHARDCHANNELS, SHARDNUMSUB, HELP],
     ..ROW

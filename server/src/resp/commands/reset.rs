@@ -1,6 +1,6 @@
 //! `RESET`: restores the connection's initial state.
 
-use crate::resp::command::{Action, Call, Command, CommandResult, OPEN};
+use crate::resp::command::{Action, Call, Command, CommandResult, InMulti, OPEN};
 use crate::resp::settings::Settings;
 use chainring_commands::Reply;
 use std::borrow::Cow;
@@ -11,6 +11,7 @@ pub(super) const RESET: Command = Command {
     flags: OPEN,
     group: "connection",
     since: "6.2.0",
+    in_multi: InMulti::Immediate,
     summary: "Clears the connection's name, user, transaction, subscriptions, tracking and \
         monitoring, and switches back to RESP2 and database 0.",
     run: reset,

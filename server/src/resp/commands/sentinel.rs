@@ -16,6 +16,7 @@
 use crate::address::Address;
 use crate::resp::command::{Action, Call, Command, CommandResult, HELP, LOCAL};
 use crate::resp::info_cache;
+use crate::resp::secrets::Secrets;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::words::printable;
 use chainring_commands::Reply;
@@ -25,6 +26,7 @@ const ROW: Command = Command { flags: LOCAL, group: "sentinel", since: "2.8.4", 
 pub(super) const SENTINEL: Command = Command {
     name: "SENTINEL",
     arity: -2,
+    secrets: Secrets::Settings,
     summary: "Lets client libraries find a live node. Each node is its own sentinel and reports \
         itself as the master, for any master name.",
     differs: Some((

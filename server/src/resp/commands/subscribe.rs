@@ -13,7 +13,7 @@
 //! new one would miss none.
 
 use crate::resp::command::{
-    ALL_KEYS, Action, Call, Change, Channels, Command, CommandResult, Flags,
+    ALL_KEYS, Action, Call, Change, Channels, Command, CommandResult, Flags, InMulti,
 };
 use crate::resp::events::Start;
 use crate::resp::executor::Executor;
@@ -36,6 +36,7 @@ pub(super) const SUBSCRIBE: Command = Command {
     channels: Channels::From(1),
     group: "pubsub",
     since: "2.0.0",
+    in_multi: InMulti::Refused,
     summary: "Subscribes to channels. While the connection stays open, it gets every message \
         once, in the order of the log.",
     differs: Some((
@@ -63,6 +64,7 @@ pub(super) const SSUBSCRIBE: Command = Command {
     name: "SSUBSCRIBE",
     keys: ALL_KEYS,
     since: "7.0.0",
+    needs_chain: true,
     summary: "Like SUBSCRIBE, for the messages of SPUBLISH.",
     differs: None,
     run: |call| start(call, Topic::Shard, |call, from| subscribe(call, Topic::Shard, from)),
@@ -73,6 +75,7 @@ pub(super) const UNSUBSCRIBE: Command = Command {
     name: "UNSUBSCRIBE",
     channels: Channels::None,
     arity: -1,
+    in_multi: InMulti::Queued,
     summary: "Unsubscribes from the given channels, or from all.",
     differs: None,
     arguments: &[CHANNEL.optional().many()],
@@ -88,6 +91,7 @@ pub(super) const PUNSUBSCRIBE: Command = Command {
     ..UNSUBSCRIBE
 };
 
+/// A ring accepts it too, since libraries send it to clean up any connection.
 pub(super) const SUNSUBSCRIBE: Command = Command {
     name: "SUNSUBSCRIBE",
     keys: ALL_KEYS,

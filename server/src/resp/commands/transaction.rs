@@ -7,7 +7,7 @@
 //! not hold up the node's other clients.
 
 use super::{executed, function, script};
-use crate::resp::command::{ALL_KEYS, Action, Call, Command, CommandResult, Flags, LOCAL};
+use crate::resp::command::{ALL_KEYS, Action, Call, Command, CommandResult, Flags, InMulti, LOCAL};
 use crate::resp::executor::Executor;
 use crate::resp::item::{Item, TOO_LARGE, Then, check_size};
 use crate::resp::peers::scripts::Scripts;
@@ -33,6 +33,7 @@ const ROW: Command = Command { flags: LOCAL, group: "transactions", ..Command::N
 pub(super) const MULTI: Command = Command {
     name: "MULTI",
     since: "1.2.0",
+    in_multi: InMulti::Immediate,
     summary: "Begins a transaction: the commands up to EXEC are queued.",
     differs: Some((
         "MULTI",
@@ -53,6 +54,7 @@ pub(super) const MULTI: Command = Command {
 pub(super) const EXEC: Command = Command {
     name: "EXEC",
     since: "1.2.0",
+    in_multi: InMulti::Immediate,
     summary: "Executes the queued commands atomically, unless a watched key has changed.",
     run: exec,
     ..ROW
@@ -61,6 +63,7 @@ pub(super) const EXEC: Command = Command {
 pub(super) const DISCARD: Command = Command {
     name: "DISCARD",
     since: "2.0.0",
+    in_multi: InMulti::Immediate,
     summary: "Drops the queued commands, and stops watching keys.",
     run: |call| match call.settings.transaction.steps {
         Some(_) => forget(call),
@@ -75,6 +78,7 @@ pub(super) const WATCH: Command = Command {
     flags: Flags::new(LOCAL.words, Rights::READ),
     keys: ALL_KEYS,
     since: "2.2.0",
+    in_multi: InMulti::Immediate,
     summary: "Makes the next EXEC abort if one of the keys changes or expires until then.",
     differs: Some((
         "WATCH",
@@ -94,9 +98,6 @@ pub(super) const UNWATCH: Command = Command {
     ..ROW
 };
 
-/// The commands that run at once after `MULTI` instead of being queued. The last is `CLIENT REPLY`.
-const IMMEDIATE: [&str; 7] = ["MULTI", "EXEC", "DISCARD", "WATCH", "QUIT", "RESET", "REPLY"];
-
 /// The size of a transaction from which its commands are encoded as they arrive.
 const LONG_BYTES: usize = 256 << 10;
 
@@ -111,10 +112,7 @@ const NOT_INSIDE: Reply = Reply::error("ERR Command not allowed inside a transac
 pub(super) fn queue(call: &mut Call<'_>) -> Option<Reply> {
     call.settings.transaction.steps.as_ref()?;
     let checked = check(call);
-    // Use the subcommand's name only for `CLIENT`, so that `SLOWLOG RESET` is not mistaken for
-    // `RESET`.
-    let name = if call.command.name == "CLIENT" { call.row.name } else { call.command.name };
-    if checked.is_ok() && IMMEDIATE.contains(&name) {
+    if checked.is_ok() && call.row.in_multi == InMulti::Immediate {
         return None;
     }
     let transaction = &mut call.settings.transaction;
@@ -187,7 +185,7 @@ fn encode(
 /// execute it.
 fn check(call: &mut Call<'_>) -> Result<Option<&'static Spec>, Reply> {
     call.resolve()?;
-    if ["SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "AUTH", "HELLO"].contains(&call.command.name) {
+    if call.row.in_multi == InMulti::Refused {
         return Err(NOT_INSIDE);
     }
     let Some(spec) = call.row.spec.or_else(|| step(call.words)) else { return Ok(None) };

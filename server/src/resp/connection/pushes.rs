@@ -4,6 +4,7 @@ use super::Connection;
 use crate::resp::command::Call;
 use crate::resp::monitors;
 use crate::resp::pushes::{Keys, Push};
+use crate::resp::secrets::Secrets;
 use crate::resp::wire::Protocol;
 use chainring_commands::Reply;
 
@@ -15,8 +16,9 @@ pub(super) fn show(call: &Call<'_>, reply: u64) {
         call.row.name.is_empty() || call.words.len() > 1 && !call.row.subcommands.is_empty();
     let is_hidden = is_unknown
         || call.row.flags.words.contains(&"admin")
-        || matches!(call.command.name, "CONFIG" | "SENTINEL" | "CHAINRING");
-    call.shared.monitors.show((call.client, reply), call.settings.db, call.words, is_hidden);
+        || call.command.secrets == Secrets::Settings;
+    let shown = (!is_hidden).then_some((call.words, call.command.secrets));
+    call.shared.monitors.show((call.client, reply), call.settings.db, shown);
 }
 
 impl Connection {

@@ -7,6 +7,7 @@
 
 use crate::resp::client::Client;
 use crate::resp::command::Call;
+use crate::resp::secrets::Secrets;
 use crate::resp::stats::{CommandId, SlowCommand, Stats, pack};
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering::Relaxed;
@@ -35,6 +36,7 @@ struct Timed {
     since: Instant,
     /// The length of this command's arguments in `Timing::words`.
     bytes: u32,
+    secrets: Secrets,
     is_rejected: bool,
     /// Whether the reply is an error whose code a script may have chosen.
     is_script_error: bool,
@@ -58,6 +60,7 @@ impl Timing {
             id,
             since,
             bytes,
+            secrets: command.secrets,
             is_rejected: false,
             is_script_error: false,
         });
@@ -109,6 +112,7 @@ impl Timing {
                     at: SystemTime::now(),
                     took: now - timed.since,
                     packed: self.words[words].to_vec(),
+                    secrets: timed.secrets,
                     peer: client.peer,
                     client: client.name(),
                 });

@@ -1,6 +1,7 @@
 //! Stores the most recent slow commands, for `SLOWLOG`.
 
 use crate::mutex::lock;
+use crate::resp::secrets::Secrets;
 use crate::resp::wire::Words;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -36,6 +37,7 @@ pub(in crate::resp) struct SlowCommand {
     pub(in crate::resp) took: Duration,
     /// The command's arguments, encoded by [`pack`].
     pub(in crate::resp) packed: Vec<u8>,
+    pub(in crate::resp) secrets: Secrets,
     pub(in crate::resp) peer: SocketAddr,
     pub(in crate::resp) client: String,
 }
@@ -131,8 +133,8 @@ impl SlowCommand {
         if all > WORDS {
             words.push(format!("... ({} more arguments)", all - words.len()).into());
         }
-        if let [name, arguments @ ..] = &mut words[..]
-            && (name.eq_ignore_ascii_case(b"auth") || name.eq_ignore_ascii_case(b"hello"))
+        if let [_, arguments @ ..] = &mut words[..]
+            && self.secrets.are_credentials()
         {
             arguments.fill(b"(redacted)".to_vec());
         }
@@ -143,13 +145,15 @@ impl SlowCommand {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::resp::commands::OF_CHAINS;
 
     fn shown(line: &str) -> Vec<String> {
         let words: Vec<_> = line.split(' ').map(|word| word.as_bytes()).collect();
         let mut packed = Vec::new();
         pack(&words, &mut packed);
         let (at, took, peer) = (SystemTime::now(), Duration::ZERO, ([127, 0, 0, 1], 1).into());
-        let words = SlowCommand { at, took, packed, peer, client: String::new() }.words();
+        let secrets = OF_CHAINS.find(words[0]).map_or(Secrets::None, |it| it.secrets);
+        let words = SlowCommand { at, took, packed, secrets, peer, client: String::new() }.words();
         words.into_iter().map(|word| String::from_utf8(word).unwrap()).collect()
     }
 
