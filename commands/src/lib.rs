@@ -46,6 +46,7 @@ pub mod key_specs;
 mod keyspace;
 mod layout;
 pub mod left_out;
+mod level;
 pub mod limits;
 mod long_string;
 mod message;
@@ -113,6 +114,7 @@ pub use {
     error::NO_TIME,
     interrupts::{Interrupts, KillSwitch},
     layout::long_string_len,
+    level::Level,
     receivers::{CountReceivers, Receivers},
     recreate::{long_strings, read_string},
     slices::by_name::list_start,

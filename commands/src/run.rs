@@ -4,6 +4,7 @@ use crate::changes::Tag;
 use crate::channel;
 use crate::codec::{Reader, put_bytes, put_counted, put_list, put_optional};
 use crate::glob::Pattern;
+use crate::level::Level;
 use crate::limits::{DATABASES, Limits};
 use crate::placement::Placement;
 use std::ops::Range;
@@ -57,6 +58,20 @@ pub struct Header<'a> {
 }
 
 impl Header<'_> {
+    /// Creates the header of a run at `level`. It has `limits` if that level carries any.
+    #[doc(hidden)]
+    #[inline]
+    pub fn at(level: Level, limits: Limits) -> Self {
+        Header { limits: level.carries_limits().then_some(limits), ..Header::default() }
+    }
+
+    /// Returns the feature level of the node that sent the run.
+    #[doc(hidden)]
+    #[inline]
+    pub fn level(&self) -> Level {
+        if self.limits.is_some() { Level::TWO } else { Level::ONE }
+    }
+
     /// The text of the error reply to commands with the flag `denyoom`, if they are refused.
     pub(crate) fn out_of_space(&self) -> Option<String> {
         let disk = self.full.map(|why| format!("OOM command not allowed while {why}"));

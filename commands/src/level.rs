@@ -1,0 +1,78 @@
+//! Feature levels, which let different releases run in one cluster.
+//!
+//! A release that changes what nodes send or store adds a level, and a method for each change. Code
+//! calls those methods and does not compare levels.
+
+/// A feature level that this release supports. It has no default, so that none is used by accident.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Level(u8);
+
+impl Level {
+    /// The level of release 0.1.8. Every cluster starts with it.
+    pub const ONE: Level = Level(1);
+    /// The level of release 0.1.9.
+    pub const TWO: Level = Level(2);
+    /// The highest level that this release supports.
+    pub const NEWEST: Level = Level::TWO;
+
+    /// Returns the level with this number, or `None` if this release does not support it.
+    #[inline]
+    pub fn new(number: u32) -> Option<Level> {
+        let level = Level(number.try_into().ok()?);
+        (Level::ONE..=Level::NEWEST).contains(&level).then_some(level)
+    }
+
+    /// Lists the supported levels, oldest first.
+    pub fn all() -> impl Iterator<Item = Level> {
+        (Level::ONE.0..=Level::NEWEST.0).map(Level)
+    }
+
+    /// Returns the number that nodes announce and store.
+    #[inline]
+    pub const fn number(self) -> u32 {
+        self.0 as u32
+    }
+}
+
+/// Defines for each feature a method that says whether a level has it.
+macro_rules! features {
+    ($($(#[$doc:meta])+ $name:ident: $first:ident,)+) => {
+        impl Level {$(
+            $(#[$doc])+
+            #[inline]
+            pub const fn $name(self) -> bool {
+                self.0 >= Level::$first.0
+            }
+        )+}
+    };
+}
+
+features! {
+    /// Whether a chain's replicas compare their data.
+    has_audits: ONE,
+    /// Whether stores have format 6, with packed collections and chunks of long strings.
+    packs_rows: TWO,
+    /// Whether there may be rows for functions, deadlines of fields, imports and `SCAN` cursors.
+    has_auxiliary_rows: TWO,
+    /// Whether a batch stores its time with the data. Otherwise runs carry a timestamp.
+    stores_time: TWO,
+    /// Whether runs carry the limits of `[limits]`, and so commands may be large. Otherwise the
+    /// limits are fixed, and a large command with several keys is split.
+    carries_limits: TWO,
+    /// Whether scans and set operations skip rows that cannot matter, and count less work.
+    skips_rows: TWO,
+    /// Whether a listing of keys may start at the prefix of its pattern.
+    lists_by_prefix: TWO,
+    /// Whether a script may run as a read, outside the log.
+    reads_scripts: TWO,
+    /// Whether nodes pass `SCRIPT KILL` on.
+    kills_scripts: TWO,
+    /// Whether log entries carry notes for `CLIENT TRACKING`.
+    has_tracking_notes: TWO,
+    /// Whether nodes answer each other's requests outside the log.
+    has_peer_requests: TWO,
+    /// Whether nodes pass messages and invalidations on to other chains.
+    relays_messages: TWO,
+    /// Whether nodes tell each other of their subscribers. Otherwise they ask through the log.
+    shares_subscribers: TWO,
+}
