@@ -9,6 +9,11 @@ pub(crate) fn is(word: &[u8], name: &str) -> bool {
     word.eq_ignore_ascii_case(name.as_bytes())
 }
 
+/// Whether one of the words from the place `from` on is `option`, in any case.
+pub(crate) fn has(words: &[&[u8]], from: usize, option: &str) -> bool {
+    words.iter().skip(from).any(|word| is(word, option))
+}
+
 /// A user's word for an error message.
 pub(crate) fn shown(word: &[u8]) -> Cow<'_, str> {
     let end = word.iter().take(128).take_while(|byte| **byte != 0).count();

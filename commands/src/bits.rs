@@ -1,8 +1,10 @@
 //! Commands on the bits of a string. Bit 0 is the highest bit of the first byte.
 
-use crate::args::{integer, is, parse_integer};
+use crate::args::{has, integer, is, parse_integer};
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::fact::Fact;
+use crate::key_use::{CHANGES, READS, REPLACES};
 use crate::layout::{Kind, Value};
 use crate::notify::Class;
 use crate::reply::Reply;
@@ -18,31 +20,42 @@ const BYTES_PER_WORK: usize = 128;
 const WINDOW: usize = 256 << 10;
 
 pub(crate) static COMMANDS: &[Spec] = &[
-    Spec::new("bitmap", "getbit", 3, "readonly fast", getbit).doc(
+    Spec::new("bitmap", "getbit", 3, "readonly fast", getbit).with(&[Fact::OnRegister]).doc(
         "2.2.0",
         "key offset",
         "Returns one bit of a value.",
     ),
     Spec::new("bitmap", "setbit", 4, "write denyoom", setbit)
+        .with(&[Fact::OnRegister])
+        .key_flags(CHANGES)
         .also_reads()
         .doc("2.2.0", "key offset value", "Sets or clears one bit, and returns what it was.")
         .differing("Offsets end at the limit of a value."),
-    Spec::new("bitmap", "bitcount", -2, "readonly", bitcount).doc(
+    Spec::new("bitmap", "bitcount", -2, "readonly", bitcount).with(&[Fact::OnRegister]).doc(
         "2.6.0",
         "key [start end [BYTE|BIT]]",
         "Counts the bits that are set.",
     ),
-    Spec::new("bitmap", "bitpos", -3, "readonly", bitpos).doc(
+    Spec::new("bitmap", "bitpos", -3, "readonly", bitpos).with(&[Fact::OnRegister]).doc(
         "2.8.7",
         "key bit [start [end [BYTE|BIT]]]",
         "Finds the first bit that is set, or the first that is clear.",
     ),
-    Spec::new("bitmap", "bitop", -4, "write denyoom", bitop).keys_at(2, -1, 1).also_reads().doc(
-        "2.6.0",
-        "AND|OR|XOR|NOT destkey key [key ...]",
-        "Combines values bit by bit, and stores the result.",
-    ),
+    Spec::new("bitmap", "bitop", -4, "write denyoom", bitop)
+        .key_flags(REPLACES)
+        .later_key_flags(READS)
+        .keys_at(2, -1, 1)
+        .also_reads()
+        .doc(
+            "2.6.0",
+            "AND|OR|XOR|NOT destkey key [key ...]",
+            "Combines values bit by bit, and stores the result.",
+        ),
     Spec::new("bitmap", "bitfield", -2, "write denyoom", |it, words| bitfield(it, words, true))
+        .with(&[Fact::OnRegister])
+        .key_flags_by(
+            |words| if has(words, 2, "SET") || has(words, 2, "INCRBY") { CHANGES } else { READS },
+        )
         .also_reads()
         .doc(
             "3.2.0",
@@ -51,6 +64,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
             "Reads, writes and increments integers of any width within a value.",
         ),
     Spec::new("bitmap", "bitfield_ro", -2, "readonly fast", |it, words| bitfield(it, words, false))
+        .with(&[Fact::OnRegister])
         .doc("6.0.0", "key [GET encoding offset ...]", "Reads integers of any width from a value."),
 ];
 

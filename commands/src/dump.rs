@@ -5,6 +5,8 @@ mod stream;
 use crate::args::{integer, is};
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::fact::Fact;
+use crate::key_use::REPLACES;
 use crate::layout::{Kind, Value};
 use crate::nested;
 use crate::notify::Class;
@@ -15,12 +17,15 @@ use std::io;
 
 pub(crate) static COMMANDS: &[Spec] = &[
     Spec::new("generic", "dump", 2, "readonly", dump)
+        .with(&[Fact::OnRegister])
         .doc("2.6.0", "key", "Returns a key's value in Redis's serialization format.")
         .differing(
             "The payload is not compressed. Restoring it needs Redis 5, for a stream 7.2, and for \
              a hash with expiring fields 7.4.",
         ),
     Spec::new("generic", "restore", -4, "write denyoom", restore)
+        .with(&[Fact::OnRegister, Fact::TakesPayload])
+        .key_flags(REPLACES)
         .doc(
             "2.6.0",
             "key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]",

@@ -3,6 +3,7 @@
 use crate::args::{integer, is, shown};
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::fact::Fact;
 use crate::layout::Value;
 use crate::notify::Class;
 use crate::reply::Reply;
@@ -17,47 +18,45 @@ const fn getter(name: &'static str, handler: Handler) -> Spec {
 }
 
 pub(crate) static COMMANDS: &[Spec] = &[
-    setter("expire", |context, words| expire(context, words, Unit::EX)).doc(
-        "1.0.0",
-        "key seconds [NX|XX|GT|LT]",
-        "Makes a key expire after a number of seconds.",
-    ),
-    setter("pexpire", |context, words| expire(context, words, Unit::PX)).doc(
-        "2.6.0",
-        "key milliseconds [NX|XX|GT|LT]",
-        "Makes a key expire after a number of milliseconds.",
-    ),
-    setter("expireat", |context, words| expire(context, words, Unit::EXAT)).doc(
-        "1.2.0",
-        "key unix-time-seconds [NX|XX|GT|LT]",
-        "Makes a key expire at a Unix time in seconds.",
-    ),
-    setter("pexpireat", |context, words| expire(context, words, Unit::PXAT)).doc(
-        "2.6.0",
-        "key unix-time-milliseconds [NX|XX|GT|LT]",
-        "Makes a key expire at a Unix time in milliseconds.",
-    ),
-    getter("ttl", |context, words| ttl(context, words[1], Unit::EX)).doc(
+    setter("expire", |context, words| expire(context, words, Unit::EX))
+        .with(&[Fact::OnRegister])
+        .doc("1.0.0", "key seconds [NX|XX|GT|LT]", "Makes a key expire after a number of seconds."),
+    setter("pexpire", |context, words| expire(context, words, Unit::PX))
+        .with(&[Fact::OnRegister])
+        .doc(
+            "2.6.0",
+            "key milliseconds [NX|XX|GT|LT]",
+            "Makes a key expire after a number of milliseconds.",
+        ),
+    setter("expireat", |context, words| expire(context, words, Unit::EXAT))
+        .with(&[Fact::OnRegister])
+        .doc(
+            "1.2.0",
+            "key unix-time-seconds [NX|XX|GT|LT]",
+            "Makes a key expire at a Unix time in seconds.",
+        ),
+    setter("pexpireat", |context, words| expire(context, words, Unit::PXAT))
+        .with(&[Fact::OnRegister])
+        .doc(
+            "2.6.0",
+            "key unix-time-milliseconds [NX|XX|GT|LT]",
+            "Makes a key expire at a Unix time in milliseconds.",
+        ),
+    getter("ttl", |context, words| ttl(context, words[1], Unit::EX)).with(&[Fact::OnRegister]).doc(
         "1.0.0",
         "key",
         "Returns the seconds that a key has left.",
     ),
-    getter("pttl", |context, words| ttl(context, words[1], Unit::PX)).doc(
-        "2.6.0",
-        "key",
-        "Returns the milliseconds that a key has left.",
-    ),
-    getter("expiretime", |context, words| ttl(context, words[1], Unit::EXAT)).doc(
-        "7.0.0",
-        "key",
-        "Returns a key's deadline as a Unix time in seconds.",
-    ),
-    getter("pexpiretime", |context, words| ttl(context, words[1], Unit::PXAT)).doc(
-        "7.0.0",
-        "key",
-        "Returns a key's deadline as a Unix time in milliseconds.",
-    ),
-    Spec::new("generic", "persist", 2, "write fast", persist).doc(
+    getter("pttl", |context, words| ttl(context, words[1], Unit::PX))
+        .with(&[Fact::OnRegister])
+        .doc("2.6.0", "key", "Returns the milliseconds that a key has left."),
+    getter("expiretime", |context, words| ttl(context, words[1], Unit::EXAT))
+        .with(&[Fact::OnRegister])
+        .doc("7.0.0", "key", "Returns a key's deadline as a Unix time in seconds."),
+    getter("pexpiretime", |context, words| ttl(context, words[1], Unit::PXAT))
+        .with(&[Fact::OnRegister])
+        .doc("7.0.0", "key", "Returns a key's deadline as a Unix time in milliseconds."),
+    Spec::new("generic", "persist", 2, "write fast", persist).with(&[Fact::OnRegister]).doc(
         "2.2.0",
         "key",
         "Removes a key's deadline.",

@@ -10,7 +10,9 @@ pub(crate) use rows::Library;
 use crate::args::{is, parse_integer, shown};
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::fact::Fact;
 use crate::glob::Pattern;
+use crate::key_use::CHANGES;
 use crate::nested::{bytes, items};
 use crate::rdb::{Output, Payload, opcode};
 use crate::reply::{Reply, map};
@@ -28,10 +30,13 @@ const fn row(name: &'static str, arity: i32, flags: &'static str, handler: Handl
 
 pub(crate) static COMMANDS: &[Spec] = &[
     row("fcall", -3, scripts::FLAGS, |context, words| fcall(context, words, false))
+        .with(&[Fact::CallsFunction, Fact::FindsKeys])
+        .key_flags(CHANGES)
         .movable_keys(|words| counted_keys(words, 2).collect())
         .differing(STATELESS)
         .doc(SINCE, "function numkeys [key ...] [arg ...]", "Runs a function atomically."),
     row("fcall_ro", -3, scripts::READ_ONLY_FLAGS, |context, words| fcall(context, words, true))
+        .with(&[Fact::CallsFunction, Fact::ReadOnlyScript, Fact::FindsKeys])
         .movable_keys(|words| counted_keys(words, 2).collect())
         .differing(STATELESS)
         .doc(SINCE, "function numkeys [key ...] [arg ...]", "Runs a function that may not write."),
@@ -47,7 +52,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
 static FUNCTION: &[Spec] = &[
     row("function|load", -3, GROWS, load).doc(SINCE, "[REPLACE] code", "Stores a library."),
     row("function|delete", 3, "write noscript", delete).doc(SINCE, "library", "Deletes a library."),
-    row("function|flush", -2, "write noscript", flush).doc(
+    row("function|flush", -2, "write noscript", flush).with(&[Fact::FlushesFunctions]).doc(
         SINCE,
         "[ASYNC|SYNC]",
         "Deletes all libraries.",
@@ -74,6 +79,7 @@ static FUNCTION: &[Spec] = &[
     row("function|kill", 2, "noscript allow_busy", |_, _| {
         Err(Error::fixed("NOTBUSY No scripts in execution right now."))
     })
+    .with(&[Fact::KillsScripts])
     .doc(SINCE, "", "The same as SCRIPT KILL."),
     row("function|help", 2, "loading stale", |_, _| Ok(help("FUNCTION", FUNCTION))).doc(
         SINCE,

@@ -7,6 +7,8 @@ mod search;
 use crate::args::is;
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::fact::Fact;
+use crate::key_use::{Place, READS, REPLACES};
 use crate::nested;
 use crate::notify::Class;
 use crate::reply::Reply;
@@ -50,6 +52,8 @@ pub(crate) static COMMANDS: &[Spec] = &[
         "Returns the members in a circle or a rectangle.",
     ),
     row("geosearchstore", -8, WRITE, |it, words| search(it, words, Form::SearchStore))
+        .key_flags(REPLACES)
+        .later_key_flags(READS)
         .keys_at(1, 2, 1)
         .also_reads()
         .doc(
@@ -59,37 +63,54 @@ pub(crate) static COMMANDS: &[Spec] = &[
              [STOREDIST]",
             "Stores the members in a circle or a rectangle.",
         ),
-    row("georadius", -6, WRITE, |it, words| search(it, words, Form::AroundPoint))
-        .movable_keys(|words| [1].into_iter().chain(destination(words)).collect())
-        .also_reads()
-        .doc(
-            "3.2.0",
-            "key longitude latitude radius unit [WITHCOORD] [WITHDIST] [WITHHASH] \
+    row("georadius", -6, WRITE, |it, words| {
+        search(it, words, Form::AroundPoint { may_store: true })
+    })
+    .with(&[Fact::OptionalDestination])
+    .key_flags(READS)
+    .later_key_flags(REPLACES)
+    .more_keys(&[(Place::After("STORE", 6), REPLACES), (Place::After("STOREDIST", 6), REPLACES)])
+    .movable_keys(|words| [1].into_iter().chain(destination(words)).collect())
+    .also_reads()
+    .doc(
+        "3.2.0",
+        "key longitude latitude radius unit [WITHCOORD] [WITHDIST] [WITHHASH] \
              [COUNT count [ANY]] [ASC|DESC] [STORE key|STOREDIST key]",
-            "Returns or stores the members around a position.",
-        ),
-    row("georadius_ro", -6, "readonly", |it, words| search(it, words, Form::AroundPoint)).doc(
+        "Returns or stores the members around a position.",
+    ),
+    row("georadius_ro", -6, "readonly", |it, words| {
+        search(it, words, Form::AroundPoint { may_store: false })
+    })
+    .doc(
         "3.2.10",
         "key longitude latitude radius unit [WITHCOORD] [WITHDIST] [WITHHASH] \
          [COUNT count [ANY]] [ASC|DESC]",
         "Returns the members around a position.",
     ),
-    row("georadiusbymember", -5, WRITE, |it, words| search(it, words, Form::AroundMember))
-        .movable_keys(|words| [1].into_iter().chain(destination(words)).collect())
-        .also_reads()
-        .doc(
-            "3.2.0",
-            "key member radius unit [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] \
+    row("georadiusbymember", -5, WRITE, |it, words| {
+        search(it, words, Form::AroundMember { may_store: true })
+    })
+    .with(&[Fact::OptionalDestination])
+    .key_flags(READS)
+    .later_key_flags(REPLACES)
+    .more_keys(&[(Place::After("STORE", 5), REPLACES), (Place::After("STOREDIST", 5), REPLACES)])
+    .movable_keys(|words| [1].into_iter().chain(destination(words)).collect())
+    .also_reads()
+    .doc(
+        "3.2.0",
+        "key member radius unit [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] \
              [ASC|DESC] [STORE key|STOREDIST key]",
-            "Returns or stores the members around a member.",
-        ),
-    row("georadiusbymember_ro", -5, "readonly", |it, words| search(it, words, Form::AroundMember))
-        .doc(
-            "3.2.10",
-            "key member radius unit [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] \
+        "Returns or stores the members around a member.",
+    ),
+    row("georadiusbymember_ro", -5, "readonly", |it, words| {
+        search(it, words, Form::AroundMember { may_store: false })
+    })
+    .doc(
+        "3.2.10",
+        "key member radius unit [WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] \
              [ASC|DESC]",
-            "Returns the members around a member.",
-        ),
+        "Returns the members around a member.",
+    ),
 ];
 
 fn geoadd(context: &mut Context, words: &[&[u8]]) -> Result {

@@ -9,6 +9,7 @@ use crate::dictionary::listing::Listed;
 use crate::dictionary::scan::scan;
 use crate::dictionary::{Dictionary, Entry, Id};
 use crate::error::{Error, Result};
+use crate::key_use::{CHANGES, INSERTS, INSPECTS, REMOVES};
 use crate::layout::Kind;
 use crate::reply::Reply;
 use crate::sample::parse_count;
@@ -25,7 +26,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         "key field value [field value ...]",
         "Sets fields of a hash.",
     ),
-    Spec::new("hash", "hsetnx", 4, "write denyoom fast", hsetnx).doc(
+    Spec::new("hash", "hsetnx", 4, "write denyoom fast", hsetnx).key_flags(INSERTS).doc(
         "2.0.0",
         "key field value",
         "Sets a field unless the hash has it.",
@@ -40,22 +41,22 @@ pub(crate) static COMMANDS: &[Spec] = &[
         "key field [field ...]",
         "Returns what each of several fields holds.",
     ),
-    Spec::new("hash", "hdel", -3, "write fast", hdel).doc(
+    Spec::new("hash", "hdel", -3, "write fast", hdel).key_flags(REMOVES).doc(
         "2.0.0",
         "key field [field ...]",
         "Removes fields from a hash.",
     ),
-    Spec::new("hash", "hlen", 2, "readonly fast", hlen).doc(
+    Spec::new("hash", "hlen", 2, "readonly fast", hlen).key_flags(INSPECTS).doc(
         "2.0.0",
         "key",
         "Counts the fields of a hash.",
     ),
-    Spec::new("hash", "hexists", 3, "readonly fast", hexists).doc(
+    Spec::new("hash", "hexists", 3, "readonly fast", hexists).key_flags(INSPECTS).doc(
         "2.0.0",
         "key field",
         "Says whether a hash has a field.",
     ),
-    Spec::new("hash", "hstrlen", 3, "readonly fast", hstrlen).doc(
+    Spec::new("hash", "hstrlen", 3, "readonly fast", hstrlen).key_flags(INSPECTS).doc(
         "3.2.0",
         "key field",
         "Counts the bytes that a field holds.",
@@ -76,9 +77,11 @@ pub(crate) static COMMANDS: &[Spec] = &[
         "Lists the fields of a hash with their values.",
     ),
     Spec::new("hash", "hincrby", 4, "write denyoom fast", hincrby)
+        .key_flags(CHANGES)
         .doc("2.0.0", "key field increment", "Adds to the integer in a field.")
         .also_reads(),
     Spec::new("hash", "hincrbyfloat", 4, "write denyoom fast", hincrbyfloat)
+        .key_flags(CHANGES)
         .doc("2.6.0", "key field increment", "Adds to the decimal number in a field.")
         .also_reads(),
     Spec::new("hash", "hrandfield", -2, "readonly", hrandfield).doc(

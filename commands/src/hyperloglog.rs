@@ -4,6 +4,8 @@ mod registers;
 
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::fact::Fact;
+use crate::key_use::{CACHES, INSERTS, MERGES, READS};
 use crate::layout::{Kind, Value};
 use crate::notify::Class;
 use crate::reply::Reply;
@@ -13,21 +15,30 @@ use registers::{DENSE_BYTES, Registers};
 const GROUP: &str = "hyperloglog";
 
 pub(crate) static COMMANDS: &[Spec] = &[
-    Spec::new(GROUP, "pfadd", -2, "write denyoom fast", pfadd).doc(
-        "2.8.9",
-        "key [element ...]",
-        "Adds elements to a HyperLogLog, and says whether its estimate may have changed.",
-    ),
-    Spec::new(GROUP, "pfcount", -2, "readonly", pfcount).keys_at(1, -1, 1).doc(
-        "2.8.9",
-        "key [key ...]",
-        "Estimates the number of distinct elements in the union of HyperLogLogs.",
-    ),
-    Spec::new(GROUP, "pfmerge", -2, "write denyoom", pfmerge).keys_at(1, -1, 1).also_reads().doc(
-        "2.8.9",
-        "destkey [source ...]",
-        "Adds the elements of HyperLogLogs to another one.",
-    ),
+    Spec::new(GROUP, "pfadd", -2, "write denyoom fast", pfadd)
+        .with(&[Fact::OnRegister])
+        .key_flags(INSERTS)
+        .doc(
+            "2.8.9",
+            "key [element ...]",
+            "Adds elements to a HyperLogLog, and says whether its estimate may have changed.",
+        ),
+    Spec::new(GROUP, "pfcount", -2, "readonly", pfcount)
+        .with(&[Fact::OnRegister])
+        .key_flags(CACHES)
+        .keys_at(1, -1, 1)
+        .doc(
+            "2.8.9",
+            "key [key ...]",
+            "Estimates the number of distinct elements in the union of HyperLogLogs.",
+        ),
+    Spec::new(GROUP, "pfmerge", -2, "write denyoom", pfmerge)
+        .with(&[Fact::OnRegister])
+        .key_flags(MERGES)
+        .later_key_flags(READS)
+        .keys_at(1, -1, 1)
+        .also_reads()
+        .doc("2.8.9", "destkey [source ...]", "Adds the elements of HyperLogLogs to another one."),
 ];
 
 const NOT_ONE: Error = Error::fixed("WRONGTYPE Key is not a valid HyperLogLog string value.");

@@ -7,6 +7,7 @@
 use crate::args::{database, integer, is, positive, shown};
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::fact::Fact;
 use crate::import_state::ImportState;
 use crate::invoke::undoing;
 use crate::reply::Reply;
@@ -24,6 +25,7 @@ const DESCRIBED: usize = 10;
 
 const fn row(name: &'static str, arity: i32, handler: Handler) -> Spec {
     Spec::new("server", name, arity, "write denyoom noscript", handler)
+        .with(&[Fact::Imports])
         .keys_at(2, 2, 1)
         .also_reads()
 }
@@ -175,7 +177,7 @@ fn run(context: &mut Context, import: &ImportState, db: &[u8], words: &[&[u8]]) 
     let spec = families::lookup(words[0]).or_else(function);
     let spec = spec.ok_or(Error::fixed("ERR Chainring lacks this command"))?;
     let spec = spec.resolve(words).map_err(Error::new)?;
-    if import.has_other_data && (spec.needs_admin() || spec.name() == "function|flush") {
+    if import.has_other_data && (spec.needs_admin() || spec.has(Fact::FlushesFunctions)) {
         return Err(OTHER_DATA);
     }
     if let Some((placement, chain)) = context.header.home

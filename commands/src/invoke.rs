@@ -2,6 +2,7 @@
 
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::fact::Fact;
 use crate::reply::Reply;
 use crate::spec::Spec;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -32,12 +33,11 @@ pub(crate) fn invoke(
         }
         let reply = (spec.handler)(context, words)?;
         if spec.is_write() && context.buffer.index.is_some() {
-            match spec.name() {
-                "flushall" | "flushdb" | "swapdb" => context.note_client_flush()?,
-                name if name.starts_with("import|") => {}
-                // Without a destination these only read.
-                "sort" | "georadius" | "georadiusbymember" if spec.keys(words).count() == 1 => {}
-                _ => context.note_client_write()?,
+            let only_reads = spec.has(Fact::OptionalDestination) && spec.keys(words).count() == 1;
+            if spec.has(Fact::FlushesKeys) {
+                context.note_client_flush()?;
+            } else if !only_reads && !spec.has(Fact::Imports) {
+                context.note_client_write()?;
             }
         }
         Ok(reply)
@@ -76,16 +76,7 @@ pub(crate) fn undoing<T>(
 
 /// Whether a register can execute a command.
 pub fn takes(spec: &Spec) -> bool {
-    if let "keys" | "scan" | "randomkey" | "move" | "copy" | "rename" | "renamenx" | "msetnx"
-    | "lcs" | "bitop" | "sort" | "sort_ro" = spec.name()
-    {
-        return false;
-    }
-    match spec.group() {
-        "string" | "bitmap" | "connection" | "hyperloglog" | "generic" => true,
-        "scripting" => spec.is_eval(),
-        _ => spec.name() == "time",
-    }
+    spec.has(Fact::OnRegister)
 }
 
 /// The error for a command that a register does not [take](takes).

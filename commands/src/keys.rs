@@ -8,6 +8,8 @@ use crate::collection::Collection;
 use crate::context::Context;
 use crate::dictionary::Dictionary;
 use crate::error::{Error, Result};
+use crate::fact::Fact;
+use crate::key_use::{CHANGES, CREATES, DELETES, INSPECTS, READS, REPLACES, TAKES};
 use crate::layout::{Kind, MainRow, Value};
 use crate::notify::Class;
 use crate::reply::Reply;
@@ -23,36 +25,46 @@ const fn row(name: &'static str, arity: i32, flags: &'static str, handler: Handl
 }
 
 pub(crate) static COMMANDS: &[Spec] = &[
-    row("del", -2, "write", del).keys_at(1, -1, 1).doc(
+    row("del", -2, "write", del)
+        .with(&[Fact::OnRegister, Fact::DeletesEach])
+        .key_flags(DELETES)
+        .keys_at(1, -1, 1)
+        .doc("1.0.0", "key [key ...]", "Deletes keys, and returns how many existed."),
+    row("unlink", -2, "write fast", del)
+        .with(&[Fact::OnRegister, Fact::DeletesEach])
+        .key_flags(DELETES)
+        .keys_at(1, -1, 1)
+        .doc("4.0.0", "key [key ...]", "The same as DEL."),
+    row("exists", -2, "readonly fast", exists)
+        .with(&[Fact::OnRegister, Fact::CountsEach])
+        .key_flags(INSPECTS)
+        .keys_at(1, -1, 1)
+        .doc("1.0.0", "key [key ...]", "Returns how many of the keys exist."),
+    row("touch", -2, "readonly fast", exists)
+        .with(&[Fact::OnRegister])
+        .key_flags(INSPECTS)
+        .keys_at(1, -1, 1)
+        .doc("3.2.1", "key [key ...]", "The same as EXISTS, since access times are not kept."),
+    row("type", 2, "readonly fast", type_of).with(&[Fact::OnRegister]).key_flags(INSPECTS).doc(
         "1.0.0",
-        "key [key ...]",
-        "Deletes keys, and returns how many existed.",
+        "key",
+        "Returns a key's type, or none.",
     ),
-    row("unlink", -2, "write fast", del).keys_at(1, -1, 1).doc(
-        "4.0.0",
-        "key [key ...]",
-        "The same as DEL.",
-    ),
-    row("exists", -2, "readonly fast", exists).keys_at(1, -1, 1).doc(
-        "1.0.0",
-        "key [key ...]",
-        "Returns how many of the keys exist.",
-    ),
-    row("touch", -2, "readonly fast", exists).keys_at(1, -1, 1).doc(
-        "3.2.1",
-        "key [key ...]",
-        "The same as EXISTS, since access times are not kept.",
-    ),
-    row("type", 2, "readonly fast", type_of).doc("1.0.0", "key", "Returns a key's type, or none."),
     row("rename", 3, "write", |context, words| rename(context, words, true).map(|_| Reply::OK))
+        .key_flags(TAKES)
+        .later_key_flags(REPLACES)
         .keys_at(1, 2, 1)
         .also_reads()
         .doc("1.0.0", "key newkey", "Renames a key, and replaces a key that has the new name."),
     row("renamenx", 3, "write fast", |it, words| rename(it, words, false).map(Reply::count))
+        .key_flags(TAKES)
+        .later_key_flags(CREATES)
         .keys_at(1, 2, 1)
         .also_reads()
         .doc("1.0.0", "key newkey", "Renames a key if no key has the new name."),
     row("copy", -3, "write denyoom", copy)
+        .key_flags(READS)
+        .later_key_flags(REPLACES)
         .keys_at(1, 2, 1)
         .also_reads()
         .doc(
@@ -61,7 +73,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
             "Copies a key with its deadline.",
         )
         .differing("The copy must fit the limits of one command."),
-    row("move", 3, "write fast", move_key).also_reads().doc(
+    row("move", 3, "write fast", move_key).key_flags(CHANGES).also_reads().doc(
         "1.0.0",
         "key db",
         "Moves a key to another database, unless it exists there.",
@@ -70,16 +82,20 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .no_keys()
         .doc("1.0.0", "", "Returns the name of a random key.")
         .differing("Every key can be chosen, but not with equal probability."),
-    row("keys", 2, "readonly", listing::keys).no_keys().doc(
-        "1.0.0",
-        "pattern",
-        "Returns the keys that match a pattern.",
-    ),
+    row("keys", 2, "readonly", listing::keys)
+        .with(&[Fact::OnRingNode, Fact::ReadsAllKeys])
+        .no_keys()
+        .doc("1.0.0", "pattern", "Returns the keys that match a pattern."),
     row("scan", -2, "readonly", listing::scan)
+        .with(&[Fact::OnRingNode, Fact::ReadsAllKeys])
         .no_keys()
         .doc("2.8.0", "cursor [MATCH pattern] [COUNT count] [TYPE type]", "Returns a page of keys.")
         .differing("In a transaction or a script, a scan may restart if its next key is deleted."),
-    Spec::container("generic", "object", OBJECT).doc("2.2.3", "", "Describes how a key is kept."),
+    Spec::container("generic", "object", OBJECT).with(&[Fact::OnRegister]).doc(
+        "2.2.3",
+        "",
+        "Describes how a key is kept.",
+    ),
 ];
 
 const fn object(name: &'static str, handler: Handler) -> Spec {
@@ -88,21 +104,26 @@ const fn object(name: &'static str, handler: Handler) -> Spec {
 
 static OBJECT: &[Spec] = &[
     object("object|encoding", |context, words| describe(context, words, encoding))
+        .with(&[Fact::OnRegister])
+        .key_flags(INSPECTS)
         .doc("2.2.3", "key", "Returns the name of an encoding that Redis uses for such a value.")
         .differing(
             "The name follows from the type and the length, and says nothing about storage.",
         ),
     object("object|refcount", |context, words| describe(context, words, |_| Ok(Reply::Integer(1))))
+        .with(&[Fact::OnRegister])
+        .key_flags(INSPECTS)
         .doc("2.2.3", "key", "Returns 1 for a key that exists."),
     object("object|idletime", |context, words| describe(context, words, |_| Ok(Reply::Integer(0))))
+        .with(&[Fact::OnRegister])
+        .key_flags(INSPECTS)
         .doc("2.2.3", "key", "Returns 0 for a key that exists.")
         .differing("Access times are not kept."),
-    object("object|freq", |context, words| describe(context, words, frequency)).doc(
-        "4.0.0",
-        "key",
-        "Returns an error, as Redis does without an LFU eviction policy.",
-    ),
-    row("object|help", 2, "loading stale", help).no_keys().doc(
+    object("object|freq", |context, words| describe(context, words, frequency))
+        .with(&[Fact::OnRegister])
+        .key_flags(INSPECTS)
+        .doc("4.0.0", "key", "Returns an error, as Redis does without an LFU eviction policy."),
+    row("object|help", 2, "loading stale", help).with(&[Fact::OnRegister]).no_keys().doc(
         "6.2.0",
         "",
         "Lists the subcommands.",

@@ -36,6 +36,7 @@ mod decimal;
 mod dictionary;
 mod entry;
 mod error;
+mod fact;
 mod families;
 pub mod glob;
 mod import_state;
@@ -43,6 +44,7 @@ mod interrupts;
 mod invoke;
 #[doc(hidden)]
 pub mod key_specs;
+mod key_use;
 mod keyspace;
 mod layout;
 pub mod left_out;
@@ -112,6 +114,7 @@ pub use {
     clock::Clock,
     entry::{execute_at, read_at},
     error::NO_TIME,
+    fact::Fact,
     interrupts::{Interrupts, KillSwitch},
     layout::long_string_len,
     level::Level,

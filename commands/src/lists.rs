@@ -11,6 +11,8 @@ use crate::args::{at_least, integer, integer_in, is};
 use crate::bulks::{Bulks, Form};
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::fact::Fact;
+use crate::key_use::{INSERTS, INSPECTS, REMOVES, TAKES};
 use crate::reply::Reply;
 use crate::spec::{Spec, counted_keys};
 use list::List;
@@ -18,18 +20,21 @@ use std::ops::Range;
 use unpacked::End;
 
 pub(crate) static COMMANDS: &[Spec] = &[
-    Spec::new("list", "lpush", -3, "write denyoom fast", |c, words| push(c, words, End::Left)).doc(
-        "1.0.0",
-        "key element [element ...]",
-        "Adds elements at the left end of a list.",
-    ),
+    Spec::new("list", "lpush", -3, "write denyoom fast", |c, words| push(c, words, End::Left))
+        .with(&[Fact::Pushes])
+        .key_flags(INSERTS)
+        .doc("1.0.0", "key element [element ...]", "Adds elements at the left end of a list."),
     Spec::new("list", "rpush", -3, "write denyoom fast", |c, words| push(c, words, End::Right))
+        .with(&[Fact::Pushes])
+        .key_flags(INSERTS)
         .doc("1.0.0", "key element [element ...]", "Adds elements at the right end of a list."),
     Spec::new("list", "lpushx", -3, "write denyoom fast", |c, words| pushx(c, words, End::Left))
+        .key_flags(INSERTS)
         .doc("2.2.0", "key element [element ...]", "Does LPUSH if the list exists."),
     Spec::new("list", "rpushx", -3, "write denyoom fast", |c, words| pushx(c, words, End::Right))
+        .key_flags(INSERTS)
         .doc("2.2.0", "key element [element ...]", "Does RPUSH if the list exists."),
-    Spec::new("list", "llen", 2, "readonly fast", llen).doc(
+    Spec::new("list", "llen", 2, "readonly fast", llen).key_flags(INSPECTS).doc(
         "1.0.0",
         "key",
         "Counts the elements of a list.",
@@ -54,36 +59,41 @@ pub(crate) static COMMANDS: &[Spec] = &[
         "key index element",
         "Replaces the element at an index.",
     ),
-    Spec::new("list", "linsert", 5, "write denyoom", linsert).doc(
+    Spec::new("list", "linsert", 5, "write denyoom", linsert).key_flags(INSERTS).doc(
         "2.2.0",
         "key BEFORE|AFTER pivot element",
         "Inserts an element beside another one.",
     ),
-    Spec::new("list", "lrem", 4, "write", lrem).doc(
+    Spec::new("list", "lrem", 4, "write", lrem).key_flags(REMOVES).doc(
         "1.0.0",
         "key count element",
         "Removes occurrences of an element from a list.",
     ),
-    Spec::new("list", "ltrim", 4, "write", ltrim).doc(
+    Spec::new("list", "ltrim", 4, "write", ltrim).key_flags(REMOVES).doc(
         "1.0.0",
         "key start stop",
         "Keeps only the elements from one index to another.",
     ),
     Spec::new("list", "lpop", -2, "write fast", |c, words| pops::pop(c, words, End::Left))
+        .key_flags(TAKES)
         .doc("1.0.0", "key [count]", "Takes elements from the left end of a list.")
         .also_reads(),
     Spec::new("list", "rpop", -2, "write fast", |c, words| pops::pop(c, words, End::Right))
+        .key_flags(TAKES)
         .doc("1.0.0", "key [count]", "Takes elements from the right end of a list.")
         .also_reads(),
     Spec::new("list", "blpop", -3, "write blocking", |c, words| pops::bpop(c, words, End::Left))
+        .key_flags(TAKES)
         .doc("2.0.0", "key [key ...] timeout", "Takes the leftmost element, or waits for one.")
         .keys_at(1, -2, 1)
         .also_reads(),
     Spec::new("list", "brpop", -3, "write blocking", |c, words| pops::bpop(c, words, End::Right))
+        .key_flags(TAKES)
         .doc("2.0.0", "key [key ...] timeout", "Takes the rightmost element, or waits for one.")
         .keys_at(1, -2, 1)
         .also_reads(),
     Spec::new("list", "lmpop", -4, "write", pops::lmpop)
+        .key_flags(TAKES)
         .doc(
             "7.0.0",
             "numkeys key [key ...] LEFT|RIGHT [COUNT count]",
@@ -93,6 +103,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .movable_keys(|words| counted_keys(words, 1).collect())
         .also_reads(),
     Spec::new("list", "blmpop", -5, "write blocking", pops::blmpop)
+        .key_flags(TAKES)
         .doc(
             "7.0.0",
             "timeout numkeys key [key ...] LEFT|RIGHT [COUNT count]",
@@ -102,6 +113,8 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .movable_keys(|words| counted_keys(words, 2).collect())
         .also_reads(),
     Spec::new("list", "lmove", 5, "write denyoom", pops::lmove)
+        .key_flags(TAKES)
+        .later_key_flags(INSERTS)
         .doc(
             "6.2.0",
             "source destination LEFT|RIGHT LEFT|RIGHT",
@@ -110,6 +123,9 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .keys_at(1, 2, 1)
         .also_reads(),
     Spec::new("list", "blmove", 6, "write denyoom blocking", pops::blmove)
+        .with(&[Fact::BlockingMove])
+        .key_flags(TAKES)
+        .later_key_flags(INSERTS)
         .doc(
             "6.2.0",
             "source destination LEFT|RIGHT LEFT|RIGHT timeout",
@@ -118,10 +134,15 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .keys_at(1, 2, 1)
         .also_reads(),
     Spec::new("list", "rpoplpush", 3, "write denyoom", pops::rpoplpush)
+        .key_flags(TAKES)
+        .later_key_flags(INSERTS)
         .doc("1.2.0", "source destination", "Does LMOVE from the right end to the left end.")
         .keys_at(1, 2, 1)
         .also_reads(),
     Spec::new("list", "brpoplpush", 4, "write denyoom blocking", pops::brpoplpush)
+        .with(&[Fact::BlockingMove])
+        .key_flags(TAKES)
+        .later_key_flags(INSERTS)
         .doc("2.2.0", "source destination timeout", "Does RPOPLPUSH, or waits for an element.")
         .keys_at(1, 2, 1)
         .also_reads(),

@@ -6,6 +6,8 @@ use crate::codec::Reader;
 use crate::collection::Collection;
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::fact::Fact;
+use crate::key_use::INSPECTS;
 use crate::layout::{CHUNK, ELEMENT_PREFIX, Kind, numbered_row};
 use crate::reply::Reply;
 use crate::rows::{Bytes, Order, Table};
@@ -28,6 +30,8 @@ pub(crate) static COMMANDS: &[Spec] =
 
 static MEMORY: &[Spec] = &[
     Spec::new("server", "memory|usage", -3, "readonly", usage)
+        .with(&[Fact::OnRingNode])
+        .key_flags(INSPECTS)
         .keys_at(2, 2, 1)
         .doc("4.0.0", "key [SAMPLES count]", "Returns about how many bytes a key takes.")
         .differing(

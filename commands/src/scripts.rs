@@ -37,8 +37,10 @@ pub(crate) use source::{FLAG_NAMES, is_name};
 use crate::args::{integer, is};
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::fact::Fact;
 use crate::families;
 use crate::interrupts::{Interrupt, Interrupts};
+use crate::key_use::CHANGES;
 use crate::limits::ENTRY_TARGET_WORK;
 use crate::reply::Reply;
 use crate::spec::{Handler, Spec, counted_keys};
@@ -70,26 +72,36 @@ const fn spec(name: &'static str, flags: &'static str, handler: Handler) -> Spec
 }
 
 pub(crate) static COMMANDS: &[Spec] = &[
-    spec("eval", FLAGS, |context, words| by_body(context, words, false)).doc(
-        "2.6.0",
-        "script numkeys [key ...] [arg ...]",
-        "Runs a Lua script as one atomic command.",
-    ),
-    spec("eval_ro", READ_ONLY_FLAGS, |context, words| by_body(context, words, true)).doc(
-        "7.0.0",
-        "script numkeys [key ...] [arg ...]",
-        "Runs a Lua script that may not write.",
-    ),
-    spec("evalsha", FLAGS, |context, words| by_sha(context, words, false)).doc(
-        "2.6.0",
-        "sha1 numkeys [key ...] [arg ...]",
-        "Runs the cached Lua script with this SHA-1.",
-    ),
-    spec("evalsha_ro", READ_ONLY_FLAGS, |context, words| by_sha(context, words, true)).doc(
-        "7.0.0",
-        "sha1 numkeys [key ...] [arg ...]",
-        "Runs the cached Lua script with this SHA-1, which may not write.",
-    ),
+    spec("eval", FLAGS, |context, words| by_body(context, words, false))
+        .with(&[Fact::OnRegister, Fact::Evaluates])
+        .key_flags(CHANGES)
+        .doc(
+            "2.6.0",
+            "script numkeys [key ...] [arg ...]",
+            "Runs a Lua script as one atomic command.",
+        ),
+    spec("eval_ro", READ_ONLY_FLAGS, |context, words| by_body(context, words, true))
+        .with(&[Fact::OnRegister, Fact::Evaluates, Fact::ReadOnlyScript])
+        .doc(
+            "7.0.0",
+            "script numkeys [key ...] [arg ...]",
+            "Runs a Lua script that may not write.",
+        ),
+    spec("evalsha", FLAGS, |context, words| by_sha(context, words, false))
+        .with(&[Fact::OnRegister, Fact::Evaluates, Fact::TakesSha])
+        .key_flags(CHANGES)
+        .doc(
+            "2.6.0",
+            "sha1 numkeys [key ...] [arg ...]",
+            "Runs the cached Lua script with this SHA-1.",
+        ),
+    spec("evalsha_ro", READ_ONLY_FLAGS, |context, words| by_sha(context, words, true))
+        .with(&[Fact::OnRegister, Fact::Evaluates, Fact::TakesSha, Fact::ReadOnlyScript])
+        .doc(
+            "7.0.0",
+            "sha1 numkeys [key ...] [arg ...]",
+            "Runs the cached Lua script with this SHA-1, which may not write.",
+        ),
 ];
 
 /// Finds the scripting command with this name, in any case.

@@ -4,6 +4,7 @@ use crate::args::{database, integer, integer_in, positive, timeout_ms};
 use crate::context::Context;
 use crate::databases::{flush, swap};
 use crate::error::{Error, Result};
+use crate::fact::Fact;
 use crate::message::MessageKind;
 use crate::reply::Reply;
 use crate::spec::Spec;
@@ -14,20 +15,21 @@ const COUNTS: &str = "It counts the subscribers of all nodes; those of a failed 
 const FLUSH: &str = "In a transaction or a script, it must fit the limits of one command.";
 
 pub(crate) static COMMANDS: &[Spec] = &[
-    Spec::new("connection", "ping", -1, "fast", ping).no_keys().doc(
+    Spec::new("connection", "ping", -1, "fast", ping).with(&[Fact::OnRegister]).no_keys().doc(
         "1.0.0",
         "[message]",
         "Returns PONG, or the message.",
     ),
     Spec::new("connection", "echo", 2, "loading stale fast", |_, words| Ok(Reply::bulk(words[1])))
+        .with(&[Fact::OnRegister])
         .no_keys()
         .doc("1.0.0", "message", "Returns the message."),
-    Spec::new("connection", "select", 2, "loading stale fast", select).no_keys().doc(
-        "1.0.0",
-        "index",
-        "Selects one of the databases 0 to 15.",
-    ),
+    Spec::new("connection", "select", 2, "loading stale fast", select)
+        .with(&[Fact::OnRegister, Fact::Selects])
+        .no_keys()
+        .doc("1.0.0", "index", "Selects one of the databases 0 to 15."),
     Spec::new("server", "time", 1, "loading stale fast", time)
+        .with(&[Fact::OnRegister])
         .no_keys()
         .doc("2.6.0", "", "Returns the Unix time in seconds and microseconds.")
         .differing(
@@ -36,40 +38,52 @@ pub(crate) static COMMANDS: &[Spec] = &[
              a transaction or a script.",
         ),
     Spec::new("server", "dbsize", 1, "readonly fast", |it, _| it.size(it.db).map(Reply::count))
+        .with(&[Fact::OnRingNode, Fact::ReadsAllKeys])
         .no_keys()
         .doc("1.0.0", "", "Returns the number of keys in the selected database."),
     Spec::new("server", "flushdb", -1, "write", |it, words| flush(it, Some(it.db), words))
+        .with(&[Fact::OnRingNode, Fact::FlushesKeys])
         .no_keys()
         .doc("1.0.0", "[ASYNC|SYNC]", "Deletes all keys of the selected database.")
         .differing(FLUSH),
     Spec::new("server", "flushall", -1, "write", |it, words| flush(it, None, words))
+        .with(&[Fact::OnRingNode, Fact::FlushesKeys])
         .no_keys()
         .doc("1.0.0", "[ASYNC|SYNC]", "Deletes all keys of all databases.")
         .differing(FLUSH),
     Spec::new("server", "swapdb", 3, "write fast", swap)
+        .with(&[Fact::FlushesKeys])
         .no_keys()
         .also_reads()
         .doc("4.0.0", "index1 index2", "Exchanges the keys of two databases.")
         .differing(
             "It moves each key, within the limits of one command. It needs a cluster of one chain.",
         ),
-    Spec::new("generic", "wait", 3, "", wait).no_keys().doc(
-        "3.0.0",
-        "numreplicas timeout",
-        "Returns at once, since a write is replicated before it is acknowledged.",
-    ),
-    Spec::new("generic", "waitaof", 4, "noscript", waitaof).no_keys().doc(
-        "7.2.0",
-        "numlocal numreplicas timeout",
-        "Returns at once, since a write is on disk before it is acknowledged.",
-    ),
+    Spec::new("generic", "wait", 3, "", wait)
+        .with(&[Fact::OnRegister, Fact::AwaitsReplicas])
+        .no_keys()
+        .doc(
+            "3.0.0",
+            "numreplicas timeout",
+            "Returns at once, since a write is replicated before it is acknowledged.",
+        ),
+    Spec::new("generic", "waitaof", 4, "noscript", waitaof)
+        .with(&[Fact::OnRegister, Fact::AwaitsReplicas])
+        .no_keys()
+        .doc(
+            "7.2.0",
+            "numlocal numreplicas timeout",
+            "Returns at once, since a write is on disk before it is acknowledged.",
+        ),
     Spec::new("pubsub", "publish", 3, PUBLISH, |it, words| publish(it, words, MessageKind::Plain))
+        .with(&[Fact::Publishes])
         .no_keys()
         .doc("2.0.0", "channel message", "Sends a message to the subscribers of a channel.")
         .differing(COUNTS),
     Spec::new("pubsub", "spublish", 3, PUBLISH, |it, words| {
         publish(it, words, MessageKind::Sharded)
     })
+    .with(&[Fact::PublishesToShard])
     .no_keys()
     .doc("7.0.0", "shardchannel message", "Sends a message to a shard channel's subscribers.")
     .differing(COUNTS),

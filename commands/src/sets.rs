@@ -8,6 +8,7 @@ use crate::dictionary::listing::Listed;
 use crate::dictionary::scan::scan;
 use crate::dictionary::{Dictionary, Entry};
 use crate::error::{Error, Result};
+use crate::key_use::{INSERTS, INSPECTS, READS, REMOVES, REPLACES, TAKES};
 use crate::layout::Kind;
 use crate::reply::Reply;
 use crate::sample::parse_count;
@@ -15,26 +16,28 @@ use crate::spec::{Spec, counted_keys};
 use algebra::{difference, intersection, reply, store, union};
 
 pub(crate) static COMMANDS: &[Spec] = &[
-    Spec::new("set", "sadd", -3, "write denyoom fast", sadd).doc(
+    Spec::new("set", "sadd", -3, "write denyoom fast", sadd).key_flags(INSERTS).doc(
         "1.0.0",
         "key member [member ...]",
         "Adds members, and counts the new ones.",
     ),
-    Spec::new("set", "srem", -3, "write fast", srem).doc(
+    Spec::new("set", "srem", -3, "write fast", srem).key_flags(REMOVES).doc(
         "1.0.0",
         "key member [member ...]",
         "Removes members from a set.",
     ),
     Spec::new("set", "smove", 4, "write fast", smove)
+        .key_flags(TAKES)
+        .later_key_flags(INSERTS)
         .doc("1.0.0", "source destination member", "Takes a member from one set into another.")
         .keys_at(1, 2, 1)
         .also_reads(),
-    Spec::new("set", "scard", 2, "readonly fast", scard).doc(
+    Spec::new("set", "scard", 2, "readonly fast", scard).key_flags(INSPECTS).doc(
         "1.0.0",
         "key",
         "Counts the members of a set.",
     ),
-    Spec::new("set", "sismember", 3, "readonly fast", sismember).doc(
+    Spec::new("set", "sismember", 3, "readonly fast", sismember).key_flags(INSPECTS).doc(
         "1.0.0",
         "key member",
         "Says whether a set has a member.",
@@ -60,6 +63,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         "Picks members of a set at random.",
     ),
     Spec::new("set", "spop", -2, "write fast", spop)
+        .key_flags(TAKES)
         .doc("1.0.0", "key [count]", "Takes members from a set at random.")
         .also_reads(),
     Spec::new("set", "sinter", -2, "readonly", |c, words| reply(c, words, intersection))
@@ -80,14 +84,20 @@ pub(crate) static COMMANDS: &[Spec] = &[
         .no_keys()
         .movable_keys(|words| counted_keys(words, 1).collect()),
     Spec::new("set", "sinterstore", -3, "write denyoom", sinterstore)
+        .key_flags(REPLACES)
+        .later_key_flags(READS)
         .doc("1.0.0", "destination key [key ...]", "Stores the result of SINTER as a set.")
         .keys_at(1, -1, 1)
         .also_reads(),
     Spec::new("set", "sunionstore", -3, "write denyoom", sunionstore)
+        .key_flags(REPLACES)
+        .later_key_flags(READS)
         .doc("1.0.0", "destination key [key ...]", "Stores the result of SUNION as a set.")
         .keys_at(1, -1, 1)
         .also_reads(),
     Spec::new("set", "sdiffstore", -3, "write denyoom", sdiffstore)
+        .key_flags(REPLACES)
+        .later_key_flags(READS)
         .doc("1.0.0", "destination key [key ...]", "Stores the result of SDIFF as a set.")
         .keys_at(1, -1, 1)
         .also_reads(),

@@ -3,6 +3,8 @@
 use crate::args::{integer, is, parse_float};
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::fact::Fact;
+use crate::key_use::{Place, READS, REPLACES};
 use crate::layout::Kind;
 use crate::limits::KEY_BYTES;
 use crate::nested;
@@ -15,7 +17,11 @@ const DIFFERS: &str = "ALPHA compares bytes, whatever the locale. The keys of BY
     in the chain of the sorted key.";
 
 pub(crate) static COMMANDS: &[Spec] = &[
-    Spec::new("generic", "sort", -2, "write denyoom", sort)
+    Spec::new("generic", "sort", -2, "write denyoom", |it, words| sort(it, words, true))
+        .with(&[Fact::FindsKeys, Fact::OptionalDestination])
+        .key_flags(READS)
+        .later_key_flags(REPLACES)
+        .more_keys(&[(Place::Unknown, READS), (Place::Unknown, REPLACES)])
         .movable_keys(|words| [1].into_iter().chain(destination(words)).collect())
         .also_reads()
         .differing(DIFFERS)
@@ -25,7 +31,9 @@ pub(crate) static COMMANDS: &[Spec] = &[
              [STORE destination]",
             "Sorts the elements of a list, a set or a sorted set, and returns or stores them.",
         ),
-    Spec::new("generic", "sort_ro", -2, "readonly", sort)
+    Spec::new("generic", "sort_ro", -2, "readonly", |it, words| sort(it, words, false))
+        .with(&[Fact::FindsKeys])
+        .more_keys(&[(Place::Unknown, READS)])
         .movable_keys(|_| vec![1])
         .differing(DIFFERS)
         .doc(
@@ -37,7 +45,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
 
 /// Finds the place of the key after the last `STORE`.
 fn destination(words: &[&[u8]]) -> Option<usize> {
-    Options::parse(words).ok()?.destination
+    Options::parse(words, true).ok()?.destination
 }
 
 #[derive(Default)]
@@ -54,7 +62,7 @@ struct Options<'a> {
 }
 
 impl<'a> Options<'a> {
-    fn parse(words: &[&'a [u8]]) -> Result<Self> {
+    fn parse(words: &[&'a [u8]], may_store: bool) -> Result<Self> {
         let (mut options, mut rest) = (Options::default(), &words[2..]);
         while let [word, after @ ..] = rest {
             rest = after;
@@ -65,7 +73,7 @@ impl<'a> Options<'a> {
                     options.offset = integer(offset)?.try_into().unwrap_or(0);
                     (options.count, rest) = (integer(count)?.try_into().ok(), after);
                 }
-                (b"store", [_, after @ ..]) if is(words[0], "sort") => {
+                (b"store", [_, after @ ..]) if may_store => {
                     (options.destination, rest) = (Some(words.len() - after.len() - 1), after);
                 }
                 (b"by", [pattern, after @ ..]) => {
@@ -83,8 +91,8 @@ impl<'a> Options<'a> {
     }
 }
 
-fn sort(context: &mut Context, words: &[&[u8]]) -> Result {
-    let mut options = Options::parse(words)?;
+fn sort(context: &mut Context, words: &[&[u8]], may_store: bool) -> Result {
+    let mut options = Options::parse(words, may_store)?;
     let elements = ordered(context, words[1], &mut options)?;
     if options.gets.is_empty() {
         options.gets.push(b"#");

@@ -40,6 +40,7 @@ mod set;
 mod tests;
 mod unpacked;
 
+use crate::key_use::{CHANGES, INSPECTS, READS, REMOVES, REPLACES, TAKES};
 use crate::reply::Reply;
 use crate::rows::Order::{Ascending, Descending};
 use crate::spec::{Spec, counted_keys};
@@ -63,17 +64,16 @@ pub(crate) static COMMANDS: &[Spec] = &[
             "key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...]",
             "Adds members or changes their scores.",
         ),
-    Spec::new(GROUP, "zincrby", 4, "write denyoom fast", members::zincrby).also_reads().doc(
-        "1.2.0",
-        "key increment member",
-        "Adds a number to a member's score.",
-    ),
-    Spec::new(GROUP, "zrem", -3, "write fast", members::zrem).doc(
+    Spec::new(GROUP, "zincrby", 4, "write denyoom fast", members::zincrby)
+        .key_flags(CHANGES)
+        .also_reads()
+        .doc("1.2.0", "key increment member", "Adds a number to a member's score."),
+    Spec::new(GROUP, "zrem", -3, "write fast", members::zrem).key_flags(REMOVES).doc(
         "1.2.0",
         "key member [member ...]",
         "Removes members.",
     ),
-    Spec::new(GROUP, "zcard", 2, "readonly fast", members::zcard).doc(
+    Spec::new(GROUP, "zcard", 2, "readonly fast", members::zcard).key_flags(INSPECTS).doc(
         "1.2.0",
         "key",
         "Counts the members.",
@@ -88,16 +88,13 @@ pub(crate) static COMMANDS: &[Spec] = &[
         "key member [member ...]",
         "Returns the scores of several members.",
     ),
-    Spec::new(GROUP, "zrank", -3, "readonly fast", members::zrank).doc(
+    Spec::new(GROUP, "zrank", -3, "readonly fast", |c, words| members::zrank(c, words, false)).doc(
         "2.0.0",
         "key member [WITHSCORE]",
         "Counts the members that come before a member.",
     ),
-    Spec::new(GROUP, "zrevrank", -3, "readonly fast", members::zrank).doc(
-        "2.0.0",
-        "key member [WITHSCORE]",
-        "Counts the members that come after a member.",
-    ),
+    Spec::new(GROUP, "zrevrank", -3, "readonly fast", |c, words| members::zrank(c, words, true))
+        .doc("2.0.0", "key member [WITHSCORE]", "Counts the members that come after a member."),
     Spec::new(GROUP, "zrange", -4, "readonly", |context, words| zrange(context, words, None)).doc(
         "1.2.0",
         "key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES]",
@@ -144,6 +141,8 @@ pub(crate) static COMMANDS: &[Spec] = &[
         "Lists the members between two names, last first, in a set of equal scores.",
     ),
     Spec::new(GROUP, "zrangestore", -5, "write denyoom", ranges::zrangestore)
+        .key_flags(REPLACES)
+        .later_key_flags(READS)
         .keys_at(1, 2, 1)
         .also_reads()
         .doc(
@@ -166,30 +165,36 @@ pub(crate) static COMMANDS: &[Spec] = &[
     Spec::new(GROUP, "zremrangebyrank", 4, "write", |context, words| {
         zremrange(context, words, By::Rank)
     })
+    .key_flags(REMOVES)
     .doc("2.0.0", "key start stop", "Removes the members between two ranks."),
     Spec::new(GROUP, "zremrangebyscore", 4, "write", |context, words| {
         zremrange(context, words, By::Score)
     })
+    .key_flags(REMOVES)
     .doc("1.2.0", "key min max", "Removes the members between two scores."),
     Spec::new(GROUP, "zremrangebylex", 4, "write", |context, words| {
         zremrange(context, words, By::Lex)
     })
+    .key_flags(REMOVES)
     .doc(
         "2.8.9",
         "key min max",
         "Removes the members between two names, in a set of equal scores.",
     ),
     Spec::new(GROUP, "zpopmin", -2, "write fast", |context, words| zpop(context, words, Ascending))
+        .key_flags(TAKES)
         .also_reads()
         .doc("5.0.0", "key [count]", "Pops the members with the lowest scores."),
     Spec::new(GROUP, "zpopmax", -2, "write fast", |context, words| {
         zpop(context, words, Descending)
     })
+    .key_flags(TAKES)
     .also_reads()
     .doc("5.0.0", "key [count]", "Pops the members with the highest scores."),
     Spec::new(GROUP, "bzpopmin", -3, "write blocking fast", |context, words| {
         bzpop(context, words, Ascending)
     })
+    .key_flags(TAKES)
     .keys_at(1, -2, 1)
     .also_reads()
     .doc(
@@ -200,6 +205,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
     Spec::new(GROUP, "bzpopmax", -3, "write blocking fast", |context, words| {
         bzpop(context, words, Descending)
     })
+    .key_flags(TAKES)
     .keys_at(1, -2, 1)
     .also_reads()
     .doc(
@@ -208,6 +214,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
         "Pops the member with the highest score, or waits for one.",
     ),
     Spec::new(GROUP, "zmpop", -4, "write", pops::zmpop)
+        .key_flags(TAKES)
         .no_keys()
         .movable_keys(|words| counted_keys(words, 1).collect())
         .also_reads()
@@ -217,6 +224,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
             "Pops members of the first sorted set that exists.",
         ),
     Spec::new(GROUP, "bzmpop", -5, "write blocking", pops::bzmpop)
+        .key_flags(TAKES)
         .no_keys()
         .movable_keys(|words| counted_keys(words, 2).collect())
         .also_reads()
@@ -254,6 +262,8 @@ pub(crate) static COMMANDS: &[Spec] = &[
     Spec::new(GROUP, "zunionstore", -4, "write denyoom", |context, words| {
         combine_into(context, words, Union)
     })
+    .key_flags(REPLACES)
+    .later_key_flags(READS)
     .movable_keys(destination_and_sources)
     .also_reads()
     .doc(
@@ -264,6 +274,8 @@ pub(crate) static COMMANDS: &[Spec] = &[
     Spec::new(GROUP, "zinterstore", -4, "write denyoom", |context, words| {
         combine_into(context, words, Intersection)
     })
+    .key_flags(REPLACES)
+    .later_key_flags(READS)
     .movable_keys(destination_and_sources)
     .also_reads()
     .doc(
@@ -274,6 +286,8 @@ pub(crate) static COMMANDS: &[Spec] = &[
     Spec::new(GROUP, "zdiffstore", -4, "write denyoom", |context, words| {
         combine_into(context, words, Difference)
     })
+    .key_flags(REPLACES)
+    .later_key_flags(READS)
     .movable_keys(destination_and_sources)
     .also_reads()
     .doc(

@@ -3,6 +3,8 @@
 use crate::args::{is, parse_integer, shown};
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::fact::Fact;
+use crate::key_use::{Place, READS, UPDATES, VARIES};
 use crate::reply::Reply;
 use std::ops::Range;
 
@@ -14,6 +16,9 @@ pub(crate) type KeyFinder = fn(&[&[u8]]) -> Vec<usize>;
 
 /// Says something about a command with these words.
 type Test = fn(&[&[u8]]) -> bool;
+
+/// Chooses the flags of the first key of a command with these words.
+type KeyFlags = fn(&[&[u8]]) -> &'static str;
 
 const WRITE: u8 = 1;
 const READ_ONLY: u8 = 2;
@@ -29,9 +34,15 @@ pub struct Spec {
     arity: i32,
     flags: &'static str,
     bits: u8,
+    /// One bit for each [`Fact`].
+    facts: u64,
     pub(crate) handler: Handler,
     key_range: (i32, i32, i32),
     key_finder: Option<KeyFinder>,
+    /// The flags of the first key, and those of later keys.
+    pub(crate) key_flags: [&'static str; 2],
+    pub(crate) key_flags_by: Option<KeyFlags>,
+    pub(crate) more_keys: &'static [(Place, &'static str)],
     reads_if: Option<Test>,
     since: &'static str,
     syntax: &'static str,
@@ -61,9 +72,13 @@ impl Spec {
             arity,
             flags,
             bits,
+            facts: 0,
             handler,
             key_range: (1, 1, 1),
             key_finder: None,
+            key_flags: [if bits & WRITE == 0 { READS } else { UPDATES }; 2],
+            key_flags_by: None,
+            more_keys: &[],
             reads_if: None,
             since: "",
             syntax: "",
@@ -106,6 +121,32 @@ impl Spec {
         Spec { key_finder: Some(finder), ..self }
     }
 
+    /// The flags of all keys. The default is [`UPDATES`] for a write, and otherwise [`READS`].
+    pub(crate) const fn key_flags(self, flags: &'static str) -> Spec {
+        Spec { key_flags: [flags; 2], ..self }
+    }
+
+    /// The flags of the keys after the first. It follows [`key_flags`](Self::key_flags).
+    pub(crate) const fn later_key_flags(self, flags: &'static str) -> Spec {
+        Spec { key_flags: [self.key_flags[0], flags], ..self }
+    }
+
+    /// The flags of the key depend on the words.
+    pub(crate) const fn key_flags_by(self, choose: KeyFlags) -> Spec {
+        Spec { key_flags_by: Some(choose), ..self.key_flags(VARIES) }
+    }
+
+    /// The places and flags of the keys that are neither in the key range nor follow `numkeys`.
+    pub(crate) const fn more_keys(self, more_keys: &'static [(Place, &'static str)]) -> Spec {
+        Spec { more_keys, ..self }
+    }
+
+    /// Adds facts. A subcommand does not inherit those of its command.
+    pub(crate) const fn with(self, facts: &[Fact]) -> Spec {
+        let [fact, rest @ ..] = facts else { return self };
+        Spec { facts: self.facts | 1 << *fact as u32, ..self }.with(rest)
+    }
+
     /// The command writes, and also returns or copies stored data, so it needs both rights.
     pub(crate) const fn also_reads(self) -> Spec {
         Spec { bits: self.bits | ALSO_READS, ..self }
@@ -146,17 +187,24 @@ impl Spec {
         self.bits & WRITE == 0 && !matches!(self.group, "scripting" | "pubsub")
     }
 
+    /// Whether the command's row states this fact.
+    #[doc(hidden)]
+    #[inline]
+    pub fn has(&self, fact: Fact) -> bool {
+        self.facts & 1 << fact as u32 != 0
+    }
+
     /// Whether the command is `EVAL` or one of its variants, whose script is no stored function.
     #[doc(hidden)]
     #[inline]
     pub fn is_eval(&self) -> bool {
-        self.name.starts_with("eval")
+        self.has(Fact::Evaluates)
     }
 
     /// Whether an argument holds a whole key, and so may be longer than a value.
     #[doc(hidden)]
     pub fn takes_payload(&self) -> bool {
-        self.name == "restore"
+        self.has(Fact::TakesPayload)
     }
 
     /// Whether the command has the flag `write`.
@@ -227,6 +275,12 @@ impl Spec {
         self.subcommands
     }
 
+    /// The subcommand that this word names, in any case.
+    #[doc(hidden)]
+    pub fn subcommand(&self, word: &[u8]) -> Option<&'static Spec> {
+        self.subcommands.iter().find(|it| is(word, &it.name[self.name.len() + 1..]))
+    }
+
     /// The subcommand that `words` name, or else this command. Ask that one for keys and rights.
     ///
     /// # Errors
@@ -234,9 +288,7 @@ impl Spec {
     pub fn resolve(&'static self, words: &[&[u8]]) -> std::result::Result<&'static Spec, String> {
         let mut spec = self;
         if let (Some(word), [_, ..]) = (words.get(1), self.subcommands) {
-            let found =
-                self.subcommands.iter().find(|it| is(word, &it.name[self.name.len() + 1..]));
-            spec = found.ok_or_else(|| {
+            spec = self.subcommand(word).ok_or_else(|| {
                 let name = self.name.to_uppercase();
                 format!("ERR unknown subcommand '{}'. Try {name} HELP.", shown(word))
             })?;

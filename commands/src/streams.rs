@@ -48,6 +48,9 @@ mod trim;
 use crate::args::shown;
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::fact::Fact;
+use crate::key_use::{INSERTS, INSPECTS, Place, READS, REMOVES, REPLACES};
+use crate::rows::Order::{Ascending, Descending};
 use crate::spec::{Spec, help};
 use group::Group;
 use stream::Stream;
@@ -66,31 +69,29 @@ pub(crate) static COMMANDS: &[Spec] = &[
         "key [NOMKSTREAM] [MAXLEN|MINID [=|~] threshold [LIMIT count]] *|id field value ...",
         "Appends an entry.",
     ),
-    Spec::new(GROUP, "xtrim", -4, "write", entries::xtrim).differing(TRIM).doc(
+    Spec::new(GROUP, "xtrim", -4, "write", entries::xtrim).key_flags(REMOVES).differing(TRIM).doc(
         "5.0.0",
         "key MAXLEN|MINID [=|~] threshold [LIMIT count]",
         "Removes the oldest entries.",
     ),
-    Spec::new(GROUP, "xdel", -3, "write fast", entries::xdel).doc(
+    Spec::new(GROUP, "xdel", -3, "write fast", entries::xdel).key_flags(REMOVES).doc(
         "5.0.0",
         "key id [id ...]",
         "Deletes entries.",
     ),
-    Spec::new(GROUP, "xlen", 2, "readonly fast", entries::xlen).doc(
+    Spec::new(GROUP, "xlen", 2, "readonly fast", entries::xlen).key_flags(INSPECTS).doc(
         "5.0.0",
         "key",
         "Counts the entries.",
     ),
-    Spec::new(GROUP, "xrange", -4, "readonly", entries::xrange).doc(
-        "5.0.0",
-        "key start end [COUNT count]",
-        "Lists the entries between two IDs.",
-    ),
-    Spec::new(GROUP, "xrevrange", -4, "readonly", entries::xrange).doc(
-        "5.0.0",
-        "key end start [COUNT count]",
-        "Lists the entries between two IDs, newest first.",
-    ),
+    Spec::new(GROUP, "xrange", -4, "readonly", |c, words| entries::xrange(c, words, Ascending))
+        .doc("5.0.0", "key start end [COUNT count]", "Lists the entries between two IDs."),
+    Spec::new(GROUP, "xrevrange", -4, "readonly", |c, words| entries::xrange(c, words, Descending))
+        .doc(
+            "5.0.0",
+            "key end start [COUNT count]",
+            "Lists the entries between two IDs, newest first.",
+        ),
     Spec::new(GROUP, "xsetid", -3, "write denyoom fast", entries::xsetid)
         .differing("It aborts a WATCH of the key.")
         .doc(
@@ -99,6 +100,8 @@ pub(crate) static COMMANDS: &[Spec] = &[
             "Sets a stream's last ID and its counters.",
         ),
     Spec::new(GROUP, "xread", -4, "readonly blocking", read::xread)
+        .with(&[Fact::ReadsStreams])
+        .more_keys(&[(Place::Streams(1), READS)])
         .no_keys()
         .movable_keys(read::keys)
         .differing(PAGED)
@@ -108,6 +111,9 @@ pub(crate) static COMMANDS: &[Spec] = &[
             "Returns the entries after an ID, or waits for some.",
         ),
     Spec::new(GROUP, "xreadgroup", -7, "write blocking", read::xreadgroup)
+        .with(&[Fact::ReadsInGroup])
+        .key_flags(READS)
+        .more_keys(&[(Place::Streams(4), READS)])
         .no_keys()
         .movable_keys(read::keys)
         .also_reads()
@@ -133,11 +139,14 @@ pub(crate) static COMMANDS: &[Spec] = &[
              [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]",
         "Gives pending entries to another consumer.",
     ),
-    Spec::new(GROUP, "xautoclaim", -6, "write fast", pending::xautoclaim).also_reads().doc(
-        "6.2.0",
-        "key group consumer min-idle-time start [COUNT count] [JUSTID]",
-        "Finds idle pending entries, and gives them to a consumer.",
-    ),
+    Spec::new(GROUP, "xautoclaim", -6, "write fast", pending::xautoclaim)
+        .key_flags(REMOVES)
+        .also_reads()
+        .doc(
+            "6.2.0",
+            "key group consumer min-idle-time start [COUNT count] [JUSTID]",
+            "Finds idle pending entries, and gives them to a consumer.",
+        ),
     Spec::container(GROUP, "xgroup", XGROUP).doc(
         "5.0.0",
         "subcommand ...",
@@ -151,27 +160,30 @@ pub(crate) static COMMANDS: &[Spec] = &[
 ];
 
 static XGROUP: &[Spec] = &[
-    Spec::new(GROUP, "xgroup|create", -5, "write denyoom", manage::create).keys_at(2, 2, 1).doc(
-        "5.0.0",
-        "key group id|$ [MKSTREAM] [ENTRIESREAD count]",
-        "Creates a consumer group.",
-    ),
+    Spec::new(GROUP, "xgroup|create", -5, "write denyoom", manage::create)
+        .key_flags(INSERTS)
+        .keys_at(2, 2, 1)
+        .doc("5.0.0", "key group id|$ [MKSTREAM] [ENTRIESREAD count]", "Creates a consumer group."),
     Spec::new(GROUP, "xgroup|setid", -5, "write", manage::set_id).keys_at(2, 2, 1).doc(
         "5.0.0",
         "key group id|$ [ENTRIESREAD count]",
         "Sets the ID after which a group reads.",
     ),
     Spec::new(GROUP, "xgroup|destroy", 4, "write", manage::destroy)
+        .key_flags(REMOVES)
         .keys_at(2, 2, 1)
         .differing("It aborts a WATCH of the key.")
         .doc("5.0.0", "key group", "Deletes a group with its consumers and pending entries."),
     Spec::new(GROUP, "xgroup|createconsumer", 5, "write denyoom", manage::create_consumer)
+        .key_flags(INSERTS)
         .keys_at(2, 2, 1)
         .doc("6.2.0", "key group consumer", "Adds a consumer to a group."),
     Spec::new(GROUP, "xgroup|delconsumer", 5, "write", manage::delete_consumer)
+        .key_flags(REMOVES)
         .keys_at(2, 2, 1)
         .doc("5.0.0", "key group consumer", "Deletes a consumer with its pending entries."),
     Spec::new(GROUP, "xgroup|restore", -7, "write denyoom", restore::consumer)
+        .key_flags(REPLACES)
         .keys_at(2, 2, 1)
         .differing("Redis does not have it.")
         .doc(

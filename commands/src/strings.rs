@@ -2,11 +2,13 @@
 
 mod lcs;
 
-use crate::args::{integer, is};
+use crate::args::{has, integer, is};
 use crate::context::Context;
 use crate::decimal;
 use crate::error::{Error, Result};
 use crate::expiry::{Unit, clear_deadline, set_deadline};
+use crate::fact::Fact;
+use crate::key_use::{CHANGES, CREATES, INSERTS, INSPECTS, REPLACES, TAKES};
 use crate::layout::{Kind, Value};
 use crate::notify::Class;
 use crate::reply::Reply;
@@ -21,12 +23,12 @@ const fn row(name: &'static str, arity: i32, flags: &'static str, handler: Handl
 }
 
 pub(crate) static COMMANDS: &[Spec] = &[
-    row("get", 2, READ, |context, words| Ok(Reply::bulk_or_nil(context.string(words[1])?))).doc(
-        "1.0.0",
-        "key",
-        "Returns the value of a key.",
-    ),
+    row("get", 2, READ, |context, words| Ok(Reply::bulk_or_nil(context.string(words[1])?)))
+        .with(&[Fact::OnRegister, Fact::ReturnsStrings])
+        .doc("1.0.0", "key", "Returns the value of a key."),
     row("set", -3, "write denyoom", set)
+        .with(&[Fact::OnRegister])
+        .key_flags_by(|words| if has(words, 3, "GET") { CHANGES } else { REPLACES })
         .also_reads_if(|words| {
             words.len() > 3 && Options::parse(&words[3..]).is_ok_and(|it| it.get)
         })
@@ -38,82 +40,108 @@ pub(crate) static COMMANDS: &[Spec] = &[
              given value (IFEQ). With GET it returns the previous value.",
         )
         .differing("It also has Valkey's option IFEQ."),
-    row("setnx", 3, GROW, setnx).doc("1.0.0", "key value", "Writes a value if the key is absent."),
-    row("setex", 4, "write denyoom", |context, words| setex(context, words, Unit::EX)).doc(
-        "2.0.0",
-        "key seconds value",
-        "Writes a value that expires after a number of seconds.",
+    row("setnx", 3, GROW, setnx).with(&[Fact::OnRegister]).key_flags(CREATES).doc(
+        "1.0.0",
+        "key value",
+        "Writes a value if the key is absent.",
     ),
-    row("psetex", 4, "write denyoom", |context, words| setex(context, words, Unit::PX)).doc(
-        "2.6.0",
-        "key milliseconds value",
-        "Writes a value that expires after a number of milliseconds.",
-    ),
-    row("getset", 3, GROW, getset).also_reads().doc(
+    row("setex", 4, "write denyoom", |context, words| setex(context, words, Unit::EX))
+        .with(&[Fact::OnRegister])
+        .key_flags(REPLACES)
+        .doc(
+            "2.0.0",
+            "key seconds value",
+            "Writes a value that expires after a number of seconds.",
+        ),
+    row("psetex", 4, "write denyoom", |context, words| setex(context, words, Unit::PX))
+        .with(&[Fact::OnRegister])
+        .key_flags(REPLACES)
+        .doc(
+            "2.6.0",
+            "key milliseconds value",
+            "Writes a value that expires after a number of milliseconds.",
+        ),
+    row("getset", 3, GROW, getset).with(&[Fact::OnRegister]).key_flags(CHANGES).also_reads().doc(
         "1.0.0",
         "key value",
         "Writes a value and returns the previous one.",
     ),
-    row("getdel", 2, "write fast", getdel).also_reads().doc(
-        "6.2.0",
-        "key",
-        "Deletes a string and returns its value.",
-    ),
-    row("getex", -2, "write fast", getex).also_reads().doc(
-        "6.2.0",
-        "key [EX seconds|PX milliseconds|EXAT unix-time-seconds|\
+    row("getdel", 2, "write fast", getdel)
+        .with(&[Fact::OnRegister])
+        .key_flags(TAKES)
+        .also_reads()
+        .doc("6.2.0", "key", "Deletes a string and returns its value."),
+    row("getex", -2, "write fast", getex)
+        .with(&[Fact::OnRegister])
+        .key_flags(CHANGES)
+        .also_reads()
+        .doc(
+            "6.2.0",
+            "key [EX seconds|PX milliseconds|EXAT unix-time-seconds|\
          PXAT unix-time-milliseconds|PERSIST]",
-        "Returns the value of a key, and changes its deadline.",
+            "Returns the value of a key, and changes its deadline.",
+        ),
+    row("mget", -2, READ, mget)
+        .with(&[Fact::OnRegister, Fact::ReturnsStrings, Fact::GetsEach])
+        .keys_at(1, -1, 1)
+        .doc("1.0.0", "key [key ...]", "Returns the values of several keys."),
+    row("mset", -3, "write denyoom", mset)
+        .with(&[Fact::OnRegister, Fact::SetsEach])
+        .key_flags(REPLACES)
+        .keys_at(1, -1, 2)
+        .doc("1.0.1", "key value [key value ...]", "Writes several keys."),
+    row("msetnx", -3, "write denyoom", msetnx)
+        .with(&[Fact::SetsAllOrNone])
+        .key_flags(CREATES)
+        .keys_at(1, -1, 2)
+        .doc(
+            "1.0.1",
+            "key value [key value ...]",
+            "Writes several keys if all of them are absent.",
+        ),
+    row("strlen", 2, READ, strlen).with(&[Fact::OnRegister]).key_flags(INSPECTS).doc(
+        "2.2.0",
+        "key",
+        "Returns the length of a value.",
     ),
-    row("mget", -2, READ, mget).keys_at(1, -1, 1).doc(
-        "1.0.0",
-        "key [key ...]",
-        "Returns the values of several keys.",
+    row("append", 3, GROW, append).with(&[Fact::OnRegister]).key_flags(INSERTS).doc(
+        "2.0.0",
+        "key value",
+        "Adds bytes to the end of a value.",
     ),
-    row("mset", -3, "write denyoom", mset).keys_at(1, -1, 2).doc(
-        "1.0.1",
-        "key value [key value ...]",
-        "Writes several keys.",
-    ),
-    row("msetnx", -3, "write denyoom", msetnx).keys_at(1, -1, 2).doc(
-        "1.0.1",
-        "key value [key value ...]",
-        "Writes several keys if all of them are absent.",
-    ),
-    row("strlen", 2, READ, strlen).doc("2.2.0", "key", "Returns the length of a value."),
-    row("append", 3, GROW, append).doc("2.0.0", "key value", "Adds bytes to the end of a value."),
-    row("getrange", 4, "readonly", getrange).doc(
+    row("getrange", 4, "readonly", getrange).with(&[Fact::OnRegister]).doc(
         "2.4.0",
         "key start end",
         "Returns a part of a value.",
     ),
-    row("substr", 4, "readonly", getrange).doc("1.0.0", "key start end", "The same as GETRANGE."),
-    row("setrange", 4, "write denyoom", setrange).doc(
+    row("substr", 4, "readonly", getrange).with(&[Fact::OnRegister]).doc(
+        "1.0.0",
+        "key start end",
+        "The same as GETRANGE.",
+    ),
+    row("setrange", 4, "write denyoom", setrange).with(&[Fact::OnRegister]).doc(
         "2.2.0",
         "key offset value",
         "Overwrites a part of a value, and pads it with zero bytes if it is too short.",
     ),
-    row("incr", 2, GROW, |context, words| add(context, words[1], 1)).doc(
-        "1.0.0",
-        "key",
-        "Adds 1 to a number; an absent key counts as 0.",
-    ),
-    row("decr", 2, GROW, |context, words| add(context, words[1], -1)).doc(
-        "1.0.0",
-        "key",
-        "Subtracts 1 from a number; an absent key counts as 0.",
-    ),
-    row("incrby", 3, GROW, |context, words| add(context, words[1], integer(words[2])?)).doc(
-        "1.0.0",
-        "key increment",
-        "Adds to a number; an absent key counts as 0.",
-    ),
-    row("decrby", 3, GROW, decrby).doc(
+    row("incr", 2, GROW, |context, words| add(context, words[1], 1))
+        .with(&[Fact::OnRegister])
+        .key_flags(CHANGES)
+        .doc("1.0.0", "key", "Adds 1 to a number; an absent key counts as 0."),
+    row("decr", 2, GROW, |context, words| add(context, words[1], -1))
+        .with(&[Fact::OnRegister])
+        .key_flags(CHANGES)
+        .doc("1.0.0", "key", "Subtracts 1 from a number; an absent key counts as 0."),
+    row("incrby", 3, GROW, |context, words| add(context, words[1], integer(words[2])?))
+        .with(&[Fact::OnRegister])
+        .key_flags(CHANGES)
+        .doc("1.0.0", "key increment", "Adds to a number; an absent key counts as 0."),
+    row("decrby", 3, GROW, decrby).with(&[Fact::OnRegister]).key_flags(CHANGES).doc(
         "1.0.0",
         "key decrement",
         "Subtracts from a number; an absent key counts as 0.",
     ),
-    row("incrbyfloat", 3, GROW, incrbyfloat).doc(
+    row("incrbyfloat", 3, GROW, incrbyfloat).with(&[Fact::OnRegister]).key_flags(CHANGES).doc(
         "2.6.0",
         "key increment",
         "Adds to a floating-point number; an absent key counts as 0.",

@@ -2,6 +2,7 @@
 
 use crate::args::is;
 use crate::codec::Reader;
+use crate::fact::Fact;
 use crate::run::{Header, Item, Run};
 use crate::table::lookup;
 
@@ -36,7 +37,7 @@ impl<'a> Reading<'a> {
             let Item::Command { words, may_block, .. } = item else { continue };
             let words = &all_words[words.clone()];
             let Some(Ok(spec)) = lookup(words[0]).map(|spec| spec.resolve(words)) else { continue };
-            self.has_script |= spec.is_eval() || spec.name().starts_with("fcall");
+            self.has_script |= spec.is_eval() || spec.has(Fact::CallsFunction);
             self.may_wait |= *may_block && words.iter().any(|word| is(word, "BLOCK"));
             if spec.is_read_only() {
                 self.keys.extend(spec.keys(words).map(|at| words[at]));

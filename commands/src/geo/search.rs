@@ -13,8 +13,8 @@ use crate::rows::Bytes;
 /// The syntax of a search.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Form {
-    AroundPoint,
-    AroundMember,
+    AroundPoint { may_store: bool },
+    AroundMember { may_store: bool },
     Search,
     SearchStore,
 }
@@ -78,15 +78,15 @@ impl<'a> Query<'a> {
         let mut query =
             Query { key, exists: positions::count(context, key)? > 0, ..Self::default() };
         let mut at = match form {
-            Form::AroundPoint => {
+            Form::AroundPoint { .. } => {
                 query.center = Some(parse_point(words[2], words[3])?);
                 query.set_circle(words[4], words[5]).map(|()| 6)?
             }
-            Form::AroundMember if query.exists => {
+            Form::AroundMember { .. } if query.exists => {
                 query.set_member(context, words[2])?;
                 query.set_circle(words[3], words[4]).map(|()| 5)?
             }
-            Form::AroundMember => 5,
+            Form::AroundMember { .. } => 5,
             Form::Search => 2,
             Form::SearchStore => {
                 query.destination = Some(words[1]);
@@ -94,7 +94,10 @@ impl<'a> Query<'a> {
             }
         };
         let is_search = matches!(form, Form::Search | Form::SearchStore);
-        let may_store = !is_search && !words[0].contains(&b'_');
+        let may_store = matches!(
+            form,
+            Form::AroundPoint { may_store: true } | Form::AroundMember { may_store: true }
+        );
         while let [word, rest @ ..] = &words[at..] {
             at += 1;
             match (&word.to_ascii_lowercase()[..], rest) {

@@ -6,6 +6,7 @@ use crate::context::Context;
 use crate::dictionary::{Dictionary, Entry, Id};
 use crate::error::{Error, Result};
 use crate::expiry::{Unit, has_passed, invalid_time};
+use crate::key_use::{CHANGES, TAKES};
 use crate::layout::Kind;
 use crate::reply::Reply;
 use crate::spec::{Handler, Spec};
@@ -64,12 +65,12 @@ pub(crate) static COMMANDS: &[Spec] = &[
         FIELDS,
         "Removes the deadlines of fields.",
     ),
-    Spec::new("hash", "hgetdel", -5, "write fast", hgetdel).also_reads().doc(
+    Spec::new("hash", "hgetdel", -5, "write fast", hgetdel).key_flags(TAKES).also_reads().doc(
         "8.0.0",
         FIELDS,
         "Removes fields, and returns their values.",
     ),
-    Spec::new("hash", "hgetex", -5, "write fast", hgetex).also_reads().doc(
+    Spec::new("hash", "hgetex", -5, "write fast", hgetex).key_flags(CHANGES).also_reads().doc(
         "8.0.0",
         "key [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|\
          PERSIST] FIELDS numfields field [field ...]",

@@ -2,6 +2,7 @@
 
 use crate::context::Context;
 use crate::error::Result;
+use crate::fact::Fact;
 use crate::invoke::invoke;
 use crate::left_out;
 use crate::reply::Reply;
@@ -77,7 +78,7 @@ fn admit(
     if let Some((placement, chain)) = context.header.home
         && (spec.keys(words).any(|place| placement.place(words[place]) != chain)
             || spec.needs_admin()
-            || matches!(spec.name(), "keys" | "scan" | "dbsize")
+            || spec.has(Fact::ReadsAllKeys)
             // Nodes of release 0.1.8 pass no messages to other chains.
             || spec.group() == "pubsub" && !context.has_new_layout())
     {

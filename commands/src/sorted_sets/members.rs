@@ -135,8 +135,7 @@ pub(super) fn zmscore(context: &mut Context, words: &[&[u8]]) -> Result {
 }
 
 /// `ZRANK` and `ZREVRANK`.
-pub(super) fn zrank(context: &mut Context, words: &[&[u8]]) -> Result {
-    let is_reverse = is(words[0], "zrevrank");
+pub(super) fn zrank(context: &mut Context, words: &[&[u8]], is_reverse: bool) -> Result {
     let with_score = match &words[3..] {
         [] => false,
         [word] if is(word, "withscore") => true,

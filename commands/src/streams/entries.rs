@@ -7,7 +7,7 @@ use crate::args::{integer, is};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::reply::Reply;
-use crate::rows::Order::{Ascending, Descending};
+use crate::rows::Order::{self, Ascending, Descending};
 
 pub(super) fn xadd(context: &mut Context, words: &[&[u8]]) -> Result {
     let options = Options::parse(&words[2..], true)?;
@@ -69,11 +69,10 @@ pub(super) fn xlen(context: &mut Context, words: &[&[u8]]) -> Result {
 }
 
 /// `XRANGE` and `XREVRANGE`.
-pub(super) fn xrange(context: &mut Context, words: &[&[u8]]) -> Result {
-    let (order, start, end) = if is(words[0], "xrange") {
-        (Ascending, words[2], words[3])
-    } else {
-        (Descending, words[3], words[2])
+pub(super) fn xrange(context: &mut Context, words: &[&[u8]], order: Order) -> Result {
+    let (start, end) = match order {
+        Ascending => (words[2], words[3]),
+        Descending => (words[3], words[2]),
     };
     let (range, mut count) = ((Id::parse_start(start)?, Id::parse_end(end)?), u64::MAX);
     for option in words[4..].chunks(2) {

@@ -2,7 +2,7 @@
 
 use crate::cli::common::source::Source;
 use chainring::config::Protocol;
-use chainring_commands::{left_out, register};
+use chainring_commands::{Fact, Spec, left_out, register};
 use redis::InfoDict;
 
 /// Returns a sentence for each such command or setting.
@@ -46,7 +46,7 @@ pub fn show_notifications(source: &Source) -> Result<(), String> {
 /// Says why a command such as `get` or `acl|log` would fail. Redis's own administration does not
 /// count, since its replicas and its operators use that, and not its clients.
 fn lack(name: &str, protocol: Protocol) -> Option<String> {
-    let command = name.split('|').next().unwrap_or(name);
+    let (command, subcommand) = name.split_once('|').unwrap_or((name, ""));
     let is_it = |known: &&str| [name, command].iter().any(|it| it.eq_ignore_ascii_case(known));
     if let Some(group) = left_out::GROUPS.iter().find(|group| group.names.iter().any(is_it)) {
         let is_administration = group.names.iter().any(|it| matches!(*it, "PSYNC" | "ACL|SETUSER"));
@@ -55,10 +55,12 @@ fn lack(name: &str, protocol: Protocol) -> Option<String> {
     if protocol == Protocol::Ring && matches!(name, "client|tracking" | "client|caching") {
         return Some("needs a chain".into());
     }
-    let is_common =
-        matches!(name, "scan" | "keys" | "dbsize" | "flushall" | "flushdb" | "memory|usage");
+    let is_on_ring = |spec: &Spec| {
+        register::takes(spec)
+            || spec.subcommand(subcommand.as_bytes()).unwrap_or(spec).has(Fact::OnRingNode)
+    };
     match chainring_commands::lookup(command.as_bytes()) {
-        Some(spec) if protocol == Protocol::Ring && !register::takes(spec) && !is_common => {
+        Some(spec) if protocol == Protocol::Ring && !is_on_ring(spec) => {
             Some("needs a chain".into())
         }
         None if !left_out::is_of_the_node(command.as_bytes()) => Some("is unknown here".into()),

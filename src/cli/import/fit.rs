@@ -5,7 +5,7 @@ use super::redis_files::Item;
 use crate::cli::common::keys::{Command, Counted, DATABASES};
 use chainring::config::Protocol;
 use chainring_commands::limits::KEY_BYTES;
-use chainring_commands::{Placement, SCRIPT_BYTES};
+use chainring_commands::{Placement, SCRIPT_BYTES, Spec, lookup};
 use chainring_tools::log::Logged;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -57,10 +57,10 @@ impl Contents {
                 self.empties |= empties(command);
                 if command.db >= DATABASES {
                     self.leave_out("databases above 15", key);
-                } else if chainring_commands::lookup(name).is_none() {
+                } else if lookup(name).is_none() {
                     let name = name[..name.len().min(64)].escape_ascii();
                     self.leave_out(&format!("the command {name}"), key);
-                } else if name.starts_with(b"EVAL") {
+                } else if lookup(name).is_some_and(Spec::is_eval) {
                     self.leave_out("scripts that are logged in place of their writes", b"EVAL");
                 } else if self.spans_chains(command) {
                     self.leave_out("commands on keys of several chains", key);
