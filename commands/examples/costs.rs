@@ -7,9 +7,10 @@
 //!
 //! With the variable `FORMAT_5`, commands run as they do below feature level 2.
 
+use chainring_commands::inputs::{Clock, Inputs};
 use chainring_commands::limits::Limits;
-use chainring_commands::{Answer, Answers, Bytes, Clock, Header, MemoryRows, Order, Row, Rows};
-use chainring_commands::{RunWriter, Table, execute_at, lookup, read_at, script_sha};
+use chainring_commands::{Answer, Answers, Bytes, Header, Level, MemoryRows, Order, Row, Rows};
+use chainring_commands::{RunWriter, Table, execute_with, lookup, read_with, script_sha};
 use mimalloc::MiMalloc;
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
@@ -103,10 +104,10 @@ impl Store {
     /// Executes commands, and counts allocations, lookups, and the rows and bytes that are logged.
     fn run(&mut self, mut commands: &[Words], around: fn(&mut dyn FnMut())) -> [usize; 4] {
         let [mut allocations, mut rows, mut bytes] = [0; 3];
-        let mut header = Header::default();
         let mut limits = Limits::CHAIN;
         limits.script_time *= 100; // for valgrind
-        header.limits = std::env::var_os("FORMAT_5").is_none().then_some(limits);
+        let level = std::env::var_os("FORMAT_5").map_or(Level::NEWEST, |_| Level::ONE);
+        let header = Header::at(level, limits);
         while let [first, ..] = commands {
             let is_read = lookup(&first[0]).is_some_and(|it| it.flags().any(|it| it == "readonly"));
             let mut run = RunWriter::new(&header);
@@ -117,16 +118,18 @@ impl Store {
                 }
             }
             self.index += 1;
-            let clock = Clock::new(Some((1 << 50) + self.index as i64), header.limits.is_some());
+            let clock = &Clock::new(Some((1 << 50) + self.index as i64));
+            let (interrupts, receivers) = &Default::default();
+            let inputs = Inputs { level, clock, interrupts, receivers };
             let scripts = Vec::from_iter(self.scripts.iter().map(Vec::as_slice));
             let (mut answers, mut writes) = Default::default();
             ALLOCATIONS.store(0, Relaxed);
             around(&mut || {
                 if is_read {
-                    answers = read_at(Some(&clock), run.as_bytes(), self, usize::MAX);
+                    answers = read_with(Some(&inputs), run.as_bytes(), self, usize::MAX);
                 } else {
                     let runs = [run.as_bytes()];
-                    let mut done = execute_at(Some(&clock), &runs, &scripts, self.index, self);
+                    let mut done = execute_with(Some(&inputs), &runs, &scripts, self.index, self);
                     (answers, writes) = (done.replies.remove(0), done.writes);
                 }
             });

@@ -10,6 +10,7 @@ pub(crate) use cursor::{Cursor, prefix_end};
 use crate::error::{Error, Result};
 use crate::interrupts::Interrupts;
 use crate::layout::ROW_KEY_BYTES;
+use crate::level::Level;
 use crate::limits::{Limits, ROW_BYTES, exceeded};
 use crate::rows::{Bytes, Order, Row, Rows, Table};
 use crate::stopwatch::Stopwatch;
@@ -85,8 +86,10 @@ pub(crate) struct Buffer<'a> {
     held_limit: usize,
     /// The text of the error reply for the limit that the item has exceeded.
     pub exceeded: Option<String>,
-    /// The limits of the item, if its run carries any.
-    pub limits: Option<Limits>,
+    /// The feature level of the item's run.
+    pub level: Level,
+    /// The limits of the item.
+    pub limits: Limits,
     /// The longest value of a row.
     pub row_limit: usize,
     byte_limit: usize,
@@ -112,7 +115,7 @@ pub(crate) struct Buffer<'a> {
 }
 
 impl<'a> Buffer<'a> {
-    pub fn new(rows: &'a dyn Rows, index: Option<u64>) -> Self {
+    pub fn new(rows: &'a dyn Rows, index: Option<u64>, level: Level, limits: Limits) -> Self {
         Buffer {
             rows,
             index,
@@ -130,7 +133,8 @@ impl<'a> Buffer<'a> {
             held: 0,
             held_limit: usize::MAX,
             exceeded: None,
-            limits: None,
+            level,
+            limits,
             row_limit: ROW_BYTES,
             byte_limit: 0,
             work_limit: 0,
@@ -151,13 +155,16 @@ impl<'a> Buffer<'a> {
     pub fn start_item(&mut self) {
         self.undo.clear();
         self.passed_deleted = false;
-        let limits = self.limits.unwrap_or(Limits::FIXED);
+        let limits = self.limits;
         self.byte_limit = self.bytes + limits.command_bytes;
         self.work_limit = self.work + limits.work;
         (self.next_check, self.stopwatch) = (self.work + limits.work.min(CHECK_WORK), None);
         // A byte may count once in a row, and once in the reply.
-        self.held_limit =
-            self.limits.map_or(usize::MAX, |it| (it.command_bytes / 2).saturating_mul(5));
+        self.held_limit = if self.level.carries_limits() {
+            (limits.command_bytes / 2).saturating_mul(5)
+        } else {
+            usize::MAX
+        };
         (self.draws, self.held, self.exceeded) = (0, 0, None);
     }
 
@@ -184,7 +191,7 @@ impl<'a> Buffer<'a> {
     /// Fails if a limit is exceeded, and notes which.
     #[cold]
     fn check(&mut self) -> Result<()> {
-        let limits = self.limits.unwrap_or(Limits::FIXED);
+        let limits = self.limits;
         self.exceeded = Some(if self.bytes > self.byte_limit {
             limits.size_error("writes")
         } else if self.held > self.held_limit {
@@ -201,10 +208,12 @@ impl<'a> Buffer<'a> {
     }
 
     fn is_overdue(&mut self) -> bool {
-        let Some((limits, interrupts)) = self.limits.zip(self.interrupts) else { return false };
+        let Some(interrupts) = self.interrupts.filter(|_| self.level.carries_limits()) else {
+            return false;
+        };
         let stopwatch = self.stopwatch.get_or_insert_with(Stopwatch::start);
         stopwatch.used();
-        interrupts.count_check(stopwatch.elapsed() >= limits.time)
+        interrupts.count_check(stopwatch.elapsed() >= self.limits.time)
     }
 
     pub fn hold(&mut self, bytes: usize) -> Result<()> {

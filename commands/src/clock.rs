@@ -3,8 +3,6 @@
 //! Nodes' times differ a little. So a chain stores the last time that an entry has used, and a ring
 //! stores it with the key's value. The next batch begins no earlier.
 
-use crate::interrupts::Interrupts;
-use crate::receivers::Receivers;
 use std::cell::Cell;
 
 /// The longest step back, in microseconds, that is waited out. A longer one is a correction of most
@@ -16,22 +14,16 @@ const LONGEST_WAIT: i64 = 1_000_000;
 pub struct Clock {
     /// Microseconds since 1970, or `None` if the node has no agreed time.
     micros: Cell<Option<i64>>,
-    /// Whether the time may be stored, which release 0.1.8 does not understand.
-    is_stored: bool,
     is_used: Cell<bool>,
     /// Whether the running item has called `TIME`.
     is_shown: Cell<bool>,
-    /// When the batch's scripts are ended from outside.
-    pub interrupts: Interrupts,
-    /// How many subscribers the batch's messages reach.
-    pub receivers: Receivers,
 }
 
 impl Clock {
-    /// Creates the clock of a batch. `is_stored` says whether the batch may store its time.
-    pub fn new(micros: Option<i64>, is_stored: bool) -> Self {
-        let (is_used, is_shown, interrupts, receivers) = Default::default();
-        Clock { micros: micros.into(), is_stored, is_used, is_shown, interrupts, receivers }
+    /// Creates the clock of a batch.
+    pub fn new(micros: Option<i64>) -> Self {
+        let (is_used, is_shown) = Default::default();
+        Clock { micros: micros.into(), is_used, is_shown }
     }
 
     /// Returns the time that follows `last`, if the node's time is `now`.
@@ -47,14 +39,6 @@ impl Clock {
     /// Moves the clock up to the time that an earlier batch has stored.
     pub(crate) fn resume(&self, stored: Option<i64>) {
         self.micros.set(self.micros.get().map(|now| Self::after(stored.unwrap_or(now), now)));
-    }
-
-    pub(crate) fn is_stored(&self) -> bool {
-        self.is_stored
-    }
-
-    pub(crate) fn to_store(&self) -> Option<i64> {
-        self.used().filter(|_| self.is_stored)
     }
 
     pub(crate) fn millis(&self) -> Option<i64> {

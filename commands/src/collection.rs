@@ -188,7 +188,7 @@ impl Collection {
 
     /// Starts a step of the conversion, if elements are left and the entry has room for that.
     pub fn step(&mut self, context: &Context) -> Option<Step> {
-        self.is_packed |= context.has_new_layout();
+        self.is_packed |= context.cluster_level().packs_rows();
         let work = CONVERSION_WORK.min(context.buffer.work + STEP_WORK);
         let step = Step { work, bytes: ENTRY_TARGET_BYTES / 2 };
         (self.is_packed && self.unpacked_len > 0 && step.goes_on(context)).then_some(step)
@@ -238,7 +238,12 @@ fn piece_suffix(suffix: &[u8], number: usize) -> Vec<u8> {
 impl Context<'_> {
     /// An empty collection without a deadline. Saving it replaces whatever `key` holds.
     pub fn new_collection(&mut self, key: &[u8], kind: Kind) -> Result<Collection> {
-        Ok(Collection::empty(key, kind, chunks::new_object(self)?, self.has_new_layout()))
+        Ok(Collection::empty(
+            key,
+            kind,
+            chunks::new_object(self)?,
+            self.cluster_level().packs_rows(),
+        ))
     }
 
     /// The value of an element row.

@@ -2,21 +2,23 @@
 
 use crate::buffer::Buffer;
 use crate::changes::Notes;
-use crate::clock::Clock;
 use crate::error::{Error, Result, Wait};
 use crate::glob::Pattern;
+use crate::inputs::Inputs;
 use crate::interrupts::Watched;
+use crate::level::Level;
 use crate::limits::Limits;
 use crate::message::{Message, MessageKind};
 use crate::reply::Reply;
+use crate::rows::Rows;
 use crate::run::Header;
 use crate::stopwatch::Stopwatch;
 
 pub(crate) struct Context<'a> {
     pub buffer: Buffer<'a>,
     pub header: &'a Header<'a>,
-    /// The executing node's clock. Without one, each run has the time in its header.
-    pub node_clock: Option<&'a Clock>,
+    /// The executing node's inputs. Without them, each run has the time in its header.
+    pub inputs: Option<&'a Inputs<'a>>,
     scripts: &'a [&'a [u8]],
     /// On a ring: the key of the one register that commands may use, if there is one.
     pub register: Option<Option<&'a [u8]>>,
@@ -55,12 +57,17 @@ pub(crate) struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    pub fn new(buffer: Buffer<'a>, header: &'a Header<'a>, scripts: &'a [&'a [u8]]) -> Self {
+    pub fn new(
+        rows: &'a dyn Rows,
+        index: Option<u64>,
+        header: &'a Header<'a>,
+        scripts: &'a [&'a [u8]],
+    ) -> Self {
         Context {
-            random: buffer.index.unwrap_or(0).wrapping_mul(0xd134_2543_de82_ef95),
-            buffer,
+            random: index.unwrap_or(0).wrapping_mul(0xd134_2543_de82_ef95),
+            buffer: Buffer::new(rows, index, header.level(), *header.item_limits()),
             header,
-            node_clock: None,
+            inputs: None,
             scripts,
             register: None,
             db: 0,
@@ -85,16 +92,16 @@ impl<'a> Context<'a> {
     pub fn start_run(&mut self, header: &'a Header<'a>) {
         (self.header, self.resp3, self.patterns) = (header, header.resp3, None);
         (self.answered, self.scanned) = (0, None);
-        self.buffer.limits = header.limits;
-        self.buffer.interrupts = self.node_clock.map(|clock| &clock.interrupts);
+        self.buffer.level = header.level();
+        self.buffer.interrupts = self.inputs.map(|inputs| inputs.interrupts);
         self.random = self.random.wrapping_add(header.seed.wrapping_mul(0xda94_2042_e4dd_58b5));
     }
 
     /// Gives the next item its budgets. `is_read` says whether its sender can run it elsewhere.
     pub fn start_item(&mut self, is_read: bool) {
         self.is_brief = is_read && self.header.is_brief;
-        self.buffer.limits =
-            self.header.limits.map(|it| if self.is_brief { it.brief() } else { it });
+        let limits = self.header.item_limits();
+        self.buffer.limits = if self.is_brief { limits.brief() } else { *limits };
         self.buffer.start_item();
         if self.register.is_some() && !self.is_brief {
             // Even `GETRANGE` reads a whole register, which may be older than a lowered limit.
@@ -104,33 +111,39 @@ impl<'a> Context<'a> {
 
     /// The limits of the running item.
     pub fn limits(&self) -> Limits {
-        self.buffer.limits.or(self.header.limits).unwrap_or(Limits::FIXED)
+        self.buffer.limits
     }
 
-    /// Whether feature level 2 is in use, so that rows may be written in its layout. Nodes learn of
-    /// it at different times, so such rows may exist even if this is false.
-    pub fn has_new_layout(&self) -> bool {
-        self.header.limits.is_some() || self.node_clock.is_some_and(Clock::is_stored)
+    /// The feature level of the node that sent the run. It decides the limits and the answers.
+    pub fn run_level(&self) -> Level {
+        self.buffer.level
+    }
+
+    /// The highest feature level that is known to be in use. It decides which rows may be written.
+    /// Nodes learn of a level at different times, so rows of a higher one may exist.
+    pub fn cluster_level(&self) -> Level {
+        self.inputs.map_or(self.run_level(), |inputs| inputs.level.max(self.run_level()))
     }
 
     /// Refuses a command whose rows an earlier release would not know.
-    pub fn require_new_layout(&self) -> Result<()> {
+    pub fn require_auxiliary_rows(&self) -> Result<()> {
         let text = "TRYAGAIN this needs feature level 2: upgrade and start all nodes";
-        if self.has_new_layout() { Ok(()) } else { Err(Error::fixed(text)) }
+        if self.cluster_level().has_auxiliary_rows() { Ok(()) } else { Err(Error::fixed(text)) }
     }
 
     /// Refuses a string, element, field or member of this many bytes if it is too long.
     #[inline]
     pub fn check_value(&self, bytes: usize) -> Result<()> {
-        let limit = self.header.limits.as_ref().unwrap_or(&Limits::FIXED).value_bytes;
+        let limit = self.header.item_limits().value_bytes;
         if bytes <= limit { Ok(()) } else { Err(self.value_error(bytes, limit)) }
     }
 
     #[cold]
     fn value_error(&self, bytes: usize, limit: usize) -> Error {
-        match self.header.limits {
-            Some(limits) => Error::new(limits.value_error(bytes)),
-            None => Error::too_long("value", bytes, limit),
+        if self.run_level().carries_limits() {
+            Error::new(self.limits().value_error(bytes))
+        } else {
+            Error::too_long("value", bytes, limit)
         }
     }
 
@@ -142,7 +155,7 @@ impl<'a> Context<'a> {
 
     /// The time in ms since 1970, if the clocks can be trusted.
     pub fn clock(&self) -> Option<i64> {
-        self.node_clock.map_or(self.header.now, Clock::millis)
+        self.inputs.map_or(self.header.now, |it| it.clock.millis())
     }
 
     /// The time in ms since 1970, for a command that cannot do without it.
@@ -154,7 +167,7 @@ impl<'a> Context<'a> {
     /// grow from item to item.
     pub fn micros(&self) -> i64 {
         let stamped = (self.header.seed % 1000 + self.answered).min(999) as i64;
-        self.node_clock.map_or(stamped, Clock::show_micros)
+        self.inputs.map_or(stamped, |it| it.clock.show_micros())
     }
 
     /// The next number of a deterministic sequence (SplitMix64).

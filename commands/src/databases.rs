@@ -65,11 +65,18 @@ pub(crate) fn swap(context: &mut Context, words: &[&[u8]]) -> Result {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::Store;
+    use crate::Level;
+    use crate::testing::{Store, at_each_level};
 
-    #[test]
-    fn a_swap_takes_types_deadlines_and_counts_along() {
-        let mut store = Store::new();
+    at_each_level!(
+        a_swap_takes_types_deadlines_and_counts_along,
+        the_most_keys_are_swapped_and_more_are_refused,
+        a_script_flushes_all_or_nothing_and_only_for_an_administrator,
+        a_script_is_told_why_it_cannot_call_a_command,
+    );
+
+    fn a_swap_takes_types_deadlines_and_counts_along(level: Level) {
+        let mut store = Store::at(level);
         store.check(&[("SET both zero", "OK"), ("SET soon v PX 50", "OK"), ("RPUSH l a b", "2")]);
         store.db = 3;
         store.check(&[("SET both three", "OK"), ("SWAPDB 0 3", "OK"), ("GET both", "\"zero\"")]);
@@ -86,9 +93,8 @@ mod tests {
         ]);
     }
 
-    #[test]
-    fn the_most_keys_are_swapped_and_more_are_refused() {
-        let mut store = Store::new();
+    fn the_most_keys_are_swapped_and_more_are_refused(level: Level) {
+        let mut store = Store::at(level);
         store.db = 1;
         let fill = "EVAL 'for i=1,1000 do redis.call(\"SET\",ARGV[1]..i,i,\"EX\",9) end' 0";
         for prefix in 'a'..='d' {
@@ -99,9 +105,8 @@ mod tests {
         store.check(&[("DBSIZE", "1")]);
     }
 
-    #[test]
-    fn a_script_flushes_all_or_nothing_and_only_for_an_administrator() {
-        let mut store = Store::new();
+    fn a_script_flushes_all_or_nothing_and_only_for_an_administrator(level: Level) {
+        let mut store = Store::at(level);
         let flush = "EVAL 'redis.call(\"FLUSHDB\") return redis.call(\"INCR\",\"n\")' 0";
         store.check(&[("SET n 7", "OK"), ("COPY n n DB 1", "1"), ("SADD s a", "1"), (flush, "1")]);
         assert_eq!(store.element_rows(), 0);
@@ -120,9 +125,8 @@ mod tests {
         store.check(&[(flush, "TooLarge"), ("DBSIZE", "20001")]);
     }
 
-    #[test]
-    fn a_script_is_told_why_it_cannot_call_a_command() {
-        let mut store = Store::new();
+    fn a_script_is_told_why_it_cannot_call_a_command(level: Level) {
+        let mut store = Store::at(level);
         for (name, why) in [("save", "SAVE is left out"), ("client", "not allowed from script")] {
             let reply = store.run(&format!("EVAL 'return redis.call(ARGV[1])' 0 {name}"));
             assert!(reply.contains(why), "{reply}");

@@ -3,11 +3,10 @@
 use crate::answer::{
     FRAME_BYTES, put_blocked, put_needs_write, put_page, put_reply, put_too_large, put_watched,
 };
-use crate::buffer::Buffer;
-use crate::clock::Clock;
 use crate::codec::Reader;
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::inputs::Inputs;
 use crate::invoke::undoing;
 use crate::layout::TIME_ROW;
 use crate::limits::{
@@ -41,22 +40,22 @@ pub struct Executed {
 /// Each of `scripts` is 40 hex digits of a SHA-1 and then the script's body. The first item always
 /// gets an answer. A run that cannot be decoded gets none.
 pub fn execute(runs: &[&[u8]], scripts: &[&[u8]], index: u64, rows: &dyn Rows) -> Executed {
-    execute_at(None, runs, scripts, index, rows)
+    execute_with(None, runs, scripts, index, rows)
 }
 
-/// Executes runs as [`execute`] does, by a node's clock if there is one.
-pub fn execute_at(
-    clock: Option<&Clock>,
+/// Executes runs as [`execute`] does, with a node's inputs, if any.
+pub fn execute_with(
+    inputs: Option<&Inputs>,
     runs: &[&[u8]],
     scripts: &[&[u8]],
     index: u64,
     rows: &dyn Rows,
 ) -> Executed {
-    if let Some(clock) = clock {
+    if let Some(Inputs { clock, .. }) = inputs {
         clock.resume(rows.get(Table::Parts, TIME_ROW).and_then(|row| Reader(&row.value).i64()));
     }
-    let mut done = execute_in(clock, runs, scripts, index, rows, None);
-    if let Some(time) = clock.and_then(Clock::to_store) {
+    let mut done = execute_in(inputs, runs, scripts, index, rows, None);
+    if let Some(time) = inputs.and_then(Inputs::time_to_store) {
         let at = done.writes.partition_point(|it| (it.0, &*it.1) < (Table::Parts, TIME_ROW));
         done.writes.insert(at, (Table::Parts, TIME_ROW.into(), Some(time.to_be_bytes().into())));
     }
@@ -65,7 +64,7 @@ pub fn execute_at(
 
 /// Executes runs on the rows of a chain or of a register: see [`Context::register`].
 pub(crate) fn execute_in(
-    clock: Option<&Clock>,
+    inputs: Option<&Inputs>,
     runs: &[&[u8]],
     scripts: &[&[u8]],
     index: u64,
@@ -74,8 +73,8 @@ pub(crate) fn execute_in(
 ) -> Executed {
     let runs: Vec<_> = runs.iter().map(|run| Run::decode(run)).collect();
     let header = Header::default();
-    let mut context = Context::new(Buffer::new(rows, Some(index)), &header, scripts);
-    (context.register, context.node_clock) = (register, clock);
+    let mut context = Context::new(rows, Some(index), &header, scripts);
+    (context.register, context.inputs) = (register, inputs);
     if register.is_some() {
         // A register is one row, which the limit on values bounds.
         context.buffer.row_limit = usize::MAX;
@@ -88,6 +87,7 @@ pub(crate) fn execute_in(
     'entry: for (run, out) in runs.iter().zip(&mut replies) {
         let Some(run) = run else { continue };
         context.start_run(&run.header);
+        let carries_limits = run.header.level().carries_limits();
         for (place, item) in run.items.iter().enumerate() {
             context.notes.tag = run.tags.iter().find(|it| it.0 == place).map(|it| it.1);
             let (start, before) = (out.len(), replied + out.len() + context.buffer.bytes);
@@ -102,7 +102,7 @@ pub(crate) fn execute_in(
             let most = if is_brief { usual.min(BRIEF_BYTES + FRAME_BYTES) } else { usual };
             let outcome = answer(&mut context, run, item, out, start + most);
             let after = replied + out.len() + context.buffer.bytes;
-            let fits = run.header.limits.is_some() || after <= most;
+            let fits = carries_limits || after <= most;
             if let (Ok(goes_on), true) = (&outcome, fits) {
                 // A later write of this entry would not change the version of a watched key.
                 if matches!(item, Item::Watch { .. }) {
@@ -118,7 +118,7 @@ pub(crate) fn execute_in(
             out.truncate(start);
             let may_fit_alone = match outcome {
                 Ok(_) => after.saturating_sub(before) <= most,
-                Err(_) => context.buffer.passed_deleted && run.header.limits.is_none(),
+                Err(_) => context.buffer.passed_deleted && !carries_limits,
             };
             if before > 0 && may_fit_alone {
                 break 'entry;
@@ -141,18 +141,18 @@ pub(crate) fn execute_in(
 /// No further item is answered once the answers have `room` bytes. One answer has at most
 /// [`READ_REPLY_BYTES`], unless the run has [limits](Header::limits).
 pub fn read(run: &[u8], rows: &dyn Rows, room: usize) -> Vec<u8> {
-    read_at(None, run, rows, room)
+    read_with(None, run, rows, room)
 }
 
-/// Executes a run as [`read`] does, by a node's clock if there is one. It does not read the stored
+/// Executes a run as [`read`] does, with a node's inputs, if any. It does not read the stored
 /// time: most entries write that row, so only the tail could answer.
-pub fn read_at(clock: Option<&Clock>, run: &[u8], rows: &dyn Rows, room: usize) -> Vec<u8> {
-    read_in(clock, run, rows, room, None)
+pub fn read_with(inputs: Option<&Inputs>, run: &[u8], rows: &dyn Rows, room: usize) -> Vec<u8> {
+    read_in(inputs, run, rows, room, None)
 }
 
 /// Reads the rows of a chain or of a register.
 pub(crate) fn read_in(
-    clock: Option<&Clock>,
+    inputs: Option<&Inputs>,
     run: &[u8],
     rows: &dyn Rows,
     room: usize,
@@ -160,8 +160,8 @@ pub(crate) fn read_in(
 ) -> Vec<u8> {
     let Some(run) = Run::decode(run) else { return Vec::new() };
     let mut out = Vec::with_capacity(room.min(run.items.len() * USUAL_ANSWER));
-    let mut context = Context::new(Buffer::new(rows, None), &run.header, &run.scripts);
-    (context.register, context.node_clock) = (register, clock);
+    let mut context = Context::new(rows, None, &run.header, &run.scripts);
+    (context.register, context.inputs) = (register, inputs);
     context.start_run(&run.header);
     for item in &run.items {
         let start = out.len();
@@ -193,14 +193,19 @@ fn only_reads(run: &Run, item: &Item) -> bool {
 
 /// Returns the most bytes of the item's answer, which are `fixed` in a run without limits.
 fn answer_bytes(context: &Context, fixed: usize) -> usize {
-    context.buffer.limits.map_or(fixed, |limits| limits.command_bytes + FRAME_BYTES)
+    if context.run_level().carries_limits() {
+        context.limits().command_bytes + FRAME_BYTES
+    } else {
+        fixed
+    }
 }
 
 /// Appends the answer to an item that has exceeded a limit.
 fn refuse(context: &mut Context, out: &mut Vec<u8>) {
-    let Some(limits) = context.header.limits.filter(|_| !context.is_brief) else {
+    if context.is_brief || !context.run_level().carries_limits() {
         return put_too_large(out);
-    };
+    }
+    let limits = context.header.item_limits();
     let text = context.buffer.exceeded.take().unwrap_or_else(|| limits.size_error("reply"));
     put_reply(out, |out| Reply::Error(text.into()).encode(false, out, usize::MAX));
 }
@@ -220,9 +225,9 @@ fn answer(
         Item::Command { .. } => perform(context, run, item, out, limit),
         _ => undoing(context, |context| perform(context, run, item, out, limit)),
     };
-    context.node_clock.inspect(|clock| clock.end_item());
+    context.inputs.inspect(|it| it.clock.end_item());
     // A node sends such an item again, so it is refused only as the first of its run, and ends it.
-    let awaits_time = context.node_clock.is_some() && result == Err(Error::NoTime);
+    let awaits_time = context.inputs.is_some() && result == Err(Error::NoTime);
     if awaits_time && start > 0 {
         out.truncate(start);
         return Ok(false);

@@ -135,7 +135,7 @@ fn load(context: &mut Context, words: &[&[u8]]) -> Result {
 
 /// Runs a library's code, and stores it with the functions that it registers. Returns its name.
 fn store(context: &mut Context, code: &[u8], replaces: bool) -> Result {
-    context.require_new_layout()?;
+    context.require_auxiliary_rows()?;
     let (name, body) = header(code)?;
     match Library::find(context, name)? {
         Some(old) if replaces => old.delete(context)?,

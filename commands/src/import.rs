@@ -77,7 +77,7 @@ const LAPSED: Error = Error::fixed("LAPSED the import has paused for more than a
 const OTHER_DATA: Error = Error::fixed("ERR the cluster has data that is not from the source");
 
 fn state(context: &mut Context, _: &[&[u8]]) -> Result {
-    context.require_new_layout()?;
+    context.require_auxiliary_rows()?;
     let import = ImportState::load(context)?.unwrap_or_default();
     Ok(Reply::Array(vec![
         Reply::bulk(import.position),
@@ -89,7 +89,7 @@ fn state(context: &mut Context, _: &[&[u8]]) -> Result {
 
 /// Moves from one position to the next, and returns the state, unless it is there already.
 fn advance(context: &mut Context, from: &[u8], to: &[u8]) -> Result<Option<ImportState>> {
-    context.require_new_layout()?;
+    context.require_auxiliary_rows()?;
     // Without a row, whatever the chain has is not from an import.
     let none = || ImportState { has_other_data: true, ..ImportState::default() };
     match ImportState::load(context)?.unwrap_or_else(none) {
@@ -196,12 +196,10 @@ fn end(context: &mut Context, words: &[&[u8]]) -> Result {
 
 #[cfg(test)]
 mod tests {
-    use crate::limits::Limits;
     use crate::testing::Store;
 
     fn begun() -> Store {
-        let mut store = Store::new();
-        store.header.limits = Some(Limits::CHAIN);
+        let mut store = Store::newest();
         store.check(&[("IMPORT BEGIN k '' a EXCLUSIVE", "OK")]);
         store
     }

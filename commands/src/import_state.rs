@@ -87,7 +87,7 @@ impl Context<'_> {
 
     /// Records that a client empties a database, after which an import must start again.
     pub fn note_client_flush(&mut self) -> Result<()> {
-        self.notes.has_flushed |= self.header.limits.is_some();
+        self.notes.has_flushed |= self.run_level().has_tracking_notes();
         self.import_state()?.map_or(Ok(()), |it| ImportState { lease_end: 0, ..it }.save(self))
     }
 

@@ -22,6 +22,12 @@ impl Level {
         (Level::ONE..=Level::NEWEST).contains(&level).then_some(level)
     }
 
+    /// Returns a level of a later release.
+    #[cfg(test)]
+    pub(crate) fn unsupported(number: u8) -> Level {
+        Level(number)
+    }
+
     /// Lists the supported levels, oldest first.
     pub fn all() -> impl Iterator<Item = Level> {
         (Level::ONE.0..=Level::NEWEST.0).map(Level)

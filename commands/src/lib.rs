@@ -30,6 +30,7 @@ mod chunks;
 mod clock;
 mod codec;
 mod collection;
+mod compat;
 mod context;
 mod databases;
 mod decimal;
@@ -40,6 +41,8 @@ mod fact;
 mod families;
 pub mod glob;
 mod import_state;
+#[doc(hidden)]
+pub mod inputs;
 mod interrupts;
 mod invoke;
 #[doc(hidden)]
@@ -111,8 +114,8 @@ pub use spec::Spec;
 pub use table::{all, lookup};
 #[doc(hidden)]
 pub use {
-    clock::Clock,
-    entry::{execute_at, read_at},
+    compat::{Clock, execute_at, read_at},
+    entry::{execute_with, read_with},
     error::NO_TIME,
     fact::Fact,
     interrupts::{Interrupts, KillSwitch},

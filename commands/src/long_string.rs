@@ -82,7 +82,7 @@ impl Context<'_> {
     }
 
     pub fn may_write_chunks(&self) -> bool {
-        self.register.is_none() && self.has_new_layout()
+        self.register.is_none() && self.cluster_level().packs_rows()
     }
 
     /// Makes the value of a string that is about to replace `old`. A long one has chunks.

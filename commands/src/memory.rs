@@ -143,12 +143,12 @@ mod tests {
 
     #[test]
     fn the_size_grows_with_the_content_and_the_estimate_is_near_the_sum() {
-        [Store::new(), Store::packing()].into_iter().for_each(check_sizes);
+        [Store::at(crate::Level::ONE), Store::newest()].into_iter().for_each(check_sizes);
     }
 
     #[test]
     fn the_estimate_leaves_out_chunks_that_are_gone() {
-        let mut store = Store::packing();
+        let mut store = Store::newest();
         store.fill("RPUSH l", 0..5000, |n| format!("{n:01000}"));
         store.run("LTRIM l 2000 -1");
         store.parts();

@@ -2,11 +2,11 @@
 //! those have pages, so this module knows no type's rows.
 
 use crate::args::parse_integer;
-use crate::buffer::Buffer;
 use crate::context::Context;
 use crate::error::Error;
 use crate::functions::Library;
 use crate::layout::{Kind, PLAIN_KEY_BYTES};
+use crate::level::Level;
 use crate::limits::Limits;
 use crate::reply::{self, Reply, format_double};
 use crate::rows::{Bytes, Rows, Table};
@@ -107,9 +107,9 @@ fn last_moment(found: &Found) -> i64 {
 
 /// Runs `action` at a time, with no limit on its work or on the length of a word.
 fn unbounded<T>(rows: &dyn Rows, now: Option<i64>, action: impl FnOnce(&mut Context) -> T) -> T {
-    let limits = Some(Limits { value_bytes: usize::MAX, ..Limits::FIXED });
-    let header = Header { now, limits, ..Header::default() };
-    let mut context = Context::new(Buffer::new(rows, None), &header, &[]);
+    let limits = Limits { value_bytes: usize::MAX, ..Limits::FIXED };
+    let header = Header { now, ..Header::at(Level::NEWEST, limits) };
+    let mut context = Context::new(rows, None, &header, &[]);
     context.buffer.lift_work_limit();
     action(&mut context)
 }
@@ -168,6 +168,7 @@ impl Key<'_> {
                 // A single element is read whatever its size.
                 if self.page > 1 {
                     context.buffer.start_item();
+                    context.buffer.raise_held_limit(usize::MAX);
                 }
                 dispatch(context, &[words, &[last.as_bytes()]].concat())
             });

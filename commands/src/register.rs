@@ -6,8 +6,8 @@ pub use crate::error::SEVERAL_KEYS;
 pub use crate::invoke::{refusal, takes};
 pub use crate::register_layout::{Held, key, name};
 
-use crate::clock::Clock;
 use crate::entry::{execute_in, read_in};
+use crate::inputs::Inputs;
 use crate::rows::{Bytes, Order, Row, Rows, Table};
 use crate::run::{Item, Run};
 use std::ops::Bound;
@@ -48,20 +48,20 @@ impl<'a> Register<'a> {
         runs: &[&[u8]],
         scripts: &[&[u8]],
     ) -> (Option<Option<Held>>, Vec<Vec<u8>>) {
-        self.execute_at(None, runs, scripts)
+        self.execute_with(None, runs, scripts)
     }
 
-    /// Executes runs as [`execute`](Self::execute) does, by a node's clock if there is one.
+    /// Executes runs as [`execute`](Self::execute) does, with a node's inputs, if any.
     #[doc(hidden)]
-    pub fn execute_at(
+    pub fn execute_with(
         &self,
-        clock: Option<&Clock>,
+        inputs: Option<&Inputs>,
         runs: &[&[u8]],
         scripts: &[&[u8]],
     ) -> (Option<Option<Held>>, Vec<Vec<u8>>) {
-        clock.inspect(|clock| clock.resume(self.time()));
-        let done = execute_in(clock, runs, scripts, self.version + 1, self, Some(self.key));
-        let time = clock.and_then(Clock::to_store).or(self.time());
+        inputs.inspect(|it| it.clock.resume(self.time()));
+        let done = execute_in(inputs, runs, scripts, self.version + 1, self, Some(self.key));
+        let time = inputs.and_then(Inputs::time_to_store).or(self.time());
         let mut values = done.writes.into_iter().map(|(.., value)| value);
         let write = values
             .next()
@@ -71,14 +71,14 @@ impl<'a> Register<'a> {
 
     /// As [`read`](crate::read). A `WATCH` needs a write, since a read brings no version.
     pub fn read(&self, run: &[u8], room: usize) -> Vec<u8> {
-        self.read_at(None, run, room)
+        self.read_with(None, run, room)
     }
 
-    /// Executes a run as [`read`](Self::read) does, by a node's clock if there is one.
+    /// Executes a run as [`read`](Self::read) does, with a node's inputs, if any.
     #[doc(hidden)]
-    pub fn read_at(&self, clock: Option<&Clock>, run: &[u8], room: usize) -> Vec<u8> {
-        clock.inspect(|clock| clock.resume(self.time()));
-        read_in(clock, run, self, room, Some(self.key))
+    pub fn read_with(&self, inputs: Option<&Inputs>, run: &[u8], room: usize) -> Vec<u8> {
+        inputs.inspect(|it| it.clock.resume(self.time()));
+        read_in(inputs, run, self, room, Some(self.key))
     }
 
     fn time(&self) -> Option<i64> {

@@ -1,4 +1,8 @@
 //! The encoding of a run: a header, then items.
+//!
+//! The top bit of the header's first byte is clear at feature level 1. From level 2 on, the header
+//! ends with the limits and a byte whose upper seven bits are the level minus 2. A run of a level
+//! that this release does not support cannot be decoded.
 
 use crate::changes::Tag;
 use crate::channel;
@@ -55,6 +59,8 @@ pub struct Header<'a> {
     /// With `limits`: whether a read that is long or large gets `TooLarge` well below them, so that
     /// its sender can run it where it delays nobody. So does a chain's write with a large reply.
     pub is_brief: bool,
+    /// The feature level if it is above 2. Levels 1 and 2 differ in whether there are `limits`.
+    pub(crate) later_level: Option<Level>,
 }
 
 impl Header<'_> {
@@ -62,14 +68,23 @@ impl Header<'_> {
     #[doc(hidden)]
     #[inline]
     pub fn at(level: Level, limits: Limits) -> Self {
-        Header { limits: level.carries_limits().then_some(limits), ..Header::default() }
+        Header {
+            limits: level.carries_limits().then_some(limits),
+            later_level: (level > Level::TWO).then_some(level),
+            ..Header::default()
+        }
     }
 
     /// Returns the feature level of the node that sent the run.
     #[doc(hidden)]
     #[inline]
     pub fn level(&self) -> Level {
-        if self.limits.is_some() { Level::TWO } else { Level::ONE }
+        if self.limits.is_some() { self.later_level.unwrap_or(Level::TWO) } else { Level::ONE }
+    }
+
+    /// Returns the limits of each item, at any level.
+    pub(crate) fn item_limits(&self) -> &Limits {
+        self.limits.as_ref().unwrap_or(&Limits::FIXED)
     }
 
     /// The text of the error reply to commands with the flag `denyoom`, if they are refused.
@@ -146,6 +161,7 @@ impl RunWriter {
             home,
             limits,
             is_brief,
+            later_level: _,
         } = header;
         let Rights { may_read, may_write, is_admin, .. } = *rights;
         let flags = [
@@ -156,7 +172,7 @@ impl RunWriter {
             may_write,
             is_admin,
             *over_memory,
-            limits.is_some(),
+            header.level().carries_limits(),
         ];
         out.push(flags.iter().rev().fold(0, |bits, flag| bits << 1 | u8::from(*flag)));
         out.extend_from_slice(&now.unwrap_or(0).to_be_bytes());
@@ -180,7 +196,8 @@ impl RunWriter {
                 [value_bytes, command_bytes, work, millis(script_time), script_bytes, millis(time)];
             let figures = figures.map(|it| u32::try_from(it).unwrap_or(u32::MAX).to_be_bytes());
             out.extend_from_slice(figures.as_flattened());
-            out.push((*is_brief).into());
+            let above_two = (header.level().number() - Level::TWO.number()) as u8;
+            out.push(above_two << 1 | u8::from(*is_brief));
         }
         RunWriter(out)
     }
@@ -468,6 +485,11 @@ fn header<'a>(reader: &mut Reader<'a>) -> Option<Header<'a>> {
         let (chains, chain) = (reader.u32()?, reader.u32()?);
         home = Some((Placement { chains, hash_tags: reader.bool()? }, chain));
     }
+    let (limits, last) = if flag(7) { (Some(limits(reader)?), reader.u8()?) } else { (None, 0) };
+    let later_level = match u32::from(last >> 1) {
+        0 => None,
+        above_two => Some(Level::new(Level::TWO.number() + above_two)?),
+    };
     Some(Header {
         now,
         resp3: flag(1),
@@ -477,8 +499,9 @@ fn header<'a>(reader: &mut Reader<'a>) -> Option<Header<'a>> {
         rights,
         seed,
         home,
-        limits: if flag(7) { Some(limits(reader)?) } else { None },
-        is_brief: flag(7) && reader.bool()?,
+        limits,
+        is_brief: last & 1 == 1,
+        later_level,
     })
 }
 
@@ -492,3 +515,6 @@ fn limits(reader: &mut Reader) -> Option<Limits> {
         time: Duration::from_millis(reader.u32()?.into()),
     })
 }
+
+#[cfg(test)]
+mod tests;

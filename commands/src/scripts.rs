@@ -144,15 +144,15 @@ fn by_sha(context: &mut Context, words: &[&[u8]], read_only: bool) -> Result {
     evaluate(context, (sha, body), Start::Script, inputs, read_only)
 }
 
-/// Sends a script to the log if it is being read in a run without limits, as release 0.1.8 does.
+/// Sends a script to the log if it is being read at a feature level that does not allow that.
 fn check_may_run(context: &Context) -> Result<()> {
-    if context.header.limits.is_some() { Ok(()) } else { context.require_head() }
+    if context.run_level().reads_scripts() { Ok(()) } else { context.require_head() }
 }
 
 /// `KEYS` and `ARGV`.
-type Inputs<'a> = (&'a [&'a [u8]], &'a [&'a [u8]]);
+type Arguments<'a> = (&'a [&'a [u8]], &'a [&'a [u8]]);
 
-pub(crate) fn keys_and_arguments<'a>(words: &'a [&'a [u8]]) -> Result<Inputs<'a>> {
+pub(crate) fn keys_and_arguments<'a>(words: &'a [&'a [u8]]) -> Result<Arguments<'a>> {
     let count = usize::try_from(integer(words[2])?)
         .map_err(|_| Error::fixed("ERR Number of keys can't be negative"))?;
     (words[3..].split_at_checked(count))
@@ -164,7 +164,7 @@ pub(crate) fn evaluate(
     context: &mut Context,
     (sha, body): ([u8; 40], &[u8]),
     start: Start,
-    inputs: Inputs,
+    inputs: Arguments,
     read_only: bool,
 ) -> Result {
     context.spend(START_WORK)?;
@@ -173,7 +173,7 @@ pub(crate) fn evaluate(
         _ => source::shebang(body).map_err(Error::new)?.0,
     };
     let mut caller = caller(context, flags, read_only)?;
-    let budget = Budget::of(context.buffer.limits);
+    let budget = Budget::of(context.run_level(), context.limits());
     let job = Job { sha, body, start, inputs, seed: context.random(), budget, is_brief: false };
     match run(context, &mut caller, job) {
         Ok((reply, steps)) => {
@@ -201,7 +201,7 @@ pub(crate) fn evaluate(
 /// Runs a script, and records or replays its interrupts.
 fn run(context: &mut Context, caller: &mut Caller, mut job: Job) -> engine::Verdict {
     let unrecorded = Interrupts::default();
-    let interrupts = context.node_clock.map_or(&unrecorded, |clock| &clock.interrupts);
+    let interrupts = context.inputs.map_or(&unrecorded, |it| it.interrupts);
     let mut timer = None;
     if !interrupts.is_replay {
         let stopwatch = context.stopwatch.unwrap_or_else(Stopwatch::start);

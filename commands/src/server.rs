@@ -123,10 +123,11 @@ fn waitaof(context: &mut Context, words: &[&[u8]]) -> Result {
 
 fn publish(context: &mut Context, words: &[&[u8]], kind: MessageKind) -> Result {
     context.publish(kind, words[1], words[2])?;
-    let of_all = context.node_clock.map_or(Some(0), |clock| clock.receivers.of(kind, words[1]));
+    let of_all = context.inputs.map_or(Some(0), |it| it.receivers.of(kind, words[1]));
     // The client's node sends the item again, as it does while a new head lacks the time. Release
     // 0.1.8 would not.
-    let of_all = of_all.or(context.header.limits.is_none().then_some(0)).ok_or(Error::NoTime)?;
+    let is_sent_again = context.run_level().shares_subscribers();
+    let of_all = of_all.or((!is_sent_again).then_some(0)).ok_or(Error::NoTime)?;
     // The client's node has counted its own subscribers, of which this node may not know yet.
     Ok(Reply::count(of_all.max(context.receivers)))
 }

@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn a_pattern_finds_nothing_where_the_name_is_too_long_for_a_key() {
-        let mut store = Store::packing();
+        let mut store = Store::newest();
         store.run(&format!("RPUSH l {}", "x".repeat(KEY_BYTES)));
         store.check(&[("SORT l BY w* GET h*->f", "[nil]")]);
     }

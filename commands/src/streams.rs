@@ -220,7 +220,7 @@ static XINFO: &[Spec] = &[
 /// time would be trimmed by age, or claimed from its consumer, as soon as the clocks agree. A
 /// library's caller that gives no time gets 0.
 fn now(context: &Context) -> Result<i64> {
-    let now = if context.node_clock.is_some() { Some(context.now()?) } else { context.clock() };
+    let now = if context.inputs.is_some() { Some(context.now()?) } else { context.clock() };
     Ok(now.unwrap_or(0).max(0))
 }
 

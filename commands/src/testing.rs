@@ -1,21 +1,48 @@
 //! A store in memory that runs lines of words, for the tests of commands.
 
+use crate::inputs::Inputs;
 use crate::layout::{CHUNK, DETACHED, ELEMENT, ELEMENT_PREFIX, FIELD_DEADLINE, GARBAGE};
+use crate::layout::{IMPORT_ROW, TIME_ROW};
 use crate::limits::{Limits, ROW_BYTES};
 use crate::rows::{Bytes, Row};
-use crate::{Answer, Answers, Header, MemoryRows, Message, Order, Rows, RunWriter, Table, execute};
-use crate::{Clock, execute_at};
+use crate::{Answer, Answers, Header, MemoryRows, Message, Order, Rows, RunWriter, Table};
+use crate::{Executed, Level, execute_with, read_with};
 use std::cell::Cell;
 use std::ops::Bound::{self, Unbounded};
 use std::ops::Range;
+
+/// Makes two tests of each function that takes a [`Level`]: `newest` and `level_1`.
+macro_rules! at_each_level {
+    ($($name:ident),+ $(,)?) => {$(
+        mod $name {
+            #[test]
+            fn newest() {
+                super::$name(crate::Level::NEWEST);
+            }
+
+            #[test]
+            fn level_1() {
+                super::$name(crate::Level::ONE);
+            }
+        }
+    )+};
+}
+pub(crate) use at_each_level;
+
+/// Returns the header of a chain's run with the default limits.
+pub(crate) fn header(level: Level) -> Header<'static> {
+    Header::at(level, Limits::CHAIN)
+}
 
 /// Each call is one entry, and is applied at once.
 pub(crate) struct Store {
     pub rows: MemoryRows,
     pub index: u64,
     pub header: Header<'static>,
-    /// A node's clock, which replaces the time in `header`.
-    pub clock: Option<Clock>,
+    /// The node's time in milliseconds.
+    pub now: Option<i64>,
+    /// Whether batches get a node's inputs, which a caller of the public API does not have.
+    pub is_node: bool,
     pub db: u8,
     pub may_block: bool,
     /// Each is 40 hex digits and a body.
@@ -26,12 +53,13 @@ pub(crate) struct Store {
 
 impl Store {
     /// An empty store that speaks RESP2, at the time 1,000,000 ms.
-    pub fn new() -> Store {
+    pub fn at(level: Level) -> Store {
         Store {
             rows: MemoryRows::default(),
             index: 0,
-            header: Header { now: Some(1_000_000), ..Header::default() },
-            clock: None,
+            header: header(level),
+            now: Some(1_000_000),
+            is_node: true,
             db: 0,
             may_block: true,
             scripts: Vec::new(),
@@ -39,15 +67,37 @@ impl Store {
         }
     }
 
-    /// An empty store at feature level 2.
-    pub fn packing() -> Store {
-        let mut store = Store::new();
-        store.start_packing();
-        store
+    /// An empty store at the newest feature level.
+    pub fn newest() -> Store {
+        Store::at(Level::NEWEST)
     }
 
-    pub fn start_packing(&mut self) {
-        self.header.limits = Some(Limits::CHAIN);
+    /// Goes on at the newest feature level.
+    pub fn upgrade(&mut self) {
+        let Header { limits, later_level, .. } = header(Level::NEWEST);
+        (self.header.limits, self.header.later_level) = (limits, later_level);
+    }
+
+    /// Calls `execute` with the inputs of the next batch.
+    pub fn with_inputs<T>(&self, execute: impl FnOnce(Option<&Inputs>) -> T) -> T {
+        let micros = self.now.map(|now| now * 1000);
+        Inputs::isolated(self.header.level(), micros, |it| execute(it.filter(|_| self.is_node)))
+    }
+
+    /// Executes runs as the next entry. Nothing is applied.
+    pub fn effects(&self, runs: &[&[u8]]) -> Executed {
+        self.effects_on(runs, &self.rows)
+    }
+
+    /// The same on other rows.
+    pub fn effects_on(&self, runs: &[&[u8]], rows: &dyn Rows) -> Executed {
+        let scripts: Vec<_> = self.scripts.iter().map(Vec::as_slice).collect();
+        self.with_inputs(|inputs| execute_with(inputs, runs, &scripts, self.index + 1, rows))
+    }
+
+    /// Executes a run as a read.
+    pub fn read(&self, run: &[u8], room: usize) -> Vec<u8> {
+        self.with_inputs(|inputs| read_with(inputs, run, &self.rows, room))
     }
 
     /// Runs a command that goes on with some words for each number.
@@ -68,10 +118,8 @@ impl Store {
     pub fn execute(&mut self, write: impl FnOnce(&mut RunWriter)) -> Vec<u8> {
         let mut run = RunWriter::new(&self.header);
         write(&mut run);
+        let mut executed = self.effects(&[run.as_bytes()]);
         self.index += 1;
-        let scripts: Vec<_> = self.scripts.iter().map(Vec::as_slice).collect();
-        let mut executed =
-            execute_at(self.clock.as_ref(), &[run.as_bytes()], &scripts, self.index, &self.rows);
         self.rows.apply(self.index, &executed.writes);
         assert!(executed.writes.iter().flat_map(|it| &it.2).all(|row| row.len() <= ROW_BYTES));
         assert_eq!(executed.keys, self.rows.keys());
@@ -102,7 +150,7 @@ impl Store {
     }
 
     pub fn advance(&mut self, ms: i64) {
-        self.header.now = self.header.now.map(|now| now + ms);
+        self.now = self.now.map(|now| now + ms);
     }
 
     /// Turns on a message on `__keyevent@0__:EVENT` for every event but `new`.
@@ -140,7 +188,7 @@ impl Store {
         let mut run = RunWriter::new(&self.header);
         lines.iter().for_each(|line| run.command(self.db, split(line), self.may_block, 0));
         let rows = Counting(&self.rows, Cell::new(0), Cell::new(0));
-        let writes = execute(&[run.as_bytes()], &[], self.index + 1, &rows).writes;
+        let writes = self.effects_on(&[run.as_bytes()], &rows).writes;
         let bytes =
             writes.iter().map(|(_, key, row)| key.len() + row.as_ref().map_or(0, |it| it.len()));
         [rows.1.get(), rows.2.get(), writes.len(), bytes.sum()]
@@ -152,10 +200,11 @@ struct Counting<'a>(&'a MemoryRows, Cell<usize>, Cell<usize>);
 
 impl Rows for Counting<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Row> {
-        // An entry looks for that row once, whatever its commands.
-        self.1.set(
-            self.1.get() + usize::from((table, key) != (Table::Parts, crate::layout::IMPORT_ROW)),
-        );
+        // An entry looks for these rows once, whatever its commands.
+        if table == Table::Parts && [IMPORT_ROW, TIME_ROW].contains(&key) {
+            return self.0.get(table, key);
+        }
+        self.1.set(self.1.get() + 1);
         self.0.get(table, key).inspect(|row| self.2.set(self.2.get() + row.value.len()))
     }
 

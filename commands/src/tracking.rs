@@ -49,18 +49,20 @@ impl<'a> Reading<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{MemoryRows, RunWriter, execute};
+    use crate::RunWriter;
+    use crate::testing::Store;
 
     /// Executes commands as one entry. Each has a tracker, or 0.
     fn changes(commands: &[(u64, &str)]) -> Vec<Change> {
-        let mut run = RunWriter::new(&Header::default());
+        let store = Store::newest();
+        let mut run = RunWriter::new(&store.header);
         for (tracker, line) in commands.iter().copied() {
             if tracker != 0 {
                 run.tag(Tag { tracker, reply: Some(9), no_loop: true });
             }
             run.command(1, line.split('|'), false, 0);
         }
-        let done = execute(&[run.as_bytes()], &[], 1, &MemoryRows::default());
+        let done = store.effects(&[run.as_bytes()]);
         let writes = &mut done.writes.iter().map(|it| (it.0, &*it.1, it.2.as_deref()));
         Change::of_entry(writes, done.messages.last().map(Vec::as_slice))
     }

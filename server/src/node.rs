@@ -38,6 +38,7 @@ mod descriptors;
 mod follow;
 mod host;
 mod http;
+mod inputs;
 mod keys;
 mod level;
 mod links;
@@ -69,6 +70,7 @@ use crate::resp::{Chains, Server, ServerOptions};
 use crate::status::me;
 use activity::Activity;
 use chain::ChainProtocol;
+use chainring_commands::Level;
 use chainring_model::extension::Extension;
 use chainring_model::release::Release;
 #[cfg(feature = "mutants")]
@@ -83,7 +85,7 @@ use chainring_runtime::transport::{
 };
 use futures_util::future::{BoxFuture, join};
 use host::{Host, Jobs};
-use level::Level;
+use level::NodeLevel;
 use loops::Loops;
 use members::Membership;
 use observe::{ActorObservers, ActorStatus, StatusRegistry};
@@ -380,7 +382,7 @@ impl<P: Operate> Running<P> {
         jobs: Jobs,
     ) -> Result<Self, NodeError> {
         let (cluster, tuning, node) = (&members.cluster(), &members.tuning, &members.own);
-        let level = Level::open(&node.directory(base)).map_err(StoresError::Disk)?;
+        let level = NodeLevel::open(&node.directory(base)).map_err(StoresError::Disk)?;
         let deadline = tuning.deadline(cluster);
         let configs = actors_with::<P>(cluster, node, deadline);
         let mut server_options = server_options::of(cluster, tuning, node, base, configs.len())?;
@@ -395,8 +397,8 @@ impl<P: Operate> Running<P> {
         let endpoint = Endpoint::bind(node.udp, config)?;
 
         let registry = StatusRegistry::of(&configs, &members.roster);
-        let (time, is_traced) = (time::Time::new(), trace.is_some());
-        time.enter(is_traced);
+        let (inputs, is_traced) = (inputs::InputSource::new(level), trace.is_some());
+        inputs.enter(is_traced);
         let watches = ActorObservers::of(&registry, is_traced);
         #[cfg(feature = "otlp")]
         let watches = observe::spans::WithSpans::new(watches, tuning, cluster.cluster, node.id);
@@ -447,7 +449,7 @@ impl<P: Operate> Running<P> {
             hash_tags,
             roster: Arc::clone(&members.roster),
             members: Arc::clone(&members),
-            level,
+            level: Arc::clone(&inputs.level),
             activity,
             registry,
             transport: Arc::clone(&transport),
@@ -455,7 +457,8 @@ impl<P: Operate> Running<P> {
             room,
             full: Mutex::default(),
             cut_off: Mutex::default(),
-            clocks: Clocks::new(time),
+            clocks: Clocks::new(Arc::clone(&inputs.time)),
+            inputs,
             http: http.address(),
         });
         actors.spawn(takeover::run(jobs, turns, Watchdog::new(&context, heartbeats, journal)));
@@ -624,7 +627,7 @@ fn start_tasks<P: Operate>(
 
 /// Raises the stores' format once no node may go back to a release that lacks it.
 async fn upgrade_stores<P: Operate>(context: Arc<Context<P>>, upgrade: Upgrade) {
-    context.level.reached(level::STORE_FORMAT).await;
+    context.level.reached(Level::packs_rows).await;
     upgrade.request();
 }
 
@@ -641,7 +644,7 @@ fn audit<P: Operate>(
     async move {
         let (node, link) = (context.node.id, link.ok_or(NodeError::EndedEarly)?);
         let audit = async {
-            context.level.reached(level::AUDIT).await;
+            context.level.reached(Level::has_audits).await;
             P::audit(Arc::clone(&context), link).await
         };
         Err(tokio::select! {

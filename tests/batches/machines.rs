@@ -2,9 +2,11 @@
 //! only if the two agree. This gives both the same random batches, and compares replies, messages
 //! and keys. The time goes back and forth, as it may in reads at different nodes.
 
+use chainring_commands::inputs::Inputs;
+use chainring_commands::limits::Limits;
 use chainring_commands::register::{Held, Register};
 use chainring_commands::{Answer, Answers, Header, MemoryRows, RunWriter, Version};
-use chainring_commands::{execute, read};
+use chainring_commands::{Level, execute_with, read_with};
 use chainring_model::kv::{Batch, Value};
 use chainring_proofs::machine::{INTACT, Snapshot, parse};
 use fastrand::Rng;
@@ -13,7 +15,8 @@ use std::collections::BTreeSet;
 const SEEDS: u64 = 100;
 const BATCHES: u64 = 60;
 
-/// The stamps of a run that is on time and of one that is late, and the deadline between them.
+/// The milliseconds of a batch that is on time and of one that is late, and the deadline between
+/// them. They are so far apart that the stored time does not keep the clock from going back.
 const EARLY: i64 = 1000;
 const LATE: i64 = 3000;
 const DEADLINE: &str = "2000";
@@ -50,8 +53,7 @@ fn text(bytes: &[u8]) -> String {
 }
 
 /// Draws a run of one to three of these commands.
-fn draw(random: &mut Rng, commands: &[&str]) -> Value {
-    let is_late = random.u8(..3) == 0;
+fn draw(random: &mut Rng, is_late: bool, commands: &[&str]) -> Value {
     // The small machine has one deadline, so a late run cannot set one that is still to come.
     let possible: Vec<_> = commands.iter().filter(|it| !is_late || **it != "expire y").collect();
     let drawn: Vec<_> =
@@ -59,12 +61,15 @@ fn draw(random: &mut Rng, commands: &[&str]) -> Value {
     format!("{}{}", if is_late { "late " } else { "" }, drawn.join(", ")).as_str().into()
 }
 
+/// Calls `execute` with a node's inputs at the time of `run`.
+fn on_node<T>(level: Level, run: &Value, execute: impl FnOnce(Option<&Inputs>) -> T) -> T {
+    Inputs::isolated(level, Some(if parse(run).0 { LATE } else { EARLY } * 1000), execute)
+}
+
 /// Translates a run of the small machine into Redis's commands.
-fn encode(run: &Value, watched: Option<Version>) -> Vec<u8> {
-    let ((is_late, commands), mut header) = (parse(run), Header::default());
-    header.now = Some(if is_late { LATE } else { EARLY });
-    let mut out = RunWriter::new(&header);
-    for words in commands {
+fn encode(level: Level, run: &Value, watched: Option<Version>) -> Vec<u8> {
+    let mut out = RunWriter::new(&Header::at(level, Limits::CHAIN));
+    for words in parse(run).1 {
         let db = u8::from(words.contains(&"y"));
         match words[..] {
             ["pop", key] => out.command(db, ["GETDEL", key], false, 0),
@@ -109,6 +114,21 @@ fn decode(run: &Value, answers: &[u8], watched: &mut Option<Version>) -> String 
 
 #[test]
 fn the_machine_of_the_models_agrees_with_that_of_a_chain() {
+    compare_with_chain(Level::NEWEST);
+}
+
+#[test]
+fn the_machine_of_the_models_agrees_with_that_of_a_ring() {
+    compare_with_ring(Level::NEWEST);
+}
+
+#[test]
+fn the_machines_agree_at_level_1() {
+    compare_with_chain(Level::ONE);
+    compare_with_ring(Level::ONE);
+}
+
+fn compare_with_chain(level: Level) {
     let reads = ["get x", "get y", "list", "incr x", "publish"];
     let writes = "set x 7, set y 9, incr y, pop x, pop y, swap, expire y, expire y, sweep, watch x";
     let all: Vec<_> = writes.split(", ").chain(reads).collect();
@@ -117,14 +137,18 @@ fn the_machine_of_the_models_agrees_with_that_of_a_chain() {
         let random = &mut Rng::with_seed(seed);
         let (mut small, mut rows, mut watched) = (Small::default(), MemoryRows::default(), None);
         for index in 1..=BATCHES {
-            let mut runs: Vec<_> = (0..random.u8(1..3)).map(|_| draw(random, &all)).collect();
+            // All runs of a batch have one time.
+            let [is_late, reads_late] = [(); 2].map(|()| random.u8(..3) == 0);
+            let mut runs: Vec<_> =
+                (0..random.u8(1..3)).map(|_| draw(random, is_late, &all)).collect();
             let version = watched.take_if(|_| random.bool());
             if version.is_some() {
-                runs.insert(random.usize(..=runs.len()), "exec".into());
+                let exec = if is_late { "late exec" } else { "exec" };
+                runs.insert(random.usize(..=runs.len()), exec.into());
             }
-            let encoded: Vec<_> = runs.iter().map(|run| encode(run, version)).collect();
-            let done =
-                execute(&Vec::from_iter(encoded.iter().map(Vec::as_slice)), &[], index, &rows);
+            let encoded: Vec<_> = runs.iter().map(|run| encode(level, run, version)).collect();
+            let encoded = Vec::from_iter(encoded.iter().map(Vec::as_slice));
+            let done = on_node(level, &runs[0], |it| execute_with(it, &encoded, &[], index, &rows));
             rows.apply(index, &done.writes);
             let replies = runs.iter().zip(&done.replies);
             let replies: Vec<_> = replies.map(|(run, it)| decode(run, it, &mut watched)).collect();
@@ -132,8 +156,10 @@ fn the_machine_of_the_models_agrees_with_that_of_a_chain() {
             let real = (replies, done.keys, done.messages.len());
             assert_eq!(real, small.execute(&runs, index), "seed {seed}, batch {index}: {runs:?}");
 
-            for run in [draw(random, &reads), "get x, get y".into()] {
-                let real = decode(&run, &read(&encode(&run, None), &rows, usize::MAX), &mut None);
+            for run in [draw(random, reads_late, &reads), "get x, get y".into()] {
+                let encoded = encode(level, &run, None);
+                let answers = on_node(level, &run, |it| read_with(it, &encoded, &rows, usize::MAX));
+                let real = decode(&run, &answers, &mut None);
                 assert_eq!(real, small.read(&run), "seed {seed}, after batch {index}: {run:?}");
                 seen.insert((text(&run), real));
             }
@@ -146,8 +172,7 @@ fn the_machine_of_the_models_agrees_with_that_of_a_chain() {
     }
 }
 
-#[test]
-fn the_machine_of_the_models_agrees_with_that_of_a_ring() {
+fn compare_with_ring(level: Level) {
     let key = chainring_commands::register::key(1, b"y");
     for seed in 0..SEEDS {
         let random = &mut Rng::with_seed(seed);
@@ -155,11 +180,18 @@ fn the_machine_of_the_models_agrees_with_that_of_a_ring() {
         for index in 1..=BATCHES {
             let register = Register::new(&key, index - 1, held.clone());
             for run in ["get y, incr y", "late get y"].map(Value::from) {
-                let real = decode(&run, &register.read(&encode(&run, None), usize::MAX), &mut None);
+                let encoded = encode(level, &run, None);
+                let answers =
+                    on_node(level, &run, |it| register.read_with(it, &encoded, usize::MAX));
+                let real = decode(&run, &answers, &mut None);
                 assert_eq!(real, small.read(&run), "seed {seed}, before batch {index}: {run:?}");
             }
-            let runs = [draw(random, &["get y", "set y 9", "incr y", "pop y", "expire y"])];
-            let (written, replies) = register.execute(&[&encode(&runs[0], None)], &[]);
+            let is_late = random.u8(..3) == 0;
+            let runs =
+                [draw(random, is_late, &["get y", "set y 9", "incr y", "pop y", "expire y"])];
+            let encoded = encode(level, &runs[0], None);
+            let (written, replies) =
+                on_node(level, &runs[0], |it| register.execute_with(it, &[&encoded], &[]));
             held = written.unwrap_or(held);
             let real = (vec![decode(&runs[0], &replies[0], &mut None)], held.is_some().into(), 0);
             assert_eq!(real, small.execute(&runs, index), "seed {seed}, batch {index}: {runs:?}");

@@ -51,8 +51,7 @@ impl Cursor {
 
     /// Reads pages until one has a row, and remembers a long stretch of deleted rows.
     fn seek(&mut self, buffer: &mut Buffer) -> Result<()> {
-        // A run without limits must count its work as release 0.1.8 does.
-        let skips = buffer.limits.is_some();
+        let skips = buffer.level.skips_rows();
         if skips && let Some(gaps) = &buffer.gaps {
             gaps.skip(&mut self.rest);
         }

@@ -96,8 +96,7 @@ mod tests {
             let mut live = BTreeSet::from_iter((0..100).map(key));
             let put = |key: &Bytes| (Table::Parts, key.clone(), Some(Bytes::default()));
             rows.apply(1, &Vec::from_iter(live.iter().map(put)));
-            let mut buffer = Buffer::new(&rows, Some(2));
-            buffer.limits = Some(Limits::CHAIN);
+            let mut buffer = Buffer::new(&rows, Some(2), crate::Level::NEWEST, Limits::CHAIN);
             buffer.start_item();
             let (mut saved, mut had_gaps) = ((buffer.mark(), live.clone()), false);
             for step in 1..900 {

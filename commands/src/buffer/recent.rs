@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn an_entry_reads_a_key_once() {
-        let mut store = Store::packing();
+        let mut store = Store::newest();
         store.run("HSET h a b");
         assert_eq!(store.rows_read_by(&["HGET h a", "LLEN absent"].repeat(9)), 3);
     }
@@ -75,6 +75,6 @@ mod tests {
                       assert(redis.call('incr', key) == round) \
                       assert(redis.call('incr', 'all') == (round - 1) * 700 + key) end end \
                       return redis.call('dbsize')";
-        assert_eq!(Store::packing().run_words(&["EVAL", script, "0"]), "701");
+        assert_eq!(Store::newest().run_words(&["EVAL", script, "0"]), "701");
     }
 }

@@ -1,12 +1,14 @@
+use crate::inputs::{Clock, Inputs};
 use crate::register::Register;
-use crate::testing::{show, split};
-use crate::{Clock, Header, MemoryRows, NO_TIME, Rows, RunWriter, Table, execute_at, read_at};
+use crate::testing::{header, show, split};
+use crate::{Header, Level, MemoryRows, NO_TIME, Rows, RunWriter, Table};
+use crate::{execute_with, read_with};
 
 const YEAR_MS: i64 = 365 * 86_400_000;
 
 /// Encodes commands that a node has stamped long ago.
-fn run(lines: &str) -> Vec<u8> {
-    let mut run = RunWriter::new(&Header { now: Some(1), ..Header::default() });
+fn run(level: Level, lines: &str) -> Vec<u8> {
+    let mut run = RunWriter::new(&Header { now: Some(1), ..header(level) });
     lines.split("; ").for_each(|line| run.command(0, split(line), false, 0));
     run.into_bytes()
 }
@@ -14,15 +16,17 @@ fn run(lines: &str) -> Vec<u8> {
 /// Executes batches on a chain and on a ring, each at a time in milliseconds, and compares their
 /// replies. Returns the times that both have stored.
 #[track_caller]
-fn check(is_stored: bool, batches: &[(Option<i64>, &str, &str)]) -> [Option<i64>; 2] {
+fn check(level: Level, batches: &[(Option<i64>, &str, &str)]) -> [Option<i64>; 2] {
     let (mut rows, mut held) = (MemoryRows::default(), None);
     for (index, (millis, lines, expected)) in (1..).zip(batches) {
-        let (clock, run) = (|| Clock::new(millis.map(|it| it * 1000), is_stored), run(lines));
-        let chain = execute_at(Some(&clock()), &[&run], &[], index, &rows);
+        let (micros, run) = (millis.map(|it| it * 1000), run(level, lines));
+        let chain =
+            Inputs::isolated(level, micros, |it| execute_with(it, &[&run], &[], index, &rows));
         assert!(chain.writes.is_sorted());
         rows.apply(index, &chain.writes);
         let register = Register::new(b"k", index, held);
-        let (write, replies) = register.execute_at(Some(&clock()), &[&run], &[]);
+        let (write, replies) =
+            Inputs::isolated(level, micros, |it| register.execute_with(it, &[&run], &[]));
         held = write.unwrap_or(register.held);
         assert_eq!([show(&chain.replies[0]), show(&replies[0])], [*expected; 2], "{lines}");
     }
@@ -33,11 +37,16 @@ fn check(is_stored: bool, batches: &[(Option<i64>, &str, &str)]) -> [Option<i64>
 #[test]
 fn a_lifetime_begins_when_its_command_is_executed() {
     let lock = "SET k v NX PX 100";
-    check(true, &[(Some(5000), lock, "OK"), (Some(5100), lock, "nil"), (Some(5101), lock, "OK")]);
-    let clock = Clock::new(Some(7_000_999), true);
-    let times = read_at(Some(&clock), &run("TIME; PING; TIME"), &MemoryRows::default(), 999);
-    assert_eq!(show(&times), r#"["7", "999"]; PONG; ["7", "1000"]"#);
-    assert_eq!(clock.used(), Some(7_001_001));
+    check(
+        Level::NEWEST,
+        &[(Some(5000), lock, "OK"), (Some(5100), lock, "nil"), (Some(5101), lock, "OK")],
+    );
+    let run = run(Level::NEWEST, "TIME; PING; TIME");
+    Inputs::isolated(Level::NEWEST, Some(7_000_999), |inputs| {
+        let times = read_with(inputs, &run, &MemoryRows::default(), 999);
+        assert_eq!(show(&times), r#"["7", "999"]; PONG; ["7", "1000"]"#);
+        assert_eq!(inputs.unwrap().clock.used(), Some(7_001_001));
+    });
 }
 
 #[test]
@@ -47,20 +56,23 @@ fn time_does_not_go_back_when_a_node_with_an_earlier_time_executes() {
         (Some(4950), "SET k 7", "OK"),
         (Some(4960), "PEXPIRE k 100; PEXPIRETIME k; TIME", r#"1; 5100; ["5", "1"]"#),
     ];
-    assert_eq!(check(true, &batches), [Some(5_000_002); 2]);
+    assert_eq!(check(Level::NEWEST, &batches), [Some(5_000_002); 2]);
     assert_eq!([1_000_000, 1_000_001].map(|last| Clock::after(last, 0)), [1_000_000, 0]);
 }
 
 #[test]
 fn keys_expire_after_the_time_was_a_year_ahead() {
     let set = "SET k v PX 100";
-    check(true, &[(Some(YEAR_MS), set, "OK"), (Some(5), set, "OK"), (Some(106), "GET k", "nil")]);
+    check(
+        Level::NEWEST,
+        &[(Some(YEAR_MS), set, "OK"), (Some(5), set, "OK"), (Some(106), "GET k", "nil")],
+    );
 }
 
 #[test]
 fn the_time_is_stored_only_if_it_is_used_and_all_nodes_understand_that() {
-    assert_eq!(check(true, &[(Some(5), "SET k 1; INCR k", "OK; 2")]), [None; 2]);
-    assert_eq!(check(false, &[(Some(5), "SET k 1 PX 9", "OK")]), [None; 2]);
+    assert_eq!(check(Level::NEWEST, &[(Some(5), "SET k 1; INCR k", "OK; 2")]), [None; 2]);
+    assert_eq!(check(Level::ONE, &[(Some(5), "SET k 1 PX 9", "OK")]), [None; 2]);
 }
 
 #[test]
@@ -71,5 +83,5 @@ fn without_a_time_a_run_ends_so_that_the_refused_item_can_be_sent_again() {
         (None, "EXPIRE k 9; INCR k", &format!("-{NO_TIME}")),
         (None, "INCR k", "2"),
     ];
-    check(true, &batches);
+    check(Level::NEWEST, &batches);
 }

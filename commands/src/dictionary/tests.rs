@@ -1,8 +1,21 @@
+use crate::Level;
 use crate::layout::digest;
 use crate::limits::VALUE_BYTES;
-use crate::testing::Store;
+use crate::testing::{Store, at_each_level};
 use crate::{Rows, Table};
 use std::collections::{BTreeMap, BTreeSet};
+
+at_each_level!(
+    commands_read_few_rows_of_a_large_collection,
+    small_collections_have_the_order_of_redis,
+    a_scan_returns_each_lasting_member_once_while_the_set_grows_and_shrinks,
+    a_scan_pages_through_a_small_hash_that_no_reply_holds,
+    a_field_and_its_value_may_both_have_the_greatest_length,
+    long_names_and_values_leave_no_rows_behind,
+    random_members_are_spread_evenly,
+    pops_take_each_member_once,
+    huge_counts_end_quickly,
+);
 
 /// Runs `start` followed by `words`.
 fn run_with(store: &mut Store, start: &str, words: impl IntoIterator<Item = String>) -> String {
@@ -24,9 +37,8 @@ fn page(store: &mut Store, line: &str) -> (u64, Vec<String>) {
     (items.remove(0).parse().unwrap(), items)
 }
 
-#[test]
-fn commands_read_few_rows_of_a_large_collection() {
-    let mut store = Store::new();
+fn commands_read_few_rows_of_a_large_collection(level: Level) {
+    let mut store = Store::at(level);
     assert_eq!(run_with(&mut store, "HSET h", names(0..4_000)), "2000");
     assert_eq!(run_with(&mut store, "SADD s", names(0..2_000)), "2000");
     store.check(&[("SADD few m1 m2 other", "3")]);
@@ -49,9 +61,8 @@ fn commands_read_few_rows_of_a_large_collection() {
     }
 }
 
-#[test]
-fn small_collections_have_the_order_of_redis() {
-    let mut store = Store::new();
+fn small_collections_have_the_order_of_redis(level: Level) {
+    let mut store = Store::at(level);
     store.check(&[
         ("HSET h z 1 3 2 a 3 1 4", "4"),
         ("HDEL h z", "1"),
@@ -71,9 +82,8 @@ fn small_collections_have_the_order_of_redis() {
     assert_eq!(page(&mut store, "HSCAN pairs 0"), (0, names(0..1024).collect()));
 }
 
-#[test]
-fn a_scan_returns_each_lasting_member_once_while_the_set_grows_and_shrinks() {
-    let mut store = Store::new();
+fn a_scan_returns_each_lasting_member_once_while_the_set_grows_and_shrinks(level: Level) {
+    let mut store = Store::at(level);
     run_with(&mut store, "SADD s", names(0..400));
     let (mut seen, mut cursor) = (Vec::new(), 0);
     for round in 0.. {
@@ -94,9 +104,8 @@ fn a_scan_returns_each_lasting_member_once_while_the_set_grows_and_shrinks() {
     assert!(names(0..100).all(|name| different.contains(&name)));
 }
 
-#[test]
-fn a_scan_pages_through_a_small_hash_that_no_reply_holds() {
-    let mut store = Store::new();
+fn a_scan_pages_through_a_small_hash_that_no_reply_holds(level: Level) {
+    let mut store = Store::at(level);
     for field in names(0..7) {
         store.run_words(&["HSET", "h", &field, &"v".repeat(VALUE_BYTES)]);
     }
@@ -111,16 +120,14 @@ fn a_scan_pages_through_a_small_hash_that_no_reply_holds() {
     assert_eq!(pages, 7);
 }
 
-#[test]
-fn a_field_and_its_value_may_both_have_the_greatest_length() {
-    let (mut store, long) = (Store::new(), "x".repeat(VALUE_BYTES));
+fn a_field_and_its_value_may_both_have_the_greatest_length(level: Level) {
+    let (mut store, long) = (Store::at(level), "x".repeat(VALUE_BYTES));
     assert_eq!(store.run_words(&["HSET", "h", &long, &long]), "1");
     assert!(bulks(&store.run("HGETALL h")) == [&*long, &*long]);
 }
 
-#[test]
-fn long_names_and_values_leave_no_rows_behind() {
-    let mut store = Store::new();
+fn long_names_and_values_leave_no_rows_behind(level: Level) {
+    let mut store = Store::at(level);
     let [short, a, b] = ["", "a", "b"].map(|end| "x".repeat(384) + end);
     let large = "v".repeat(1025);
     store.check(&[(&format!("HSET h {short} {large} {a} {large} {b} 1 last ''"), "4")]);
@@ -141,9 +148,8 @@ fn long_names_and_values_leave_no_rows_behind() {
     assert_eq!((store.rows.keys(), store.element_rows()), (0, 0));
 }
 
-#[test]
-fn random_members_are_spread_evenly() {
-    let mut store = Store::new();
+fn random_members_are_spread_evenly(level: Level) {
+    let mut store = Store::at(level);
     run_with(&mut store, "SADD s", names(0..50));
     for (line, rounds) in [("SRANDMEMBER s", 2_500), ("SRANDMEMBER s -2500", 1)] {
         let mut counts = BTreeMap::new();
@@ -155,9 +161,8 @@ fn random_members_are_spread_evenly() {
     }
 }
 
-#[test]
-fn pops_take_each_member_once() {
-    let mut store = Store::new();
+fn pops_take_each_member_once(level: Level) {
+    let mut store = Store::at(level);
     run_with(&mut store, "SADD s", names(0..300));
     let mut popped: Vec<_> = (0..8).flat_map(|_| bulks(&store.run("SPOP s 40"))).collect();
     popped.sort_by_key(|name| name[1..].parse::<usize>().unwrap());
@@ -165,9 +170,8 @@ fn pops_take_each_member_once() {
     assert_eq!((store.rows.keys(), store.element_rows()), (0, 0));
 }
 
-#[test]
-fn huge_counts_end_quickly() {
-    Store::new().check(&[
+fn huge_counts_end_quickly(level: Level) {
+    Store::at(level).check(&[
         ("SADD s a", "1"),
         ("HSET h a 1", "1"),
         ("SRANDMEMBER s -9223372036854775807", "TooLarge"),
@@ -181,7 +185,7 @@ fn huge_counts_end_quickly() {
 
 #[test]
 fn the_stored_format_stays_the_same() {
-    let (mut store, long, large) = (Store::new(), "x".repeat(385), "v".repeat(1025));
+    let (mut store, long, large) = (Store::at(Level::ONE), "x".repeat(385), "v".repeat(1025));
     store.check(&[(&format!("HSET h f v {long} {large}"), "2")]);
     let short_id = [&0x000e_e3c6_380c_09cd_u64.to_be_bytes()[..], b"\0f"].concat();
     let long_id =
@@ -201,7 +205,7 @@ fn the_stored_format_stays_the_same() {
 
 #[test]
 fn only_a_hash_is_scanned_without_values() {
-    Store::packing().check(&[
+    Store::newest().check(&[
         ("HSET h novalues v", "1"),
         ("HSCAN h 0 COUNT 5 NOVALUES MATCH n*", r#"["0", ["novalues"]]"#),
         ("HSCAN h 0 MATCH novalues", r#"["0", ["novalues", "v"]]"#),

@@ -5,12 +5,13 @@ use crate::testing::Store;
 use crate::{Answer, Answers};
 
 fn limit(store: &mut Store, change: fn(&mut Limits)) {
-    change(store.header.limits.insert(Limits::CHAIN));
+    store.upgrade();
+    change(store.header.limits.as_mut().unwrap());
 }
 
 #[test]
 fn a_script_that_takes_rows_from_one_end_does_linear_work() {
-    let mut store = Store::new();
+    let mut store = Store::at(crate::Level::ONE);
     store.fill("ZADD old", 0..4000, |n| format!("{n} m{n}"));
     limit(&mut store, |it| it.work = 400_000);
     store.run("XGROUP CREATE s g 0 MKSTREAM");
@@ -28,7 +29,7 @@ fn a_script_that_takes_rows_from_one_end_does_linear_work() {
 
 #[test]
 fn a_payload_is_restored_that_is_longer_than_a_value_and_has_many_commands() {
-    let mut store = Store::packing();
+    let mut store = Store::newest();
     store.fill("HSET h", 0..3000, |n| format!("f{n} v"));
     store.fill("HEXPIRE h 100 FIELDS 3000", 0..3000, |n| format!("f{n}"));
     limit(&mut store, |it| (it.value_bytes, it.command_bytes) = (1000, 1 << 20));
@@ -41,9 +42,9 @@ fn a_payload_is_restored_that_is_longer_than_a_value_and_has_many_commands() {
 
 #[test]
 fn a_collection_above_the_limit_on_size_is_trimmed_and_searched() {
-    let mut store = Store::new();
+    let mut store = Store::at(crate::Level::ONE);
     store.fill("RPUSH old", 0..4000, |n| format!("{n:01000}"));
-    store.start_packing();
+    store.upgrade();
     store.fill("ZADD z", 0..10_000, |n| format!("{n} {n:0300}"));
     limit(&mut store, |it| it.command_bytes = 1 << 20);
     store.check(&[("LPOS old none", "nil"), ("ZREMRANGEBYSCORE z 0 4999", "5000")]);
@@ -52,7 +53,7 @@ fn a_collection_above_the_limit_on_size_is_trimmed_and_searched() {
 
 #[test]
 fn set_algebra_costs_what_it_needs() {
-    let mut store = Store::packing();
+    let mut store = Store::newest();
     store.fill("SADD s", 0..5000, |n| format!("m{n}"));
     (0..200).for_each(|n| _ = store.run(&format!("ZADD z{n} 1 m{n}")));
     limit(&mut store, |it| it.work = 200_000);
@@ -63,7 +64,7 @@ fn set_algebra_costs_what_it_needs() {
 
 #[test]
 fn a_difference_does_not_hold_all_long_members_of_a_small_set() {
-    let mut store = Store::packing();
+    let mut store = Store::newest();
     store.fill("SADD long", 0..100, |n| format!("{n:040000}"));
     store.fill("SADD s", 0..1000, |n| if n < 5 { format!("{n:040000}") } else { n.to_string() });
     limit(&mut store, |it| it.command_bytes = 1 << 20);
@@ -72,7 +73,7 @@ fn a_difference_does_not_hold_all_long_members_of_a_small_set() {
 
 #[test]
 fn a_script_that_has_read_much_data_is_limited_by_time_alone() {
-    let mut store = Store::packing();
+    let mut store = Store::newest();
     store.fill("RPUSH l", 0..6000, |n| n.to_string());
     let script = "local t = redis.call('LRANGE', 'l', 0, ARGV[1]) \
         for i = #t + 1, 6000 do t[i] = i end while table.remove(t, 1) do end return #t";

@@ -1,11 +1,36 @@
 //! What the comparison with Redis cannot see: bounds, slices, time, reads and failures.
 
 use super::*;
+use crate::Level;
 use crate::limits::{KEY_BYTES, VALUE_BYTES};
-use crate::testing::{Store, show, split};
+use crate::testing::{Store, at_each_level, header, show, split};
 use crate::{Answer, Answers, MemoryRows, Order, Row, RunWriter, Version};
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+
+at_each_level!(
+    the_time_of_a_header_grows_with_each_item_and_run_and_stays_in_its_millisecond,
+    a_read_stops_at_a_write_a_message_or_a_due_key,
+    no_read_shows_a_key_as_gone_before_it_is_deleted,
+    a_listing_deletes_many_due_keys_a_slice_at_a_time,
+    a_command_that_fails_still_deletes_the_due_key_that_it_saw,
+    without_a_clock_nothing_expires,
+    without_a_clock_an_item_that_needs_one_is_refused_whole_on_chain_and_ring,
+    a_script_that_answers_tryagain_by_itself_has_changed_nothing,
+    sweeps_delete_due_keys_in_slices_and_spare_renewed_ones,
+    sweeps_take_larger_slices_once_they_lag,
+    pops_in_one_entry_share_their_reads_and_answer_as_they_do_alone,
+    a_pop_from_a_set_that_was_added_to_or_made_anew_picks_from_the_whole_set,
+    listings_and_flushes_go_through_both_tables_of_one_database,
+    watch_sees_expiry_and_a_key_that_came_and_went,
+    watch_ends_its_entry,
+    a_full_disk_refuses_only_growth,
+    a_full_disk_refuses_no_half_of_a_transaction,
+    set_ifeq_compares_and_swaps,
+    randomkey_reaches_every_key_that_the_user_may_see,
+    damaged_runs_never_panic,
+    a_panic_of_a_command_is_its_error_and_one_of_the_store_is_not,
+);
 
 fn run_of(store: &Store, lines: &[&str]) -> Vec<u8> {
     let mut run = RunWriter::new(&store.header);
@@ -14,7 +39,7 @@ fn run_of(store: &Store, lines: &[&str]) -> Vec<u8> {
 }
 
 fn reading(store: &Store, lines: &[&str]) -> String {
-    show(&read(&run_of(store, lines), &store.rows, READ_REPLY_BYTES))
+    show(&store.read(&run_of(store, lines), READ_REPLY_BYTES))
 }
 
 fn fill(store: &mut Store, keys: std::ops::Range<usize>, options: &str) {
@@ -52,12 +77,12 @@ fn is_aborted(store: &mut Store, key: &str, version: Version) -> bool {
     show(&store.execute(|run| run.exec(0, [(0, key, version)], 0))) == "nil-array"
 }
 
-#[test]
-fn time_grows_with_each_item_and_run_and_stays_in_its_millisecond() {
-    let mut store = Store::new();
+fn the_time_of_a_header_grows_with_each_item_and_run_and_stays_in_its_millisecond(level: Level) {
+    let mut store = Store { is_node: false, ..Store::at(level) };
+    store.header.now = store.now;
     let mut micros = |seed, count| -> Vec<u64> {
         store.header.seed = seed;
-        let answers = read(&run_of(&store, &vec!["TIME"; count]), &store.rows, READ_REPLY_BYTES);
+        let answers = store.read(&run_of(&store, &vec!["TIME"; count]), READ_REPLY_BYTES);
         let numbers = Answers::new(&answers).map(|answer| {
             let Answer::Reply(reply) = answer else { panic!("{answer:?}") };
             let lines: Vec<_> = str::from_utf8(reply).unwrap().lines().collect();
@@ -71,9 +96,8 @@ fn time_grows_with_each_item_and_run_and_stays_in_its_millisecond() {
     assert!(late[..501].is_sorted_by(|one, next| one < next) && late[599] == 999, "{late:?}");
 }
 
-#[test]
-fn a_read_stops_at_a_write_a_message_or_a_due_key() {
-    let mut store = Store::new();
+fn a_read_stops_at_a_write_a_message_or_a_due_key(level: Level) {
+    let mut store = Store::at(level);
     store.check(&[("SET a 1", "OK"), ("SET due 1 PX 5", "OK")]);
     assert_eq!(reading(&store, &["GET a", "SET a 2", "GET a"]), "\"1\"; NeedsWrite");
     assert_eq!(reading(&store, &["PUBLISH c m"]), "NeedsWrite");
@@ -84,22 +108,21 @@ fn a_read_stops_at_a_write_a_message_or_a_due_key() {
     store.header.hides_due = true;
     assert_eq!(reading(&store, &["GET due", "KEYS *"]), "nil; [\"a\"]");
     let run = run_of(&store, &["GET a", "GET a", "GET a"]);
-    let one = read(&run, &store.rows, 1);
+    let one = store.read(&run, 1);
     assert_eq!(show(&one), "\"1\"");
-    assert_eq!(read(&run, &store.rows, one.len()), one);
-    assert_eq!(show(&read(&run, &store.rows, one.len() + 1)), "\"1\"; \"1\"");
+    assert_eq!(store.read(&run, one.len()), one);
+    assert_eq!(show(&store.read(&run, one.len() + 1)), "\"1\"; \"1\"");
 }
 
-#[test]
-fn no_read_shows_a_key_as_gone_before_it_is_deleted() {
+fn no_read_shows_a_key_as_gone_before_it_is_deleted(level: Level) {
     let check = |write: &dyn Fn(&mut RunWriter), name: &str| {
-        let mut store = Store::new();
+        let mut store = Store::at(level);
         store.run("SET k 1 PX 5");
         let [early, late] = [0, 6].map(|ms| {
             store.advance(ms);
             let mut run = RunWriter::new(&store.header);
             write(&mut run);
-            show(&read(run.as_bytes(), &store.rows, READ_REPLY_BYTES))
+            show(&store.read(run.as_bytes(), READ_REPLY_BYTES))
         });
         store.execute(write);
         assert!(late == early || late == "NeedsWrite" && store.rows.keys() == 0, "{name}: {late}");
@@ -117,9 +140,8 @@ fn no_read_shows_a_key_as_gone_before_it_is_deleted() {
     }
 }
 
-#[test]
-fn a_listing_deletes_many_due_keys_a_slice_at_a_time() {
-    let mut store = Store::new();
+fn a_listing_deletes_many_due_keys_a_slice_at_a_time(level: Level) {
+    let mut store = Store::at(level);
     fill(&mut store, 0..2000, "PX 10");
     store.run("PEXPIRE key:999 100");
     store.advance(11);
@@ -127,9 +149,8 @@ fn a_listing_deletes_many_due_keys_a_slice_at_a_time() {
     assert!(names == [b"key:999"] && count > 1 && store.rows.keys() == 1, "{count}");
 }
 
-#[test]
-fn a_command_that_fails_still_deletes_the_due_key_that_it_saw() {
-    let mut store = Store::new();
+fn a_command_that_fails_still_deletes_the_due_key_that_it_saw(level: Level) {
+    let mut store = Store::at(level);
     store.run("SET k 1 PX 5");
     store.notify_all();
     store.advance(6);
@@ -137,11 +158,10 @@ fn a_command_that_fails_still_deletes_the_due_key_that_it_saw() {
     assert_eq!(store.messages, ["__keyevent@0__:expired k"]);
 }
 
-#[test]
-fn without_a_clock_nothing_expires() {
-    let mut store = Store::new();
+fn without_a_clock_nothing_expires(level: Level) {
+    let mut store = Store::at(level);
     store.run("SET k v PXAT 1");
-    store.header.now = None;
+    store.now = None;
     assert_eq!(show(&store.execute(RunWriter::sweep)), "0");
     store.check(&[("GET k", "\"v\""), ("PEXPIREAT k 2", "1"), ("PEXPIRETIME k", "2")]);
     for line in ["SET k v EX 5", "EXPIRE k 5", "TTL k"] {
@@ -149,11 +169,10 @@ fn without_a_clock_nothing_expires() {
     }
 }
 
-#[test]
-fn without_a_clock_an_item_that_needs_one_is_refused_whole_on_a_chain_and_a_ring() {
+fn without_a_clock_an_item_that_needs_one_is_refused_whole_on_chain_and_ring(level: Level) {
     let refused = "1; -TRYAGAIN the nodes do not agree on the time yet; check their clocks; 2";
     let check = |write: &dyn Fn(&mut RunWriter)| {
-        let mut run = RunWriter::new(&Header::default());
+        let mut run = RunWriter::new(&header(level));
         run.command(0, ["INCR", "k"], false, 0);
         write(&mut run);
         run.command(0, ["INCR", "k"], false, 0);
@@ -185,23 +204,21 @@ fn without_a_clock_an_item_that_needs_one_is_refused_whole_on_a_chain_and_a_ring
     }
 }
 
-#[test]
-fn a_script_that_answers_tryagain_by_itself_has_changed_nothing() {
+fn a_script_that_answers_tryagain_by_itself_has_changed_nothing(level: Level) {
     for (end, exists) in [
         ("return redis.error_reply('TRYAGAIN later')", "0"),
         ("error({err = 'TRYAGAIN'})", "0"),
         ("return redis.error_reply('BUSY later')", "1"),
     ] {
-        let mut store = Store::new();
+        let mut store = Store::at(level);
         let script = format!("redis.call('INCR', 'k') {end}");
         assert!(store.run_words(&["EVAL", &script, "0"]).starts_with('-'));
         store.check(&[("EXISTS k", exists)]);
     }
 }
 
-#[test]
-fn sweeps_delete_due_keys_in_slices_and_spare_renewed_ones() {
-    let mut store = Store::new();
+fn sweeps_delete_due_keys_in_slices_and_spare_renewed_ones(level: Level) {
+    let mut store = Store::at(level);
     fill(&mut store, 0..2000, "PX 10");
     store.check(&[("PEXPIRE key:1 100", "1"), ("PERSIST key:2", "1"), ("MOVE key:3 4", "1")]);
     store.advance(11);
@@ -213,12 +230,11 @@ fn sweeps_delete_due_keys_in_slices_and_spare_renewed_ones() {
     );
     let mut run = RunWriter::new(&store.header);
     run.sweep();
-    assert_eq!(show(&read(run.as_bytes(), &store.rows, READ_REPLY_BYTES)), "0");
+    assert_eq!(show(&store.read(run.as_bytes(), READ_REPLY_BYTES)), "0");
 }
 
-#[test]
-fn sweeps_take_larger_slices_once_they_lag() {
-    let mut store = Store::new();
+fn sweeps_take_larger_slices_once_they_lag(level: Level) {
+    let mut store = Store::at(level);
     fill(&mut store, 0..2000, "PX 10");
     let mut swept_after = |millis| {
         let before = store.rows.keys();
@@ -242,7 +258,7 @@ fn add(store: &mut Store, command: &str, key: &str, count: usize) {
 #[test]
 fn garbage_goes_in_small_slices_unless_it_could_pile_up() {
     let swept = |lines: &[&str], full| {
-        let mut store = Store::new();
+        let mut store = Store::at(Level::ONE);
         ["a", "b", "c", "d", "e"].into_iter().for_each(|key| add(&mut store, "RPUSH", key, 3000));
         lines.iter().for_each(|line| drop(store.run(line)));
         let before = store.elements().len();
@@ -259,16 +275,15 @@ fn garbage_goes_in_small_slices_unless_it_could_pile_up() {
 
 #[test]
 fn a_small_slice_takes_many_large_elements() {
-    let (mut store, element) = (Store::new(), "e".repeat(32 << 10));
+    let (mut store, element) = (Store::at(Level::ONE), "e".repeat(32 << 10));
     (0..100).for_each(|_| drop(store.run_words(&["RPUSH", "a", &element])));
     store.run("DEL a");
     store.execute(RunWriter::sweep);
     assert!(store.elements().len() <= 92, "{}", store.elements().len());
 }
 
-#[test]
-fn pops_in_one_entry_share_their_reads_and_answer_as_they_do_alone() {
-    let mut store = Store::new();
+fn pops_in_one_entry_share_their_reads_and_answer_as_they_do_alone(level: Level) {
+    let mut store = Store::at(level);
     add(&mut store, "ZADD", "z", 5000);
     add(&mut store, "SADD", "s", 5000);
     for (pop, most) in [("ZPOPMIN z", 80), ("ZPOPMAX z", 80)] {
@@ -290,9 +305,8 @@ fn pops_in_one_entry_share_their_reads_and_answer_as_they_do_alone() {
     assert_eq!(store.run("SCARD s"), "4500");
 }
 
-#[test]
-fn a_pop_from_a_set_that_was_added_to_or_made_anew_picks_from_the_whole_set() {
-    let mut store = Store::new();
+fn a_pop_from_a_set_that_was_added_to_or_made_anew_picks_from_the_whole_set(level: Level) {
+    let mut store = Store::at(level);
     add(&mut store, "SADD", "s", 100);
     for refill in ["redis.call('sadd', 't', it)", "redis.call('copy', 's', 't', 'replace')"] {
         let script = format!(
@@ -307,9 +321,8 @@ fn a_pop_from_a_set_that_was_added_to_or_made_anew_picks_from_the_whole_set() {
     }
 }
 
-#[test]
-fn listings_and_flushes_go_through_both_tables_of_one_database() {
-    let (mut store, long) = (Store::new(), "k".repeat(KEY_BYTES));
+fn listings_and_flushes_go_through_both_tables_of_one_database(level: Level) {
+    let (mut store, long) = (Store::at(level), "k".repeat(KEY_BYTES));
     fill(&mut store, 0..1500, "");
     fill(&mut store, 1500..2500, "EX 9");
     store.run_words(&["SET", &long, "v"]);
@@ -331,9 +344,8 @@ fn listings_and_flushes_go_through_both_tables_of_one_database() {
     assert_eq!(store.rows.keys(), 0);
 }
 
-#[test]
-fn watch_sees_expiry_and_a_key_that_came_and_went() {
-    let mut store = Store::new();
+fn watch_sees_expiry_and_a_key_that_came_and_went(level: Level) {
+    let mut store = Store::at(level);
     store.run("SET k v PX 5");
     let present = watch(&mut store, "k");
     assert!(!is_aborted(&mut store, "k", present));
@@ -347,25 +359,24 @@ fn watch_sees_expiry_and_a_key_that_came_and_went() {
     assert!(is_aborted(&mut store, "k", absent));
 }
 
-#[test]
-fn watch_ends_its_entry() {
-    let store = Store::new();
+fn watch_ends_its_entry(level: Level) {
+    let store = Store::at(level);
     let mut first = RunWriter::new(&store.header);
     first.command(0, ["SET", "k", "1"], false, 0);
     first.watch(0, ["k"]);
-    let executed = execute(&[first.as_bytes(), &run_of(&store, &["SET k 2"])], &[], 1, &store.rows);
+    let executed = store.effects(&[first.as_bytes(), &run_of(&store, &["SET k 2"])]);
     let answered: Vec<_> = executed.replies.iter().map(|it| Answers::new(it).count()).collect();
     assert_eq!(answered, [2, 0]);
 }
 
 #[test]
 fn an_item_is_too_large_only_by_itself() {
-    let (store, value) = (Store::new(), "v".repeat(VALUE_BYTES - 100));
+    let (store, value) = (Store::at(Level::ONE), "v".repeat(VALUE_BYTES - 100));
     let mset =
         |keys| (0..keys).fold("MSET".to_string(), |line, key| format!("{line} {key} {value}"));
     let small = format!("SET small {}", &value[..100_000]);
     let answers = |lines: &[&str]| {
-        let executed = execute(&[&run_of(&store, lines)], &[], 1, &store.rows);
+        let executed = store.effects(&[&run_of(&store, lines)]);
         (show(&executed.replies[0]), executed.writes.len(), executed.keys)
     };
     assert_eq!(answers(&[&mset(6), "GET 0"]), ("OK".into(), 6, 6));
@@ -376,7 +387,7 @@ fn an_item_is_too_large_only_by_itself() {
 
 #[test]
 fn long_keys_values_and_replies_are_refused() {
-    let (mut store, long) = (Store::new(), "v".repeat(VALUE_BYTES + 1));
+    let (mut store, long) = (Store::at(Level::ONE), "v".repeat(VALUE_BYTES + 1));
     let refused = "bytes is longer than the limit of 1048576 bytes; nothing was stored";
     let refused = format!("-ERR value of 1048577 {refused}");
     assert_eq!(store.run_words(&["MSET", "a", "1", "k", &long]), refused);
@@ -389,17 +400,15 @@ fn long_keys_values_and_replies_are_refused() {
     assert_eq!(reading(&store, &[&format!("MGET{}", " k".repeat(13))]), "TooLarge");
 }
 
-#[test]
-fn a_full_disk_refuses_only_growth() {
-    let mut store = Store::new();
+fn a_full_disk_refuses_only_growth(level: Level) {
+    let mut store = Store::at(level);
     store.run("SET k v");
     store.header.full = Some("a disk is full");
     store.check(&[("SET k w", "-OOM command not allowed while a disk is full"), ("DEL k", "1")]);
 }
 
-#[test]
-fn a_full_disk_refuses_no_half_of_a_transaction() {
-    let mut store = Store::new();
+fn a_full_disk_refuses_no_half_of_a_transaction(level: Level) {
+    let mut store = Store::at(level);
     store.run("RPUSH todo job other");
     store.header.full = Some("a disk is full");
     let mut exec = |steps: [&[&str]; 2]| {
@@ -423,9 +432,8 @@ fn a_full_disk_refuses_no_half_of_a_transaction() {
     assert_eq!(exec([pop, &count]), "[\"job\", 1]");
 }
 
-#[test]
-fn set_ifeq_compares_and_swaps() {
-    Store::new().check(&[
+fn set_ifeq_compares_and_swaps(level: Level) {
+    Store::at(level).check(&[
         ("SET k new IFEQ old", "nil"),
         ("SET k old", "OK"),
         ("SET k new IFEQ other GET", "\"old\""),
@@ -443,9 +451,8 @@ fn split_bytes(line: &str) -> Vec<&[u8]> {
     split(line).into_iter().map(str::as_bytes).collect()
 }
 
-#[test]
-fn randomkey_reaches_every_key_that_the_user_may_see() {
-    let mut store = Store::new();
+fn randomkey_reaches_every_key_that_the_user_may_see(level: Level) {
+    let mut store = Store::at(level);
     store.check(&[
         ("MSET '' 1 a 1 ab 1 b 1", "OK"),
         ("SET c 1 EX 9", "OK"),
@@ -461,9 +468,8 @@ fn randomkey_reaches_every_key_that_the_user_may_see() {
     assert_eq!(drawn(&mut store), r#""a""ab""#);
 }
 
-#[test]
-fn damaged_runs_never_panic() {
-    let store = Store::new();
+fn damaged_runs_never_panic(level: Level) {
+    let store = Store::at(level);
     let mut run = RunWriter::new(&store.header);
     run.exec(0, [(1, "k", Version(0))], 2);
     run.command(0, ["SET", "k", "v"], false, 0);
@@ -472,12 +478,12 @@ fn damaged_runs_never_panic() {
     run.flush(None, Some(b""));
     run.watch(0, ["k"]);
     let run = run.into_bytes();
-    assert_eq!(execute(&[&run[..run.len() - 1]], &[], 1, &store.rows).replies, [b""]);
+    assert_eq!(store.effects(&[&run[..run.len() - 1]]).replies, [b""]);
     for (at, byte) in (0..run.len()).flat_map(|at| [0, 1, 2, 16, 255].map(|byte| (at, byte))) {
         let mut damaged = run.clone();
         damaged[at] = byte;
-        execute(&[&damaged, &run[..at]], &[], 1, &store.rows);
-        read(&damaged, &store.rows, 100);
+        store.effects(&[&damaged, &run[..at]]);
+        store.read(&damaged, 100);
     }
 }
 
@@ -504,10 +510,9 @@ impl Rows for Failing {
     }
 }
 
-#[test]
-fn a_panic_of_a_command_is_its_error_and_one_of_the_store_is_not() {
-    let (rows, header) = (MemoryRows::default(), Header::default());
-    let mut context = Context::new(Buffer::new(&rows, Some(1)), &header, &[]);
+fn a_panic_of_a_command_is_its_error_and_one_of_the_store_is_not(level: Level) {
+    let (rows, header) = (MemoryRows::default(), header(level));
+    let mut context = Context::new(&rows, Some(1), &header, &[]);
     context.buffer.start_item();
     let result: Result = undoing(&mut context, |context| {
         dispatch(context, &split_bytes("SET k v"))?;
@@ -516,7 +521,7 @@ fn a_panic_of_a_command_is_its_error_and_one_of_the_store_is_not() {
     assert!(matches!(result, Err(Error::Reply(_))));
     assert_eq!((context.buffer.keys(), context.buffer.into_writes()), (0, Vec::new()));
 
-    let run = run_of(&Store::new(), &["GET k"]);
+    let run = run_of(&Store::at(level), &["GET k"]);
     let panic = catch_unwind(AssertUnwindSafe(|| execute(&[&run], &[], 1, &Failing)));
     assert_eq!(panic.expect_err("it unwinds").downcast_ref(), Some(&"the disk has failed"));
 }

@@ -115,7 +115,7 @@ impl Change {
 }
 
 fn deadline(context: &Context, unit: Unit, word: &[u8], command: &[u8]) -> Result<i64> {
-    context.require_new_layout()?;
+    context.require_auxiliary_rows()?;
     if integer(word)? < 0 {
         return Err(Error::fixed("ERR invalid expire time, must be >= 0"));
     }

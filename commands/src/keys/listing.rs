@@ -53,8 +53,8 @@ pub(super) fn scan(context: &mut Context, words: &[&[u8]]) -> Result {
     }
     let filter = Filter::new(pattern, kind)?;
     let (from, mut passed) = resume(context, filter.prefix, cursor)?;
-    let may_write =
-        context.has_new_layout() && (context.buffer.index.is_some() || !context.header.hides_due);
+    let may_write = context.cluster_level().has_auxiliary_rows()
+        && (context.buffer.index.is_some() || !context.header.hides_due);
     let least = if may_write { 1 } else { passed / GROWTH };
     let end = passed.saturating_add((count as usize).max(least));
     let end_work = context.buffer.work + PAGE_WORK;
@@ -135,9 +135,18 @@ impl<'a> Filter<'a> {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::Store;
+    use crate::Level;
+    use crate::testing::{Store, at_each_level};
     use crate::{Answer, Answers};
     use std::collections::BTreeSet;
+
+    at_each_level!(
+        a_listing_reads_only_its_prefix_or_its_page,
+        a_scan_that_deletes_its_pages_gets_count_keys_each_time,
+        a_scan_returns_each_key_once_while_deadlines_come_and_go,
+        a_scan_whose_next_key_is_deleted_skips_no_other,
+        a_loop_in_a_script_may_keep_its_cursor_as_a_number,
+    );
 
     /// Adds numbered keys, of which every second one has a deadline.
     fn fill(store: &mut Store, prefix: &str, count: usize) -> BTreeSet<String> {
@@ -165,10 +174,9 @@ mod tests {
         pages
     }
 
-    #[test]
-    fn a_listing_reads_only_its_prefix_or_its_page() {
+    fn a_listing_reads_only_its_prefix_or_its_page(level: Level) {
         for db in [0, 3] {
-            let mut store = Store { db, ..Store::new() };
+            let mut store = Store { db, ..Store::at(level) };
             fill(&mut store, "page:", 1000);
             store.check(&[("SADD p[ a", "1"), (r"KEYS p\[", r#"["p["]"#)]);
             store.check(&[("KEYS page:99[01]", r#"["page:990", "page:991"]"#)]);
@@ -178,9 +186,8 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_scan_that_deletes_its_pages_gets_count_keys_each_time() {
-        let mut store = Store::new();
+    fn a_scan_that_deletes_its_pages_gets_count_keys_each_time(level: Level) {
+        let mut store = Store::at(level);
         fill(&mut store, "cache:", 900);
         fill(&mut store, "other:", 7);
         let pages = pages(&mut store, "MATCH cache:* COUNT 100", |store, page| {
@@ -189,9 +196,8 @@ mod tests {
         assert_eq!((pages.len(), store.run("DBSIZE")), (9, "7".into()));
     }
 
-    #[test]
-    fn a_scan_returns_each_key_once_while_deadlines_come_and_go() {
-        let (mut store, long) = (Store::new(), "l".repeat(400));
+    fn a_scan_returns_each_key_once_while_deadlines_come_and_go(level: Level) {
+        let (mut store, long) = (Store::at(level), "l".repeat(400));
         let keys: Vec<_> =
             ["a", &long, "z"].iter().flat_map(|it| fill(&mut store, it, 25)).collect();
         let mut options = ["", "EX 9"].into_iter().cycle();
@@ -208,7 +214,7 @@ mod tests {
 
     #[test]
     fn a_node_lists_only_a_prefix_and_misses_no_key_that_changes_its_table() {
-        let (mut store, long) = (Store::packing(), "k".repeat(400));
+        let (mut store, long) = (Store::newest(), "k".repeat(400));
         let short = fill(&mut store, "ka", 9);
         let keys = &short | &fill(&mut store, &long, 9);
         store.run("MSET a 1 l 2");
@@ -228,9 +234,8 @@ mod tests {
         assert_eq!(listed, Vec::from_iter(keys));
     }
 
-    #[test]
-    fn a_scan_whose_next_key_is_deleted_skips_no_other() {
-        let mut store = Store::new();
+    fn a_scan_whose_next_key_is_deleted_skips_no_other(level: Level) {
+        let mut store = Store::at(level);
         let mut keys = fill(&mut store, "k", 10);
         let pages = pages(&mut store, "COUNT 3", |store, _| drop(store.run("DEL k3")));
         keys.remove("k3");
@@ -239,7 +244,7 @@ mod tests {
 
     #[test]
     fn a_scan_that_has_come_far_keeps_its_count_and_its_place() {
-        let mut store = Store::packing();
+        let mut store = Store::newest();
         store.fill("MSET", 1000..2000, |n| format!("k{n} v"));
         assert!(pages(&mut store, "COUNT 20", |_, _| {}).iter().all(|page| page.len() == 20));
         let line = format!("SCAN {} COUNT 1", super::cursor_of(b"k1980"));
@@ -247,9 +252,8 @@ mod tests {
         assert!(store.run(&line).ends_with(r#"["k1981"]]"#) && store.rows_read(&line) < 10);
     }
 
-    #[test]
-    fn a_loop_in_a_script_may_keep_its_cursor_as_a_number() {
-        let mut store = Store::new();
+    fn a_loop_in_a_script_may_keep_its_cursor_as_a_number(level: Level) {
+        let mut store = Store::at(level);
         fill(&mut store, "k", 5000);
         let line = "EVAL 'local cursor, count = 0, 0 repeat \
                     local page = redis.call(\"SCAN\", tostring(cursor)) \

@@ -20,7 +20,7 @@ fn rows(store: &Store) -> Vec<String> {
 
 #[test]
 fn strings_deadlines_counts_and_settings_have_their_rows() {
-    let mut store = Store::new();
+    let mut store = Store::at(crate::Level::ONE);
     store.check(&[("SET plain v", "OK"), ("SET due w PXAT 16909060", "OK")]);
     store.check(&[("SET gone v", "OK"), ("DEL gone", "1")]);
     store.db = 3;
@@ -41,7 +41,7 @@ fn strings_deadlines_counts_and_settings_have_their_rows() {
 
 #[test]
 fn a_long_key_is_stored_under_its_prefix_and_hash() {
-    let (mut store, key) = (Store::new(), "k".repeat(511));
+    let (mut store, key) = (Store::at(crate::Level::ONE), "k".repeat(511));
     store.run_words(&["SET", &key[..510], "v"]);
     store.run_words(&["SET", &key, "v"]);
     let (high, low) =
@@ -56,7 +56,7 @@ fn a_long_key_is_stored_under_its_prefix_and_hash() {
 
 #[test]
 fn a_collection_has_an_object_number_and_leaves_garbage() {
-    let mut store = Store::new();
+    let mut store = Store::at(crate::Level::ONE);
     let members: Vec<_> = (0..17).map(|number| number.to_string()).collect();
     store.run(&format!("SADD s {}", members.join(" ")));
     let object = r"\x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00";
@@ -72,7 +72,7 @@ fn a_collection_has_an_object_number_and_leaves_garbage() {
 /// Shows the rows that some lines leave in format 6, in hexadecimal. In a line, `a*9` stands for
 /// nine letters. In a row, `61*9` stands for nine equal bytes.
 fn packed_rows(lines: &str) -> String {
-    let mut store = Store::packing();
+    let mut store = Store::newest();
     for line in lines.split("; ") {
         let word = |word: &str| match word.split_once('*') {
             Some((letter, count)) => letter.repeat(count.parse().unwrap()),

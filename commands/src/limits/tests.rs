@@ -2,9 +2,10 @@
 
 use super::Limits;
 use crate::buffer::{Buffer, Cursor};
+use crate::inputs::{Clock, Inputs};
 use crate::testing::{Store, show, split};
-use crate::{Bytes, Clock, Interrupts, KillSwitch, MemoryRows, Order, RunWriter, Table};
-use crate::{Row, Rows, execute_at, read, script_sha};
+use crate::{Bytes, Interrupts, KillSwitch, MemoryRows, Order, RunWriter, Table};
+use crate::{Executed, Level, Row, Rows, execute_with, read, script_sha};
 use std::ops::Bound::{self, Unbounded};
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use std::time::Duration;
 const USUAL: Limits = Limits::CHAIN;
 
 fn store(limits: Limits) -> Store {
-    let mut store = Store::new();
+    let mut store = Store::newest();
     store.header.limits = Some(limits);
     store
 }
@@ -23,8 +24,19 @@ fn run_of(store: &Store, lines: &[&str]) -> RunWriter {
     run
 }
 
+/// Executes a run, and returns its effects and the recorded interrupts.
+fn interrupted(
+    run: &RunWriter,
+    rows: &dyn Rows,
+    interrupts: Interrupts,
+) -> (Executed, Vec<(u64, u8)>) {
+    let (clock, receivers) = (&Clock::new(None), &Default::default());
+    let inputs = Inputs { level: Level::NEWEST, clock, interrupts: &interrupts, receivers };
+    (execute_with(Some(&inputs), &[run.as_bytes()], &[], 1, rows), interrupts.into_recorded())
+}
+
 fn reading(store: &Store, lines: &[&str]) -> String {
-    show(&read(run_of(store, lines).as_bytes(), &store.rows, usize::MAX))
+    show(&store.read(run_of(store, lines).as_bytes(), usize::MAX))
 }
 
 fn exec(store: &mut Store, lines: &[&str]) -> String {
@@ -172,12 +184,7 @@ fn an_interrupted_script_changes_nothing_and_is_replayed_alike() {
         let store = store(Limits { script_time: Duration::from_millis(millis), time, ..USUAL });
         let run = run_of(&store, &["SET a 1", script]);
         let rows = Killing(Arc::default());
-        let execute = |interrupts| {
-            let mut clock = Clock::new(None, true);
-            clock.interrupts = interrupts;
-            let done = execute_at(Some(&clock), &[run.as_bytes()], &[], 1, &rows);
-            (done, clock.interrupts.into_recorded())
-        };
+        let execute = |interrupts| interrupted(&run, &rows, interrupts);
         let (done, recorded) = execute(Interrupts::by(Arc::clone(&rows.0)));
         assert!(show(&done.replies[0]).contains(why), "{}", show(&done.replies[0]));
         assert_eq!((done.writes.len(), rows.0.kill()), (1, false));
@@ -191,10 +198,7 @@ fn an_overdue_command_changes_nothing_and_is_replayed_alike() {
     let mut execute = |time, interrupts| {
         store.header.limits = Some(Limits { time, ..USUAL });
         let run = run_of(&store, &["SET a 1", &format!("MSET{}", " k v".repeat(50_000))]);
-        let mut clock = Clock::new(None, true);
-        clock.interrupts = interrupts;
-        let done = execute_at(Some(&clock), &[run.as_bytes()], &[], 1, &store.rows);
-        (done, clock.interrupts.into_recorded())
+        interrupted(&run, &store.rows, interrupts)
     };
     let (done, recorded) = execute(Duration::ZERO, Interrupts::default());
     assert!(show(&done.replies[0]).contains("limit of 0 ms (two thirds of `busy`"));
@@ -212,7 +216,7 @@ fn a_script_is_read_until_it_writes() {
     let call = |name| format!("EVALSHA {} 0 {name}", sha.escape_ascii());
     let mut run = run_of(&store, &[&call("get"), &call("incr"), "PING"]);
     run.script(&[&sha[..], body].concat());
-    assert_eq!(show(&read(run.as_bytes(), &store.rows, 999)), r#""7"; NeedsWrite"#);
+    assert_eq!(show(&store.read(run.as_bytes(), 999)), r#""7"; NeedsWrite"#);
 }
 
 #[test]
@@ -225,9 +229,8 @@ fn a_brief_read_leaves_large_work_to_its_sender() {
     for line in [large, long] {
         assert_eq!(reading(&store, &["PING", line, "PING"]), "PONG; TooLarge");
     }
-    let logged = |lines: &[&str]| {
-        execute_at(None, &[run_of(&store, lines).as_bytes()], &[], 9, &store.rows).replies.remove(0)
-    };
+    let logged =
+        |lines: &[&str]| store.effects(&[run_of(&store, lines).as_bytes()]).replies.remove(0);
     assert_eq!(show(&logged(&["SET a 1", long, large])), "OK; nil; TooLarge");
 }
 
@@ -244,7 +247,7 @@ fn a_brief_write_with_a_large_reply_changes_nothing() {
 #[test]
 fn a_row_that_is_rewritten_keeps_one_old_value_for_each_mark() {
     let (rows, value) = (MemoryRows::default(), Bytes::from(&b"often"[..]));
-    let mut buffer = Buffer::new(&rows, Some(1));
+    let mut buffer = Buffer::new(&rows, Some(1), Level::NEWEST, USUAL);
     buffer.start_item();
     buffer.write(Table::Parts, b"k", Some(b"first"[..].into())).unwrap();
     let script = buffer.mark();
@@ -266,7 +269,7 @@ fn a_row_that_is_rewritten_keeps_one_old_value_for_each_mark() {
 fn a_visit_sees_stored_rows_as_the_entry_leaves_them() {
     let mut rows = MemoryRows::default();
     rows.apply(1, &Vec::from_iter((0..99).map(|n| (Table::Parts, [n].into(), Some([n].into())))));
-    let mut buffer = Buffer::new(&rows, Some(2));
+    let mut buffer = Buffer::new(&rows, Some(2), Level::NEWEST, USUAL);
     buffer.start_item();
     let visit = |buffer: &mut Buffer, order| {
         let mut seen = Vec::new();

@@ -236,7 +236,7 @@ impl List {
 
     /// Converts the elements before `index`, if a change there would move about as many rows.
     fn convert_before(&mut self, context: &mut Context, index: u64) -> Result<()> {
-        self.rest.collection.is_packed |= context.has_new_layout();
+        self.rest.collection.is_packed |= context.cluster_level().packs_rows();
         let count = index.saturating_sub(self.tree.len());
         if self.rest.collection.is_packed && (1..=2 * (self.len() - index)).contains(&count) {
             self.pack(context, count, &|_| true)?;

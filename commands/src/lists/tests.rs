@@ -1,10 +1,22 @@
+use crate::Level;
 use crate::limits::VALUE_BYTES;
-use crate::testing::{Store, show, split};
-use crate::{Rows, RunWriter, Table, execute, read};
+use crate::testing::{Store, at_each_level, show, split};
+use crate::{Rows, RunWriter, Table};
+
+at_each_level!(
+    commands_touch_few_rows_of_a_long_list,
+    lrem_closes_the_gaps_of_every_pattern,
+    sweeps_after_a_long_cut_spare_what_is_pushed_meanwhile,
+    an_emptied_list_leaves_no_rows,
+    blocking_commands_name_the_keys_that_they_wait_for,
+    a_waiting_command_needs_a_write_only_once_there_is_an_element,
+    a_move_notifies_the_push_before_the_pop,
+    a_copy_leaves_out_the_rows_that_wait_for_a_sweep,
+);
 
 /// A store with the list `k` of the numbers below `len`.
-fn numbers(len: usize) -> Store {
-    let mut store = Store::new();
+fn numbers(level: Level, len: usize) -> Store {
+    let mut store = Store::at(level);
     let words = ["RPUSH".into(), "k".into()].into_iter().chain((0..len).map(|n| n.to_string()));
     assert_eq!(store.run_words(&words.collect::<Vec<_>>()), len.to_string());
     store
@@ -14,15 +26,14 @@ fn numbers(len: usize) -> Store {
 fn rows_written(store: &Store, line: &str) -> usize {
     let mut run = RunWriter::new(&store.header);
     run.command(0, split(line), false, 0);
-    let executed = execute(&[run.as_bytes()], &[], store.index + 1, &store.rows);
+    let executed = store.effects(&[run.as_bytes()]);
     let answer = show(&executed.replies[0]);
     assert!(!answer.starts_with('-') && answer != "TooLarge", "{line}: {answer}");
     executed.writes.len()
 }
 
-#[test]
-fn commands_touch_few_rows_of_a_long_list() {
-    let store = numbers(20_000);
+fn commands_touch_few_rows_of_a_long_list(level: Level) {
+    let store = numbers(level, 20_000);
     for (line, most_read, most_written) in [
         ("LPUSH k a", 4, 2),
         ("RPUSH k a", 4, 2),
@@ -49,12 +60,11 @@ fn commands_touch_few_rows_of_a_long_list() {
     }
 }
 
-#[test]
-fn lrem_closes_the_gaps_of_every_pattern() {
+fn lrem_closes_the_gaps_of_every_pattern(level: Level) {
     for (pattern, count) in (0..1 << 6).flat_map(|it| [-2, 0, 2].map(|count| (it, count))) {
         let name = |at: usize| if pattern >> at & 1 == 1 { "x".into() } else { at.to_string() };
         let mut expected: Vec<String> = (0..6).map(name).collect();
-        let mut store = Store::new();
+        let mut store = Store::at(level);
         store.run(&format!("RPUSH k {}", expected.join(" ")));
         store.run(&format!("LREM k {count} x"));
         for _ in 0..if count == 0 { 6 } else { 2 } {
@@ -67,9 +77,8 @@ fn lrem_closes_the_gaps_of_every_pattern() {
     }
 }
 
-#[test]
-fn sweeps_after_a_long_cut_spare_what_is_pushed_meanwhile() {
-    let mut store = numbers(9_000);
+fn sweeps_after_a_long_cut_spare_what_is_pushed_meanwhile(level: Level) {
+    let mut store = numbers(level, 9_000);
     store.check(&[("LTRIM k 4000 4001", "OK"), ("LPUSH k a", "3"), ("RPUSH k b", "4")]);
     assert_eq!(show(&store.execute(RunWriter::sweep)), "1");
     store.check(&[("LINSERT k AFTER a c", "5"), ("LMOVE k k LEFT RIGHT", r#""a""#)]);
@@ -78,15 +87,14 @@ fn sweeps_after_a_long_cut_spare_what_is_pushed_meanwhile() {
     assert_eq!(rows_written(&store, "LPUSH k e"), 2);
 }
 
-#[test]
-fn an_emptied_list_leaves_no_rows() {
+fn an_emptied_list_leaves_no_rows(level: Level) {
     for lines in [
         &["LTRIM k 1 0"][..],
         &["LPOP k 5000"],
         &["LTRIM k 0 0", "RPOP k"],
         &["LTRIM k 2000 2000", "LREM k 0 2000"],
     ] {
-        let mut store = numbers(3_000);
+        let mut store = numbers(level, 3_000);
         lines.iter().for_each(|line| drop(store.run(line)));
         assert_eq!((store.run("LLEN k").as_str(), store.element_rows()), ("0", 0), "{lines:?}");
     }
@@ -94,7 +102,7 @@ fn an_emptied_list_leaves_no_rows() {
 
 #[test]
 fn a_change_that_moves_too_much_is_refused_whole() {
-    let mut store = Store::new();
+    let mut store = Store::at(Level::ONE);
     for letter in 'a'..='o' {
         let element =
             if letter == 'h' { "h".into() } else { letter.to_string().repeat(VALUE_BYTES) };
@@ -106,9 +114,8 @@ fn a_change_that_moves_too_much_is_refused_whole() {
     store.check(&[("LPOS k h", "7"), ("LTRIM k 7 -1", "OK"), ("LREM k 1 h", "1")]);
 }
 
-#[test]
-fn blocking_commands_name_the_keys_that_they_wait_for() {
-    let mut store = Store::new();
+fn blocking_commands_name_the_keys_that_they_wait_for(level: Level) {
+    let mut store = Store::at(level);
     store.check(&[
         ("BLPOP a b 0.25", "blocked 250 ms on a b"),
         ("BRPOP a 0", "blocked 0 ms on a"),
@@ -124,22 +131,20 @@ fn blocking_commands_name_the_keys_that_they_wait_for() {
     store.check(&[("BLPOP b 0", "nil-array"), ("BRPOPLPUSH b a 0", "nil")]);
 }
 
-#[test]
-fn a_waiting_command_needs_a_write_only_once_there_is_an_element() {
-    let store = numbers(1);
+fn a_waiting_command_needs_a_write_only_once_there_is_an_element(level: Level) {
+    let store = numbers(level, 1);
     let try_read = |words: &[&str]| {
         let mut run = RunWriter::new(&store.header);
         run.command(0, words, true, 0);
-        show(&read(run.as_bytes(), &store.rows, 1 << 20))
+        show(&store.read(run.as_bytes(), 1 << 20))
     };
     assert_eq!(try_read(&["BLPOP", "a", "0"]), "blocked 0 ms on a");
     assert_eq!(try_read(&["BRPOPLPUSH", "a", "b", "0"]), "blocked 0 ms on a");
     assert_eq!(try_read(&["BLPOP", "a", "k", "0"]), "NeedsWrite");
 }
 
-#[test]
-fn a_move_notifies_the_push_before_the_pop() {
-    let mut store = numbers(1);
+fn a_move_notifies_the_push_before_the_pop(level: Level) {
+    let mut store = numbers(level, 1);
     store.notify_all();
     store.run("RPOPLPUSH k k");
     store.run("LMOVE k to LEFT RIGHT");
@@ -147,9 +152,8 @@ fn a_move_notifies_the_push_before_the_pop() {
     assert_eq!(store.messages, events.map(|event| format!("__keyevent@0__:{event}")));
 }
 
-#[test]
-fn a_copy_leaves_out_the_rows_that_wait_for_a_sweep() {
-    let mut store = numbers(3_000);
+fn a_copy_leaves_out_the_rows_that_wait_for_a_sweep(level: Level) {
+    let mut store = numbers(level, 3_000);
     store.check(&[("LTRIM k 1500 1501", "OK"), ("COPY k copy", "1"), ("RENAME k moved", "OK")]);
     store.check(&[("RPUSH copy a", "3"), ("RPUSH moved b", "3")]);
     assert_eq!(store.element_rows(), 6);
@@ -158,7 +162,7 @@ fn a_copy_leaves_out_the_rows_that_wait_for_a_sweep() {
 
 #[test]
 fn the_stored_format_stays_the_same() {
-    let mut store = Store::new();
+    let mut store = Store::at(Level::ONE);
     store.check(&[("RPUSH k b", "1"), ("LPUSH k a", "2")]);
     let row = |position: u64, element: &[u8]| (position.to_be_bytes().to_vec(), element.to_vec());
     assert_eq!(store.elements(), [row((1 << 63) - 1, b"a"), row(1 << 63, b"b")]);

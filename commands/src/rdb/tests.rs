@@ -2,7 +2,6 @@
 
 use super::input::CHECKSUM;
 use super::*;
-use crate::limits::Limits;
 use crate::testing::Store;
 use crate::{Answer, Answers};
 
@@ -66,8 +65,7 @@ fn what_cannot_be_kept_is_named_and_not_allocated() {
 /// `CHAINRING_FUZZ_ROUNDS`, set for the build, gives a longer run.
 #[test]
 fn a_mutated_payload_is_restored_or_changes_nothing() {
-    let mut store = Store::new();
-    store.header.limits = Some(Limits::CHAIN);
+    let mut store = Store::newest();
     let lines = "RPUSH l a b; SADD s a; ZADD z 1 a; HSET h f v g w; HEXPIRE h 99 FIELDS 1 f; \
         XADD x 1-1 f v; XADD x 300-1 g w; XGROUP CREATE x g 0; XREADGROUP GROUP g c STREAMS x >";
     lines.split(';').for_each(|line| assert!(!store.run(line).starts_with('-'), "{line}"));

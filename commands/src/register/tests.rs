@@ -1,6 +1,7 @@
 use super::*;
+use crate::limits::Limits;
 use crate::register_layout::{KEY_BYTES, PREFIX};
-use crate::{Answer, Answers, Header, RunWriter, Version, script_sha};
+use crate::{Answer, Answers, Header, Level, RunWriter, Version, script_sha};
 
 /// The register of one key, which takes batches of one run.
 struct Bench {
@@ -16,14 +17,19 @@ impl Bench {
     }
 
     fn run(&self, write: impl FnOnce(&mut RunWriter)) -> Vec<u8> {
-        let mut run = RunWriter::new(&Header { now: Some(self.now), ..Header::default() });
+        let mut run = RunWriter::new(&Header::at(Level::NEWEST, Limits::RING));
         write(&mut run);
         run.into_bytes()
     }
 
+    fn with_inputs<T>(&self, execute: impl FnOnce(Option<&Inputs>) -> T) -> T {
+        Inputs::isolated(Level::NEWEST, Some(self.now * 1000), execute)
+    }
+
     fn execute(&mut self, scripts: &[&[u8]], write: impl FnOnce(&mut RunWriter)) -> Vec<u8> {
         let register = Register::new(&self.key, self.version, self.held.clone());
-        let (write, mut replies) = register.execute(&[&self.run(write)], scripts);
+        let (write, mut replies) =
+            self.with_inputs(|it| register.execute_with(it, &[&self.run(write)], scripts));
         if let Some(held) = write {
             (self.held, self.version) = (held, self.version + 1);
         }
@@ -58,7 +64,8 @@ fn a_due_key_is_deleted_by_a_write_and_never_hidden_by_a_read() {
     assert_eq!((bench.say(0, "SET k 3 NX").as_str(), bench.version), ("$-1", 2));
     bench.now = 1051;
     let get = bench.run(|run| run.command(0, ["GET", "k"], false, 0));
-    let read = Register::new(&bench.key, 0, bench.held.clone()).read(&get, usize::MAX);
+    let register = Register::new(&bench.key, 0, bench.held.clone());
+    let read = bench.with_inputs(|it| register.read_with(it, &get, usize::MAX));
     assert_eq!(Answers::new(&read).next(), Some(Answer::NeedsWrite));
     assert_eq!((bench.say(0, "GET k").as_str(), &bench.held), ("$-1", &None));
 }

@@ -1,9 +1,20 @@
-use crate::testing::{Store, show, split};
+use crate::Level;
+use crate::testing::{Store, at_each_level, show, split};
 use std::collections::{BTreeMap, BTreeSet};
 
+at_each_level!(
+    every_member_has_the_same_chance,
+    members_that_are_popped_together_come_from_the_whole_set,
+    a_member_costs_about_sixteen_rows_on_average,
+    a_large_sample_has_no_repeats_and_reads_a_part_of_the_set,
+    members_with_bunched_hashes_are_all_picked,
+    the_cost_of_a_pop_does_not_grow_with_the_set,
+    a_script_can_pop_thousands_of_members,
+);
+
 /// Makes a set `s`, a hash `h` and a sorted set `z` of the numbers below `len`.
-fn numbered(len: usize) -> Store {
-    let mut store = Store::new();
+fn numbered(level: Level, len: usize) -> Store {
+    let mut store = Store::at(level);
     for (start, width) in [("SADD s", 1), ("HSET h", 2), ("ZADD z", 2)] {
         let words: String = (0..len).map(|number| format!(" {number}").repeat(width)).collect();
         assert_eq!(store.run(&format!("{start}{words}")), len.to_string());
@@ -12,8 +23,8 @@ fn numbered(len: usize) -> Store {
 }
 
 /// Makes only the set `s`.
-fn set_of(len: usize) -> Store {
-    let mut store = Store::new();
+fn set_of(level: Level, len: usize) -> Store {
+    let mut store = Store::at(level);
     let line = (0..len).fold("SADD s".to_string(), |line, it| line + &format!(" {it}"));
     assert_eq!(store.run(&line), len.to_string());
     store
@@ -23,9 +34,8 @@ fn numbers(answer: &str) -> Vec<u64> {
     answer.split('"').skip(1).step_by(2).map(|word| word.parse().unwrap()).collect()
 }
 
-#[test]
-fn every_member_has_the_same_chance() {
-    let mut store = numbered(200);
+fn every_member_has_the_same_chance(level: Level) {
+    let mut store = numbered(level, 200);
     for line in ["SRANDMEMBER s", "SRANDMEMBER s 50", "HRANDFIELD h -4", "ZRANDMEMBER z 4"] {
         let mut counts = [0.0_f64; 200];
         for member in std::iter::repeat_with(|| numbers(&store.run(line))).flatten().take(10_000) {
@@ -37,10 +47,9 @@ fn every_member_has_the_same_chance() {
     }
 }
 
-#[test]
-fn members_that_are_popped_together_come_from_the_whole_set() {
+fn members_that_are_popped_together_come_from_the_whole_set(level: Level) {
     for (len, pops) in [(52, &["SPOP s 5"][..]), (52, &["SPOP s"; 5]), (400, &["SPOP s 5"])] {
-        let (mut store, mut pairs) = (numbered(len), BTreeSet::new());
+        let (mut store, mut pairs) = (numbered(level, len), BTreeSet::new());
         for _ in 0..1200 {
             let answers =
                 store.execute(|run| pops.iter().for_each(|it| run.command(0, split(it), false, 0)));
@@ -57,9 +66,8 @@ fn members_that_are_popped_together_come_from_the_whole_set() {
     }
 }
 
-#[test]
-fn a_member_costs_about_sixteen_rows_on_average() {
-    let mut store = numbered(2000);
+fn a_member_costs_about_sixteen_rows_on_average(level: Level) {
+    let mut store = numbered(level, 2000);
     for (line, members) in [
         ("HRANDFIELD h", 1),
         ("HRANDFIELD h -10 WITHVALUES", 10),
@@ -77,17 +85,15 @@ fn a_member_costs_about_sixteen_rows_on_average() {
     }
 }
 
-#[test]
-fn a_large_sample_has_no_repeats_and_reads_a_part_of_the_set() {
-    let mut store = set_of(20_000);
+fn a_large_sample_has_no_repeats_and_reads_a_part_of_the_set(level: Level) {
+    let mut store = set_of(level, 20_000);
     assert!(store.rows_read("SPOP s 6000") < 15_000);
     assert_eq!(BTreeSet::from_iter(numbers(&store.run("SPOP s 6000"))).len(), 6000);
     store.check(&[("SCARD s", "14000")]);
 }
 
-#[test]
-fn members_with_bunched_hashes_are_all_picked() {
-    let mut store = numbered(2000);
+fn members_with_bunched_hashes_are_all_picked(level: Level) {
+    let mut store = numbered(level, 2000);
     for member in &numbers(&store.run("SSCAN s 0 COUNT 60"))[1..] {
         store.run(&format!("SADD page {member}"));
     }
@@ -98,10 +104,9 @@ fn members_with_bunched_hashes_are_all_picked() {
     assert!(counts.len() == 60 && counts.values().all(|count| *count < 120), "{counts:?}");
 }
 
-#[test]
-fn the_cost_of_a_pop_does_not_grow_with_the_set() {
+fn the_cost_of_a_pop_does_not_grow_with_the_set(level: Level) {
     for len in [100, 20_000] {
-        let mut store = set_of(len);
+        let mut store = set_of(level, len);
         let read = (0..1000).map(|seed| {
             store.header.seed = seed;
             store.rows_read("SPOP s")
@@ -111,14 +116,13 @@ fn the_cost_of_a_pop_does_not_grow_with_the_set() {
     }
 }
 
-#[test]
-fn a_script_can_pop_thousands_of_members() {
+fn a_script_can_pop_thousands_of_members(level: Level) {
     for (len, calls, count) in [(20_000, 150, 100), (10_000, 100, 100), (1000, 1000, 1)] {
         let script = format!(
             "for i = 1, {calls} do redis.call('SPOP', 's', {count}) end \
              return redis.call('SCARD', 's')"
         );
-        let left = set_of(len).run_words(&["EVAL", &script, "0"]);
+        let left = set_of(level, len).run_words(&["EVAL", &script, "0"]);
         assert_eq!(left, (len - calls * count).to_string());
     }
 }

@@ -1,5 +1,6 @@
 //! What a script may use, and what it earns by touching data.
 
+use crate::level::Level;
 use crate::limits::Limits;
 use crate::reply::Reply;
 use std::time::Duration;
@@ -58,10 +59,9 @@ pub(super) struct Budget {
 }
 
 impl Budget {
-    /// Returns the budget of a script in a run with these limits.
-    pub fn of(limits: Option<Limits>) -> Budget {
-        let Limits { script_time, script_bytes, command_bytes, time, .. } =
-            limits.unwrap_or(Limits::FIXED);
+    /// Returns the budget of a script in a run with this level and these limits.
+    pub fn of(level: Level, limits: Limits) -> Budget {
+        let Limits { script_time, script_bytes, command_bytes, time, .. } = limits;
         let fixed = Budget {
             steps: FIXED_STEPS,
             idle_time: script_time * SLOWNESS,
@@ -72,9 +72,12 @@ impl Budget {
             reply_bytes: command_bytes,
             grows: false,
         };
+        if !level.carries_limits() {
+            return fixed;
+        }
         // By default a script that touches no data has 10 million steps and 200 ms.
         let scale = script_time.max(Limits::CHAIN.script_time);
-        limits.map_or(fixed, |_| Budget {
+        Budget {
             steps: scale.as_micros().try_into().unwrap_or(usize::MAX),
             idle_time: scale / 50 * SLOWNESS,
             time: script_time,
@@ -82,7 +85,7 @@ impl Budget {
             string_bytes: usize::MAX,
             grows: true,
             ..fixed
-        })
+        }
     }
 
     /// Returns the budget of the first attempt, in the thread's long-lived state.

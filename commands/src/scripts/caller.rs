@@ -79,8 +79,7 @@ fn admit(
         && (spec.keys(words).any(|place| placement.place(words[place]) != chain)
             || spec.needs_admin()
             || spec.has(Fact::ReadsAllKeys)
-            // Nodes of release 0.1.8 pass no messages to other chains.
-            || spec.group() == "pubsub" && !context.has_new_layout())
+            || spec.group() == "pubsub" && !context.cluster_level().relays_messages())
     {
         return Err("ERR Script attempted to access a key of another chain, or all chains".into());
     }

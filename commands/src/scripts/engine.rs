@@ -19,7 +19,7 @@ use super::meter::{Stop, Timer};
 use super::native::{Call, Outcome, SCRIPT, State};
 use super::sandbox::Sandbox;
 use super::session::{Journal, Registered};
-use super::{Inputs, convert, source};
+use super::{Arguments, convert, source};
 use crate::interrupts::Interrupt;
 use crate::limits::Limits;
 use crate::reply::Reply;
@@ -61,7 +61,7 @@ pub(super) struct Job<'a> {
     pub sha: [u8; 40],
     pub body: &'a [u8],
     pub start: Start<'a>,
-    pub inputs: Inputs<'a>,
+    pub inputs: Arguments<'a>,
     /// For `math.random`.
     pub seed: u64,
     pub budget: Budget,

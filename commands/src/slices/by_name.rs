@@ -141,7 +141,7 @@ mod tests {
                 let lines = keys.iter().map(String::as_str).flat_map(lines_of);
                 Vec::from_iter(lines.map(|line| store.run(&line)))
             };
-            let (mut store, mut listed) = (Store::packing(), BTreeSet::new());
+            let (mut store, mut listed) = (Store::newest(), BTreeSet::new());
             run(&mut store, make);
             let mut after = Some(super::list_start(b"*", None));
             while after.is_some() {

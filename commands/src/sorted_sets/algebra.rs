@@ -72,8 +72,8 @@ impl Source {
                         break;
                     }
                 }
-                // A run without limits must count its work as release 0.1.8 does.
-                while context.header.limits.is_none() && walk.next(context)?.is_some() {}
+                // Level 1 must count its work as release 0.1.8 does.
+                while !context.run_level().skips_rows() && walk.next(context)?.is_some() {}
             }
         }
         Ok(())
@@ -202,7 +202,7 @@ impl Request {
 
     fn difference(&self, context: &mut Context) -> Result<Vec<Pair>> {
         // Reading a small source once is less work than asking it for each member.
-        let small = context.header.limits.map_or(0, |_| self.sources[0].0.len() / 4);
+        let small = if context.run_level().skips_rows() { self.sources[0].0.len() / 4 } else { 0 };
         let most = context.buffer.held + context.limits().command_bytes / 8;
         let (mut excluded, mut asked, mut pairs) = (BTreeSet::new(), Vec::new(), Vec::new());
         for (source, _) in &self.sources[1..] {

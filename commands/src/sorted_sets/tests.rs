@@ -2,12 +2,25 @@
 
 use super::unpacked::CHUNK;
 use crate::Answers;
-use crate::testing::Store;
+use crate::Level;
+use crate::testing::{Store, at_each_level};
 use std::collections::BTreeMap;
 
+at_each_level!(
+    a_command_costs_what_it_touches,
+    one_command_stores_or_removes_many_members,
+    ranks_stay_exact_while_a_set_grows_and_shrinks,
+    long_members_with_common_prefixes_keep_their_order,
+    many_long_members_in_one_slot_make_no_command_expensive,
+    members_may_be_as_long_as_values,
+    a_scan_returns_each_member_that_stays,
+    random_members_of_a_large_set_are_spread,
+    a_blocking_pop_waits_for_all_its_keys,
+);
+
 /// A store whose key `z` has the members `m0`, `m1`, ... with the scores 0, 1, ...
-fn numbered(members: u64) -> Store {
-    let mut store = Store::new();
+fn numbered(level: Level, members: u64) -> Store {
+    let mut store = Store::at(level);
     for start in (0..members).step_by(15_000) {
         let pairs = (start..members.min(start + 15_000)).map(|n| format!(" {n} m{n}"));
         let added = store.run(&format!("ZADD z{}", pairs.collect::<String>()));
@@ -55,9 +68,8 @@ fn compare(
     }
 }
 
-#[test]
-fn a_command_costs_what_it_touches() {
-    let mut store = numbered(20_000);
+fn a_command_costs_what_it_touches(level: Level) {
+    let mut store = numbered(level, 20_000);
     for (line, reply, most) in [
         ("ZSCORE z m10000", r#""10000""#, 4),
         ("ZADD z 10000.5 new", "1", 8),
@@ -90,7 +102,7 @@ fn a_command_costs_what_it_touches() {
 
 #[test]
 fn the_commands_of_an_entry_share_the_fences_that_they_split_and_join() {
-    let (mut store, mut below) = (numbered(3000), numbers(3));
+    let (mut store, mut below) = (numbered(Level::ONE, 3000), numbers(3));
     let mut scores: BTreeMap<_, _> = (0..3000).map(|n| (format!("m{n}"), n)).collect();
     let lines: Vec<_> = (0..100).map(|n| format!("ZADD z {} m{}", n * 30, 2999 - n)).collect();
     let rows = store.rows_read_by(&Vec::from_iter(lines.iter().map(String::as_str)));
@@ -108,9 +120,8 @@ fn the_commands_of_an_entry_share_the_fences_that_they_split_and_join() {
     }
 }
 
-#[test]
-fn one_command_stores_or_removes_many_members() {
-    numbered(25_001).check(&[
+fn one_command_stores_or_removes_many_members(level: Level) {
+    numbered(level, 25_001).check(&[
         ("ZRANGESTORE copy z 1 15000", "15000"),
         ("ZRANK copy m7001", "7000"),
         ("ZREMRANGEBYRANK z 1 25000", "25000"),
@@ -118,9 +129,8 @@ fn one_command_stores_or_removes_many_members() {
     ]);
 }
 
-#[test]
-fn ranks_stay_exact_while_a_set_grows_and_shrinks() {
-    let (mut store, mut scores, mut below) = (Store::new(), BTreeMap::new(), numbers(1));
+fn ranks_stay_exact_while_a_set_grows_and_shrinks(level: Level) {
+    let (mut store, mut scores, mut below) = (Store::at(level), BTreeMap::new(), numbers(1));
     for _ in 0..10 {
         let mut line = String::from("ZADD z");
         for _ in 0..700 {
@@ -143,9 +153,8 @@ fn ranks_stay_exact_while_a_set_grows_and_shrinks() {
     assert_eq!(store.element_rows(), 0);
 }
 
-#[test]
-fn long_members_with_common_prefixes_keep_their_order() {
-    let (mut store, mut scores, mut below) = (Store::new(), BTreeMap::new(), numbers(2));
+fn long_members_with_common_prefixes_keep_their_order(level: Level) {
+    let (mut store, mut scores, mut below) = (Store::at(level), BTreeMap::new(), numbers(2));
     let member = |below: &mut dyn FnMut(usize) -> usize| {
         let mut bytes = vec![b'm'; (CHUNK * below(6) + below(3)).saturating_sub(1)];
         let at = (CHUNK * below(6) + below(2)).saturating_sub(1);
@@ -179,9 +188,8 @@ fn long_members_with_common_prefixes_keep_their_order() {
     assert_eq!(store.element_rows(), 2);
 }
 
-#[test]
-fn many_long_members_in_one_slot_make_no_command_expensive() {
-    let (mut store, mut scores, prefix) = (Store::new(), BTreeMap::new(), "p".repeat(CHUNK));
+fn many_long_members_in_one_slot_make_no_command_expensive(level: Level) {
+    let (mut store, mut scores, prefix) = (Store::at(level), BTreeMap::new(), "p".repeat(CHUNK));
     for member in
         (0..1100).map(|n| format!("{prefix}{n}")).chain((0..1100).map(|n| format!("q{n}")))
     {
@@ -194,9 +202,8 @@ fn many_long_members_in_one_slot_make_no_command_expensive() {
     }
 }
 
-#[test]
-fn members_may_be_as_long_as_values() {
-    let mut store = Store::new();
+fn members_may_be_as_long_as_values(level: Level) {
+    let mut store = Store::at(level);
     let [a, b] = ["a", "b"].map(|last| "x".repeat((1 << 20) - 1) + last);
     assert_eq!(store.run_words(&["ZADD", "z", "1", &b, "1", &a]), "2");
     assert_eq!(store.run_words(&["ZRANK", "z", &b]), "1");
@@ -205,9 +212,8 @@ fn members_may_be_as_long_as_values() {
     assert!(store.run_words(&["ZADD", "z", "1", &(a + "x")]).starts_with("-ERR value of 1048577"));
 }
 
-#[test]
-fn a_scan_returns_each_member_that_stays() {
-    let mut store = numbered(600);
+fn a_scan_returns_each_member_that_stays(level: Level) {
+    let mut store = numbered(level, 600);
     let (mut cursor, mut seen) = (String::from("0"), Vec::new());
     for page in 0.. {
         let line = format!("ZSCAN z {cursor} MATCH m* COUNT 20");
@@ -226,9 +232,8 @@ fn a_scan_returns_each_member_that_stays() {
     assert_eq!(seen, Vec::from_iter(0..600));
 }
 
-#[test]
-fn random_members_of_a_large_set_are_spread() {
-    let mut store = numbered(200);
+fn random_members_of_a_large_set_are_spread(level: Level) {
+    let mut store = numbered(level, 200);
     let mut counts = BTreeMap::<String, u32>::new();
     for _ in 0..300 {
         let reply = store.run("ZRANDMEMBER z 20");
@@ -244,16 +249,15 @@ fn random_members_of_a_large_set_are_spread() {
 
 #[test]
 fn a_command_that_is_too_large_changes_nothing() {
-    let mut store = numbered(3);
+    let mut store = numbered(Level::ONE, 3);
     let pairs: String = (0..50_000).map(|n| format!(" 1 n{n}")).collect();
     assert_eq!(store.run(&format!("ZADD z{pairs}")), "TooLarge");
     store.check(&[("ZRANDMEMBER z -9223372036854775807", "TooLarge"), ("ZCARD z", "3")]);
     assert_eq!(store.element_rows(), 6);
 }
 
-#[test]
-fn a_blocking_pop_waits_for_all_its_keys() {
-    let mut store = Store::new();
+fn a_blocking_pop_waits_for_all_its_keys(level: Level) {
+    let mut store = Store::at(level);
     store.check(&[
         ("BZPOPMIN a b 0.25", "blocked 250 ms on a b"),
         ("BZMPOP 0 2 a b MAX COUNT 2", "blocked 0 ms on a b"),
@@ -267,7 +271,7 @@ fn a_blocking_pop_waits_for_all_its_keys() {
 
 #[test]
 fn rows_are_as_documented() {
-    let mut store = Store::new();
+    let mut store = Store::at(Level::ONE);
     store.run("ZADD z -2 ab");
     let score = [0x3f, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff];
     let hash = (0xa873_719c_24d5_735c_u64 >> 11).to_be_bytes();

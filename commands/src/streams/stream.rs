@@ -260,7 +260,7 @@ impl Stream {
             self.first = id;
         }
         (self.added, self.last) = (self.added.saturating_add(1), id);
-        self.rows.is_packed |= context.has_new_layout();
+        self.rows.is_packed |= context.cluster_level().packs_rows();
         if self.rows.is_packed {
             return self.pack(context, self.tree.len(), id, words);
         }

@@ -1,11 +1,25 @@
 //! What a comparison with Redis on short streams cannot show.
 
-use crate::testing::{Store, show, split};
-use crate::{RunWriter, read};
+use crate::Level;
+use crate::RunWriter;
+use crate::testing::{Store, at_each_level, show, split};
+
+at_each_level!(
+    a_command_costs_what_it_touches,
+    a_long_backlog_is_consumed_and_trimmed_in_bounded_steps,
+    large_entries_come_whole_and_one_at_a_time,
+    long_names_with_a_common_prefix_stay_apart_and_in_order,
+    a_blocked_read_goes_on_from_the_id_that_was_last,
+    an_idle_worker_writes_only_to_create_its_consumer,
+    idle_times_follow_the_clock_and_none_is_made_up_without_one,
+    streams_share_a_bounded_reply,
+    every_stream_gets_its_turn_if_one_entry_fills_the_reply,
+    more_groups_and_consumers_than_a_command_can_list_are_recreated,
+);
 
 /// A store whose key `s` has the entries 1-0, 2-0, ... and the group `g`.
-fn numbered(entries: u64) -> Store {
-    let mut store = Store::new();
+fn numbered(level: Level, entries: u64) -> Store {
+    let mut store = Store::at(level);
     store.run("XGROUP CREATE s g 0 MKSTREAM");
     for start in (0..entries).step_by(500) {
         store.execute(|run| {
@@ -22,16 +36,15 @@ fn numbered(entries: u64) -> Store {
 fn try_read(store: &Store, line: &str) -> String {
     let mut run = RunWriter::new(&store.header);
     run.command(0, split(line), true, 0);
-    show(&read(run.as_bytes(), &store.rows, usize::MAX))
+    show(&store.read(run.as_bytes(), usize::MAX))
 }
 
 fn count_entries(reply: &str) -> usize {
     reply.matches(r#"["f", "#).count()
 }
 
-#[test]
-fn a_command_costs_what_it_touches() {
-    let mut store = numbered(2000);
+fn a_command_costs_what_it_touches(level: Level) {
+    let mut store = numbered(level, 2000);
     store.run("XREADGROUP GROUP g busy COUNT 1500 STREAMS s >");
     for (line, reply) in [
         ("XADD s MAXLEN 2000 2001 f v", r#""2001-0""#),
@@ -64,9 +77,8 @@ fn a_command_costs_what_it_touches() {
     assert_eq!(store.element_rows(), 0);
 }
 
-#[test]
-fn a_long_backlog_is_consumed_and_trimmed_in_bounded_steps() {
-    let mut store = numbered(21_000);
+fn a_long_backlog_is_consumed_and_trimmed_in_bounded_steps(level: Level) {
+    let mut store = numbered(level, 21_000);
     assert_eq!(count_entries(&store.run("XREAD STREAMS s 0")), 10_000);
     assert_eq!(count_entries(&store.run("XREADGROUP GROUP g a STREAMS s >")), 10_000);
     assert!(store.run("XAUTOCLAIM s g b 0 0 COUNT 99999").starts_with(r#"["5001-0", "#));
@@ -89,9 +101,8 @@ fn a_long_backlog_is_consumed_and_trimmed_in_bounded_steps() {
     assert_eq!(store.element_rows(), 2);
 }
 
-#[test]
-fn large_entries_come_whole_and_one_at_a_time() {
-    let (mut store, value) = (numbered(0), "v".repeat(1 << 20));
+fn large_entries_come_whole_and_one_at_a_time(level: Level) {
+    let (mut store, value) = (numbered(level, 0), "v".repeat(1 << 20));
     for id in ["1", "2"] {
         store.run_words(&["XADD", "s", id, "f", &value, "g", &value]);
     }
@@ -108,9 +119,8 @@ fn large_entries_come_whole_and_one_at_a_time() {
     assert_eq!(store.element_rows(), 1);
 }
 
-#[test]
-fn long_names_with_a_common_prefix_stay_apart_and_in_order() {
-    let mut store = numbered(4);
+fn long_names_with_a_common_prefix_stay_apart_and_in_order(level: Level) {
+    let mut store = numbered(level, 4);
     let names = ["a", "b", "c", "d"].map(|last| "n".repeat(600) + last);
     for name in names.iter().rev() {
         assert_eq!(store.run(&format!("XGROUP CREATE s {name} 0")), "OK");
@@ -123,9 +133,8 @@ fn long_names_with_a_common_prefix_stay_apart_and_in_order() {
     }
 }
 
-#[test]
-fn a_blocked_read_goes_on_from_the_id_that_was_last() {
-    numbered(7).check(&[
+fn a_blocked_read_goes_on_from_the_id_that_was_last(level: Level) {
+    numbered(level, 7).check(&[
         (
             "XREAD BLOCK 50 STREAMS s t $ $",
             "blocked 50 ms on s t as XREAD BLOCK 50 STREAMS s t 7-0 0-0",
@@ -135,9 +144,8 @@ fn a_blocked_read_goes_on_from_the_id_that_was_last() {
     ]);
 }
 
-#[test]
-fn an_idle_worker_writes_only_to_create_its_consumer() {
-    let (mut store, line) = (numbered(0), "XREADGROUP GROUP g c BLOCK 0 STREAMS s >");
+fn an_idle_worker_writes_only_to_create_its_consumer(level: Level) {
+    let (mut store, line) = (numbered(level, 0), "XREADGROUP GROUP g c BLOCK 0 STREAMS s >");
     assert_eq!(try_read(&store, line), "NeedsWrite");
     store.check(&[(line, "blocked 0 ms on s"), ("XGROUP CREATECONSUMER s g c", "0")]);
     store.advance(1000);
@@ -151,9 +159,8 @@ fn an_idle_worker_writes_only_to_create_its_consumer() {
     assert!(try_read(&store, line).starts_with("-NOGROUP"));
 }
 
-#[test]
-fn idle_times_follow_the_clock_and_none_is_made_up_without_one() {
-    let mut store = numbered(0);
+fn idle_times_follow_the_clock_and_none_is_made_up_without_one(level: Level) {
+    let mut store = numbered(level, 0);
     store.check(&[("XADD s * f v", r#""1000000-0""#), ("XADD s * f v", r#""1000000-1""#)]);
     store.run("XREADGROUP GROUP g a COUNT 1 STREAMS s >");
     store.advance(-5);
@@ -165,8 +172,7 @@ fn idle_times_follow_the_clock_and_none_is_made_up_without_one() {
         ("XCLAIM s g b 99 1000000-0 JUSTID IDLE 7", r#"["1000000-0"]"#),
         ("XPENDING s g IDLE 7 - + 9", r#"[["1000000-0", "b", 7, 1]]"#),
     ]);
-    store.header.now = None;
-    store.clock = Some(crate::Clock::new(None, true));
+    store.now = None;
     let before = store.rows.clone();
     for line in [
         "XADD s * f v",
@@ -184,14 +190,14 @@ fn idle_times_follow_the_clock_and_none_is_made_up_without_one() {
     assert_eq!(count_entries(&store.run("XREAD STREAMS s 0")), 4);
 
     // A library's caller needs no time.
-    store.clock = None;
+    store.is_node = false;
     store.check(&[("XADD s * f v", r#""1000000-4""#), ("XADD new * f v", r#""0-1""#)]);
     assert_eq!(count_entries(&store.run("XREADGROUP GROUP g a STREAMS s >")), 4);
 }
 
 #[test]
 fn rows_are_as_documented() {
-    let mut store = numbered(1);
+    let mut store = numbered(Level::ONE, 1);
     store.run("XREADGROUP GROUP g c STREAMS s >");
     let (one, time) = (&1_u64.to_be_bytes()[..], &1_000_000_u64.to_be_bytes()[..]);
     let id = &[one, &[0; 8]].concat()[..];
@@ -209,8 +215,13 @@ fn rows_are_as_documented() {
 }
 
 /// Gives each stream the group `g`, and `count` entries with `values` values of `bytes` each.
-fn with_backlogs(keys: &[&str], count: usize, (values, bytes): (usize, usize)) -> Store {
-    let (mut store, value) = (Store::new(), "v".repeat(bytes));
+fn with_backlogs(
+    level: Level,
+    keys: &[&str],
+    count: usize,
+    (values, bytes): (usize, usize),
+) -> Store {
+    let (mut store, value) = (Store::at(level), "v".repeat(bytes));
     for key in keys {
         store.run(&format!("XGROUP CREATE {key} g 0 MKSTREAM"));
         let words = [vec!["XADD", key, "*"], ["f", &value].repeat(values)].concat();
@@ -219,9 +230,8 @@ fn with_backlogs(keys: &[&str], count: usize, (values, bytes): (usize, usize)) -
     store
 }
 
-#[test]
-fn streams_share_a_bounded_reply() {
-    let mut store = with_backlogs(&["a", "b", "c"], 12, (1, 300_000));
+fn streams_share_a_bounded_reply(level: Level) {
+    let mut store = with_backlogs(level, &["a", "b", "c"], 12, (1, 300_000));
     store.run("XTRIM c MAXLEN 2");
     for (line, counts) in [
         ("XREAD STREAMS a b c 0 0 0", &[4, 4, 2][..]),
@@ -236,9 +246,8 @@ fn streams_share_a_bounded_reply() {
     }
 }
 
-#[test]
-fn every_stream_gets_its_turn_if_one_entry_fills_the_reply() {
-    let mut store = with_backlogs(&["a", "b"], 1, (2, 800_000));
+fn every_stream_gets_its_turn_if_one_entry_fills_the_reply(level: Level) {
+    let mut store = with_backlogs(level, &["a", "b"], 1, (2, 800_000));
     for start in [r#"[["a""#, r#"[["b""#] {
         assert!((0..20).any(|_| store.run("XREAD STREAMS a b 0 0").starts_with(start)), "{start}");
     }
@@ -246,15 +255,14 @@ fn every_stream_gets_its_turn_if_one_entry_fills_the_reply() {
     assert_eq!(count_entries(&store.run(&many)), 1);
 }
 
-#[test]
-fn more_groups_and_consumers_than_a_command_can_list_are_recreated() {
+fn more_groups_and_consumers_than_a_command_can_list_are_recreated(level: Level) {
     // Long names reach the limit on work with few rows.
     let name = |number| format!("{number:03}{}", "n".repeat(1_000_000));
     for (start, end, listing) in [
         (&["XGROUP", "CREATECONSUMER", "s", "g"][..], &[][..], "XINFO CONSUMERS s g"),
         (&["XGROUP", "CREATE", "s"], &["0"], "XINFO GROUPS s"),
     ] {
-        let mut store = numbered(1);
+        let mut store = numbered(level, 1);
         (0..75).for_each(|number| drop(store.run_words(&[start, &[&name(number)], end].concat())));
         assert_eq!(try_read(&store, listing), "TooLarge");
         let mut count = 0;

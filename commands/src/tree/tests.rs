@@ -2,8 +2,6 @@
 
 use super::node::LEAF_BYTES;
 use super::*;
-use crate::buffer::Buffer;
-use crate::limits::Limits;
 use crate::testing::Store;
 
 const SHAPE: Shape = Shape { width: 32, has_cell: false };
@@ -53,11 +51,10 @@ fn change(context: &mut Context, tree: &mut Tree, model: &mut Vec<Vec<u8>>, grow
 
 #[test]
 fn a_tree_grows_and_shrinks_as_a_vector_does_and_leaves_no_chunk_behind() {
-    let (mut store, mut model, mut roots) = (Store::packing(), Vec::new(), Vec::new());
+    let (mut store, mut model, mut roots) = (Store::newest(), Vec::new(), Vec::new());
     let (mut chunks, mut heights) = (Chunks { object: [7; 12], last: 0 }, Vec::new());
     for round in 0..32 {
-        let mut context = Context::new(Buffer::new(&store.rows, Some(round)), &store.header, &[]);
-        context.buffer.limits = Some(Limits::CHAIN);
+        let mut context = Context::new(&store.rows, Some(round), &store.header, &[]);
         context.buffer.start_item();
         let mut tree = Tree::read(&mut Reader(&roots), chunks.object, SHAPE).unwrap();
         for _ in 0..if round % 16 < 4 { 1200 } else { 200 } {

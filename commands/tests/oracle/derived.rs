@@ -100,7 +100,7 @@ impl Sequence<'_> {
             assert!(self.redis.ask(&["INCRBYFLOAT", "absent", "no number"]).is_error());
         }
         match lookup(&words[0]).map(Spec::name) {
-            Some("function") if !self.ours.packs => Ok(()),
+            Some("function") if !self.ours.level.has_auxiliary_rows() => Ok(()),
             name => self.command((name.expect("a command"), words)),
         }
     }
@@ -122,7 +122,7 @@ impl Sequence<'_> {
         let (ours, theirs) = (self.ours.ask(&with(theirs)), self.redis.ask(&with(ours)));
         self.succeeded.insert("dump");
         self.compare("restore", ours, theirs)?;
-        if !self.ours.packs {
+        if !self.ours.level.has_auxiliary_rows() {
             return Ok(());
         }
         let ask = line("FUNCTION DUMP");

@@ -2,6 +2,7 @@
 
 use crate::draw::{Words, line, word};
 use crate::{Outcome, STEPS, Sequence, large};
+use chainring_commands::Level;
 use chainring_commands::lookup;
 use std::time::Duration;
 
@@ -28,12 +29,12 @@ impl Sequence<'_> {
         (self.draw.group, self.draw.is_large) = ("hash", seed % 2 == 1);
         for step in 0..STEPS {
             if self.draw.is_large && step % 100 == 0 {
-                self.ours.packs = self.draw.one_in(2);
+                self.ours.level = if self.draw.one_in(2) { Level::NEWEST } else { Level::ONE };
                 for words in large::fill(&mut self.draw, 3) {
                     self.command(("fill", words))?;
                 }
             }
-            self.ours.packs = true;
+            self.ours.level = Level::NEWEST;
             let syntax = LINES[self.draw.below(LINES.len())];
             let words = self.with_fields(syntax);
             self.command((lookup(&words[0]).expect("a command").name(), words))?;

@@ -22,6 +22,7 @@ mod redis;
 mod thresholds;
 mod value;
 
+use chainring_commands::Level;
 use chainring_commands::{all, recreate};
 use compare::{RANDOM, normalize};
 use draw::{Draw, Words, line, word};
@@ -84,7 +85,7 @@ impl Sequence<'_> {
 
     fn mixed_steps(&mut self, seed: u64) -> Outcome {
         for step in 0..STEPS {
-            self.ours.packs = match seed / 16 % 6 {
+            let is_upgraded = match seed / 16 % 6 {
                 0 => false,
                 1 | 2 => true,
                 3 => step % 50 > 0,
@@ -92,6 +93,7 @@ impl Sequence<'_> {
                 // Nodes learn of the feature level at different times.
                 _ => step > 20 && self.draw.one_in(2),
             };
+            self.ours.level = if is_upgraded { Level::NEWEST } else { Level::ONE };
             if self.draw.is_large && step % 50 == 0 {
                 for words in large::fill(&mut self.draw, seed) {
                     self.command(("fill", words))?;
@@ -352,7 +354,7 @@ fn compare_sequences(server: &Server, sequences: u64, steps: Steps, mut expected
     let (mut succeeded, mut differences, mut count) = (BTreeSet::new(), BTreeMap::new(), 0);
     for seed in (first..).take_while(goes_on) {
         let mut sequence = Sequence {
-            ours: Ours::default(),
+            ours: Ours::at(Level::NEWEST),
             redis: server.connect(),
             subscriber: &mut subscriber,
             draw: Draw::new(seed).with_large_values(matches!(seed / 16 % 6, 2 | 3 | 5)),
@@ -414,8 +416,8 @@ fn the_table_describes_commands_as_redis_does() {
             let ours: Words = spec.keys(&slices).map(|place| words[place].clone()).collect();
             // Redis also finds keys among words that the command then refuses.
             let is_malformed = |reply: Value| text(&reply).starts_with("ERR");
-            let is_refused =
-                ours.is_empty() && Ours::default().try_command(&words).is_some_and(is_malformed);
+            let is_refused = ours.is_empty()
+                && Ours::at(Level::NEWEST).try_command(&words).is_some_and(is_malformed);
             if !theirs.is_error() && !is_refused && ours != theirs.leaves() {
                 let words: Vec<_> = words.iter().map(|word| shown(word)).collect();
                 differences.insert(format!("{words:?} has the keys {theirs:?} in Redis"));

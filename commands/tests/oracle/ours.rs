@@ -3,21 +3,21 @@
 use crate::draw::Words;
 use crate::thresholds;
 use crate::value::Value;
+use chainring_commands::inputs::Inputs;
 use chainring_commands::limits::{Limits, READ_REPLY_BYTES};
 use chainring_commands::{Answer, Answers, Header, MemoryRows, Message, Order, Rows, RunWriter};
-use chainring_commands::{Table, Version, execute, read};
+use chainring_commands::{Level, Table, Version, execute_with, read_with};
 use std::collections::BTreeSet;
 use std::ops::Bound::Unbounded;
 use std::time::SystemTime;
 
-#[derive(Default)]
 pub struct Ours {
     pub rows: MemoryRows,
     index: u64,
     runs: u64,
     pub resp3: bool,
-    /// Whether runs come from a node at feature level 2.
-    pub packs: bool,
+    /// The feature level of the node.
+    pub level: Level,
     has_packed: bool,
     /// The shapes of the rows that it has written.
     pub shapes: BTreeSet<String>,
@@ -29,26 +29,35 @@ pub struct Ours {
 }
 
 impl Ours {
+    pub fn at(level: Level) -> Ours {
+        let (rows, shapes, scripts, watched, messages) = Default::default();
+        let (index, runs, resp3, has_packed, db) = Default::default();
+        Ours { rows, index, runs, resp3, level, has_packed, shapes, db, scripts, watched, messages }
+    }
+
     /// Tries a run as a read, and executes it if it needs a write.
     fn run(&mut self, write: impl FnOnce(&mut RunWriter)) -> Vec<u8> {
-        let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_millis() as i64;
+        let now = Some(SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_micros() as i64);
         self.runs += 1;
-        let mut header = Header::default();
-        (header.now, header.resp3, header.seed) = (Some(now), self.resp3, self.runs);
-        header.limits = self.packs.then_some(Limits::CHAIN);
-        self.has_packed |= self.packs;
+        let mut header = Header::at(self.level, Limits::CHAIN);
+        (header.resp3, header.seed) = (self.resp3, self.runs);
+        self.has_packed |= self.level.packs_rows();
         let mut run = RunWriter::new(&header);
-        if self.packs {
+        if self.level.reads_scripts() {
             self.scripts.iter().for_each(|script| run.script(script));
         }
         write(&mut run);
-        let answers = read(run.as_bytes(), &self.rows, READ_REPLY_BYTES);
+        let answers = Inputs::isolated(self.level, now, |it| {
+            read_with(it, run.as_bytes(), &self.rows, READ_REPLY_BYTES)
+        });
         if Answers::new(&answers).next() != Some(Answer::NeedsWrite) {
             return answers;
         }
         self.index += 1;
         let scripts: Vec<_> = self.scripts.iter().map(Vec::as_slice).collect();
-        let mut executed = execute(&[run.as_bytes()], &scripts, self.index, &self.rows);
+        let mut executed = Inputs::isolated(self.level, now, |it| {
+            execute_with(it, &[run.as_bytes()], &scripts, self.index, &self.rows)
+        });
         self.rows.apply(self.index, &executed.writes);
         for (table, key, row) in &executed.writes {
             self.shapes.extend(row.iter().flat_map(|row| thresholds::shapes(*table, key, row)));
@@ -113,10 +122,12 @@ impl Ours {
 
     /// Takes one slice of a sweep. It has no time, so due keys stay, as they do in Redis.
     pub fn sweep(&mut self) {
-        let mut run = RunWriter::new(&Header::default());
+        let mut run = RunWriter::new(&Header::at(self.level, Limits::CHAIN));
         run.sweep();
         self.index += 1;
-        let executed = execute(&[run.as_bytes()], &[], self.index, &self.rows);
+        let executed = Inputs::isolated(self.level, None, |it| {
+            execute_with(it, &[run.as_bytes()], &[], self.index, &self.rows)
+        });
         self.rows.apply(self.index, &executed.writes);
     }
 
@@ -127,7 +138,7 @@ impl Ours {
         }
         while self.reply(RunWriter::sweep).and_then(|more| more.integer()) == Some(1) {}
         let rows = self.rows.scan(Table::Parts, Unbounded, Unbounded, Order::Ascending, usize::MAX);
-        let left = rows.iter().filter(|(key, _)| !b"nwx".contains(&key[0]));
+        let left = rows.iter().filter(|(key, _)| !b"ntwx".contains(&key[0]));
         left.map(|(key, _)| key.escape_ascii().to_string()).collect()
     }
 }

@@ -1,14 +1,15 @@
-//! Feature levels, which let different releases with the same wire version run in one cluster.
+//! Agrees with the other nodes on the feature [`Level`].
 //!
-//! A release that adds a message or row type raises [`NEWEST`], and uses the addition only once
-//! that level is *in use*. Each node announces its supported level and its level in use in its
-//! handshake greeting. A node raises the level in use when all nodes respond and support a higher
-//! level, or when another node has already raised it. The level is persisted before use and never
-//! lowered. A release that does not support it refuses to open the node's directory.
+//! A release uses a feature only once its level is *in use*. Each node announces its supported
+//! level and its level in use in its handshake greeting. A node raises the level in use when all
+//! nodes respond and support a higher level, or when another node has already raised it. The level
+//! is persisted before use and never lowered. A release that does not support it refuses to open
+//! the node's directory.
 
 use crate::config::{self, Settings};
 use crate::files;
 use crate::status::NodeHealth;
+use chainring_commands::Level;
 use chainring_runtime::codec;
 use chainring_runtime::disk::DiskError;
 use std::io::ErrorKind;
@@ -17,35 +18,12 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
-/// The feature level that introduces the audit messages with which chain replicas compare data.
-pub(crate) const AUDIT: u32 = 1;
-
-/// The feature level from which stores have format 6.
-pub(crate) const STORE_FORMAT: u32 = 2;
-
-/// The feature level from which a batch of commands stores its timestamp, in a row (chain) or a
-/// register (ring).
-pub(crate) const STORED_TIME: u32 = 2;
-
-/// The feature level from which commands carry the limits of `[limits]`, scripts may be sent as
-/// reads, and nodes pass `SCRIPT KILL` on.
-pub(crate) const LIMITS: u32 = 2;
-
-/// The feature level whose nodes answer each other's requests outside the log.
-pub(crate) const REQUESTS: u32 = 2;
-
-/// The feature level that every release of this wire version supports. A cluster starts with it.
-const OLDEST: u32 = 1;
-
-/// The highest feature level that this release supports.
-const NEWEST: u32 = 2;
-
 /// Number of checks for which an unresponsive node may block a feature level upgrade before a
 /// warning is reported. The nodes of a new cluster need a moment to connect.
 const SILENT_CHECKS: u32 = 10;
 
 /// The file in a node's directory that stores the feature level in use. A missing file means
-/// [`OLDEST`].
+/// [`Level::ONE`].
 const FILE: &str = "level";
 
 /// The keys of the supported and in-use feature levels in a handshake greeting. The `#` sorts them
@@ -53,7 +31,8 @@ const FILE: &str = "level";
 const SUPPORTED: &str = "#level-supported";
 const IN_USE: &str = "#level-in-use";
 
-/// The highest feature level that a node supports, and the level that it currently uses.
+/// The highest feature level that a node supports, and the level that it currently uses. They are
+/// numbers, since a peer may name a level that this release does not know.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Levels {
     pub supported: u32,
@@ -84,21 +63,24 @@ impl Levels {
 }
 
 /// The feature level of a running node.
-pub(crate) struct Level {
+pub(crate) struct NodeLevel {
     file: PathBuf,
-    levels: watch::Sender<Levels>,
+    supported: u32,
+    in_use: AtomicU32,
+    /// Signals each rise of `in_use`.
+    raised: watch::Sender<()>,
     /// Number of calls to [`follow`](Self::follow) left before the node warns that it uses a lower
     /// feature level than it supports.
     checks_left: AtomicU32,
 }
 
-impl Level {
+impl NodeLevel {
     /// Reads the feature level stored in the node directory `dir`.
     ///
     /// # Errors
     /// When it cannot be read, or is higher than this release supports.
     pub fn open(dir: &Path) -> Result<Self, DiskError> {
-        Self::open_supporting(dir, NEWEST)
+        Self::open_supporting(dir, Level::NEWEST.number())
     }
 
     fn open_supporting(dir: &Path, supported: u32) -> Result<Self, DiskError> {
@@ -108,23 +90,28 @@ impl Level {
                 path: file.clone(),
                 what: "it holds no feature level: copy this file from another node".to_string(),
             })?,
-            Err(error) if error.kind() == ErrorKind::NotFound => OLDEST,
+            Err(error) if error.kind() == ErrorKind::NotFound => Level::ONE.number(),
             Err(error) => return Err(DiskError::io("inspect", &file, error)),
         };
-        let levels = watch::Sender::new(Levels { supported, in_use });
-        let level = Level { file, levels, checks_left: SILENT_CHECKS.into() };
+        let (raised, checks_left) = (watch::Sender::new(()), SILENT_CHECKS.into());
+        let level = NodeLevel { file, supported, in_use: in_use.into(), raised, checks_left };
         level.check(in_use).map(|()| level)
     }
 
     /// Returns the node's current feature levels.
     pub fn get(&self) -> Levels {
-        *self.levels.borrow()
+        Levels { supported: self.supported, in_use: self.in_use.load(Relaxed) }
     }
 
-    /// Waits until the feature level in use is at least `level`.
-    pub async fn reached(&self, level: u32) {
+    /// Returns the feature level in use.
+    pub fn in_use(&self) -> Level {
+        Level::new(self.get().in_use).expect("an unsupported level is refused before it is used")
+    }
+
+    /// Waits until the feature level in use has a feature.
+    pub async fn reached(&self, has_feature: fn(Level) -> bool) {
         // `self` owns the channel's sender, so this cannot fail.
-        let _ = self.levels.subscribe().wait_for(|levels| levels.in_use >= level).await;
+        let _ = self.raised.subscribe().wait_for(|()| has_feature(self.in_use())).await;
     }
 
     /// Raises the feature level in use if the other nodes' levels allow it. In `others`, `None`
@@ -135,7 +122,7 @@ impl Level {
     pub async fn follow(&self, others: &[Option<Levels>]) -> Result<(), DiskError> {
         let (level, file) = (self.get().next(others), self.file.clone());
         self.check(level)?;
-        let has_older = others.iter().flatten().any(|it| it.supported < self.get().supported);
+        let has_older = others.iter().flatten().any(|it| it.supported < self.supported);
         let left = if has_older { 0 } else { self.checks_left.load(Relaxed).saturating_sub(1) };
         self.checks_left.store(left, Relaxed);
         // If the new level cannot be saved, as on a full disk, keep the old level and retry on the
@@ -147,13 +134,13 @@ impl Level {
                 "all nodes support feature level {level}, and use it: a release that does not \
                  support it cannot run in this cluster any more"
             );
-            self.levels.send_modify(|levels| levels.in_use = level);
+            self.raised.send_modify(|()| self.in_use.store(level, Relaxed));
         }
         Ok(())
     }
 
     fn check(&self, level: u32) -> Result<(), DiskError> {
-        let supported = self.get().supported;
+        let supported = self.supported;
         if level <= supported {
             return Ok(());
         }
@@ -204,7 +191,7 @@ mod tests {
     #[tokio::test]
     async fn a_silent_node_becomes_a_warning_only_after_a_while() {
         let dir = tempfile::tempdir().unwrap();
-        let (level, mut health) = (Level::open(dir.path()).unwrap(), NodeHealth::default());
+        let (level, mut health) = (NodeLevel::open(dir.path()).unwrap(), NodeHealth::default());
         for _ in 0..SILENT_CHECKS {
             assert!(health.warnings.is_empty());
             level.follow(&[None]).await.unwrap();
@@ -217,16 +204,16 @@ mod tests {
     async fn an_older_release_runs_until_all_nodes_are_upgraded() {
         let at = |supported, in_use| Some(Levels { supported, in_use });
         let dir = tempfile::tempdir().unwrap();
-        let newer = Level::open_supporting(dir.path(), 2).unwrap();
+        let newer = NodeLevel::open_supporting(dir.path(), 2).unwrap();
         newer.follow(&[at(2, 1), at(1, 1)]).await.unwrap();
         let mut health = NodeHealth::default();
         newer.report(&mut health);
         assert!(health.warnings[0].contains("uses level 1 until all nodes are upgraded"));
-        let older = Level::open_supporting(dir.path(), 1).unwrap();
+        let older = NodeLevel::open_supporting(dir.path(), 1).unwrap();
 
         newer.follow(&[at(2, 1), at(2, 1)]).await.unwrap();
         assert_eq!(Some(newer.get()), at(2, 2));
-        let at_start = Level::open_supporting(dir.path(), 1).err().unwrap();
+        let at_start = NodeLevel::open_supporting(dir.path(), 1).err().unwrap();
         let while_running = older.follow(&[at(2, 2)]).await.unwrap_err();
         for refusal in [at_start, while_running].map(|error| error.to_string()) {
             assert!(refusal.contains("feature level 2, and this program supports level 1"));

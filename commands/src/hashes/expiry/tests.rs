@@ -2,7 +2,7 @@ use crate::testing::{Store, show, split};
 use crate::{RunWriter, read, recreate};
 
 fn with_hash() -> Store {
-    let mut store = Store::packing();
+    let mut store = Store::newest();
     store.check(&[("HSET h a 1 b 2 c 3", "3"), ("HPEXPIRE h 1500 FIELDS 2 a x", "[1, -2]")]);
     store
 }
@@ -47,7 +47,7 @@ fn a_due_field_is_deleted_by_a_write_or_hidden_from_a_read_that_asks_for_that() 
         store.header.hides_due = hides_due;
         let mut run = RunWriter::new(&store.header);
         run.command(0, split("HKEYS h"), false, 0);
-        assert_eq!(show(&read(run.as_bytes(), &store.rows, 100)), expected);
+        assert_eq!(show(&store.read(run.as_bytes(), 100)), expected);
     }
     store.check(&[("HINCRBY h a 5", "5"), ("HTTL h FIELDS 1 a", "[-1]")]);
     assert_eq!(store.messages, ["__keyevent@0__:hexpired h", "__keyevent@0__:hincrby h"]);
@@ -55,10 +55,10 @@ fn a_due_field_is_deleted_by_a_write_or_hidden_from_a_read_that_asks_for_that() 
 
 #[test]
 fn sweeps_expire_fields_in_slices_also_of_an_old_hash_and_its_copies() {
-    let mut store = Store::new();
+    let mut store = Store::at(crate::Level::ONE);
     store.fill("HSET h", 0..1000, |n| format!("{n} v"));
     assert!(store.run("HEXPIRE h 1 FIELDS 1 0").contains("feature level 2"));
-    store.start_packing();
+    store.upgrade();
     store.fill("HEXPIRE h 1 FIELDS 1000", 0..1000, |n| n.to_string());
     store.check(&[("COPY h copy DB 3", "1"), ("RENAME h other", "OK")]);
     store.advance(1001);
@@ -69,7 +69,7 @@ fn sweeps_expire_fields_in_slices_also_of_an_old_hash_and_its_copies() {
 
 #[test]
 fn a_backup_has_the_deadlines_of_fields() {
-    let (mut store, mut copy) = (with_hash(), Store::packing());
+    let (mut store, mut copy) = (with_hash(), Store::newest());
     store.check(&[("HEXPIRE h 7 FIELDS 1 c", "[1]"), ("EXPIRE h 5", "1")]);
     let restored = recreate(&store.rows, |_, _, words| {
         copy.run_words(words);

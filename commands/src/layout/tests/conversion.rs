@@ -10,7 +10,7 @@ fn words(reply: &str) -> Vec<String> {
 }
 
 fn old_sets(len: usize) -> Store {
-    let mut store = Store::new();
+    let mut store = Store::at(crate::Level::ONE);
     store.fill("SADD S", 0..len, |n| format!("m{n}"));
     store.fill("ZADD Z", 0..len, |n| format!("{n} m{n}"));
     store
@@ -19,7 +19,7 @@ fn old_sets(len: usize) -> Store {
 #[test]
 fn a_cursor_outlives_the_conversion() {
     let mut store = old_sets(1000);
-    store.start_packing();
+    store.upgrade();
     for (scan, write) in [("SSCAN S", "SADD S"), ("ZSCAN Z", "ZADD Z 0")] {
         let (mut seen, mut cursor) = (Vec::new(), "0".to_string());
         while seen.is_empty() || cursor != "0" {
@@ -39,7 +39,7 @@ fn a_cursor_outlives_the_conversion() {
 #[test]
 fn each_member_is_drawn_equally_often() {
     let mut store = old_sets(201);
-    store.start_packing();
+    store.upgrade();
     store.check(&[("SREM S m0", "1"), ("ZREM Z m0", "1")]);
     assert!(store.element_rows() > 100);
     store.check(&[("SUNIONSTORE new S", "200")]);
@@ -58,10 +58,10 @@ fn each_member_is_drawn_equally_often() {
 fn an_approximate_trim_takes_the_same_entries_in_every_layout() {
     for trim in ["MAXLEN ~ 50", "MINID ~ 250", "MINID ~ 590", "MINID 555", "MAXLEN ~ 0 LIMIT 550"] {
         let results = [0, 300, 599, 600, 601].map(|start| {
-            let mut store = Store::new();
+            let mut store = Store::at(crate::Level::ONE);
             for id in 0..=600 {
                 if id == start {
-                    store.start_packing();
+                    store.upgrade();
                 }
                 store.run(&format!("XADD x {id} a b"));
             }
@@ -100,10 +100,10 @@ fn a_long_element_converts_no_more_of_an_old_collection_than_a_short_one() {
     let long = |len: usize, end: &str| "0123456".repeat(len / 7) + end;
     let long = [long(2_200_000, "a"), long(1 << 20, "12345"), long(2_200_000, "c")];
     for (add, words, list, lines) in cases {
-        let mut stores = [Store::new(), Store::packing()];
+        let mut stores = [Store::at(crate::Level::ONE), Store::newest()];
         for store in &mut stores {
             store.fill(add, 0..4000, words);
-            store.start_packing();
+            store.upgrade();
         }
         let compare = |stores: &mut [Store; 2], line: &str| {
             let words = line.split(' ').map(|word| "ABC".find(word).map_or(word, |at| &long[at]));

@@ -13,7 +13,7 @@ fn pin(store: &Store, pinned: &[(&str, [usize; 4])]) {
 
 #[test]
 fn a_small_collection_is_one_row() {
-    let mut store = Store::packing();
+    let mut store = Store::newest();
     store.fill("HSET h", 0..20, |n| format!("field:{n} value:{n}"));
     store.fill("SADD s", 0..50, |n| format!("member:{n}"));
     store.fill("ZADD z", 0..50, |n| format!("{n} member:{n}"));
@@ -35,7 +35,7 @@ fn a_small_collection_is_one_row() {
 
 #[test]
 fn a_change_of_a_list_writes_one_path() {
-    let mut store = Store::packing();
+    let mut store = Store::newest();
     store.fill("RPUSH l", 0..30_000, |n| format!("job:{n}"));
     pin(
         &store,
@@ -54,7 +54,7 @@ fn a_change_of_a_list_writes_one_path() {
 
 #[test]
 fn a_rank_reads_one_path_and_a_trim_writes_few_rows() {
-    let mut store = Store::packing();
+    let mut store = Store::newest();
     store.fill("ZADD z", 0..20_000, |n| format!("{n} job:{n}"));
     pin(
         &store,
@@ -72,7 +72,7 @@ fn a_rank_reads_one_path_and_a_trim_writes_few_rows() {
 
 #[test]
 fn the_index_of_a_sliding_window_stays_in_proportion() {
-    let mut store = Store::packing();
+    let mut store = Store::newest();
     let add =
         |store: &mut Store, numbers| store.fill("ZADD z", numbers, |n| format!("{n} job:{n}"));
     add(&mut store, 0..1000);
@@ -87,7 +87,7 @@ fn the_index_of_a_sliding_window_stays_in_proportion() {
 
 #[test]
 fn a_trim_of_a_stream_writes_few_rows() {
-    let mut store = Store::packing();
+    let mut store = Store::newest();
     (1..=5000).for_each(|n| drop(store.run(&format!("XADD x {n} event done"))));
     pin(
         &store,
@@ -101,7 +101,7 @@ fn a_trim_of_a_stream_writes_few_rows() {
 
 #[test]
 fn a_command_on_a_long_string_touches_one_chunk_or_none() {
-    let mut store = Store::packing();
+    let mut store = Store::newest();
     store.run_words(&["SET", "page", &"x".repeat(1_000_000)]);
     pin(
         &store,
@@ -125,13 +125,13 @@ fn a_command_on_a_long_string_touches_one_chunk_or_none() {
 
 #[test]
 fn a_write_converts_a_bounded_part_of_an_old_collection() {
-    let mut store = Store::new();
+    let mut store = Store::at(crate::Level::ONE);
     store.fill("RPUSH l", 0..3000, |n| n.to_string());
     store.fill("HSET h", 0..3000, |n| format!("{n} v"));
     store.fill("ZADD z", 0..3000, |n| format!("{n} {n}"));
     (1..=3000).for_each(|n| drop(store.run(&format!("XADD x {n} a b"))));
     assert_eq!(store.parts(), store.element_rows());
-    store.start_packing();
+    store.upgrade();
     for line in ["RPUSH l a", "HINCRBY h a 1", "ZINCRBY z 1 a", "XADD x * a b"] {
         let [read, _, written, _] = store.cost(&[line]);
         assert!(read < 800 && written < 800, "{line}: {read}, {written}");
@@ -163,10 +163,10 @@ fn the_longest_elements_enter_old_collections_and_backups() {
         ("SADD k a", "SADD k BIG", "SMEMBERS k", name),
         ("ZADD k 1 a", "ZADD k 2 BIG", "ZRANGE k 0 -1", name),
     ] {
-        let (mut store, mut copy) = (Store::new(), Store::packing());
+        let (mut store, mut copy) = (Store::at(crate::Level::ONE), Store::newest());
         let big = &"0123456".repeat(len / 7 + 1)[..len];
         store.run(old);
-        store.start_packing();
+        store.upgrade();
         with_big(&mut store, write, big);
         let restored = recreate(&store.rows, |_, _, words| {
             copy.run_words(words);
@@ -182,7 +182,7 @@ fn the_longest_elements_enter_old_collections_and_backups() {
 
 #[test]
 fn long_strings_are_told_from_keys_that_were_never_plain() {
-    let mut store = Store::packing();
+    let mut store = Store::newest();
     store.check(&[("SET short v", "OK"), ("SETRANGE long 5000 v", "5001")]);
     assert_eq!(crate::long_strings(&store.rows), Some(vec![b"long".to_vec()]));
     assert_eq!(crate::read_string(&store.rows, b"long").unwrap()[4999..], *b"\0v");
@@ -192,7 +192,7 @@ fn long_strings_are_told_from_keys_that_were_never_plain() {
 
 #[test]
 fn single_additions_leave_small_leaves() {
-    let mut store = Store::packing();
+    let mut store = Store::newest();
     store.fill("ZADD z", 0..3000, |n| format!("{n} job:{n}"));
     let line = |n: usize| format!("ZADD z {} new:{n}", n * 997 % 3000);
     let bytes = |store: &Store| (1..=50).map(|n| store.cost(&[&line(n)])[3]).sum::<usize>() / 50;

@@ -1,27 +1,44 @@
 //! Scripts that would run or grow without end.
 
 use super::{check, check_errors, eval};
-use crate::testing::{Store, show};
+use crate::Level;
+use crate::limits::Limits;
+use crate::testing::{Store, at_each_level, show};
 
-const STEPS: &str = "limit of 3000000 steps";
+at_each_level!(
+    a_stack_that_outgrows_the_whole_memory_stops_the_script,
+    slow_instructions_meet_the_limit_on_time,
+    nothing_catches_a_spent_budget,
+    library_functions_pay_for_their_work,
+    each_instruction_is_checked_once_a_string_is_slow,
+    a_transaction_of_endless_scripts_ends,
+    many_values_pass_wherever_the_memory_of_the_first_attempt_ends,
+);
+
 const MEMORY: &str = "limit of 32 MiB of memory";
 const EITHER: &str = "exceeded its limit";
 
+fn steps(level: Level) -> &'static str {
+    if level.carries_limits() { "limit of 10000000 steps" } else { "limit of 3000000 steps" }
+}
+
 /// Expects the script to be stopped, and its earlier write to be undone.
 #[track_caller]
-fn stopped(script: &str, why: &str) {
-    let mut store = Store::new();
+fn stopped(level: Level, script: &str, why: &str) {
+    let mut store = Store::at(level);
+    // With the memory of level 1, the same scripts are too large.
+    store.header.limits.iter_mut().for_each(|it| it.script_bytes = Limits::FIXED.script_bytes);
     let reply = store.eval(&format!("redis.call('set', 'k', 'v') {script}"));
     assert!(reply.contains(why), "{script}: {reply:.200}");
     assert_eq!(reply.contains("CPU"), why.contains("CPU"), "{script}: {reply:.200}");
     assert_eq!(store.run("GET k"), "nil", "{script}");
 }
 
-#[test]
-fn nothing_catches_a_spent_budget() {
-    for (body, why) in
-        [("while true do end", STEPS), ("local s = 'x' while true do s = s .. s end", MEMORY)]
-    {
+fn nothing_catches_a_spent_budget(level: Level) {
+    for (body, why) in [
+        ("while true do end", steps(level)),
+        ("local s = 'x' while true do s = s .. s end", MEMORY),
+    ] {
         for catcher in [
             "f()",
             "pcall(f)",
@@ -32,61 +49,63 @@ fn nothing_catches_a_spent_budget() {
             "pcall(table.sort, {1, 2}, f)",
             "pcall(tostring, setmetatable({}, {__tostring = f}))",
         ] {
-            stopped(&format!("local function f() {body} end {catcher} return 1"), why);
+            stopped(level, &format!("local function f() {body} end {catcher} return 1"), why);
         }
     }
 }
 
-#[test]
-fn library_functions_pay_for_their_work() {
+fn library_functions_pay_for_their_work(level: Level) {
     let long = "local s = string.rep('a', 1e6)";
     let twice = "local t = {} for i = 1, 15 do t = {t, t, t, t} end";
     for (script, why) in [
         ("string.rep('x', 2^31 - 1)".into(), MEMORY),
         (format!("{long} local t = {{}} for i = 1, 99 do t[i] = s end table.concat(t)"), MEMORY),
         (format!("{long} s:gsub('.', s)"), MEMORY),
-        (format!("{long} s:find('.-.-.-b')"), STEPS),
-        (format!("{long} for _ in s:gmatch('a*b') do end"), STEPS),
-        (format!("{long} while true do s:upper() end"), STEPS),
-        (format!("{long} while true do s:find('b', 1, true) end"), STEPS),
-        (format!("{long} while true do redis.sha1hex(s) end"), STEPS),
-        (format!("{long} while true do string.format('%q', s) end"), STEPS),
-        ("table.insert({}, -2^31, 1)".into(), STEPS),
-        ("local t = {} for i = 1, 1e5 do t[i] = i end table.sort(t)".into(), STEPS),
+        (format!("{long} s:find('.-.-.-b')"), steps(level)),
+        (format!("{long} for _ in s:gmatch('a*b') do end"), steps(level)),
+        (format!("{long} while true do s:upper() end"), steps(level)),
+        (format!("{long} while true do s:find('b', 1, true) end"), steps(level)),
+        (format!("{long} while true do redis.sha1hex(s) end"), steps(level)),
+        (format!("{long} while true do string.format('%q', s) end"), steps(level)),
+        ("table.insert({}, -2^31, 1)".into(), steps(level)),
+        ("local t = {} for i = 1, 1e5 do t[i] = i end table.sort(t)".into(), steps(level)),
         (format!("{twice} cjson.encode(t)"), EITHER),
         (format!("{twice} cmsgpack.pack(t)"), EITHER),
-        (format!("{twice} return t"), STEPS),
-        ("while true do pcall(string.rep) end".into(), STEPS),
+        (format!("{twice} return t"), steps(level)),
+        ("while true do pcall(string.rep) end".into(), steps(level)),
     ] {
-        stopped(&script, why);
+        stopped(level, &script, why);
     }
-    check_errors(&[("string.rep('x', 9e6)", "resulting string too large")]);
+    let long = Store::at(level).eval("return #string.rep('x', 9e6)");
+    let expected = if level.carries_limits() { "9000000" } else { "resulting string too large" };
+    assert!(long.contains(expected), "{long}");
     check(&[("return string.rep('', 2^31 - 1)", r#""""#)]);
 }
 
 #[test]
 fn the_bounds_of_an_entry_hold_for_a_script() {
     let long = "local s = string.rep('a', 1e6)";
-    stopped(&format!("{long} for i = 1, 9 do pcall(redis.pcall, 'set', i, s) end"), "TooLarge");
-    stopped(&format!("{long} return {{s, s, s, s, s, s, s}}"), "TooLarge");
+    stopped(
+        Level::ONE,
+        &format!("{long} for i = 1, 9 do pcall(redis.pcall, 'set', i, s) end"),
+        "TooLarge",
+    );
+    stopped(Level::ONE, &format!("{long} return {{s, s, s, s, s, s, s}}"), "TooLarge");
 }
 
-#[test]
-fn slow_instructions_meet_the_limit_on_time() {
+fn slow_instructions_meet_the_limit_on_time(level: Level) {
     let script = "local s = string.rep('\\0', 1e5) while s <= s do end";
-    stopped(script, "ms of CPU time");
+    stopped(level, script, "ms of CPU time");
 }
 
-#[test]
-fn each_instruction_is_checked_once_a_string_is_slow() {
+fn each_instruction_is_checked_once_a_string_is_slow(level: Level) {
     let count = "for i = 1, 4e5 do end return 1";
     check(&[(&format!("string.rep('a', 1e6) {count}"), "1")]);
-    stopped(&format!("string.rep('\\0', 1e6) {count}"), STEPS);
+    stopped(level, &format!("string.rep('\\0', 1e6) {count}"), steps(level));
 }
 
-#[test]
-fn a_transaction_of_endless_scripts_ends() {
-    let answers = Store::new().execute(|run| {
+fn a_transaction_of_endless_scripts_ends(level: Level) {
+    let answers = Store::at(level).execute(|run| {
         run.exec(0, None::<(u8, &str, _)>, 1000);
         (0..1000).for_each(|_| run.command(0, ["EVAL", "while true do end", "0"], false, 0));
     });
@@ -134,8 +153,7 @@ fn unpack_fails_near_eight_thousand_values() {
     check_errors(&[(&call(7900), "Wrong number of args"), (&call(7999), "too many values")]);
 }
 
-#[test]
-fn many_values_pass_wherever_the_memory_of_the_first_attempt_ends() {
+fn many_values_pass_wherever_the_memory_of_the_first_attempt_ends(level: Level) {
     for values in [
         "unpack({}, 1, 7000)",
         "select(2, pcall(unpack, {}, 1, 7000))",
@@ -145,7 +163,7 @@ fn many_values_pass_wherever_the_memory_of_the_first_attempt_ends() {
         "select(2, pcall(cmsgpack.unpack, ones))",
         "struct.unpack(string.rep('b', 6999), ones)",
     ] {
-        let mut store = Store::new();
+        let mut store = Store::at(level);
         for (round, filler) in (1..).zip((0..560_000).step_by(40_000)) {
             // A new coroutine has a small stack, whatever earlier scripts have done.
             let script = format!(
@@ -158,10 +176,9 @@ fn many_values_pass_wherever_the_memory_of_the_first_attempt_ends() {
     }
 }
 
-#[test]
-fn a_stack_that_outgrows_the_whole_memory_stops_the_script() {
+fn a_stack_that_outgrows_the_whole_memory_stops_the_script(level: Level) {
     let grow = "coroutine.create(function() unpack({}, 1, 7000) end)";
-    stopped(&format!("while coroutine.resume({grow}) do end"), MEMORY);
+    stopped(level, &format!("while coroutine.resume({grow}) do end"), MEMORY);
     let own = "return (pcall(error, 'too many results to unpack'))";
     check(&[(own, "nil"), (&format!("string.rep('y', 4e5) {own}"), "nil")]);
 }
@@ -169,8 +186,7 @@ fn a_stack_that_outgrows_the_whole_memory_stops_the_script() {
 /// Lua's own hash reads none of the bytes in which these strings differ, and would take minutes.
 #[test]
 fn strings_that_look_alike_do_not_share_a_slot() {
-    let mut store = Store::new();
-    store.header.limits = Some(crate::limits::Limits::CHAIN);
+    let mut store = Store::newest();
     let script = "local t, rest = {}, string.rep('x', 500) \
                   for i = 100000, 299999 do t[i .. rest] = i end return t[123456 .. rest]";
     assert_eq!(store.eval(script), "123456");
@@ -178,7 +194,7 @@ fn strings_that_look_alike_do_not_share_a_slot() {
 
 #[test]
 fn a_command_that_finds_no_key_earns_no_steps() {
-    let mut store = Store::packing();
+    let mut store = Store::newest();
     store.check(&[("HSET h a b", "1")]);
     let script = |calls| format!("for i = 1, 99 do {calls} end for i = 1, 1e7 do end return 1");
     assert_eq!(store.eval(&script("redis.call('hget', 'h', 'a')")), "1");

@@ -2,8 +2,8 @@
 
 use super::{check, check_errors, eval};
 use crate::scripts::{SCRIPT_BYTES, check_script, script_sha};
-use crate::testing::Store;
-use crate::{Bytes, Header, Order, Row, Rows, RunWriter, Table, execute, read};
+use crate::testing::{Store, header};
+use crate::{Bytes, Level, Order, Row, Rows, RunWriter, Table, execute};
 use std::ops::Bound;
 use std::panic::{catch_unwind, resume_unwind};
 
@@ -14,7 +14,7 @@ fn sha(script: &str) -> String {
 #[test]
 fn scripts_are_found_by_their_sha() {
     assert_eq!(sha("return 1"), "e0e1f9fabfc9d4800c877a703b823ac0578ff8db");
-    let (mut store, script) = (Store::new(), "return {KEYS[1], ARGV[1], #ARGV}");
+    let (mut store, script) = (Store::newest(), "return {KEYS[1], ARGV[1], #ARGV}");
     let line = format!("EVALSHA {} 1 k a b", sha(script).to_uppercase());
     assert!(store.run(&line).starts_with("-NOSCRIPT"));
     store.scripts.push((sha(script) + script).into());
@@ -26,9 +26,11 @@ fn scripts_are_found_by_their_sha() {
         ("EVAL 'return 1' 2 k", "-ERR Number of keys can't be greater than number of args"),
         ("EVAL 'return 1' -1", "-ERR Number of keys can't be negative"),
     ]);
-    let mut run = RunWriter::new(&Header::default());
-    run.command(0, ["EVAL_RO", "return 1", "0"], false, 0);
-    assert_eq!(crate::testing::show(&read(run.as_bytes(), &store.rows, 1000)), "NeedsWrite");
+    for (level, answer) in [(Level::NEWEST, "1"), (Level::ONE, "NeedsWrite")] {
+        let mut run = RunWriter::new(&header(level));
+        run.command(0, ["EVAL_RO", "return 1", "0"], false, 0);
+        assert_eq!(crate::testing::show(&store.read(run.as_bytes(), 1000)), answer);
+    }
 }
 
 #[test]
@@ -64,7 +66,7 @@ fn values_become_replies() {
             r#"["1.5", ["a", 1], ["a"]]"#,
         ),
     ]);
-    let mut store = Store::new();
+    let mut store = Store::newest();
     store.header.resp3 = true;
     let script = "redis.setresp(3) return {false, {double = 1.5}, {map = {a = 1}}, \
                   {set = {a = 1}}, {big_number = '12'}, \
@@ -105,7 +107,7 @@ fn commands_take_and_give_values() {
 
 #[test]
 fn a_script_that_fails_keeps_its_writes_and_names_the_line() {
-    let (mut store, script) = (Store::new(), "redis.call('set', 'k', 'v')\nerror('no')");
+    let (mut store, script) = (Store::newest(), "redis.call('set', 'k', 'v')\nerror('no')");
     let expected = format!("-ERR user_script:2: no script: {}, on @user_script:2.", sha(script));
     assert_eq!(store.eval(script), expected);
     assert_eq!(store.run("GET k"), r#""v""#);
@@ -113,7 +115,7 @@ fn a_script_that_fails_keeps_its_writes_and_names_the_line() {
 
 #[test]
 fn read_only_scripts_and_a_full_disk_refuse_writes() {
-    let (mut store, set) = (Store::new(), "return redis.call('set', 'k', 'v')");
+    let (mut store, set) = (Store::newest(), "return redis.call('set', 'k', 'v')");
     let flagged = |flags: &str| format!("#!lua flags={flags}\n{set}");
     assert!(store.run_words(&["EVAL_RO", set, "0"]).contains("from read-only scripts"));
     assert!(store.eval(&flagged("no-writes")).contains("from read-only scripts"));
@@ -127,7 +129,7 @@ fn read_only_scripts_and_a_full_disk_refuse_writes() {
 
 #[test]
 fn rights_hold_inside_scripts() {
-    let mut store = Store::new();
+    let mut store = Store::newest();
     store.header.rights.may_write = false;
     store.header.rights.patterns = Some(vec![b"mine:*"]);
     assert_eq!(store.eval("return redis.call('get', 'mine:1')"), "nil");
@@ -170,8 +172,9 @@ fn no_script_catches_a_failure_of_the_store() {
         "coroutine.resume(coroutine.create(function() pcall(redis.call, 'get', 'k') end))",
         "pcall(string.gsub, 'a', 'a', function() redis.call('get', 'k') end)",
     ] {
-        let mut run = RunWriter::new(&Header::default());
+        let mut run = RunWriter::new(&header(Level::NEWEST));
         run.command(0, ["EVAL", script, "0"], false, 0);
+        // With a node's inputs, the store would fail before the script, at the row of the time.
         let panic = catch_unwind(|| execute(&[run.as_bytes()], &[], 1, &Broken)).expect_err(script);
         assert_eq!(panic.downcast_ref(), Some(&7_u8), "{script}");
         assert_eq!(eval("return 1"), "1");
@@ -187,6 +190,6 @@ fn a_call_gets_exactly_its_arguments_wherever_it_is_made() {
              return redis.call('lrange', 'l', 0, -1)"
         );
         let expected = r#"["\x00\xff", "", "0", "1.5", "9007199254740992"]"#;
-        assert_eq!(Store::packing().eval(&script), expected, "{around}");
+        assert_eq!(Store::newest().eval(&script), expected, "{around}");
     }
 }

@@ -21,7 +21,7 @@ impl Random {
 
 fn run(script: &str, args: &[Vec<u8>]) -> String {
     let words = [b"EVAL", script.as_bytes(), b"0"].into_iter();
-    Store::new().run_words(&words.chain(args.iter().map(Vec::as_slice)).collect::<Vec<_>>())
+    Store::newest().run_words(&words.chain(args.iter().map(Vec::as_slice)).collect::<Vec<_>>())
 }
 
 const MATCH: &str = r"

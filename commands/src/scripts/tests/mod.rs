@@ -6,6 +6,7 @@ mod fuzz;
 mod libraries;
 mod sandbox;
 
+use crate::Level;
 use crate::testing::Store;
 
 impl Store {
@@ -16,22 +17,29 @@ impl Store {
 
 /// Runs a script on an empty store.
 fn eval(script: &str) -> String {
-    Store::new().eval(script)
+    Store::newest().eval(script)
 }
 
-/// Runs each script, and compares its reply.
+/// Runs each script at each level, and compares its reply.
 #[track_caller]
 fn check(cases: &[(&str, &str)]) {
-    for (script, expected) in cases {
-        assert_eq!(eval(script), *expected, "{script}");
+    for level in Level::all() {
+        for (script, expected) in cases {
+            assert_eq!(Store::at(level).eval(script), *expected, "{level:?}, {script}");
+        }
     }
 }
 
-/// Runs each script, and expects an error that contains the text.
+/// Runs each script at each level, and expects an error that contains the text.
 #[track_caller]
 fn check_errors(cases: &[(&str, &str)]) {
-    for (script, expected) in cases {
-        let reply = eval(script);
-        assert!(reply.starts_with('-') && reply.contains(expected), "{script}: {reply:.200}");
+    for level in Level::all() {
+        for (script, expected) in cases {
+            let reply = Store::at(level).eval(script);
+            assert!(
+                reply.starts_with('-') && reply.contains(expected),
+                "{level:?}, {script}: {reply:.200}"
+            );
+        }
     }
 }

@@ -17,7 +17,7 @@ fn scripts_see_only_these_globals() {
 #[test]
 fn bytecode_is_refused() {
     let code = mlua::Lua::new().load("return 1").into_function().expect("it compiles").dump(true);
-    let reply = Store::new().run_words(&[b"EVAL", &code[..], b"0"]);
+    let reply = Store::newest().run_words(&[b"EVAL", &code[..], b"0"]);
     assert!(reply.contains("unexpected symbol near 'char(27)'"), "{reply}");
 }
 
@@ -61,7 +61,7 @@ fn settings_do_not_outlive_a_script() {
 #[test]
 fn random_numbers_follow_the_place_in_the_log() {
     let draw = |store: &mut Store| store.eval("return math.random(1e9)");
-    let (mut one, mut other) = (Store::new(), Store::new());
+    let (mut one, mut other) = (Store::newest(), Store::newest());
     let first = draw(&mut one);
     assert_eq!(draw(&mut other), first);
     assert_ne!(draw(&mut one), first);

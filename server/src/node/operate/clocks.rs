@@ -7,7 +7,6 @@ mod report;
 
 use super::{Context, Operate};
 use crate::config::{NodeConfig, Protocol};
-use crate::node::level::STORED_TIME;
 use crate::node::observe::ActorStatus;
 use crate::node::time::{Time, monotonic};
 use crate::node::topics::{CLOCKS, Listener};
@@ -93,7 +92,6 @@ pub(crate) async fn watch_clocks<P: Operate>(node: Arc<Context<P>>, Heard(mut he
     let (own, clocks, mut next_round) = (node.node.id, &node.clocks, Instant::now());
     let (mut actor, mut out) = (node.timekeeper(), Out::new());
     let mut state = Cow::<State>::Owned(actor.on_start(id(own), &None, &mut out));
-    let mut is_stored = false;
     loop {
         clocks.time.set(state.offset());
         if clocks.report.borrow().has_time != state.offset().is_some() {
@@ -108,10 +106,6 @@ pub(crate) async fn watch_clocks<P: Operate>(node: Arc<Context<P>>, Heard(mut he
         }
         tokio::select! {
             biased;
-            () = node.level.reached(STORED_TIME), if !is_stored => {
-                is_stored = true;
-                clocks.time.start_storing();
-            }
             () = sleep_until(next_round) => {
                 clocks.update_report(own, actor.own(), &state);
                 actor = node.timekeeper();

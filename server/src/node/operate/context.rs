@@ -3,7 +3,8 @@
 use super::{Access, Clocks, Operate};
 use crate::config::{Cluster, NodeConfig};
 use crate::node::activity::Activity;
-use crate::node::level::{LIMITS, Level};
+use crate::node::inputs::InputSource;
+use crate::node::level::NodeLevel;
 use crate::node::members::Membership;
 use crate::node::observe::{ActorStatus, Roster, StatusRegistry};
 use crate::node::protocol::Role;
@@ -33,7 +34,8 @@ pub(crate) struct Context<P: Operate> {
     pub hash_tags: bool,
     pub roster: Roster,
     pub members: Arc<Membership>,
-    pub level: Level,
+    pub level: Arc<NodeLevel>,
+    pub inputs: Arc<InputSource>,
     pub activity: Arc<Activity>,
     pub registry: StatusRegistry<P>,
     pub transport: Arc<OnceLock<Transport>>,
@@ -111,7 +113,7 @@ impl<P: Operate> Context<P> {
         // A command that outlasted `busy` would cost each head in turn its place.
         limits.script_time = limits.script_time.min(self.members.tuning.busy() / 2);
         limits.time = self.members.tuning.busy() * 2 / 3;
-        (limits, self.level.get().in_use >= LIMITS)
+        (limits, self.level.in_use().carries_limits())
     }
 
     /// Returns the cluster's number.

@@ -7,7 +7,7 @@ use crate::node::session::batches::gather;
 use crate::resp::{Backend, BackupSnapshot, Chains, Events, ReadSnapshot};
 use crate::status::nearly_full;
 use chainring_commands::limits::Limits;
-use chainring_commands::{Placement, long_string_len, read_at};
+use chainring_commands::{Placement, long_string_len, read_with};
 use chainring_model::busy::INTERVAL;
 use chainring_model::front::delivery::Member;
 use chainring_model::kv::Table;
@@ -68,7 +68,7 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
         listener.committed(index, effects);
     });
     let chains = Chains::new(node.clone(), queues, Arc::clone(&events));
-    _ = context.clocks.time.receivers.set(events.receivers());
+    _ = context.inputs.receivers.set(events.receivers());
     tasks.spawn(sweep(node.clone(), chains.clone(), was_large));
     tasks.spawn(chains.clone().answer_census());
     tasks.spawn(async move {
@@ -136,7 +136,7 @@ impl Backend for Node {
     }
 
     fn kill_scripts(&self) -> bool {
-        self.context.clocks.time.scripts.kill()
+        self.context.inputs.scripts.kill()
     }
 
     fn micros(&self) -> Option<i64> {
@@ -144,7 +144,7 @@ impl Backend for Node {
     }
 
     fn stamp(&self) -> Option<i64> {
-        self.context.clocks.time.stamp()
+        self.context.inputs.stamp()
     }
 
     fn full(&self, chain: usize) -> Option<String> {
@@ -185,10 +185,11 @@ impl Backend for Node {
     fn snapshot(&self) -> BoxFuture<'_, Option<ReadSnapshot>> {
         Box::pin(async {
             let monitor = self.context.registry.with_role(Role::Replica).next()?.status().monitor;
-            let (rows, time) = (monitor.snapshot().await?, Arc::clone(&self.context.clocks.time));
+            let (rows, inputs) = (monitor.snapshot().await?, Arc::clone(&self.context.inputs));
             let index = rows.committed;
-            let read =
-                move |run: &[u8]| read_at(Some(&time.clock()), run, &*rows, usize::MAX).into();
+            let read = move |run: &[u8]| {
+                inputs.for_snapshot(|it| read_with(it, run, &*rows, usize::MAX)).into()
+            };
             Some(ReadSnapshot { index, read: Box::new(read) })
         })
     }

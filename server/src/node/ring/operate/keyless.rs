@@ -1,6 +1,6 @@
 //! Executes commands without a key, which need no other node.
 
-use crate::node::time::Time;
+use crate::node::inputs::InputSource;
 use crate::resp::Run;
 use chainring_commands::register::Register;
 use std::sync::Arc;
@@ -9,18 +9,19 @@ use tokio::task::spawn_blocking;
 
 /// Executes the commands from `runs` in order, until the channel closes. They run on another
 /// thread, since a script may take long.
-pub(super) async fn execute_all(time: Arc<Time>, mut runs: UnboundedReceiver<Run>) {
+pub(super) async fn execute_all(source: Arc<InputSource>, mut runs: UnboundedReceiver<Run>) {
     let mut arrived = Vec::new();
     while runs.recv_many(&mut arrived, usize::MAX).await > 0 {
-        let (time, runs) = (Arc::clone(&time), std::mem::take(&mut arrived));
+        let (source, runs) = (Arc::clone(&source), std::mem::take(&mut arrived));
         // After a panic, the clients notice that their replies were dropped.
-        _ = spawn_blocking(move || runs.into_iter().for_each(|run| execute(&time, run))).await;
+        _ = spawn_blocking(move || runs.into_iter().for_each(|run| execute(&source, run))).await;
     }
 }
 
-fn execute(time: &Time, run: Run) {
+fn execute(source: &InputSource, run: Run) {
     let scripts: Vec<_> = run.scripts.iter().map(|script| &script[..]).collect();
-    let (_, replies) = time
-        .with_clock(false, |clock| Register::default().execute_at(clock, &[&run.bytes], &scripts));
+    let (_, replies) = source.with_inputs(false, |inputs| {
+        Register::default().execute_with(inputs, &[&run.bytes], &scripts)
+    });
     drop(run.reply_to.send(Ok(replies.concat().into())));
 }

@@ -32,7 +32,7 @@ struct Node {
 pub(super) fn start(context: &Arc<Context<RingProtocol>>, tasks: &mut JoinSet<()>) -> Chains {
     let (runs, gathered) = mpsc::unbounded_channel();
     let (keyless, of_keyless) = mpsc::unbounded_channel();
-    tasks.spawn(super::keyless::execute_all(Arc::clone(&context.clocks.time), of_keyless));
+    tasks.spawn(super::keyless::execute_all(Arc::clone(&context.inputs), of_keyless));
     let sizes = Arc::clone(context.registry.sizes());
     tasks.spawn(gather(context.clients[0].clone(), sizes, gathered, keyless));
     let ring = Chains::new(Node { context: Arc::clone(context) }, vec![runs], Arc::default());
@@ -78,7 +78,7 @@ impl Backend for Node {
     }
 
     fn kill_scripts(&self) -> bool {
-        self.context.clocks.time.scripts.kill()
+        self.context.inputs.scripts.kill()
     }
 
     fn micros(&self) -> Option<i64> {
@@ -86,7 +86,7 @@ impl Backend for Node {
     }
 
     fn stamp(&self) -> Option<i64> {
-        self.context.clocks.time.stamp()
+        self.context.inputs.stamp()
     }
 
     fn full(&self, _: usize) -> Option<String> {

@@ -1,0 +1,99 @@
+//! Provides a node's [`Inputs`] to the commands being executed.
+//!
+//! The state machine that executes commands is a `'static` value, and a process may run several
+//! nodes, so each node passes its source in a thread-local variable. A trace records the inputs of
+//! every batch for replay.
+
+use super::level::NodeLevel;
+use super::time::Time;
+use chainring_commands::inputs::{Clock, Inputs};
+use chainring_commands::{CountReceivers, Interrupts, KillSwitch, Level, Receivers};
+use chainring_model::clocks::Micros;
+use chainring_runtime::trace::{record_input, replayed_input};
+use std::cell::RefCell;
+use std::sync::{Arc, OnceLock};
+
+/// A batch's inputs in a trace: the time and the feature level minus one, the interrupts, and the
+/// counts of subscribers.
+type Recorded = ((Option<Micros>, u8), Vec<(u64, u8)>, Vec<Option<u32>>);
+
+thread_local! {
+    /// The source of the node that owns this thread, and whether its steps are traced.
+    static SOURCE: RefCell<Option<(Arc<InputSource>, bool)>> = const { RefCell::new(None) };
+}
+
+/// The parts of a node from which each batch gets its inputs.
+pub(crate) struct InputSource {
+    pub level: Arc<NodeLevel>,
+    pub time: Arc<Time>,
+    /// Ends the node's slow scripts.
+    pub scripts: Arc<KillSwitch>,
+    /// Counts the cluster's subscribers for `PUBLISH`.
+    pub receivers: OnceLock<CountReceivers>,
+}
+
+impl InputSource {
+    pub fn new(level: NodeLevel) -> Arc<Self> {
+        let (scripts, receivers) = Default::default();
+        Arc::new(InputSource { level: Arc::new(level), time: Time::new(), scripts, receivers })
+    }
+
+    /// Returns the timestamp to send with a client's commands, which older releases need. Returns
+    /// `None` once the feature level shows that no such release is running.
+    pub fn stamp(&self) -> Option<Micros> {
+        if self.level.in_use().stores_time() { None } else { self.time.micros() }
+    }
+
+    /// Calls `execute` with the inputs of commands that start now, on any thread. `is_traced` says
+    /// whether they are part of a traced step.
+    pub fn with_inputs<T>(&self, is_traced: bool, execute: impl FnOnce(Option<&Inputs>) -> T) -> T {
+        self.time.with_clock(|micros, clock| {
+            let (level, interrupts, receivers) = self.parts();
+            let inputs = Inputs { level, clock, interrupts: &interrupts, receivers: &receivers };
+            let result = execute(Some(&inputs));
+            if is_traced {
+                let start = (micros, (level.number() - 1) as u8);
+                let all: Recorded = (start, interrupts.into_recorded(), receivers.into_recorded());
+                record_input(&all);
+            }
+            result
+        })
+    }
+
+    /// Calls `read` with the inputs of a read from a snapshot, whose time binds no later batch.
+    pub fn for_snapshot<T>(&self, read: impl FnOnce(Option<&Inputs>) -> T) -> T {
+        let (level, interrupts, receivers) = &self.parts();
+        read(Some(&Inputs { level: *level, clock: &self.time.clock(), interrupts, receivers }))
+    }
+
+    fn parts(&self) -> (Level, Interrupts, Receivers) {
+        let receivers = Receivers::by(self.receivers.get().cloned());
+        (self.level.in_use(), Interrupts::by(Arc::clone(&self.scripts)), receivers)
+    }
+
+    /// Makes the steps that this thread runs use this source.
+    pub fn enter(self: &Arc<Self>, is_traced: bool) {
+        SOURCE.set(Some((Arc::clone(self), is_traced)));
+    }
+}
+
+/// Calls `execute` with the inputs of a batch that an actor executes. Passes `None` when
+/// replaying a trace from an older release, whose commands carry their own timestamps.
+pub(super) fn with_inputs<T>(execute: impl FnOnce(Option<&Inputs>) -> T) -> T {
+    SOURCE.with_borrow(|own| {
+        if let Some((source, is_traced)) = own {
+            source.with_inputs(*is_traced, execute)
+        } else if let Some(((micros, level), interrupts, receivers)) = replayed_input::<Recorded>()
+            && let Some(level) = Level::new(u32::from(level) + 1)
+        {
+            execute(Some(&Inputs {
+                level,
+                clock: &Clock::new(micros),
+                interrupts: &Interrupts::replaying(interrupts),
+                receivers: &Receivers::replaying(receivers),
+            }))
+        } else {
+            execute(None)
+        }
+    })
+}
