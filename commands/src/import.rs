@@ -7,6 +7,7 @@
 use crate::args::{database, integer, is, positive, shown};
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::fact::Fact;
 use crate::import_state::ImportState;
 use crate::invoke::undoing;
 use crate::reply::Reply;
@@ -24,6 +25,7 @@ const DESCRIBED: usize = 10;
 
 const fn row(name: &'static str, arity: i32, handler: Handler) -> Spec {
     Spec::new("server", name, arity, "write denyoom noscript", handler)
+        .with(&[Fact::Imports])
         .keys_at(2, 2, 1)
         .also_reads()
 }
@@ -75,7 +77,7 @@ const LAPSED: Error = Error::fixed("LAPSED the import has paused for more than a
 const OTHER_DATA: Error = Error::fixed("ERR the cluster has data that is not from the source");
 
 fn state(context: &mut Context, _: &[&[u8]]) -> Result {
-    context.require_new_layout()?;
+    context.require_auxiliary_rows()?;
     let import = ImportState::load(context)?.unwrap_or_default();
     Ok(Reply::Array(vec![
         Reply::bulk(import.position),
@@ -87,7 +89,7 @@ fn state(context: &mut Context, _: &[&[u8]]) -> Result {
 
 /// Moves from one position to the next, and returns the state, unless it is there already.
 fn advance(context: &mut Context, from: &[u8], to: &[u8]) -> Result<Option<ImportState>> {
-    context.require_new_layout()?;
+    context.require_auxiliary_rows()?;
     // Without a row, whatever the chain has is not from an import.
     let none = || ImportState { has_other_data: true, ..ImportState::default() };
     match ImportState::load(context)?.unwrap_or_else(none) {
@@ -175,7 +177,7 @@ fn run(context: &mut Context, import: &ImportState, db: &[u8], words: &[&[u8]]) 
     let spec = families::lookup(words[0]).or_else(function);
     let spec = spec.ok_or(Error::fixed("ERR Chainring lacks this command"))?;
     let spec = spec.resolve(words).map_err(Error::new)?;
-    if import.has_other_data && (spec.needs_admin() || spec.name() == "function|flush") {
+    if import.has_other_data && (spec.needs_admin() || spec.has(Fact::FlushesFunctions)) {
         return Err(OTHER_DATA);
     }
     if let Some((placement, chain)) = context.header.home
@@ -194,12 +196,10 @@ fn end(context: &mut Context, words: &[&[u8]]) -> Result {
 
 #[cfg(test)]
 mod tests {
-    use crate::limits::Limits;
     use crate::testing::Store;
 
     fn begun() -> Store {
-        let mut store = Store::new();
-        store.header.limits = Some(Limits::CHAIN);
+        let mut store = Store::newest();
         store.check(&[("IMPORT BEGIN k '' a EXCLUSIVE", "OK")]);
         store
     }

@@ -30,22 +30,28 @@ mod chunks;
 mod clock;
 mod codec;
 mod collection;
+mod compat;
 mod context;
 mod databases;
 mod decimal;
 mod dictionary;
 mod entry;
 mod error;
+mod fact;
 mod families;
 pub mod glob;
 mod import_state;
+#[doc(hidden)]
+pub mod inputs;
 mod interrupts;
 mod invoke;
 #[doc(hidden)]
 pub mod key_specs;
+mod key_use;
 mod keyspace;
 mod layout;
 pub mod left_out;
+mod level;
 pub mod limits;
 mod long_string;
 mod message;
@@ -108,11 +114,13 @@ pub use spec::Spec;
 pub use table::{all, lookup};
 #[doc(hidden)]
 pub use {
-    clock::Clock,
-    entry::{execute_at, read_at},
+    compat::{Clock, execute_at, read_at},
+    entry::{execute_with, read_with},
     error::NO_TIME,
+    fact::Fact,
     interrupts::{Interrupts, KillSwitch},
     layout::long_string_len,
+    level::Level,
     receivers::{CountReceivers, Receivers},
     recreate::{long_strings, read_string},
     slices::by_name::list_start,

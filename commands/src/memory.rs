@@ -6,6 +6,8 @@ use crate::codec::Reader;
 use crate::collection::Collection;
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::fact::Fact;
+use crate::key_use::INSPECTS;
 use crate::layout::{CHUNK, ELEMENT_PREFIX, Kind, numbered_row};
 use crate::reply::Reply;
 use crate::rows::{Bytes, Order, Table};
@@ -28,6 +30,8 @@ pub(crate) static COMMANDS: &[Spec] =
 
 static MEMORY: &[Spec] = &[
     Spec::new("server", "memory|usage", -3, "readonly", usage)
+        .with(&[Fact::OnRingNode])
+        .key_flags(INSPECTS)
         .keys_at(2, 2, 1)
         .doc("4.0.0", "key [SAMPLES count]", "Returns about how many bytes a key takes.")
         .differing(
@@ -139,12 +143,12 @@ mod tests {
 
     #[test]
     fn the_size_grows_with_the_content_and_the_estimate_is_near_the_sum() {
-        [Store::new(), Store::packing()].into_iter().for_each(check_sizes);
+        [Store::at(crate::Level::ONE), Store::newest()].into_iter().for_each(check_sizes);
     }
 
     #[test]
     fn the_estimate_leaves_out_chunks_that_are_gone() {
-        let mut store = Store::packing();
+        let mut store = Store::newest();
         store.fill("RPUSH l", 0..5000, |n| format!("{n:01000}"));
         store.run("LTRIM l 2000 -1");
         store.parts();

@@ -37,8 +37,10 @@ pub(crate) use source::{FLAG_NAMES, is_name};
 use crate::args::{integer, is};
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::fact::Fact;
 use crate::families;
 use crate::interrupts::{Interrupt, Interrupts};
+use crate::key_use::CHANGES;
 use crate::limits::ENTRY_TARGET_WORK;
 use crate::reply::Reply;
 use crate::spec::{Handler, Spec, counted_keys};
@@ -70,26 +72,36 @@ const fn spec(name: &'static str, flags: &'static str, handler: Handler) -> Spec
 }
 
 pub(crate) static COMMANDS: &[Spec] = &[
-    spec("eval", FLAGS, |context, words| by_body(context, words, false)).doc(
-        "2.6.0",
-        "script numkeys [key ...] [arg ...]",
-        "Runs a Lua script as one atomic command.",
-    ),
-    spec("eval_ro", READ_ONLY_FLAGS, |context, words| by_body(context, words, true)).doc(
-        "7.0.0",
-        "script numkeys [key ...] [arg ...]",
-        "Runs a Lua script that may not write.",
-    ),
-    spec("evalsha", FLAGS, |context, words| by_sha(context, words, false)).doc(
-        "2.6.0",
-        "sha1 numkeys [key ...] [arg ...]",
-        "Runs the cached Lua script with this SHA-1.",
-    ),
-    spec("evalsha_ro", READ_ONLY_FLAGS, |context, words| by_sha(context, words, true)).doc(
-        "7.0.0",
-        "sha1 numkeys [key ...] [arg ...]",
-        "Runs the cached Lua script with this SHA-1, which may not write.",
-    ),
+    spec("eval", FLAGS, |context, words| by_body(context, words, false))
+        .with(&[Fact::OnRegister, Fact::Evaluates])
+        .key_flags(CHANGES)
+        .doc(
+            "2.6.0",
+            "script numkeys [key ...] [arg ...]",
+            "Runs a Lua script as one atomic command.",
+        ),
+    spec("eval_ro", READ_ONLY_FLAGS, |context, words| by_body(context, words, true))
+        .with(&[Fact::OnRegister, Fact::Evaluates, Fact::ReadOnlyScript])
+        .doc(
+            "7.0.0",
+            "script numkeys [key ...] [arg ...]",
+            "Runs a Lua script that may not write.",
+        ),
+    spec("evalsha", FLAGS, |context, words| by_sha(context, words, false))
+        .with(&[Fact::OnRegister, Fact::Evaluates, Fact::TakesSha])
+        .key_flags(CHANGES)
+        .doc(
+            "2.6.0",
+            "sha1 numkeys [key ...] [arg ...]",
+            "Runs the cached Lua script with this SHA-1.",
+        ),
+    spec("evalsha_ro", READ_ONLY_FLAGS, |context, words| by_sha(context, words, true))
+        .with(&[Fact::OnRegister, Fact::Evaluates, Fact::TakesSha, Fact::ReadOnlyScript])
+        .doc(
+            "7.0.0",
+            "sha1 numkeys [key ...] [arg ...]",
+            "Runs the cached Lua script with this SHA-1, which may not write.",
+        ),
 ];
 
 /// Finds the scripting command with this name, in any case.
@@ -132,15 +144,15 @@ fn by_sha(context: &mut Context, words: &[&[u8]], read_only: bool) -> Result {
     evaluate(context, (sha, body), Start::Script, inputs, read_only)
 }
 
-/// Sends a script to the log if it is being read in a run without limits, as release 0.1.8 does.
+/// Sends a script to the log if it is being read at a feature level that does not allow that.
 fn check_may_run(context: &Context) -> Result<()> {
-    if context.header.limits.is_some() { Ok(()) } else { context.require_head() }
+    if context.run_level().reads_scripts() { Ok(()) } else { context.require_head() }
 }
 
 /// `KEYS` and `ARGV`.
-type Inputs<'a> = (&'a [&'a [u8]], &'a [&'a [u8]]);
+type Arguments<'a> = (&'a [&'a [u8]], &'a [&'a [u8]]);
 
-pub(crate) fn keys_and_arguments<'a>(words: &'a [&'a [u8]]) -> Result<Inputs<'a>> {
+pub(crate) fn keys_and_arguments<'a>(words: &'a [&'a [u8]]) -> Result<Arguments<'a>> {
     let count = usize::try_from(integer(words[2])?)
         .map_err(|_| Error::fixed("ERR Number of keys can't be negative"))?;
     (words[3..].split_at_checked(count))
@@ -152,7 +164,7 @@ pub(crate) fn evaluate(
     context: &mut Context,
     (sha, body): ([u8; 40], &[u8]),
     start: Start,
-    inputs: Inputs,
+    inputs: Arguments,
     read_only: bool,
 ) -> Result {
     context.spend(START_WORK)?;
@@ -161,7 +173,7 @@ pub(crate) fn evaluate(
         _ => source::shebang(body).map_err(Error::new)?.0,
     };
     let mut caller = caller(context, flags, read_only)?;
-    let budget = Budget::of(context.buffer.limits);
+    let budget = Budget::of(context.run_level(), context.limits());
     let job = Job { sha, body, start, inputs, seed: context.random(), budget, is_brief: false };
     match run(context, &mut caller, job) {
         Ok((reply, steps)) => {
@@ -189,7 +201,7 @@ pub(crate) fn evaluate(
 /// Runs a script, and records or replays its interrupts.
 fn run(context: &mut Context, caller: &mut Caller, mut job: Job) -> engine::Verdict {
     let unrecorded = Interrupts::default();
-    let interrupts = context.node_clock.map_or(&unrecorded, |clock| &clock.interrupts);
+    let interrupts = context.inputs.map_or(&unrecorded, |it| it.interrupts);
     let mut timer = None;
     if !interrupts.is_replay {
         let stopwatch = context.stopwatch.unwrap_or_else(Stopwatch::start);

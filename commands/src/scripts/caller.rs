@@ -2,6 +2,7 @@
 
 use crate::context::Context;
 use crate::error::Result;
+use crate::fact::Fact;
 use crate::invoke::invoke;
 use crate::left_out;
 use crate::reply::Reply;
@@ -77,9 +78,8 @@ fn admit(
     if let Some((placement, chain)) = context.header.home
         && (spec.keys(words).any(|place| placement.place(words[place]) != chain)
             || spec.needs_admin()
-            || matches!(spec.name(), "keys" | "scan" | "dbsize")
-            // Nodes of release 0.1.8 pass no messages to other chains.
-            || spec.group() == "pubsub" && !context.has_new_layout())
+            || spec.has(Fact::ReadsAllKeys)
+            || spec.group() == "pubsub" && !context.cluster_level().relays_messages())
     {
         return Err("ERR Script attempted to access a key of another chain, or all chains".into());
     }
