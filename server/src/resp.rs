@@ -108,9 +108,9 @@ mod window;
 mod wire;
 mod words;
 
-pub(crate) use backend::{Backend, BackupSnapshot, ReadSnapshot, Registers, Stored};
+pub(crate) use backend::{Backend, BackupSnapshot, Registers, Stored};
 #[doc(hidden)]
-pub use backend::{Failure, Run};
+pub use backend::{Failure, ReadSnapshot, Run};
 pub(crate) use events::Events;
 pub use executor::Executor as Chains;
 pub(crate) use executor::Executor;

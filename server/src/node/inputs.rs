@@ -38,12 +38,6 @@ impl InputSource {
         Arc::new(InputSource { level: Arc::new(level), time: Time::new(), scripts, receivers })
     }
 
-    /// Returns the timestamp to send with a client's commands, which older releases need. Returns
-    /// `None` once the feature level shows that no such release is running.
-    pub fn stamp(&self) -> Option<Micros> {
-        if self.level.in_use().stores_time() { None } else { self.time.micros() }
-    }
-
     /// Calls `execute` with the inputs of commands that start now, on any thread. `is_traced` says
     /// whether they are part of a traced step.
     pub fn with_inputs<T>(&self, is_traced: bool, execute: impl FnOnce(Option<&Inputs>) -> T) -> T {

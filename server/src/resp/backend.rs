@@ -8,10 +8,11 @@ pub use chainring_model::front::resend::Failure;
 pub(crate) use registers::{Registers, Stored};
 pub use run::Run;
 pub(super) use run::{RunResult, encoded};
-pub(crate) use snapshots::{BackupSnapshot, ReadSnapshot};
+pub(crate) use snapshots::BackupSnapshot;
+pub use snapshots::ReadSnapshot;
 
-use chainring_commands::Placement;
 use chainring_commands::limits::Limits;
+use chainring_commands::{Level, Placement};
 use chainring_model::front::delivery::Member;
 use futures_util::future::BoxFuture;
 
@@ -21,11 +22,6 @@ pub(crate) trait Backend: Send + Sync {
     fn placement(&self) -> Placement;
     /// Returns the cluster's agreed time in microseconds since 1970, if this node knows it.
     fn micros(&self) -> Option<i64>;
-    /// Returns the cluster's agreed time for the header of a [`Run`]. The timestamp is needed only
-    /// while a node of release 0.1.8 may execute the commands.
-    fn stamp(&self) -> Option<i64> {
-        self.micros()
-    }
     /// See [`Service::full`](super::Service::full).
     fn full(&self, chain: usize) -> Option<String>;
     /// See [`Service::size_hint`](super::Service::size_hint).
@@ -37,11 +33,10 @@ pub(crate) trait Backend: Send + Sync {
     fn follows(&self, chain: usize) -> Option<u64>;
     /// Returns the number of keys that have expired in this node's chain since the node started.
     fn expired(&self) -> u64;
-
-    /// Returns the node's limits on commands, and whether the cluster's feature level allows them.
-    fn limits(&self) -> (Limits, bool) {
-        (Limits::FIXED, false)
-    }
+    /// Returns the feature level in use. It never falls.
+    fn level(&self) -> Level;
+    /// Returns the configured limits on commands, which apply if the level carries limits.
+    fn limits(&self) -> Limits;
 
     /// Returns the free bytes of the node's disk.
     fn disk_room(&self) -> u64 {

@@ -372,7 +372,7 @@ impl Connection {
             // A page holds a whole value, however little memory clients have.
             large = self.held + self.out.capacity();
             bytes -= large;
-        } else if bytes.max(reply) > LARGE_BYTES && self.shared.command_limits().is_some() {
+        } else if bytes.max(reply) > LARGE_BYTES && self.shared.takes_large_commands() {
             let (queued, transaction) = (self.runs.bytes, self.settings.transaction.bytes);
             let parts = [
                 (self.reader.partial(), self.reader.capacity()),

@@ -31,7 +31,7 @@ use super::peers::scripts::Scripts;
 use super::peers::updates::{Session, Updates};
 use super::users::User;
 use chainring_commands::limits::{ENTRY_BYTES, Limits};
-use chainring_commands::{Answer, Answers, Header, RunWriter};
+use chainring_commands::{Answer, Answers, Header, Level, RunWriter};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Value};
 use stateright::actor::Id;
@@ -39,6 +39,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::iter::once;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
 use time_wait::{TimeWait, lacks_time};
 use tokio::sync::{mpsc, oneshot};
@@ -63,6 +64,8 @@ struct Inner {
     memory: MemoryLimit,
     time_wait: TimeWait,
     limits: OnceLock<Limits>,
+    /// Whether the node has reached the newest level, and so need not be asked again.
+    is_newest: AtomicBool,
 }
 
 /// A [`Run`] for a chain, before it is submitted.
@@ -114,6 +117,7 @@ impl Executor {
             memory,
             time_wait,
             limits,
+            is_newest: AtomicBool::new(false),
         }))
     }
 
@@ -141,13 +145,27 @@ impl Executor {
         &self.0.memory
     }
 
-    /// Returns the node's limits on commands, once they are in use.
-    pub(super) fn limits(&self) -> Option<&Limits> {
-        let known = &self.0.limits;
-        known.get().or_else(|| {
-            let (limits, is_in_use) = self.node().limits();
-            is_in_use.then(|| known.get_or_init(|| limits))
-        })
+    /// Returns the feature level in use.
+    #[inline]
+    pub(super) fn level(&self) -> Level {
+        if self.0.is_newest.load(Relaxed) { Level::NEWEST } else { self.ask_level() }
+    }
+
+    #[cold]
+    fn ask_level(&self) -> Level {
+        let level = self.node().level();
+        self.0.is_newest.fetch_or(level == Level::NEWEST, Relaxed);
+        level
+    }
+
+    /// Returns the limits on commands that are in force.
+    #[inline]
+    pub(super) fn limits(&self) -> &Limits {
+        if self.level().carries_limits() {
+            self.0.limits.get_or_init(|| self.node().limits())
+        } else {
+            &Limits::FIXED
+        }
     }
 
     /// Returns the size of a write for which the disk has room: it takes about four times that.
@@ -157,14 +175,13 @@ impl Executor {
 
     /// Adds to an error about `command-size` that the disk has lowered that limit, if it has.
     pub(super) fn explain(&self, error: &mut Cow<'static, str>) {
-        let is_lowered = self.limits().is_some_and(|it| self.largest_write() < it.command_bytes);
+        let is_lowered = self.largest_write() < self.limits().command_bytes;
         if is_lowered && error.contains("`command-size`") {
             *error += ". This node's disk is nearly full, which lowers that limit for writes";
         }
     }
 
-    /// Puts encoded commands behind a header. Only nodes of release 0.1.8 use the timestamp in it;
-    /// later releases read the clock when they execute the commands.
+    /// Puts encoded commands behind a header.
     pub(super) fn request(
         &self,
         chain: usize,
@@ -177,10 +194,17 @@ impl Executor {
         // A ring always reads from a quorum, whatever the read policy.
         let reads = if key.is_some() { reads.and(Some(Reads::Any)) } else { reads };
         let full = if reads.is_none() { self.node().full(chain) } else { None };
-        let mut header = Header::default();
-        let stamp = self.node().stamp().map(|micros| stamps.next(micros, items.len()));
-        (header.now, header.resp3) = (stamp.map(|(millis, _)| millis), resp3);
-        header.seed = fastrand::u64(..u64::MAX / 1000) * 1000 + stamp.map_or(0, |it| it.1);
+        let (level, mut limits) = (self.level(), *self.limits());
+        if reads.is_none() {
+            limits.command_bytes = limits.command_bytes.min(self.largest_write());
+        }
+        let mut header = Header::at(level, limits);
+        (header.seed, header.resp3) = (fastrand::u64(..u64::MAX / 1000) * 1000, resp3);
+        if !level.stores_time()
+            && let Some(micros) = self.node().micros()
+        {
+            stamps.stamp(&mut header, micros, items.len());
+        }
         (header.hides_due, header.full) = (reads == Some(Reads::Eventual), full.as_deref());
         header.over_memory = self.memory().is_exceeded();
         header.rights = user.map(User::inside_scripts).unwrap_or_default();
@@ -188,10 +212,6 @@ impl Executor {
         header.home = (placement.chains > 1).then_some((placement, chain as u32));
         // A ring has no snapshot to read from, but its long scripts take turns too.
         header.is_brief = is_brief && (key.is_none() || !scripts.is_empty());
-        header.limits = self.limits().copied();
-        if let Some(limits) = header.limits.as_mut().filter(|_| reads.is_none()) {
-            limits.command_bytes = limits.command_bytes.min(self.largest_write());
-        }
         let mut run = RunWriter::new(&header);
         items.for_each(|item| run.append(item));
         // A batch of reads has no scripts of its own.

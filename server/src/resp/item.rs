@@ -2,8 +2,8 @@
 
 use super::backend::{Failure, encoded};
 use super::events::Moves;
+use super::executor::Executor;
 use super::users::User;
-use chainring_commands::limits::Limits;
 use chainring_commands::{Reply, RunWriter, Spec};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Value};
@@ -145,11 +145,14 @@ impl Item {
 }
 
 /// Refuses a command or transaction whose arguments have too many bytes.
-pub(super) fn check_size(limits: Option<&Limits>, bytes: usize) -> Result<(), Reply> {
-    match limits {
-        _ if bytes <= limits.unwrap_or(&Limits::FIXED).command_bytes => Ok(()),
-        Some(limits) => Err(Reply::Error(limits.size_error("arguments").into())),
-        None => Err(TOO_LARGE),
+#[inline]
+pub(super) fn check_size(executor: &Executor, bytes: usize) -> Result<(), Reply> {
+    match (executor.level(), executor.limits()) {
+        (_, limits) if bytes <= limits.command_bytes => Ok(()),
+        (level, limits) if level.carries_limits() => {
+            Err(Reply::Error(limits.size_error("arguments").into()))
+        }
+        _ => Err(TOO_LARGE),
     }
 }
 

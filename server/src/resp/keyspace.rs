@@ -42,7 +42,8 @@ impl Listing<'_> {
         limit: usize,
     ) -> Option<ScanPage> {
         let limit = u32::try_from(limit).unwrap_or(u32::MAX);
-        let start = executor.limits().map(|_| list_start(self.pattern, from.after.as_deref()));
+        let by_prefix = executor.level().lists_by_prefix();
+        let start = by_prefix.then(|| list_start(self.pattern, from.after.as_deref()));
         let after = start.as_deref().or(from.after.as_deref());
         let item = encoded(|run| run.list(self.db, after, limit, self.kind));
         slice(executor, from.part, Some(Reads::Any), &item).await.ok()

@@ -161,7 +161,7 @@ impl Shared {
         limits.scan_page = limits.scan_page.max(1);
         limits.connections = limits.connections.clamp(1, Semaphore::MAX_PERMITS);
         Shared {
-            large: Large::new(executor.as_ref().map_or(0, |it| it.node().limits().0.command_bytes)),
+            large: Large::new(executor.as_ref().map_or(0, |it| it.node().limits().command_bytes)),
             mode: Mode::of(executor),
             started: Instant::now(),
             connections: AtomicU64::new(0),
@@ -184,9 +184,14 @@ impl Shared {
         }
     }
 
-    /// Returns the node's limits on commands, once they are in use.
+    /// Returns whether this is a node whose feature level allows large commands and replies.
+    pub(super) fn takes_large_commands(&self) -> bool {
+        self.mode.executor().is_some_and(|it| it.level().carries_limits())
+    }
+
+    /// Returns the limits of the table `[limits]`, if they apply.
     pub(super) fn command_limits(&self) -> Option<&chainring_commands::limits::Limits> {
-        self.mode.executor()?.limits()
+        self.mode.executor().filter(|it| it.level().carries_limits()).map(Executor::limits)
     }
 
     /// Returns the parser's limits for the request of a client that has logged in.

@@ -1,6 +1,7 @@
 //! Splits `MGET`, `MSET`, `DEL` and `EXISTS` into one command per key. This is needed on a ring,
 //! and when the keys span several chains or, at feature level 1, are too many for one batch.
 
+pub(super) mod compat;
 mod tally;
 
 pub(super) use tally::Tally;
@@ -10,7 +11,7 @@ use super::mode::Mode;
 use super::ring;
 use super::service::DynService;
 use super::words::check_length;
-use chainring_commands::Reply;
+use chainring_commands::{Fact, Reply, Spec};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Value};
 use std::collections::HashSet;
@@ -38,15 +39,15 @@ pub(super) struct Split {
 }
 
 impl Kind {
-    /// Returns the kind for a lowercase command name, or `None` if the command cannot be split.
-    pub(super) fn of(name: &str) -> Option<Kind> {
-        match name {
-            "mget" => Some(Kind::Get),
-            "exists" => Some(Kind::Exists),
-            "mset" => Some(Kind::Set),
-            "del" | "unlink" => Some(Kind::Delete),
-            _ => None,
-        }
+    /// Returns the kind of a command, or `None` if it cannot be split.
+    pub(super) fn of(spec: &Spec) -> Option<Kind> {
+        let kinds = [
+            (Fact::GetsEach, Kind::Get),
+            (Fact::CountsEach, Kind::Exists),
+            (Fact::SetsEach, Kind::Set),
+            (Fact::DeletesEach, Kind::Delete),
+        ];
+        kinds.into_iter().find_map(|(fact, kind)| spec.has(fact).then_some(kind))
     }
 
     pub(super) fn is_read(self) -> bool {

@@ -87,7 +87,7 @@ impl Tracking {
         let is_tracked = if self.is_excepted { !opts_out } else { !opts_in };
         let reading = if is_tracked { Reading::of(&item.bytes) } else { Reading::default() };
         let needs_notes = reading.has_script && !is_broadcast;
-        let has_notes = self.executor.limits().is_some();
+        let has_notes = self.executor.level().has_tracking_notes();
         if needs_notes && !has_notes {
             self.client.push(reply + 1, Push::Invalidation(None));
         } else if reading.may_wait && !reading.keys.is_empty() {

@@ -106,14 +106,14 @@ impl<P: Operate> Context<P> {
         self.registry.with_role(Role::Gateway).nth(number).map(|actor| &**actor)
     }
 
-    /// Returns the node's limits on commands, and whether the feature level allows them.
-    pub fn limits(&self) -> (Limits, bool) {
+    /// Returns the configured limits on commands.
+    pub fn limits(&self) -> Limits {
         let table = self.members.tuning.limits.unwrap_or_default();
         let mut limits = self.with_roster(|cluster| table.of(cluster));
         // A command that outlasted `busy` would cost each head in turn its place.
         limits.script_time = limits.script_time.min(self.members.tuning.busy() / 2);
         limits.time = self.members.tuning.busy() * 2 / 3;
-        (limits, self.level.in_use().carries_limits())
+        limits
     }
 
     /// Returns the cluster's number.

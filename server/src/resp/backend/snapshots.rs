@@ -7,7 +7,8 @@ use chainring_model::kv::Value;
 type Read = dyn FnOnce(&[u8]) -> Value + Send;
 
 /// The committed rows of a replica, for one read.
-pub(crate) struct ReadSnapshot {
+#[doc(hidden)]
+pub struct ReadSnapshot {
     /// The index of the last entry that it includes.
     pub index: u64,
     pub read: Box<Read>,

@@ -13,17 +13,10 @@ use crate::resp::split::{self, Kind, Split};
 use crate::resp::users::Rights;
 use crate::resp::words::{NO_NODE, check_length};
 use chainring_commands::limits::{KEY_BYTES, VALUE_BYTES};
-use chainring_commands::{MessageKind, Reply, Spec, main_row, register};
+use chainring_commands::{Fact, MessageKind, Reply, Spec, main_row, register};
 use chainring_model::chain::Reads;
 use chainring_model::kv::Key;
 use std::iter::once;
-
-/// Maximum size of an atomic `MSET`, `MGET`, `DEL` or `EXISTS`, counting its arguments and the
-/// known sizes of the values that it reads. At feature level 1 a larger command is split by key.
-const ATOMIC_BYTES: usize = 4 << 20;
-
-/// The number of keys above which an `MSET`, `MGET`, `DEL` or `EXISTS` is split at that level.
-const ATOMIC_KEYS: usize = 10_000;
 
 /// The error for a command whose keys must be in one chain but span several.
 pub(super) const CROSS_SLOT: Reply = Reply::error(
@@ -42,7 +35,8 @@ pub(super) fn row(spec: &'static Spec) -> Command {
         .and(right(spec.needs_write(), Rights::WRITE))
         .and(right(function::is_change(spec), Rights::EVERY_KEY))
         .and(right(spec.needs_admin(), Rights::ADMIN.and(Rights::EVERY_KEY)));
-    let (first, last, step) = if spec.name() == "spublish" { (1, 1, 1) } else { spec.key_range() };
+    let (first, last, step) =
+        if spec.has(Fact::PublishesToShard) { (1, 1, 1) } else { spec.key_range() };
     Command {
         name: spec.name().rsplit('|').next().unwrap_or_default(),
         arity: spec.arity(),
@@ -54,13 +48,20 @@ pub(super) fn row(spec: &'static Spec) -> Command {
         summary: spec.summary(),
         needs_chain: !register::takes(spec),
         spec: Some(spec),
-        run: match spec.name() {
-            "function|kill" => script::kill,
-            _ if function::is_change(spec) => change_functions,
-            _ if has_one_key(spec) => route_one_key,
-            _ => route,
-        },
+        run: handler(spec),
         ..Command::NEW
+    }
+}
+
+fn handler(spec: &Spec) -> fn(&mut Call<'_>) -> CommandResult {
+    if spec.has(Fact::KillsScripts) {
+        script::kill
+    } else if function::is_change(spec) {
+        change_functions
+    } else if has_one_key(spec) {
+        route_one_key
+    } else {
+        route
     }
 }
 
@@ -76,7 +77,7 @@ fn change_functions(call: &mut Call<'_>) -> CommandResult {
 fn has_one_key(spec: &Spec) -> bool {
     spec.key_range() == (1, 1, 1)
         && spec.flags().all(|flag| !matches!(flag, "movablekeys" | "blocking"))
-        && !matches!(spec.name(), "lpush" | "rpush")
+        && !spec.has(Fact::Pushes)
 }
 
 /// Does what [`route`] does, for the commands that clients send most.
@@ -84,14 +85,14 @@ fn route_one_key(call: &mut Call<'_>) -> CommandResult {
     let (executor, Some(spec)) = (call.executor()?, call.row.spec) else { return Err(NO_NODE) };
     let (db, words) = (call.settings.db, call.words);
     check_limits(call, executor, spec)?;
-    check_size(executor.limits(), words.iter().map(|word| word.len()).sum())?;
+    check_size(executor, words.iter().map(|word| word.len()).sum())?;
     let chain = place(executor, once(words[1]))?.unwrap_or(0);
     let reads = spec.is_read_only().then_some(call.settings.reads);
     let mut item = Box::new(Item::new(chain, reads, |run| run.command(db, words, false, 0)));
     if call.shared.mode.is_ring() {
         item.key = ring::register(&call.shared.mode, once((db, words[1])))?;
     }
-    if spec.name() == "get" {
+    if spec.has(Fact::ReturnsStrings) {
         item.stored = executor.node().size_hint(words[1]);
     }
     Ok(Action::Run(item))
@@ -105,13 +106,12 @@ fn route(call: &mut Call<'_>) -> CommandResult {
     let register = ring::register(&call.shared.mode, keys().map(|key| (call.settings.db, key)));
     let chain = register.and_then(|key| Ok((place(executor, keys())?, key)));
     let bytes: usize = words.iter().map(|word| word.len()).sum();
-    let fetches = spec.name() == "mget";
+    let fetches = spec.has(Fact::ReturnsStrings);
     let stored = if fetches { keys().map(|key| executor.node().size_hint(key)).sum() } else { 0 };
-    let (db, kind) = (call.settings.db, Kind::of(spec.name()).filter(|_| words.len() > 2));
-    let limits = executor.limits();
-    let is_large = || bytes + stored > ATOMIC_BYTES || keys().nth(ATOMIC_KEYS).is_some();
+    let (db, kind) = (call.settings.db, Kind::of(spec).filter(|_| words.len() > 2));
+    let splits_large = !executor.level().carries_limits();
     if let Some(kind) = kind
-        && (chain.is_err() || limits.is_none() && is_large())
+        && (chain.is_err() || splits_large && split::compat::is_too_large(bytes + stored, keys()))
     {
         call.check_own_bounds()?;
         let parts = split::parts(kind, words, &**call.service, (KEY_BYTES, usize::MAX))?;
@@ -119,16 +119,16 @@ fn route(call: &mut Call<'_>) -> CommandResult {
         return split.map(Action::Split).ok_or(NO_NODE);
     }
     let (chain, key) = chain?;
-    check_size(limits, bytes)?;
+    check_size(executor, bytes)?;
     let mut item = item(call, executor, (spec, chain.unwrap_or(0)), words)?;
     let keys = || keys().map(Key::from).collect();
     if spec.may_block() {
         item.then = Then::Block(spec, db, keys());
-        item.is_blocking_pop = item.writes && (spec.name() != "xreadgroup" || has_block(words));
-    } else if limits.is_none() && kind.is_some_and(|kind| kind != Kind::Set) {
+        item.is_blocking_pop = item.writes && (!spec.has(Fact::ReadsInGroup) || has_block(words));
+    } else if splits_large && kind.is_some_and(|kind| kind != Kind::Set) {
         item.then = Then::Split(spec, db, keys());
     } else if executor.events().waiters.blocked() > 0
-        && matches!(spec.name(), "lpush" | "rpush")
+        && spec.has(Fact::Pushes)
         && let Some(moves) = executor.events().waiters.moves_from(main_row(db, words[1]))
     {
         item.then = Then::Feed(moves);
@@ -168,9 +168,9 @@ fn item(
         let reads = script::tries_read(executor, spec, &script).then_some(Reads::Any);
         let item = Item::new(chain, reads, |run| run.command(db, words, false, 0));
         let inner = Some(Box::new((call.client.user(), vec![script])));
-        return Ok(Item { inner, writes: !spec.name().ends_with("_ro"), ..item });
+        return Ok(Item { inner, writes: !spec.has(Fact::ReadOnlyScript), ..item });
     }
-    let writes = writes && spec.name() != "fcall_ro";
+    let writes = writes && !spec.has(Fact::ReadOnlyScript);
     let reads = match (spec.may_block(), writes) {
         (true, _) => Some(Reads::Any),
         (false, false) => Some(call.settings.reads),
@@ -180,8 +180,7 @@ fn item(
     let item = Item::new(chain, reads, |run| run.command(db, words, spec.may_block(), receivers));
     // A read without key arguments, such as `RANDOMKEY`, may return any key, so the replica needs
     // the user's key patterns. So it does for the keys that a function or a sort finds by itself.
-    let filters =
-        !writes && spec.key_range().0 == 0 || matches!(spec.name(), "fcall" | "sort" | "sort_ro");
+    let filters = !writes && spec.key_range().0 == 0 || spec.has(Fact::FindsKeys);
     let inner = filters.then(|| Box::new((call.client.user(), Vec::new())));
     Ok(Item { writes, inner, ..item })
 }
@@ -189,15 +188,13 @@ fn item(
 /// Refuses a command that is too large, needs a single chain in a cluster with several, or would
 /// add data while `maxmemory` is exceeded.
 pub(super) fn check_limits(call: &Call<'_>, executor: &Executor, spec: &Spec) -> Result<(), Reply> {
-    match executor.limits() {
-        None => call.words.iter().try_for_each(|word| check_length("value", word, VALUE_BYTES))?,
-        Some(limits) => {
-            if let Some(word) = call.words.iter().find(|word| word.len() > limits.value_bytes)
-                && !spec.takes_payload()
-            {
-                return Err(Reply::Error(limits.value_error(word.len()).into()));
-            }
-        }
+    let (level, limits) = (executor.level(), executor.limits());
+    if !level.carries_limits() {
+        call.words.iter().try_for_each(|word| check_length("value", word, VALUE_BYTES))?;
+    } else if let Some(word) = call.words.iter().find(|word| word.len() > limits.value_bytes)
+        && !spec.takes_payload()
+    {
+        return Err(Reply::Error(limits.value_error(word.len()).into()));
     }
     let has_all_keys = spec.needs_admin() && spec.key_range().0 == 0;
     if has_all_keys && executor.node().count() > 1 {
@@ -226,10 +223,12 @@ pub(super) fn place<'a>(
 
 /// Returns the least reply to `PUBLISH`: the number of this node's subscriptions that it reaches.
 pub(super) fn receivers(executor: &Executor, spec: &Spec, words: &[&[u8]]) -> u32 {
-    let kind = match spec.name() {
-        "publish" => MessageKind::Plain,
-        "spublish" => MessageKind::Sharded,
-        _ => return 0,
+    let kind = if spec.has(Fact::Publishes) {
+        MessageKind::Plain
+    } else if spec.has(Fact::PublishesToShard) {
+        MessageKind::Sharded
+    } else {
+        return 0;
     };
     u32::try_from(executor.events().subscribers.receivers_here(kind, words[1])).unwrap_or(u32::MAX)
 }

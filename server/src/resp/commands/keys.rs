@@ -33,7 +33,7 @@ async fn list(service: &dyn DynService, shared: &Shared, wanted: &KeyFilter) -> 
     let Some(_permit) = shared.budget.permit().await else {
         return Reply::error("TRYAGAIN other large replies are being read; use SCAN");
     };
-    let most = shared.command_limits().map_or(limits.keys, |_| NODE_KEYS);
+    let most = if shared.takes_large_commands() { NODE_KEYS } else { limits.keys };
     let (mut keys, mut bytes) = (Vec::new(), 0);
     let mut from = Position::default();
     let listing =

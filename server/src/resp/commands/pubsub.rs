@@ -108,11 +108,7 @@ fn channels(call: &Call<'_>, topic: Topic) -> CommandResult {
 fn counts(call: &Call<'_>, topic: Topic) -> CommandResult {
     let executor = call.executor()?.clone();
     let names: Vec<_> = call.words[2..].iter().map(|name| name.to_vec()).collect();
-    // A member of release 0.1.8 tells of its subscribers only when it is asked through the log.
-    let asks_log = executor.limits().is_none()
-        && executor.node().count() == 1
-        && executor.node().members() > 1;
-    if !asks_log || names.is_empty() || call.settings.transaction.is_running {
+    if !executor.needs_census() || names.is_empty() || call.settings.transaction.is_running {
         return describe(call, move |executor| {
             let count = |name: &Vec<u8>| executor.events().subscribers.count(topic, name) as u64;
             pairs(names.iter().map(count).collect(), names)
@@ -122,7 +118,7 @@ fn counts(call: &Call<'_>, topic: Topic) -> CommandResult {
         return Err(TOO_LARGE);
     }
     Action::exclusive(move |_, _| async move {
-        match executor.subscribers(topic, &names).await {
+        match executor.take_census(topic, &names).await {
             Ok(counts) => pairs(counts, names),
             Err(failure) => failed(failure, false),
         }

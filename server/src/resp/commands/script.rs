@@ -5,7 +5,7 @@ use crate::resp::executor::Executor;
 use crate::resp::peers::scripts::Scripts;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
-use chainring_commands::{Reply, Spec};
+use chainring_commands::{Fact, Reply, Spec};
 use chainring_model::kv::Value;
 
 pub(super) const SCRIPT: Command = Command {
@@ -64,7 +64,7 @@ pub(super) fn kill(call: &mut Call<'_>) -> CommandResult {
     const NOT_BUSY: Reply = Reply::error("NOTBUSY No scripts in execution right now.");
     let executor = call.executor()?.clone();
     let may_kill = call.client.rights().has(Rights::WRITE);
-    if !may_kill || executor.limits().is_none() || call.settings.transaction.is_running {
+    if !may_kill || !executor.level().kills_scripts() || call.settings.transaction.is_running {
         return Err(NOT_BUSY);
     }
     Action::exclusive(|_, _| async move {
@@ -131,7 +131,7 @@ fn load(executor: &Executor, text: &[u8]) -> Result<Value, Reply> {
 
 /// Finds or loads the script that an `EVAL` or `EVALSHA` calls.
 pub(super) fn called(executor: &Executor, spec: &Spec, words: &[&[u8]]) -> Result<Value, Reply> {
-    if spec.name().starts_with("evalsha") {
+    if spec.has(Fact::TakesSha) {
         let unknown = Reply::error("NOSCRIPT No matching script. Please use EVAL.");
         return executor
             .scripts()
@@ -144,9 +144,9 @@ pub(super) fn called(executor: &Executor, spec: &Spec, words: &[&[u8]]) -> Resul
 
 /// Returns whether to try a call as a read. It goes to the log if it turns out to write.
 pub(super) fn tries_read(executor: &Executor, spec: &Spec, script: &Value) -> bool {
-    executor.limits().is_some()
+    executor.level().reads_scripts()
         && !Scripts::is_missing(script)
-        && (spec.name().ends_with("_ro") || executor.scripts().tries_read(script))
+        && (spec.has(Fact::ReadOnlyScript) || executor.scripts().tries_read(script))
 }
 
 /// Rewrites a call as an `EVALSHA`, so that a batch carries the script's text only once.
@@ -155,6 +155,6 @@ pub(super) fn by_sha<'a>(
     script: &'a Value,
     words: &'a [&'a [u8]],
 ) -> impl Iterator<Item = &'a [u8]> + use<'a> {
-    let name: &[u8] = if spec.name().ends_with("_ro") { b"EVALSHA_RO" } else { b"EVALSHA" };
+    let name: &[u8] = if spec.has(Fact::ReadOnlyScript) { b"EVALSHA_RO" } else { b"EVALSHA" };
     [name, Scripts::sha(script)].into_iter().chain(words[2..].iter().copied())
 }

@@ -7,7 +7,7 @@ use crate::resp::settings::Settings;
 use crate::resp::shared::{Limits, Shared};
 use crate::resp::users::Rights;
 use crate::resp::{Executor, Lines, Position, ScanPage, Service, compat};
-use chainring_commands::Reply;
+use chainring_commands::{Level, Reply};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Op, Outcome, Refusal};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -49,8 +49,9 @@ pub(super) fn reply_to(line: &str) -> String {
 
 fn done(line: &str, has_chains: bool) -> CommandResult {
     let words: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+    let (runs, _) = tokio::sync::mpsc::unbounded_channel();
     let executor =
-        has_chains.then(|| Executor::detached(1, tokio::sync::mpsc::unbounded_channel().0).0);
+        has_chains.then(|| Executor::detached_at(Level::NEWEST, 1, runs, Box::new(|| None)).0);
     let shared = Shared::new(Limits::default().into(), executor);
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 6379));
     let client = shared.clients.register(1, 0, (address, address));

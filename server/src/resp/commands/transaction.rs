@@ -18,7 +18,7 @@ use crate::resp::users::Rights;
 use crate::resp::words::number;
 use chainring_commands::limits::{DATABASES, ENTRY_BYTES};
 use chainring_commands::register::{self, SEVERAL_KEYS};
-use chainring_commands::{Reply, RunWriter, Spec};
+use chainring_commands::{Fact, Reply, RunWriter, Spec};
 use chainring_model::chain::Reads;
 use chainring_model::kv::Key;
 use rustix::time::{ClockId, clock_gettime};
@@ -115,10 +115,10 @@ pub(super) fn queue(call: &mut Call<'_>) -> Option<Reply> {
     if checked.is_ok() && call.row.in_multi == InMulti::Immediate {
         return None;
     }
-    let transaction = &mut call.settings.transaction;
+    let (executor, transaction) = (call.executor(), &mut call.settings.transaction);
     transaction.bytes +=
         call.words.iter().map(|word| word.len() + size_of::<Vec<u8>>()).sum::<usize>();
-    let size = check_size(call.shared.command_limits(), transaction.bytes);
+    let size = executor.and_then(|executor| check_size(executor, transaction.bytes));
     match checked.and_then(|spec| size.map(|()| spec)) {
         Ok(spec) => {
             if spec.and_then(|spec| encode_early(call, spec)).is_none() {
@@ -137,8 +137,9 @@ pub(super) fn queue(call: &mut Call<'_>) -> Option<Reply> {
 
 /// Encodes a command of a long transaction. Returns `None` if that has to wait for `EXEC`.
 fn encode_early(call: &mut Call<'_>, spec: &Spec) -> Option<()> {
-    let is_early = call.settings.transaction.bytes > LONG_BYTES && spec.name() != "select";
-    let executor = call.shared.mode.chains().filter(|it| is_early && it.limits().is_some())?;
+    let is_early = call.settings.transaction.bytes > LONG_BYTES && !spec.has(Fact::Selects);
+    let executor =
+        call.shared.mode.chains().filter(|it| is_early && it.level().carries_limits())?;
     let chain = executed::place(executor, spec.keys(call.words).map(|at| call.words[at])).ok()?;
     let (transaction, user) = (&mut call.settings.transaction, call.client.user());
     let after = transaction.steps.as_ref()?.len();
@@ -193,9 +194,7 @@ fn check(call: &mut Call<'_>) -> Result<Option<&'static Spec>, Reply> {
     if call.shared.mode.is_ring() && !register::takes(spec) {
         return Err(Reply::Error(register::refusal(spec).into()));
     }
-    if (matches!(spec.name(), "keys" | "scan" | "dbsize") || function::is_change(spec))
-        && executor.node().count() > 1
-    {
+    if (spec.has(Fact::ReadsAllKeys) || function::is_change(spec)) && executor.node().count() > 1 {
         return Err(executed::SEVERAL_CHAINS);
     }
     executed::check_limits(call, executor, spec).map(|()| Some(spec))
@@ -205,7 +204,7 @@ fn check(call: &mut Call<'_>) -> Result<Option<&'static Spec>, Reply> {
 /// answers the command itself.
 fn step(words: &[&[u8]]) -> Option<&'static Spec> {
     let spec = chainring_commands::lookup(words[0])?.resolve(words).ok();
-    spec.filter(|spec| !matches!(spec.name(), "wait" | "waitaof"))
+    spec.filter(|spec| !spec.has(Fact::AwaitsReplicas))
 }
 
 fn forget(call: &mut Call<'_>) -> CommandResult {
@@ -293,7 +292,7 @@ fn exec(call: &mut Call<'_>) -> CommandResult {
     let then = if db == call.settings.db { Then::Nothing } else { Then::Select(db) };
     let (reads, inner) = ((!is_logged).then_some(Reads::Any), (user, scripts));
     let item = Item { key, reads, writes, may_publish, inner: Some(Box::new(inner)), then, ..item };
-    check_size(executor.limits(), item.size()).map(|()| Action::Run(item.into()))
+    check_size(executor, item.size()).map(|()| Action::Run(item.into()))
 }
 
 /// Lists the keys of a transaction that starts in `db`, each with its database.
@@ -311,7 +310,7 @@ fn keys_in_databases<'a>(
 
 /// Returns the database that a queued command selects, if it is a valid `SELECT`.
 fn selected(spec: &Spec, words: &[&[u8]]) -> Option<u8> {
-    let db = number(words.get(1).filter(|_| spec.name() == "select")?)?;
+    let db = number(words.get(1).filter(|_| spec.has(Fact::Selects))?)?;
     u8::try_from(db).ok().filter(|db| *db < DATABASES)
 }
 

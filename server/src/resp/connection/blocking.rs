@@ -14,7 +14,7 @@ use crate::resp::client::Client;
 use crate::resp::events::{Moves, Purpose, Unblock, Waiter};
 use crate::resp::item::{Item, Then};
 use crate::resp::users::{Refusal, Rights};
-use chainring_commands::{Answer, Reply, main_row};
+use chainring_commands::{Answer, Fact, Reply, main_row};
 use futures_util::future::BoxFuture;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -73,11 +73,13 @@ impl Connection {
         else {
             return;
         };
-        let is_move = matches!(spec.name(), "blmove" | "brpoplpush");
-        let purpose = match spec.name() {
-            "xread" => Purpose::Read,
-            "xreadgroup" => Purpose::ReadInGroup,
-            _ => Purpose::Pop,
+        let is_move = spec.has(Fact::BlockingMove);
+        let purpose = if spec.has(Fact::ReadsInGroup) {
+            Purpose::ReadInGroup
+        } else if spec.has(Fact::ReadsStreams) {
+            Purpose::Read
+        } else {
+            Purpose::Pop
         };
         // A move such as `BLMOVE` waits only on its source key, not on its destination.
         let mut rows: Vec<_> = keys.iter().map(|key| main_row(*db, key)).collect();

@@ -387,7 +387,7 @@ impl Connection {
     /// Learns from a command that was not executed. Returns whether it stays first in its queue, to
     /// be sent again as a large one.
     fn note_refusal(&mut self, number: usize, answer: &Answer) -> bool {
-        let executor = self.shared.mode.executor().filter(|executor| executor.limits().is_some());
+        let executor = self.shared.mode.executor().filter(|it| it.level().carries_limits());
         let Some((executor, Queued { item, .. })) =
             executor.zip(self.runs.queues[number].first_mut())
         else {
@@ -467,8 +467,8 @@ impl Connection {
         };
         let parts = keys.iter().map(|key| (key.clone(), None)).collect();
         let reads = item.reads.unwrap_or_default();
-        let Some(split) = Kind::of(spec.name())
-            .and_then(|kind| Split::new(&self.shared.mode, kind, *db, reads, parts))
+        let Some(split) =
+            Kind::of(spec).and_then(|kind| Split::new(&self.shared.mode, kind, *db, reads, parts))
         else {
             return self.answer(command, TOO_LARGE);
         };

@@ -2,29 +2,41 @@
 //! themselves.
 
 use super::Executor;
-use crate::resp::backend::{Backend, Run};
-use chainring_commands::Placement;
+use crate::resp::backend::{Backend, ReadSnapshot, Run};
+use chainring_commands::limits::Limits;
+use chainring_commands::{Level, Placement};
 use chainring_model::kv::Effects;
+use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::UNIX_EPOCH;
 use tokio::sync::mpsc::UnboundedSender;
 
+type TakeSnapshot = dyn Fn() -> Option<ReadSnapshot> + Send + Sync;
+
 struct Detached {
+    level: Level,
+    snapshot: Box<TakeSnapshot>,
     chains: u32,
     committed: Arc<AtomicU64>,
 }
 
 impl Executor {
-    /// Creates a handle that forwards all submitted commands to `runs`. Also returns a function
-    /// that the test calls to report a committed log entry.
+    /// Creates a handle at `level` that forwards all submitted commands to `runs`, and takes a
+    /// `snapshot` for each large read. Also returns a function that the test calls to report a
+    /// committed log entry.
     #[doc(hidden)]
-    pub fn detached(chains: u32, runs: UnboundedSender<Run>) -> (Self, impl Fn(u64, &Effects)) {
+    pub fn detached_at(
+        level: Level,
+        chains: u32,
+        runs: UnboundedSender<Run>,
+        snapshot: Box<TakeSnapshot>,
+    ) -> (Self, impl Fn(u64, &Effects)) {
         let committed = Arc::<AtomicU64>::default();
-        let backend = Detached { chains, committed: Arc::clone(&committed) };
-        let chains = Executor::new(backend, vec![runs; chains as usize], Arc::default());
-        let events = Arc::clone(chains.events());
-        (chains, move |index, effects: &Effects| {
+        let backend = Detached { level, snapshot, chains, committed: Arc::clone(&committed) };
+        let executor = Executor::new(backend, vec![runs; chains as usize], Arc::default());
+        let events = Arc::clone(executor.events());
+        (executor, move |index, effects: &Effects| {
             committed.store(index, Relaxed);
             events.committed(index, effects);
         })
@@ -34,6 +46,18 @@ impl Executor {
 impl Backend for Detached {
     fn placement(&self) -> Placement {
         Placement { chains: self.chains, hash_tags: true }
+    }
+
+    fn level(&self) -> Level {
+        self.level
+    }
+
+    fn limits(&self) -> Limits {
+        Limits::CHAIN
+    }
+
+    fn snapshot(&self) -> BoxFuture<'_, Option<ReadSnapshot>> {
+        Box::pin(async { (self.snapshot)() })
     }
 
     fn micros(&self) -> Option<i64> {

@@ -47,13 +47,7 @@ impl Executor {
         self.other_chains().all(|(_, progress)| progress.borrow().is_some())
     }
 
-    /// Returns whether some other chain has only nodes of release 0.1.8, which pass on no messages.
-    pub(in crate::resp) fn has_old_chain(&self) -> bool {
-        self.limits().is_none()
-            && self.other_chains().any(|(chain, _)| self.0.calls.others(Some(chain)).is_empty())
-    }
-
-    fn other_chains(&self) -> impl Iterator<Item = (usize, &watch::Sender<Progress>)> {
+    pub(super) fn other_chains(&self) -> impl Iterator<Item = (usize, &watch::Sender<Progress>)> {
         let all = self.events().relay.get().map_or(&[][..], |relay| &relay.progress);
         all.iter().enumerate().filter(|(chain, _)| *chain != self.node().own_chain())
     }

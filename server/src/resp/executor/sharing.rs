@@ -79,7 +79,7 @@ impl Executor {
         *scripts = distinct.filter(|it| seen.insert(it.0)).map(|it| it.1).collect();
         let bytes = bytes + scripts.iter().map(|script| script.len()).sum::<usize>();
         // A run of several commands may exceed a low limit for one.
-        let limit = self.limits().map_or(0, |it| it.command_bytes).max(ENTRY_BYTES);
+        let limit = self.limits().command_bytes.max(ENTRY_BYTES);
         if bytes <= limit { Ok(()) } else { Err(Failure::TooLarge) }
     }
 

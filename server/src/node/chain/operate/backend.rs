@@ -7,7 +7,7 @@ use crate::node::session::batches::gather;
 use crate::resp::{Backend, BackupSnapshot, Events, Executor, ReadSnapshot};
 use crate::status::nearly_full;
 use chainring_commands::limits::Limits;
-use chainring_commands::{Placement, long_string_len, read_with};
+use chainring_commands::{Level, Placement, long_string_len, read_with};
 use chainring_model::busy::INTERVAL;
 use chainring_model::front::delivery::Member;
 use chainring_model::kv::Table;
@@ -123,7 +123,11 @@ impl Backend for Node {
         self.context.placement()
     }
 
-    fn limits(&self) -> (Limits, bool) {
+    fn level(&self) -> Level {
+        self.context.level.in_use()
+    }
+
+    fn limits(&self) -> Limits {
         self.context.limits()
     }
 
@@ -141,10 +145,6 @@ impl Backend for Node {
 
     fn micros(&self) -> Option<i64> {
         self.context.micros()
-    }
-
-    fn stamp(&self) -> Option<i64> {
-        self.context.inputs.stamp()
     }
 
     fn full(&self, chain: usize) -> Option<String> {

@@ -6,8 +6,8 @@ use crate::node::operate::Context;
 use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
 use crate::resp::{Backend, Executor, Position, Registers, Stored};
-use chainring_commands::Placement;
 use chainring_commands::limits::Limits;
+use chainring_commands::{Level, Placement};
 use chainring_model::kv::Key;
 use chainring_model::ring::encoding::Message;
 use futures_util::future::BoxFuture;
@@ -69,7 +69,11 @@ impl Backend for Node {
         self.context.placement()
     }
 
-    fn limits(&self) -> (Limits, bool) {
+    fn level(&self) -> Level {
+        self.context.level.in_use()
+    }
+
+    fn limits(&self) -> Limits {
         self.context.limits()
     }
 
@@ -83,10 +87,6 @@ impl Backend for Node {
 
     fn micros(&self) -> Option<i64> {
         self.context.micros()
-    }
-
-    fn stamp(&self) -> Option<i64> {
-        self.context.inputs.stamp()
     }
 
     fn full(&self, _: usize) -> Option<String> {

@@ -11,6 +11,11 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Executor {
+    /// Returns whether a member may tell of its subscribers only when it is asked through the log.
+    pub(in crate::resp) fn needs_census(&self) -> bool {
+        !self.level().shares_subscribers() && self.node().count() == 1 && self.node().members() > 1
+    }
+
     /// Counts this node's subscribers of each channel.
     fn subscribers_here(&self, topic: Topic, channels: &[Vec<u8>]) -> Vec<u64> {
         channels
@@ -20,7 +25,7 @@ impl Executor {
     }
 
     /// Counts each channel's subscribers at all members of the cluster's only chain.
-    pub(in crate::resp) async fn subscribers(
+    pub(in crate::resp) async fn take_census(
         &self,
         topic: Topic,
         channels: &[Vec<u8>],

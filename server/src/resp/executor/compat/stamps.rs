@@ -6,6 +6,8 @@
 //! these times. The microseconds within each millisecond are halved, which leaves room for 500
 //! commands.
 
+use chainring_commands::Header;
+
 /// The millisecond of the latest timestamp, and the first microsecond within it that is not yet
 /// assigned to a command.
 #[derive(Default)]
@@ -15,9 +17,16 @@ pub(in crate::resp) struct Stamps {
 }
 
 impl Stamps {
+    /// Puts the time into the header of `items` commands. The microseconds become the last three
+    /// digits of the seed, which must be zeros.
+    pub fn stamp(&mut self, header: &mut Header<'_>, micros: i64, items: usize) {
+        let (millis, first) = self.next(micros, items);
+        (header.now, header.seed) = (Some(millis), header.seed + first);
+    }
+
     /// Assigns timestamps to `items` commands. Returns the time in milliseconds since 1970, and the
     /// first command's microsecond within that millisecond.
-    pub fn next(&mut self, micros: i64, items: usize) -> (i64, u64) {
+    fn next(&mut self, micros: i64, items: usize) -> (i64, u64) {
         let millis = micros.div_euclid(1000);
         let unused = if millis == self.millis { self.unused } else { 0 };
         let first = (micros.rem_euclid(1000).unsigned_abs() / 2).max(unused).min(999);
