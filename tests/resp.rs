@@ -1,10 +1,10 @@
 //! The Redis server from outside: bytes in, bytes out.
 //!
-//! The tests run on the path that nodes take, with a chain in memory. Those that depend on how keys
-//! are handled also run on a user's own `Service`.
+//! The tests run on the path that nodes take, at the newest feature level, with a chain in memory.
+//! Those that depend on how keys are handled also run at level 1 and on a user's own `Service`.
 
-/// Makes two tests of each function, one for each [`memory::Path`].
-macro_rules! on_both_paths {
+/// Makes three tests of each function, one for each [`memory::Path`].
+macro_rules! on_all_paths {
     ($($name:ident),+ $(,)?) => {$(
         mod $name {
             use crate::resp::memory::Path;
@@ -12,6 +12,11 @@ macro_rules! on_both_paths {
             #[tokio::test]
             async fn batches() {
                 super::$name(Path::Chains(1)).await;
+            }
+
+            #[tokio::test]
+            async fn level_one() {
+                super::$name(Path::LevelOne(1)).await;
             }
 
             #[tokio::test]

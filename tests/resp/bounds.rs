@@ -7,7 +7,7 @@ use rustix::time::{ClockId, clock_gettime};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-on_both_paths!(
+on_all_paths!(
     who_is_closed_has_a_reply_to_each_command_that_was_read,
     large_replies_that_are_read_come_in_turn_and_those_that_are_not_are_closed,
     a_reply_that_will_not_fit_is_not_read_to_its_end,
@@ -155,7 +155,11 @@ async fn unfinished_commands_of_many_share_one_bound() {
 
 async fn large_replies_that_are_read_come_in_turn_and_those_that_are_not_are_closed(path: Path) {
     // Only a split command gathers its reply in the server.
-    let path = if path == Path::Operations { path } else { Path::Chains(2) };
+    let path = match path {
+        Path::Chains(_) => Path::Chains(2),
+        Path::LevelOne(_) => Path::LevelOne(2),
+        Path::Operations => path,
+    };
     let limits = Limits { memory_bytes: 128 * MIB, ..small() };
     let server = TestServer::open(with_large(path, 7), limits).await;
     let readers = (0..20).map(async |_| {
@@ -191,8 +195,13 @@ async fn a_reply_that_will_not_fit_is_not_read_to_its_end(path: Path) {
     let mut client = server.connect().await;
     let keys = [vec!["MGET"], vec!["large:0"; 100_000]].concat();
     client.send(&[frame(&keys), frame(&["PING"])].concat()).await;
-    let error = b"-ERR the reply would be too large; ask for fewer keys at once\r\n+PONG\r\n";
-    client.expect(error).await;
+    let error = match path {
+        Path::Chains(_) => chainring_commands::limits::Limits::CHAIN.size_error("reply"),
+        Path::LevelOne(_) | Path::Operations => {
+            "ERR the reply would be too large; ask for fewer keys at once".into()
+        }
+    };
+    client.expect(format!("-{error}\r\n+PONG\r\n").as_bytes()).await;
     let calls = service.state().calls;
     assert!(calls <= 8 + 2, "{calls} reads for a reply of 8 MiB at the most");
     // What is only counted is not held.

@@ -4,7 +4,7 @@ use super::memory::{Client, Memory, Path, TestServer, eventually, frame};
 use chainring::resp::Limits;
 use std::collections::BTreeMap;
 
-on_both_paths!(info_has_the_lines_that_clients_and_exporters_look_for);
+on_all_paths!(info_has_the_lines_that_clients_and_exporters_look_for);
 
 /// A bulk string that is the reply to a command.
 async fn text(client: &mut Client, words: &[&str]) -> String {

@@ -4,7 +4,7 @@ use super::memory::{Client, Memory, Path, TestServer, frame};
 use chainring::resp::{Guard, Limits, May, PasswordHash, Terms, User};
 use std::time::Duration;
 
-on_both_paths!(what_stands_around_a_refused_command);
+on_all_paths!(what_stands_around_a_refused_command);
 
 fn user(name: &str, password: &str, may: &[May]) -> User {
     let hash = PasswordHash::of(password.as_bytes()).expect("a password");

@@ -6,7 +6,7 @@ use std::sync::Once;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::io::AsyncWriteExt;
 
-on_both_paths!(random_mutated_and_truncated_frames);
+on_all_paths!(random_mutated_and_truncated_frames);
 
 /// Panics since the program began, but for those of tests of other files: those of a connection's
 /// task would go unnoticed.

@@ -1,14 +1,19 @@
 //! A cluster in memory whose failures a test chooses, a server for it, and a client.
 
-use chainring::resp::{Chains, Failure, Position, Run, ScanPage, Server, Service, Terms};
-use chainring_commands::{MemoryRows, Order, Rows, Table, describe, execute, read};
+use chainring::resp::{
+    Chains, Failure, Position, ReadSnapshot, Run, ScanPage, Server, Service, Terms,
+};
+use chainring_commands::inputs::{Clock, Inputs};
+use chainring_commands::{
+    Level, MemoryRows, Order, Rows, Table, describe, execute_with, read_with,
+};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{self, Effects, Key, Op, Outcome, Refusal, Value};
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
@@ -17,8 +22,10 @@ use tokio::task::JoinHandle;
 /// How commands reach the data.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Path {
-    /// In runs, as in a node. This many chains share one set of rows.
+    /// In runs, as in a node at the newest feature level. This many chains share one set of rows.
     Chains(u32),
+    /// The same at feature level 1, as beside a node of release 0.1.8.
+    LevelOne(u32),
     /// As single operations, as in a user's own `Service`.
     Operations,
 }
@@ -46,6 +53,10 @@ pub struct State {
     pub rows: MemoryRows,
     /// The index of the last entry.
     index: u64,
+    /// The time that the last batch has used, in microseconds since 1970.
+    micros: i64,
+    /// Large reads that a snapshot has answered.
+    pub snapshot_reads: usize,
     /// Requests begun.
     pub calls: usize,
     /// Requests in flight now, and the most that ever were.
@@ -74,8 +85,28 @@ impl State {
         self.get(b"no replica").is_none()
     }
 
+    /// Calls `batch` with the rows, and with inputs like a node's: the clock is read now, and does
+    /// not go back.
+    fn with_inputs<T>(
+        &mut self,
+        level: Level,
+        batch: impl FnOnce(Option<&Inputs>, &MemoryRows) -> T,
+    ) -> T {
+        let now = UNIX_EPOCH.elapsed().expect("it is after 1970").as_micros() as i64;
+        Inputs::isolated(level, Some(Clock::after(self.micros, now)), |inputs| {
+            let result = batch(inputs, &self.rows);
+            self.micros = inputs.and_then(|it| it.clock.used()).unwrap_or(self.micros);
+            result
+        })
+    }
+
     /// Does with a run what a chain does.
-    fn execute(&mut self, run: &Run, commit: &dyn Fn(u64, &Effects)) -> Result<Value, Failure> {
+    fn execute(
+        &mut self,
+        level: Level,
+        run: &Run,
+        commit: &dyn Fn(u64, &Effects),
+    ) -> Result<Value, Failure> {
         let text = describe(&run.bytes).expect("a run");
         let text = String::from_utf8_lossy(&text);
         self.scans += usize::from(text == "SCAN");
@@ -87,11 +118,14 @@ impl State {
             return Err(if run.reads.is_some() { Failure::Unavailable } else { Failure::Unknown });
         }
         if run.reads.is_some() {
-            return Ok(read(&run.bytes, &self.rows, 1 << 20).into());
+            let read = self.with_inputs(level, |it, rows| read_with(it, &run.bytes, rows, 1 << 20));
+            return Ok(read.into());
         }
         self.index += 1;
         let scripts: Vec<_> = run.scripts.iter().map(|script| &script[..]).collect();
-        let done = execute(&[&run.bytes], &scripts, self.index, &self.rows);
+        let (runs, index) = ([&run.bytes[..]], self.index);
+        let done =
+            self.with_inputs(level, |it, rows| execute_with(it, &runs, &scripts, index, rows));
         self.rows.apply(self.index, &done.writes);
         // Only the rows of keys matter to blocked and tracking clients.
         let rows = done.writes.into_iter().filter(|(table, ..)| *table != Table::Parts);
@@ -127,6 +161,17 @@ impl Memory {
         self.state.lock().expect("no test panics while it holds the lock")
     }
 
+    fn snapshot(&self, level: Level) -> ReadSnapshot {
+        let (memory, state) = (self.clone(), self.state());
+        let rows = state.rows.clone();
+        let read = move |run: &[u8]| {
+            let mut state = memory.state();
+            state.snapshot_reads += 1;
+            state.with_inputs(level, |it, _| read_with(it, run, &rows, usize::MAX)).into()
+        };
+        ReadSnapshot { index: state.index, read: Box::new(read) }
+    }
+
     /// Counts a request, and waits for the delay.
     async fn travel(&self, key: &Key) {
         {
@@ -149,16 +194,22 @@ impl Memory {
 
 impl Service for Memory {
     fn chains(&self) -> Option<Chains> {
-        let Path::Chains(count) = self.path else { return None };
+        let (level, count) = match self.path {
+            Path::Chains(count) => (Level::NEWEST, count),
+            Path::LevelOne(count) => (Level::ONE, count),
+            Path::Operations => return None,
+        };
+        let memory = self.clone();
+        let snapshot = Box::new(move || Some(memory.snapshot(level)));
         let (sender, mut runs) = mpsc::unbounded_channel();
-        let (chains, commit) = Chains::detached(count, sender);
+        let (chains, commit) = Chains::detached_at(level, count, sender, snapshot);
         let (memory, commit) = (self.clone(), Arc::new(commit));
         tokio::spawn(async move {
             while let Some(run) = runs.recv().await {
                 let (memory, commit) = (memory.clone(), Arc::clone(&commit));
                 tokio::spawn(async move {
                     memory.travel(&Key::from("")).await;
-                    let answers = memory.state().execute(&run, &*commit);
+                    let answers = memory.state().execute(level, &run, &*commit);
                     // The client may have gone.
                     let _ = run.reply_to.send(answers);
                 });

@@ -6,12 +6,11 @@ use chainring_model::kv::MAX_VALUE_BYTES;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-on_both_paths!(
+on_all_paths!(
     operations_on_one_key_happen_in_the_order_sent,
     a_scan_sees_what_was_sent_before_it,
     what_was_sent_before_the_client_closed_its_half_is_answered,
     a_client_that_does_not_read_is_not_read,
-    what_is_too_large_is_refused_and_nothing_is_stored,
     each_value_before_is_returned_once,
     a_scan_returns_every_key_that_is_there_throughout,
     a_shutdown_lets_operations_in_flight_answer,
@@ -128,7 +127,36 @@ async fn a_client_that_does_not_read_is_not_read(path: Path) {
     assert_eq!(service.state().calls, COMMANDS);
 }
 
-async fn what_is_too_large_is_refused_and_nothing_is_stored(path: Path) {
+#[tokio::test]
+async fn what_is_too_large_is_refused_and_nothing_is_stored() {
+    let service = Memory::default();
+    let server = TestServer::open(service.clone(), Limits::default()).await;
+    let mut client = server.connect().await;
+    let value = vec![b'x'; (64 << 20) + 1];
+    let error = b"-ERR value of 67108865 bytes is longer than the limit of 67108864 bytes \
+                  (`value-size` in [limits]); nothing was stored\r\n";
+    for start in ["SET k", "MSET a 1 k", "SET k 1 IFEQ"] {
+        let words = start.split(' ').map(str::as_bytes).chain([&value[..]]);
+        client.send(&frame(&Vec::from_iter(words))).await;
+        client.expect(error).await;
+    }
+    assert_eq!(service.state().calls, 0);
+    client.send(&frame(&[&b"GET"[..], &value[..=64 << 10]])).await;
+    client.expect(b"-ERR key of 65537 bytes is longer than the limit of 65536 bytes").await;
+    client.expect(b"; nothing was stored\r\n").await;
+    client.send(&frame(&[&b"SET"[..], b"k", &value[1..]])).await;
+    assert_eq!(client.ask("STRLEN k").await, "+OK :67108864");
+    client.send(b"*2\r\n$4\r\nECHO\r\n$400000000\r\n").await;
+    assert_eq!(client.rest().await, b"-ERR Protocol error: invalid bulk length\r\n");
+}
+
+#[tokio::test]
+async fn level_one_and_a_custom_service_refuse_more_than_the_fixed_limits() {
+    check_fixed_limits(Path::LevelOne(1)).await;
+    check_fixed_limits(Path::Operations).await;
+}
+
+async fn check_fixed_limits(path: Path) {
     let service = Memory::new(path);
     let limits = Limits { command_bytes: 4 << 20, reply_bytes: 2 << 20, ..Limits::default() };
     let server = TestServer::open(service.clone(), limits).await;
@@ -286,7 +314,7 @@ async fn no_tryagain_invites_a_library_to_repeat_a_write_that_was_carried_out(pa
     let server = TestServer::open(Memory::new(path), limits).await;
     // The commands of a run fail together.
     let (exists, writes) = match path {
-        Path::Chains(_) => ("-TRYAGAIN", ["-TRYAGAIN"; 2]),
+        Path::Chains(_) | Path::LevelOne(_) => ("-TRYAGAIN", ["-TRYAGAIN"; 2]),
         Path::Operations => (":0", [":1", "-UNKNOWN"]),
     };
     let long = [&["GET away:1"][..], &["PING"; 9], &["INCR c"]].concat();
@@ -368,7 +396,7 @@ async fn clients_of_sentinels_can_subscribe_to_their_events(path: Path) {
     client.until(b">3\r\n$9\r\nsubscribe\r\n$6\r\n+sdown\r\n:1\r\n").await;
     client.send(b"PSUBSCRIBE news.*\r\n").await;
     match path {
-        Path::Chains(_) => {
+        Path::Chains(_) | Path::LevelOne(_) => {
             client.expect(b">3\r\n$10\r\npsubscribe\r\n$6\r\nnews.*\r\n:2\r\n").await
         }
         Path::Operations => {
@@ -378,10 +406,20 @@ async fn clients_of_sentinels_can_subscribe_to_their_events(path: Path) {
 }
 
 #[tokio::test]
-async fn a_command_that_is_split_after_it_was_sent_keeps_its_place() {
-    let (service, value) = (Memory::default(), "x".repeat(MAX_VALUE_BYTES));
+async fn a_read_that_is_repeated_on_a_snapshot_keeps_its_place() {
+    assert_eq!(large_read_in_a_pipeline(Path::Chains(1)).await.state().snapshot_reads, 1);
+}
+
+#[tokio::test]
+async fn at_level_one_a_command_that_is_split_after_it_was_sent_keeps_its_place() {
+    assert_eq!(large_read_in_a_pipeline(Path::LevelOne(1)).await.state().snapshot_reads, 0);
+}
+
+async fn large_read_in_a_pipeline(path: Path) -> Memory {
+    let (service, value) = (Memory::new(path), "x".repeat(MAX_VALUE_BYTES));
     service.state().set("k", Some(value.as_bytes()));
-    let server = TestServer::open(service, Limits { operations: 4, ..Limits::default() }).await;
+    let server =
+        TestServer::open(service.clone(), Limits { operations: 4, ..Limits::default() }).await;
     let mut client = server.connect().await;
     // Only the replica finds that the reply is too large for one read.
     let get = format!("MGET{} n absent", " k".repeat(13));
@@ -391,6 +429,7 @@ async fn a_command_that_is_split_after_it_was_sent_keeps_its_place() {
         client.expect(format!("${MAX_VALUE_BYTES}\r\n{value}\r\n").as_bytes()).await;
     }
     client.expect(b"$1\r\n1\r\n$-1\r\n:2\r\n+OK\r\n*2\r\n$1\r\n1\r\n$1\r\n3\r\n").await;
+    service
 }
 
 #[tokio::test]
@@ -410,7 +449,7 @@ async fn random_pipelines_get_the_same_replies_whether_or_not_they_are_split() {
             commands += "\n";
         }
         let (operations, mut replies) = (random.usize(1..40), BTreeSet::new());
-        for path in [Path::Chains(1), Path::Chains(3), Path::Operations] {
+        for path in [Path::Chains(1), Path::Chains(3), Path::LevelOne(3), Path::Operations] {
             let limits = Limits { operations, ..Limits::default() };
             let server = TestServer::open(Memory::new(path), limits).await;
             let mut client = server.connect().await;

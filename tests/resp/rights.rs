@@ -1,6 +1,6 @@
 //! A user's rights and patterns hold for every way in which data leaves a node.
 
-use super::memory::{Client, Memory, Path, TestServer, eventually};
+use super::memory::{Client, Memory, Path, TestServer, eventually, frame};
 use chainring::resp::{Guard, May, PasswordHash, Terms, User};
 use chainring_commands::{Spec, lookup};
 use std::collections::BTreeSet;
@@ -22,7 +22,11 @@ fn users(may: &[May], keys: &str, channels: &str) -> Vec<User> {
 }
 
 async fn start(users: Vec<User>) -> (TestServer, Guard, Memory) {
-    let (guard, memory) = (Guard::of(users), Memory::default());
+    start_on(Path::Chains(1), users).await
+}
+
+async fn start_on(path: Path, users: Vec<User>) -> (TestServer, Guard, Memory) {
+    let (guard, memory) = (Guard::of(users), Memory::new(path));
     let terms = Terms { guard: guard.clone(), ..Terms::default() };
     (TestServer::open(memory.clone(), terms).await, guard, memory)
 }
@@ -33,18 +37,30 @@ async fn app(server: &TestServer) -> Client {
     client
 }
 
-/// Returns a command alone, in a transaction and in a script.
-fn three_ways(line: &str) -> [String; 3] {
-    [
-        line.into(),
-        format!("MULTI\n{line}\nEXEC"),
-        format!("EVAL 'return redis.call(unpack(ARGV))' 0 {line}"),
-    ]
+/// The ways to run the command `{}`. Feature level 1 has no functions, and so lacks the last two.
+const WAYS: [&str; 6] = [
+    "{}",
+    "MULTI\n{}\nEXEC",
+    "EVAL 'return redis.call(unpack(ARGV))' 0 {}",
+    "EVAL_RO 'return redis.call(unpack(ARGV))' 0 {}",
+    "FCALL call 0 {}",
+    "FCALL_RO read 0 {}",
+];
+
+/// Loads the functions of [`WAYS`].
+async fn load_functions(client: &mut Client) {
+    let library = "#!lua name=ways
+        local function call(_, words) return redis.call(unpack(words)) end
+        redis.register_function('call', call)
+        redis.register_function{function_name='read', callback=call, flags={'no-writes'}}";
+    client.send(&frame(&["FUNCTION", "LOAD", library])).await;
+    client.expect(b"$4\r\nways\r\n").await;
 }
 
 /// Runs each command of the table with many arguments. Returns those that show the word `hidden`,
 /// which is in the contents of the keys that are named, and in the names of a key and of channels.
-async fn leaks(users: Vec<User>) -> BTreeSet<String> {
+/// Each name comes within the way that has shown it.
+async fn leaks(path: Path, ways: &[&str], users: Vec<User>) -> BTreeSet<String> {
     const ARGUMENTS: &str =
         ",*,0,-1,K,K 0,K 0 -1,K f,K - +,K 0 9,K v GET,1 K,1 K LEFT,1 K MIN,STREAMS K 0";
     // These change the connection or the evidence. Subscriptions have their own test.
@@ -60,8 +76,11 @@ async fn leaks(users: Vec<User>) -> BTreeSet<String> {
         "subscribe",
         "psubscribe",
     ];
-    let (server, _, memory) = start(users).await;
+    let (server, _, memory) = start_on(path, users).await;
     let (mut owner, mut client) = (server.connect().await, app(&server).await);
+    if let Path::Chains(_) = path {
+        load_functions(&mut owner).await;
+    }
     owner.ask("CONFIG SET slowlog-log-slower-than 0\nSET string hidden\nRPUSH list hidden").await;
     owner.ask("CONFIG SET slowlog-log-slower-than -1\nHSET hash f hidden\nSADD set hidden").await;
     owner.ask("ZADD sorted-set 1 hidden\nXADD stream 1 f hidden\nSET hidden 1").await;
@@ -80,10 +99,10 @@ async fn leaks(users: Vec<User>) -> BTreeSet<String> {
             if spec.map_or(arguments.contains(' '), |spec| spec.resolve(&words).is_err()) {
                 continue;
             }
-            for lines in three_ways(&line) {
+            for way in ways {
                 memory.state().rows.clone_from(if arguments.is_empty() { &one_key } else { &rows });
-                if client.ask(&lines).await.contains("hidden") {
-                    leaks.insert(name.to_string());
+                if client.ask(&way.replace("{}", &line)).await.contains("hidden") {
+                    leaks.insert(way.replace("{}", name));
                 }
             }
         }
@@ -93,6 +112,16 @@ async fn leaks(users: Vec<User>) -> BTreeSet<String> {
 
 #[tokio::test]
 async fn no_command_of_the_table_shows_what_a_user_may_not_read() {
+    check_leaks(Path::Chains(1), &WAYS).await;
+}
+
+#[tokio::test]
+async fn at_level_one_no_command_shows_what_a_user_may_not_read() {
+    check_leaks(Path::LevelOne(1), &WAYS[..4]).await;
+}
+
+async fn check_leaks(path: Path, ways: &[&str]) {
+    let leaks = |users| leaks(path, ways, users);
     let control = leaks(users(ALL, "*", "*")).await;
     for name in [
         "get",
@@ -111,6 +140,9 @@ async fn no_command_of_the_table_shows_what_a_user_may_not_read() {
     ] {
         assert!(control.contains(name), "the test does not see {name} show data: {control:?}");
     }
+    for line in ways.iter().flat_map(|way| ["get", "randomkey"].map(|it| way.replace("{}", it))) {
+        assert!(control.contains(&line), "the test does not see {line} show data: {control:?}");
+    }
     assert_eq!(leaks(users(ALL, "app:*", "__key*")).await, BTreeSet::new());
     assert_eq!(leaks(users(&[May::Write], "*", "*")).await, BTreeSet::new());
 }
@@ -126,16 +158,18 @@ async fn a_user_publishes_only_on_its_channels_and_about_its_keys() {
     ] {
         let (server, ..) = start(users(ALL, keys, channels)).await;
         let (mut listener, mut client) = (server.connect().await, app(&server).await);
+        load_functions(&mut listener).await;
         listener.ask("PSUBSCRIBE *").await;
         for (name, message) in
             ["PUBLISH", "SPUBLISH"].into_iter().flat_map(|it| [(it, refused), (it, allowed)])
         {
-            for lines in three_ways(&format!("{name} {message}")) {
+            for way in WAYS.iter().filter(|way| !way.contains("_RO")) {
+                let lines = way.replace("{}", &format!("{name} {message}"));
                 let reply = client.ask(&lines).await;
                 assert_eq!(reply.contains(NO_CHANNEL), message == refused, "{lines}: {reply}");
             }
         }
-        assert_eq!(listener.ask("PUNSUBSCRIBE").await.matches("pmessage").count(), 3, "{allowed}");
+        assert_eq!(listener.ask("PUNSUBSCRIBE").await.matches("pmessage").count(), 4, "{allowed}");
     }
 }
 
