@@ -2,6 +2,7 @@
 
 use crate::args::is;
 use crate::codec::Reader;
+use crate::fact::Fact;
 use crate::run::{Header, Item, Run};
 use crate::table::lookup;
 
@@ -36,7 +37,7 @@ impl<'a> Reading<'a> {
             let Item::Command { words, may_block, .. } = item else { continue };
             let words = &all_words[words.clone()];
             let Some(Ok(spec)) = lookup(words[0]).map(|spec| spec.resolve(words)) else { continue };
-            self.has_script |= spec.is_eval() || spec.name().starts_with("fcall");
+            self.has_script |= spec.is_eval() || spec.has(Fact::CallsFunction);
             self.may_wait |= *may_block && words.iter().any(|word| is(word, "BLOCK"));
             if spec.is_read_only() {
                 self.keys.extend(spec.keys(words).map(|at| words[at]));
@@ -48,18 +49,20 @@ impl<'a> Reading<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{MemoryRows, RunWriter, execute};
+    use crate::RunWriter;
+    use crate::testing::Store;
 
     /// Executes commands as one entry. Each has a tracker, or 0.
     fn changes(commands: &[(u64, &str)]) -> Vec<Change> {
-        let mut run = RunWriter::new(&Header::default());
+        let store = Store::newest();
+        let mut run = RunWriter::new(&store.header);
         for (tracker, line) in commands.iter().copied() {
             if tracker != 0 {
                 run.tag(Tag { tracker, reply: Some(9), no_loop: true });
             }
             run.command(1, line.split('|'), false, 0);
         }
-        let done = execute(&[run.as_bytes()], &[], 1, &MemoryRows::default());
+        let done = store.effects(&[run.as_bytes()]);
         let writes = &mut done.writes.iter().map(|it| (it.0, &*it.1, it.2.as_deref()));
         Change::of_entry(writes, done.messages.last().map(Vec::as_slice))
     }

@@ -1,7 +1,7 @@
 //! A node: a replica, its gateways and perhaps a coordinator, their stores, a UDP socket and a
 //! Redis server, in one process.
 //!
-//! The actors, the UDP socket and client connections share one event-loop thread (`turns`), so a
+//! The actors, the UDP socket and client connections share one thread (`event_loop`), so a
 //! request passes from its connection to the gateway, the replica and back without waking another
 //! thread. During a long step a spare thread does the rest of that work (`takeover`). Another
 //! thread syncs the stores. The cluster file can give connections their own threads (`loops`).
@@ -35,9 +35,11 @@ mod activity;
 mod alarm;
 mod chain;
 mod descriptors;
+mod event_loop;
 mod follow;
 mod host;
 mod http;
+mod inputs;
 mod keys;
 mod level;
 mod links;
@@ -60,15 +62,15 @@ mod takeover;
 mod time;
 mod topics;
 pub mod trace;
-mod turns;
 mod watchdog;
 mod witness;
 
 use crate::config::{self, Cluster, KeysError, NodeConfig, Tuning};
-use crate::resp::{Chains, Server, ServerOptions};
+use crate::resp::{Executor, Server, ServerOptions};
 use crate::status::me;
 use activity::Activity;
 use chain::ChainProtocol;
+use chainring_commands::Level;
 use chainring_model::extension::Extension;
 use chainring_model::release::Release;
 #[cfg(feature = "mutants")]
@@ -81,9 +83,10 @@ use chainring_runtime::trace::TraceFile;
 use chainring_runtime::transport::{
     Endpoint, Key, Post, Transport, TransportConfig, TransportCounters, TransportError,
 };
+use event_loop::EventLoop;
 use futures_util::future::{BoxFuture, join};
 use host::{Host, Jobs};
-use level::Level;
+use level::NodeLevel;
 use loops::Loops;
 use members::Membership;
 use observe::{ActorObservers, ActorStatus, StatusRegistry};
@@ -110,7 +113,6 @@ use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use topics::dispatch;
-use turns::Turns;
 use watchdog::Watchdog;
 
 /// Maximum size in memory of the messages that wait for the actors. The largest entry has to fit.
@@ -380,7 +382,7 @@ impl<P: Operate> Running<P> {
         jobs: Jobs,
     ) -> Result<Self, NodeError> {
         let (cluster, tuning, node) = (&members.cluster(), &members.tuning, &members.own);
-        let level = Level::open(&node.directory(base)).map_err(StoresError::Disk)?;
+        let level = NodeLevel::open(&node.directory(base)).map_err(StoresError::Disk)?;
         let deadline = tuning.deadline(cluster);
         let configs = actors_with::<P>(cluster, node, deadline);
         let mut server_options = server_options::of(cluster, tuning, node, base, configs.len())?;
@@ -395,8 +397,8 @@ impl<P: Operate> Running<P> {
         let endpoint = Endpoint::bind(node.udp, config)?;
 
         let registry = StatusRegistry::of(&configs, &members.roster);
-        let (time, is_traced) = (time::Time::new(), trace.is_some());
-        time.enter(is_traced);
+        let (inputs, is_traced) = (inputs::InputSource::new(level), trace.is_some());
+        inputs.enter(is_traced);
         let watches = ActorObservers::of(&registry, is_traced);
         #[cfg(feature = "otlp")]
         let watches = observe::spans::WithSpans::new(watches, tuning, cluster.cluster, node.id);
@@ -433,8 +435,8 @@ impl<P: Operate> Running<P> {
         let witness = witness.start(transport_ref.post())?;
         witness.await_verdict(&mut receiver).await?;
         admit(&members, || ()).await?; // a late reply may report that this node was removed
-        let turns = driver.start(Router::new(routes, large.post()))?;
-        let turns = Turns::new(turns, receiver, Arc::clone(&activity))?;
+        let started = driver.start(Router::new(routes, large.post()))?;
+        let event_loop = EventLoop::new(started, receiver, Arc::clone(&activity))?;
         let (mut actors, notifier) = (JoinSet::new(), witness.notifier());
         actors.spawn(async { Err(witness.run_background().await) });
         actors.spawn(until_removed(Arc::clone(&members)));
@@ -447,7 +449,7 @@ impl<P: Operate> Running<P> {
             hash_tags,
             roster: Arc::clone(&members.roster),
             members: Arc::clone(&members),
-            level,
+            level: Arc::clone(&inputs.level),
             activity,
             registry,
             transport: Arc::clone(&transport),
@@ -455,16 +457,17 @@ impl<P: Operate> Running<P> {
             room,
             full: Mutex::default(),
             cut_off: Mutex::default(),
-            clocks: Clocks::new(time),
+            clocks: Clocks::new(Arc::clone(&inputs.time)),
+            inputs,
             http: http.address(),
         });
-        actors.spawn(takeover::run(jobs, turns, Watchdog::new(&context, heartbeats, journal)));
+        actors.spawn(takeover::run(jobs, event_loop, Watchdog::new(&context, heartbeats, journal)));
         beside.spawn(watch_clocks(Arc::clone(&context), clocks));
-        let chains = start_tasks(&context, upgrade, heard.calls, &mut beside, is_led);
+        let executor = start_tasks(&context, upgrade, heard.calls, &mut beside, is_led);
         actors.spawn(audit(Arc::clone(&context), &inboxes, heard.audit));
         let (server, resp, stopping) = (None, node.resp, heard.stopping);
         let loops = Loops::start(cluster.loops).map_err(NodeError::Loops)?;
-        let front = NodeService::of(Arc::clone(&context), chains);
+        let front = NodeService::of(Arc::clone(&context), executor);
         Running { actors, inboxes, context, stopping, notifier, server, loops, beside, resp, http }
             .open(front, server_options, heard.peers)
             .await
@@ -495,7 +498,7 @@ impl<P: Operate> Running<P> {
         let server = Server::bind(address, front, options).await.map_err(failed)?;
         server.answer_as_redis(context.members.tuning.answer_as_redis == Some(true));
         self.resp = server.local_addr().map_err(failed)?;
-        self.http.attach(Arc::clone(context), server.monitor(), peers);
+        self.http.attach(Arc::clone(context), server.metrics(), peers);
         self.server = Some(server.on(self.loops.handles.clone()));
         Ok(self)
     }
@@ -595,36 +598,36 @@ async fn open_stores<P: Protocol>(
     }
 }
 
-/// Starts the background tasks that need only the node's context. Returns the handle for sending
-/// batches to the chains, or `None` in a ring or under a test scheduler.
+/// Starts the background tasks that need only the node's context. Returns the executor of
+/// commands, or `None` under a test scheduler.
 fn start_tasks<P: Operate>(
     context: &Arc<Context<P>>,
     upgrade: Upgrade,
     calls: mpsc::Receiver<(Id, chainring_model::kv::Value)>,
     beside: &mut JoinSet<()>,
     is_led: bool,
-) -> Option<Chains> {
+) -> Option<Executor> {
     context.check_removals();
     beside.spawn(upgrade_stores(Arc::clone(context), upgrade));
     beside.spawn(links::watch(Arc::clone(context)));
     beside.spawn(watch_disks(Arc::clone(context)));
     // A test scheduler replays a model's single-key operations, so disable command batches and the
     // background tasks that could interfere with the schedule.
-    let chains = if is_led { None } else { P::chains(context, beside) };
-    if let Some(chains) = &chains {
-        chains.connect(Arc::clone(context) as _, calls, beside);
+    let executor = if is_led { None } else { P::executor(context, beside) };
+    if let Some(executor) = &executor {
+        executor.connect(Arc::clone(context) as _, calls, beside);
     }
     if !is_led {
         beside.spawn(watch_contact(Arc::clone(context)));
         beside.spawn(watch_coordinators(Arc::clone(context)));
     }
     beside.spawn(P::run_background(Arc::clone(context)));
-    chains
+    executor
 }
 
 /// Raises the stores' format once no node may go back to a release that lacks it.
 async fn upgrade_stores<P: Operate>(context: Arc<Context<P>>, upgrade: Upgrade) {
-    context.level.reached(level::STORE_FORMAT).await;
+    context.level.reached(Level::packs_rows).await;
     upgrade.request();
 }
 
@@ -641,7 +644,7 @@ fn audit<P: Operate>(
     async move {
         let (node, link) = (context.node.id, link.ok_or(NodeError::EndedEarly)?);
         let audit = async {
-            context.level.reached(level::AUDIT).await;
+            context.level.reached(Level::has_audits).await;
             P::audit(Arc::clone(&context), link).await
         };
         Err(tokio::select! {

@@ -10,7 +10,7 @@
 //!    rights. Without any [`User`], every client may do everything.
 //! 3. The entry's handler in `commands` returns a reply, or an *item*: the command, encoded for the
 //!    cluster.
-//! 4. `connection` queues the items, and sends several at once, as a *run*, to [`Chains`].
+//! 4. `connection` queues the items, and sends several at once, as a *run*, to the `executor`.
 //! 5. The run joins the runs of other connections in a batch, and [`chainring_commands`] executes
 //!    it. That crate alone defines what commands on data mean.
 //!
@@ -21,7 +21,7 @@
 //! two exceptions:
 //!
 //! - `MGET`, `MSET`, `DEL`, `UNLINK` and `EXISTS` are split by keys if they span chains or keys of
-//!   a ring. At feature level 1 they are also split if they are too large for one batch.
+//!   a ring, or, at feature level 1, are too large for one batch.
 //! - `SCAN`, `KEYS`, `FLUSHALL` and `FLUSHDB` work a page at a time, and `DBSIZE` sums the key
 //!   counts of several chains or of the pages of a ring. These commands wait for the connection's
 //!   earlier commands, and block its later commands.
@@ -66,14 +66,16 @@
 //! other writers fails with `TRYAGAIN` after [`Limits::exchange_tries`] or
 //! [`Limits::exchange_time`].
 
+mod backend;
 mod budget;
-mod chains;
 mod client;
 mod command;
 mod commands;
 mod compat;
 mod connection;
 mod cursor;
+mod events;
+mod executor;
 mod guard;
 mod info_cache;
 mod item;
@@ -81,12 +83,15 @@ mod keyspace;
 mod large;
 mod left_out;
 mod manual;
-mod monitor;
+mod metrics;
+mod mode;
 mod monitors;
 mod password;
+mod peers;
 mod pushes;
 mod rare;
 mod ring;
+mod secrets;
 mod server;
 mod service;
 mod settings;
@@ -96,21 +101,24 @@ mod split;
 mod stats;
 mod syntax;
 mod tls;
+mod topic;
 mod tracking;
 mod users;
 mod window;
 mod wire;
 mod words;
 
-pub use chains::Chains;
-pub(crate) use chains::{Backend, BackupSnapshot, Events, Network, ReadSnapshot};
+pub(crate) use backend::{Backend, BackupSnapshot, Registers, Stored};
 #[doc(hidden)]
-pub use chains::{Failure, Run};
+pub use backend::{Failure, ReadSnapshot, Run};
+pub(crate) use events::Events;
+pub use executor::Executor as Chains;
+pub(crate) use executor::Executor;
 pub use guard::Authenticator;
 pub use manual::commands_md;
-pub(crate) use monitor::Monitor;
+pub(crate) use metrics::ServerMetrics;
 pub use password::PasswordHash;
-pub(crate) use ring::{Registers, Stored};
+pub(crate) use peers::calls::Network;
 pub use server::Server;
 pub use shared::{Limits, ServerOptions};
 pub(crate) use stats::{Histogram, Latencies};

@@ -38,12 +38,14 @@ use self::running::Running;
 use self::runs::Runs;
 use self::switch::Switch;
 use self::timing::Timing;
+use super::backend::RunResult;
 use super::budget::{BULK, Grant, ReadWindow};
-use super::chains::{Chains, RunResult};
 use super::client::{Client, Registration};
 use super::command::{Action, Call, Command, Exclusive, NO_AUTH, Table};
+use super::executor::Executor;
 use super::item::UNAVAILABLE;
 use super::large::LARGE_BYTES;
+use super::mode::Mode;
 use super::service::DynService;
 use super::settings::{Replies, Settings};
 use super::shared::Shared;
@@ -64,10 +66,10 @@ pub(super) enum Finished {
     /// A single-key operation has completed. Holds its queue's index, its reply, and the number of
     /// bytes read.
     Operation(usize, Reply, usize),
-    /// A group of commands has completed. Holds the chain's index, the result, and the time it was
+    /// A group of commands has completed. Holds its queue's index, the result, and the time it was
     /// sent.
     Run(usize, RunResult, Instant),
-    /// Memory was reserved for the large replies to the next request to this chain. Holds `None` if
+    /// Memory was reserved for the large replies to the next request of this queue. Holds `None` if
     /// the cluster stalled instead.
     Room(usize, Option<Share>),
     /// The blocking command should be retried, or has timed out.
@@ -190,10 +192,10 @@ impl Connection {
         client: Registration,
     ) -> Self {
         shared.guard.log_in_default(&client);
-        let table = match shared.executor() {
-            Some(chains) if chains.is_ring() => &*commands::OF_RING,
-            Some(_) => &*commands::OF_CHAINS,
-            None => &*compat::TABLE,
+        let table = match shared.mode {
+            Mode::Chains(_) => &*commands::OF_CHAINS,
+            Mode::Ring(_) => &*commands::OF_RING,
+            Mode::Service => &*compat::TABLE,
         };
         Connection {
             service,
@@ -370,7 +372,7 @@ impl Connection {
             // A page holds a whole value, however little memory clients have.
             large = self.held + self.out.capacity();
             bytes -= large;
-        } else if bytes.max(reply) > LARGE_BYTES && self.shared.command_limits().is_some() {
+        } else if bytes.max(reply) > LARGE_BYTES && self.shared.takes_large_commands() {
             let (queued, transaction) = (self.runs.bytes, self.settings.transaction.bytes);
             let parts = [
                 (self.reader.partial(), self.reader.capacity()),
@@ -439,10 +441,10 @@ impl Connection {
                     self.held += weight;
                 }
             }
-            Finished::Run(chain, result, began) => self.take_run(chain, result, began),
-            Finished::Room(chain, room) => {
-                if !self.runs.give_room(chain, room) {
-                    self.refuse_unsent(chain);
+            Finished::Run(queue, result, began) => self.take_run(queue, result, began),
+            Finished::Room(queue, room) => {
+                if !self.runs.give_room(queue, room) {
+                    self.refuse_unsent(queue);
                 }
             }
             Finished::Woken => {
@@ -454,8 +456,8 @@ impl Connection {
             Finished::Switched(switches, gone) => self.publish_switches(&switches, gone),
             Finished::Permit(permit) => self.take_permit(permit),
             Finished::Intake(grant, asked) => self.take_intake(grant, asked),
-            Finished::Operation(chain, reply, fetched) => {
-                self.take_operation(chain, reply, fetched)
+            Finished::Operation(queue, reply, fetched) => {
+                self.take_operation(queue, reply, fetched)
             }
         }
     }
@@ -662,7 +664,8 @@ impl Connection {
             self.settings.replies = Replies::On;
         }
         if let Some(tracking) = &mut self.settings.tracking {
-            tracking.begin(words[0], self.settings.transaction.steps.is_some());
+            let keeps_caching = self.table.find(words[0]).is_some_and(|it| it.keeps_caching);
+            tracking.begin(keeps_caching, self.settings.transaction.steps.is_some());
         }
         let mut call = Call {
             command: &Command::NEW,
@@ -689,8 +692,8 @@ impl Connection {
         match done {
             Ok(Action::AfterDelivery { change, subscribes, is_optional }) => {
                 let may_start = subscribes && !self.is_delivered && self.runs.is_empty();
-                let chains = self.shared.chains.as_ref().filter(|_| may_start);
-                let start = chains.and_then(Chains::start_subscription);
+                let executor = self.shared.mode.chains().filter(|_| may_start);
+                let start = executor.and_then(Executor::start_subscription);
                 if self.is_delivered || start.is_some() {
                     let (Ok(reply) | Err(reply)) = change(&mut call, start.as_ref());
                     if let Reply::Pushes(_) = reply {

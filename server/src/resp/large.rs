@@ -5,8 +5,9 @@
 //! [`Grant`](super::budget::Grant), and a command with a large reply waits for its turn. Its first
 //! attempt has found that out, and has changed nothing.
 
+use super::backend::{Failure, RunResult};
 use super::budget::Budget;
-use super::chains::{Chains, Failure, Request, RunResult};
+use super::executor::{Executor, Request};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use std::future::pending;
@@ -69,7 +70,7 @@ impl Large {
     pub async fn run(
         &self,
         ordinary: &Budget,
-        chains: &Chains,
+        executor: &Executor,
         request: Request,
         began: std::time::Instant,
         timeouts: Timeouts,
@@ -84,7 +85,7 @@ impl Large {
         }
         tokio::select! {
             biased;
-            result = chains.run_large(request, turn) => result,
+            result = executor.run_large(request, turn) => result,
             () = timeouts.result => Err(Failure::Unknown),
         }
     }

@@ -1,7 +1,9 @@
 //! Key lookup, listing and expiry on a ring, where each key is a separate replicated register and a
 //! command uses only one key.
 
-use super::chains::{Chains, RunOptions, encoded};
+use super::backend::{Stored, encoded};
+use super::executor::{Executor, RunOptions};
+use super::mode::Mode;
 use super::service::DynService;
 use super::{Position, ScanPage};
 use chainring_commands::limits::DATABASES;
@@ -9,7 +11,6 @@ use chainring_commands::register::{self, SEVERAL_KEYS};
 use chainring_commands::{Answer, Answers, Reply};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Op, Outcome, Refusal};
-use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 
 /// Maximum number of a page's keys that are read concurrently.
@@ -18,37 +19,20 @@ const CONCURRENCY: usize = 64;
 /// Page size for counting keys.
 const PAGE: usize = 1000;
 
-/// The interface that a ring's node provides in addition to [`Backend`](super::Backend).
-pub(crate) trait Registers: Send + Sync {
-    /// Lists keys like [`Service::scan`](super::Service::scan), with their expiry times.
-    fn list(&self, from: Position, limit: usize) -> BoxFuture<'_, Option<Stored>>;
-}
-
-/// One page of a ring's keys, across all databases.
-pub(crate) struct Stored {
-    /// Each key, with the earliest expiry time that a replica reported.
-    pub keys: Vec<(Key, Option<i64>)>,
-    pub next: Option<Position>,
-}
-
 /// Returns the storage key of the single key that a command uses on a ring, or an error if it uses
 /// several. Returns `None` if the command has no keys or the cluster uses chains.
 pub(super) fn register<'a>(
-    chains: &Chains,
+    mode: &Mode,
     mut keys: impl Iterator<Item = (u8, &'a [u8])>,
 ) -> Result<Option<Key>, Reply> {
-    let Some(first) = keys.next().filter(|_| chains.is_ring()) else { return Ok(None) };
+    let Some(first) = keys.next().filter(|_| mode.is_ring()) else { return Ok(None) };
     if keys.any(|other| other != first) {
         return Err(Reply::error(SEVERAL_KEYS));
     }
     Ok(Some(Key::from(&*register::key(first.0, first.1))))
 }
 
-impl Chains {
-    pub(super) fn is_ring(&self) -> bool {
-        self.node().registers().is_some()
-    }
-
+impl Executor {
     /// Deletes a key on a ring if it has expired. Returns whether the key still exists, or `None`
     /// if the request failed.
     pub(crate) async fn expire(&self, db: u8, name: &[u8]) -> Option<bool> {
@@ -62,7 +46,7 @@ impl Chains {
 
 /// Lists a page of a database's keys. An expired key is deleted and omitted.
 pub(super) async fn page(
-    (service, ring): (&dyn DynService, &Chains),
+    (service, ring): (&dyn DynService, &Executor),
     db: u8,
     from: Position,
     limit: usize,
@@ -88,7 +72,7 @@ pub(super) async fn page(
 
 /// Scans all keys. Returns, for each database, the number of keys (including expired keys) and the
 /// number of keys with a TTL.
-pub(super) async fn counts(ring: &Chains) -> Option<[[u64; 2]; DATABASES as usize]> {
+pub(super) async fn counts(ring: &Executor) -> Option<[[u64; 2]; DATABASES as usize]> {
     let (mut counts, mut from) = ([[0; 2]; DATABASES as usize], Some(Position::default()));
     while let Some(position) = from {
         let page = ring.node().registers()?.list(position, PAGE).await?;

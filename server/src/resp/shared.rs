@@ -1,12 +1,13 @@
 //! A server's limits and options, and the state that its connections share.
 
 use super::budget::Budget;
-use super::chains::Chains;
 use super::client::Clients;
 use super::cursor::Cursors;
+use super::executor::Executor;
 use super::guard::Authenticator;
 use super::info_cache::InfoCache;
 use super::large::Large;
+use super::mode::Mode;
 use super::monitors::Monitors;
 use super::stats::Stats;
 use super::tls::Tls;
@@ -58,10 +59,10 @@ pub struct Limits {
     /// Maximum number of `SCAN` cursors that the server remembers.
     pub cursors: usize,
     /// Maximum attempts of a `SET … GET` that conflicts with other writers, for a service without
-    /// [`Chains`].
+    /// [`Chains`](super::Chains).
     pub exchange_tries: usize,
     /// Maximum time for retrying a `SET … GET` that conflicts with other writers, for a service
-    /// without [`Chains`].
+    /// without [`Chains`](super::Chains).
     pub exchange_time: Duration,
     /// How long a shutdown waits for operations in flight and for clients to read their replies.
     pub drain_time: Duration,
@@ -88,10 +89,7 @@ impl From<Limits> for ServerOptions {
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) limits: Limits,
-    /// The result of [`Service::chains`](super::Service::chains), unless it is a ring.
-    pub(super) chains: Option<Chains>,
-    /// The result of [`Service::chains`](super::Service::chains), if it is a ring.
-    pub(super) ring: Option<Chains>,
+    pub(super) mode: Mode,
     pub(super) started: Instant,
     /// Total number of connections accepted since startup.
     pub(super) connections: AtomicU64,
@@ -153,7 +151,7 @@ impl Limits {
 impl Shared {
     pub(super) fn new(
         ServerOptions { mut limits, guard, tls }: ServerOptions,
-        chains: Option<Chains>,
+        executor: Option<Executor>,
     ) -> Self {
         // A limit of zero would prevent all progress.
         limits.operations = limits.operations.max(1);
@@ -163,9 +161,8 @@ impl Shared {
         limits.scan_page = limits.scan_page.max(1);
         limits.connections = limits.connections.clamp(1, Semaphore::MAX_PERMITS);
         Shared {
-            large: Large::new(chains.as_ref().map_or(0, |it| it.node().limits().0.command_bytes)),
-            ring: chains.clone().filter(Chains::is_ring),
-            chains: chains.filter(|chains| !chains.is_ring()),
+            large: Large::new(executor.as_ref().map_or(0, |it| it.node().limits().command_bytes)),
+            mode: Mode::of(executor),
             started: Instant::now(),
             connections: AtomicU64::new(0),
             rejected: AtomicU64::new(0),
@@ -187,14 +184,14 @@ impl Shared {
         }
     }
 
-    /// Returns the chains or the ring, whichever executes this server's commands.
-    pub(super) fn executor(&self) -> Option<&Chains> {
-        self.chains.as_ref().or(self.ring.as_ref())
+    /// Returns whether this is a node whose feature level allows large commands and replies.
+    pub(super) fn takes_large_commands(&self) -> bool {
+        self.mode.executor().is_some_and(|it| it.level().carries_limits())
     }
 
-    /// Returns the node's limits on commands, once they are in use.
+    /// Returns the limits of the table `[limits]`, if they apply.
     pub(super) fn command_limits(&self) -> Option<&chainring_commands::limits::Limits> {
-        self.executor()?.limits()
+        self.mode.executor().filter(|it| it.level().carries_limits()).map(Executor::limits)
     }
 
     /// Returns the parser's limits for the request of a client that has logged in.
@@ -215,7 +212,10 @@ impl Shared {
 
     /// Returns the number of databases.
     pub(super) fn databases(&self) -> u8 {
-        if self.executor().is_some() { chainring_commands::limits::DATABASES } else { 1 }
+        match self.mode {
+            Mode::Chains(_) | Mode::Ring(_) => chainring_commands::limits::DATABASES,
+            Mode::Service => 1,
+        }
     }
 
     pub(super) fn connected(&self) -> usize {
@@ -223,7 +223,7 @@ impl Shared {
     }
 
     pub(super) fn cursors(&self) -> MutexGuard<'_, Cursors> {
-        let cursors = self.executor().map_or(&self.cursors, Chains::cursors);
+        let cursors = self.mode.executor().map_or(&self.cursors, Executor::cursors);
         // After a panic under the lock, at worst one cursor is lost.
         let mut cursors = lock(cursors);
         cursors.capacity = self.limits.cursors;

@@ -1,16 +1,17 @@
 //! Splits `MGET`, `MSET`, `DEL` and `EXISTS` into one command per key. This is needed on a ring,
 //! and when the keys span several chains or, at feature level 1, are too many for one batch.
 
+pub(super) mod compat;
 mod tally;
 
 pub(super) use tally::Tally;
 
-use super::chains::Chains;
 use super::item::Item;
+use super::mode::Mode;
 use super::ring;
 use super::service::DynService;
 use super::words::check_length;
-use chainring_commands::Reply;
+use chainring_commands::{Fact, Reply, Spec};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Value};
 use std::collections::HashSet;
@@ -38,15 +39,15 @@ pub(super) struct Split {
 }
 
 impl Kind {
-    /// Returns the kind for a lowercase command name, or `None` if the command cannot be split.
-    pub(super) fn of(name: &str) -> Option<Kind> {
-        match name {
-            "mget" => Some(Kind::Get),
-            "exists" => Some(Kind::Exists),
-            "mset" => Some(Kind::Set),
-            "del" | "unlink" => Some(Kind::Delete),
-            _ => None,
-        }
+    /// Returns the kind of a command, or `None` if it cannot be split.
+    pub(super) fn of(spec: &Spec) -> Option<Kind> {
+        let kinds = [
+            (Fact::GetsEach, Kind::Get),
+            (Fact::CountsEach, Kind::Exists),
+            (Fact::SetsEach, Kind::Set),
+            (Fact::DeletesEach, Kind::Delete),
+        ];
+        kinds.into_iter().find_map(|(fact, kind)| spec.has(fact).then_some(kind))
     }
 
     pub(super) fn is_read(self) -> bool {
@@ -55,8 +56,16 @@ impl Kind {
 }
 
 impl Split {
-    pub(super) fn new(chains: &Chains, kind: Kind, db: u8, reads: Reads, parts: Vec<Part>) -> Self {
-        let (chains, reads) = (chains.clone(), kind.is_read().then_some(reads));
+    /// Returns `None` for a custom `Service`, whose commands make their own parts.
+    pub(super) fn new(
+        mode: &Mode,
+        kind: Kind,
+        db: u8,
+        reads: Reads,
+        parts: Vec<Part>,
+    ) -> Option<Self> {
+        let (executor, mode) = (mode.executor()?.clone(), mode.clone());
+        let reads = kind.is_read().then_some(reads);
         let name: &[u8] = match kind {
             Kind::Get => b"MGET", // unlike GET, it takes a key of any type
             Kind::Exists => b"EXISTS",
@@ -64,15 +73,15 @@ impl Split {
             Kind::Delete => b"DEL",
         };
         let item = move |(key, value): Part| {
-            let (node, words) = (chains.node(), [name, &key].into_iter().chain(value.as_deref()));
+            let (node, words) = (executor.node(), [name, &key].into_iter().chain(value.as_deref()));
             let item = Item::new(node.place(&key), reads, |run| run.command(db, words, false, 0));
             // On a ring, every command transfers the stored value between nodes.
-            let moves_value = kind == Kind::Get || chains.is_ring();
+            let moves_value = kind == Kind::Get || mode.is_ring();
             let stored = if moves_value { node.size_hint(&key) } else { 0 };
-            let key = ring::register(&chains, once((db, &key[..]))).unwrap_or_default();
+            let key = ring::register(&mode, once((db, &key[..]))).unwrap_or_default();
             Item { key, stored, ..item }
         };
-        Split { kind, parts, item: Box::new(item) }
+        Some(Split { kind, parts, item: Box::new(item) })
     }
 }
 

@@ -1,7 +1,7 @@
 //! The chain's implementation of [`Operate`].
 
 mod audit;
-mod chains;
+mod backend;
 mod digests;
 mod handover;
 mod leave;
@@ -14,7 +14,7 @@ use crate::node::chain::ChainProtocol;
 use crate::node::operate::{AuditLink, Context, Operate};
 use crate::node::protocol::Role;
 use crate::node::shaper::Heartbeats;
-use crate::resp::{Chains, Lines, MembershipRequest};
+use crate::resp::{Executor, Lines, MembershipRequest};
 use crate::status::NodeHealth;
 use chainring_model::chain::Msg;
 use stateright::actor::Id;
@@ -23,8 +23,8 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 
 impl Operate for ChainProtocol {
-    fn chains(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Chains> {
-        Some(chains::start(node, tasks))
+    fn executor(node: &Arc<Context<Self>>, tasks: &mut JoinSet<()>) -> Option<Executor> {
+        Some(backend::start(node, tasks))
     }
 
     fn gone(node: &Context<Self>) -> BTreeSet<Id> {

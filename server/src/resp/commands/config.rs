@@ -1,8 +1,10 @@
 //! `CONFIG`: reads and changes the few supported settings.
 
-use crate::resp::chains::{Chains, MemoryLimit, encoded};
+use crate::resp::backend::encoded;
 use crate::resp::command::{ADMIN, Action, Call, Command, CommandResult, HELP, LOCAL};
+use crate::resp::executor::{Executor, MemoryLimit};
 use crate::resp::item::{Item, content};
+use crate::resp::secrets::Secrets;
 use crate::resp::shared::Shared;
 use crate::resp::stats::SlowLog;
 use crate::resp::syntax::{Argument, Kind};
@@ -19,6 +21,7 @@ const ROW: Command = Command { flags: LOCAL, group: "server", since: "2.0.0", ..
 pub(super) const CONFIG: Command = Command {
     name: "CONFIG",
     arity: -2,
+    secrets: Secrets::Settings,
     summary: "Settings.",
     differs: Some((
         "CONFIG",
@@ -145,7 +148,7 @@ impl Parameter {
                 name.map(|(name, _)| name.to_string()).unwrap_or_default()
             }
             Parameter::MaxMemory => {
-                shared.chains.as_ref().map_or(0, |chains| chains.memory().get()).to_string()
+                shared.mode.chains().map_or(0, |executor| executor.memory().get()).to_string()
             }
             Parameter::MaxMemoryPolicy => "noeviction".to_string(),
             Parameter::Timeout => "0".to_string(),
@@ -170,14 +173,18 @@ fn get(call: &mut Call<'_>) -> CommandResult {
     };
     let mut pairs: Vec<_> = matching.map(pair).collect();
     let is_asked = patterns.iter().any(|pattern| pattern.matches(NOTIFY.as_bytes()));
-    let Some(chains) =
-        call.shared.chains.clone().filter(|_| is_asked && !call.settings.transaction.is_running)
+    let Some(executor) = call
+        .shared
+        .mode
+        .chains()
+        .cloned()
+        .filter(|_| is_asked && !call.settings.transaction.is_running)
     else {
         return Ok(Action::Reply(Reply::Map(pairs)));
     };
     Action::exclusive(|_, _| async move {
         // The timeout lets the other settings be returned while the chain is down.
-        let flags = tokio::time::timeout(NOTIFY_TIME, notifications(&chains)).await;
+        let flags = tokio::time::timeout(NOTIFY_TIME, notifications(&executor)).await;
         pairs.extend(flags.ok().flatten().map(|flags| (Reply::text(NOTIFY), flags)));
         Reply::Map(pairs)
     })
@@ -188,9 +195,9 @@ fn get(call: &mut Call<'_>) -> CommandResult {
 const NOTIFY: &str = "notify-keyspace-events";
 const NOTIFY_TIME: Duration = Duration::from_secs(1);
 
-async fn notifications(chains: &Chains) -> Option<Reply> {
+async fn notifications(executor: &Executor) -> Option<Reply> {
     let item = encoded(|run| run.notifications(None));
-    let answers = chains.ask(0, Some(Reads::Any), &item).await.ok()?;
+    let answers = executor.ask(0, Some(Reads::Any), &item).await.ok()?;
     let Answer::Reply(reply) = Answers::new(&answers).next()? else { return None };
     Some(Reply::bulk(content(reply)?))
 }
@@ -204,11 +211,11 @@ fn set(call: &mut Call<'_>) -> CommandResult {
     if let [[name, flags]] = settings
         && name.eq_ignore_ascii_case(NOTIFY.as_bytes())
         && flags.len() <= u8::MAX.into()
-        && let Some(chains) = &call.shared.chains
+        && let Some(executor) = call.shared.mode.chains()
     {
         call.needs(Rights::ADMIN)?;
         let item = Item::new(0, None, |run| run.notifications(Some(flags)));
-        return match chains.node().count() {
+        return match executor.node().count() {
             1 => Ok(Action::Run(item.into())),
             _ => super::function::change_everywhere(call, item.bytes),
         };
@@ -231,7 +238,7 @@ fn set(call: &mut Call<'_>) -> CommandResult {
                 None => "argument must be one of tail, any, eventual",
             },
             Parameter::MaxMemory if memory.is_some() => "duplicate parameter",
-            Parameter::MaxMemory if call.shared.chains.is_some() => {
+            Parameter::MaxMemory if call.shared.mode.is_chains() => {
                 call.needs(Rights::ADMIN)?;
                 match MemoryLimit::parse(value) {
                     Ok(bytes) => {
@@ -269,7 +276,7 @@ fn set(call: &mut Call<'_>) -> CommandResult {
     slower_than.inspect(|micros| slow_log.slower_than.store(*micros, Relaxed));
     length.inspect(|max| slow_log.set_max_len(*max));
     if let Some(bytes) = memory {
-        call.chains()?.memory().set(bytes);
+        call.executor()?.memory().set(bytes);
     }
     call.settings.reads = reads;
     Ok(Action::Reply(Reply::OK))

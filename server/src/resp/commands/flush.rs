@@ -7,9 +7,11 @@
 //! its connection closes. If a delete fails, the flush stops after that page and reports how many
 //! keys were deleted. A chain deletes a whole page in one log entry.
 
-use crate::resp::chains::{Chains, Failure};
+use crate::resp::backend::Failure;
 use crate::resp::command::{Action, Call, Command, CommandResult, Flags};
+use crate::resp::executor::Executor;
 use crate::resp::item::UNAVAILABLE;
+use crate::resp::mode::Mode;
 use crate::resp::service::DynService;
 use crate::resp::syntax::{Argument, Kind};
 use crate::resp::users::Rights;
@@ -34,7 +36,7 @@ pub(super) const FLUSHALL: Command = Command {
          limits of one command",
     )),
     arguments: &[FLUSH_MODE],
-    run: start,
+    run: |call| start(call, None),
     ..Command::NEW
 };
 
@@ -45,7 +47,7 @@ pub(super) const FLUSHDB: Command = Command {
     group: "server",
     summary: "The same as FLUSHALL, for the current database.",
     arguments: &[FLUSH_MODE],
-    run: start,
+    run: |call| start(call, Some(call.settings.db)),
     ..Command::NEW
 };
 
@@ -77,28 +79,26 @@ pub(super) fn is_flush_mode(words: &Words<'_>) -> bool {
     words.len() <= 1 && words.iter().all(|how| is_known(how))
 }
 
-fn start(call: &mut Call<'_>) -> CommandResult {
+/// Flushes database `db`, or all databases if `None`.
+fn start(call: &Call<'_>, db: Option<u8>) -> CommandResult {
     if !is_flush_mode(&call.words[1..]) {
         return Err(SYNTAX);
     }
-    let db = (call.command.name == FLUSHDB.name).then_some(call.settings.db);
     Action::exclusive(move |service, shared| async move {
-        match &shared.chains {
-            Some(chains) => flush_chains(chains, db).await,
-            None => {
-                let db = db.filter(|_| shared.ring.is_some());
-                flush(&*service, db, shared.limits.scan_page).await
-            }
+        match &shared.mode {
+            Mode::Chains(executor) => flush_chains(executor, db).await,
+            Mode::Ring(_) => flush(&*service, db, shared.limits.scan_page).await,
+            Mode::Service => flush(&*service, None, shared.limits.scan_page).await,
         }
     })
 }
 
 /// Deletes the keys of database `db`, or of all databases if `None`, one batch at a time.
-async fn flush_chains(chains: &Chains, db: Option<u8>) -> Reply {
+async fn flush_chains(executor: &Executor, db: Option<u8>) -> Reply {
     let mut from = Position::default();
     loop {
         let is_first = from == Position::default();
-        match keyspace::flush(chains, db, from).await {
+        match keyspace::flush(executor, db, from).await {
             Ok(Some(next)) => from = next,
             Ok(None) => return Reply::OK,
             Err(Failure::Unavailable) if is_first => return UNAVAILABLE,

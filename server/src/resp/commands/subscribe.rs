@@ -12,12 +12,14 @@
 //! accepted even if a chain is down. If it may then miss messages, its connection is closed once a
 //! new one would miss none.
 
-use crate::resp::chains::{Chains, Start, Topic};
 use crate::resp::command::{
-    ALL_KEYS, Action, Call, Change, Channels, Command, CommandResult, Flags,
+    ALL_KEYS, Action, Call, Change, Channels, Command, CommandResult, Flags, InMulti,
 };
+use crate::resp::events::Start;
+use crate::resp::executor::Executor;
 use crate::resp::left_out;
 use crate::resp::syntax::{Argument, Kind};
+use crate::resp::topic::Topic;
 use crate::resp::users::Rights;
 use crate::resp::words::pattern;
 use chainring_commands::Reply;
@@ -34,6 +36,7 @@ pub(super) const SUBSCRIBE: Command = Command {
     channels: Channels::From(1),
     group: "pubsub",
     since: "2.0.0",
+    in_multi: InMulti::Refused,
     summary: "Subscribes to channels. While the connection stays open, it gets every message \
         once, in the order of the log.",
     differs: Some((
@@ -61,6 +64,7 @@ pub(super) const SSUBSCRIBE: Command = Command {
     name: "SSUBSCRIBE",
     keys: ALL_KEYS,
     since: "7.0.0",
+    needs_chain: true,
     summary: "Like SUBSCRIBE, for the messages of SPUBLISH.",
     differs: None,
     run: |call| start(call, Topic::Shard, |call, from| subscribe(call, Topic::Shard, from)),
@@ -71,6 +75,7 @@ pub(super) const UNSUBSCRIBE: Command = Command {
     name: "UNSUBSCRIBE",
     channels: Channels::None,
     arity: -1,
+    in_multi: InMulti::Queued,
     summary: "Unsubscribes from the given channels, or from all.",
     differs: None,
     arguments: &[CHANNEL.optional().many()],
@@ -86,6 +91,7 @@ pub(super) const PUNSUBSCRIBE: Command = Command {
     ..UNSUBSCRIBE
 };
 
+/// A ring accepts it too, since libraries send it to clean up any connection.
 pub(super) const SUNSUBSCRIBE: Command = Command {
     name: "SUNSUBSCRIBE",
     keys: ALL_KEYS,
@@ -140,7 +146,7 @@ fn may_be_sentinel_client(call: &Call<'_>, topic: Topic, new: &[&[u8]]) -> bool 
     let has_only_events = |topic| {
         call.settings.subscriptions.names(topic).iter().all(|name| is_of_sentinels(name, topic))
     };
-    call.shared.chains.as_ref().is_some_and(|chains| chains.node().count() > 1)
+    call.shared.mode.chains().is_some_and(|executor| executor.node().count() > 1)
         && new.len() + count(call, topic) <= MAX_EVENTS
         && new.iter().all(|name| is_of_sentinels(name, topic))
         && Topic::ALL.into_iter().all(has_only_events)
@@ -174,7 +180,7 @@ fn stop(call: &mut Call<'_>, change: Change) -> CommandResult {
 /// Returns whether the command subscribes to messages from the replicated log. Sentinel event
 /// channels do not count, because Sentinel clients must not wait for a chain that is failing over.
 fn starts_messages(call: &Call<'_>, topic: Topic) -> bool {
-    let node = call.shared.chains.as_ref().filter(|it| !it.has_old_chain()).map(|it| it.node());
+    let node = call.shared.mode.chains().filter(|it| !it.has_old_chain()).map(|it| it.node());
     let Some(member) = node.and_then(|node| node.member(node.own_chain())) else { return false };
     member.has_lease
         || node.is_some_and(|node| node.count() > 1)
@@ -197,13 +203,13 @@ fn subscribe(call: &mut Call<'_>, topic: Topic, from: Option<&Start>) -> Result<
     patterns.iter().try_for_each(|text| pattern(text).map(drop))?;
     if may_be_sentinel_client(call, topic, names) {
         if can_get_messages(call, topic) {
-            listen_or_close_later(call, call.chains()?);
+            listen_or_close_later(call, call.executor()?);
         }
     } else if let Err(refusal) = listen(call) {
         let has = &call.settings.subscriptions;
         if names.len() + count(call, topic) > MAX_EVENTS {
             let text = format!("ERR a connection can have at most {MAX_EVENTS} subscriptions");
-            return Err(if call.shared.chains.is_some() {
+            return Err(if call.shared.mode.is_chains() {
                 refusal
             } else {
                 Reply::Error(text.into())
@@ -230,33 +236,33 @@ fn subscribe(call: &mut Call<'_>, topic: Topic, from: Option<&Start>) -> Result<
 
 /// Registers the connection to receive published messages, unless it is already registered.
 fn listen(call: &mut Call<'_>) -> Result<(), Reply> {
-    let chains = call.shared.chains.as_ref();
-    let chains = chains.ok_or_else(|| left_out::needs_chain(call.command.name))?;
-    if chains.has_old_chain() {
+    let executor = call.shared.mode.chains();
+    let executor = executor.ok_or_else(|| left_out::needs_chain(call.command.name))?;
+    if executor.has_old_chain() {
         return Err(OLD_CHAIN);
     }
     call.needs(Rights::READ)?;
-    listen_as_member(call, chains)
+    listen_as_member(call, executor)
 }
 
-fn listen_as_member(call: &mut Call<'_>, chains: &Chains) -> Result<(), Reply> {
-    chains.node().member(chains.node().own_chain()).ok_or(NO_MEMBER)?;
+fn listen_as_member(call: &mut Call<'_>, executor: &Executor) -> Result<(), Reply> {
+    executor.node().member(executor.node().own_chain()).ok_or(NO_MEMBER)?;
     if call.settings.subscriptions.listener().is_none() {
-        call.settings.subscriptions.listen(chains.events().subscribers.listen(call.client));
+        call.settings.subscriptions.listen(executor.events().subscribers.listen(call.client));
     }
     Ok(())
 }
 
 /// Registers the connection for the messages that the node gets. Unless those are all, closes it
 /// when every chain delivers, so that its client notices the gap and subscribes again.
-fn listen_or_close_later(call: &mut Call<'_>, chains: &Chains) {
-    if listen_as_member(call, chains).is_ok() && chains.is_relaying() {
+fn listen_or_close_later(call: &mut Call<'_>, executor: &Executor) {
+    if listen_as_member(call, executor).is_ok() && executor.is_relaying() {
         return;
     }
-    let (chains, client, limit) =
-        (chains.clone(), Arc::clone(call.client), call.service.deadline());
+    let (executor, client, limit) =
+        (executor.clone(), Arc::clone(call.client), call.service.deadline());
     call.settings.subscriptions.closer.insert(JoinSet::new()).spawn(async move {
-        while !chains.await_live_chains(limit).await {
+        while !executor.await_live_chains(limit).await {
             sleep(POLL_INTERVAL).await;
         }
         client.kill();

@@ -9,11 +9,12 @@
 //! wakes it.
 
 use super::{Connection, Finished};
-use crate::resp::chains::{Moves, Purpose, Unblock, Waiter, encoded};
+use crate::resp::backend::encoded;
 use crate::resp::client::Client;
+use crate::resp::events::{Moves, Purpose, Unblock, Waiter};
 use crate::resp::item::{Item, Then};
 use crate::resp::users::{Refusal, Rights};
-use chainring_commands::{Answer, Reply, main_row};
+use chainring_commands::{Answer, Fact, Reply, main_row};
 use futures_util::future::BoxFuture;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -68,19 +69,23 @@ impl Connection {
     /// Registers a blocking command as a waiter before its first attempt, so that it misses no
     /// write.
     pub(super) fn prepare_to_block(&mut self, item: &Item) {
-        let (Then::Block(spec, db, keys), Some(chains)) = (&item.then, &self.shared.chains) else {
+        let (Then::Block(spec, db, keys), Some(executor)) = (&item.then, self.shared.mode.chains())
+        else {
             return;
         };
-        let is_move = matches!(spec.name(), "blmove" | "brpoplpush");
-        let purpose = match spec.name() {
-            "xread" => Purpose::Read,
-            "xreadgroup" => Purpose::ReadInGroup,
-            _ => Purpose::Pop,
+        let is_move = spec.has(Fact::BlockingMove);
+        let purpose = if spec.has(Fact::ReadsInGroup) {
+            Purpose::ReadInGroup
+        } else if spec.has(Fact::ReadsStreams) {
+            Purpose::Read
+        } else {
+            Purpose::Pop
         };
         // A move such as `BLMOVE` waits only on its source key, not on its destination.
         let mut rows: Vec<_> = keys.iter().map(|key| main_row(*db, key)).collect();
         let destination = rows.pop_if(|_| is_move);
-        let waiter = chains.events().waiters.enter(self.client.number, rows, purpose, destination);
+        let waiter =
+            executor.events().waiters.enter(self.client.number, rows, purpose, destination);
         self.blocking = Some(Blocking {
             waiter,
             chain: item.chain,
@@ -108,7 +113,8 @@ impl Connection {
     /// Returns whether the first command queued for `chain` stays blocked after `answer`, and if so
     /// schedules its wake-up.
     pub(super) fn goes_on_waiting(&mut self, chain: usize, answer: &Answer<'_>) -> bool {
-        let (Some(blocking), Some(chains)) = (&mut self.blocking, &self.shared.chains) else {
+        let (Some(blocking), Some(executor)) = (&mut self.blocking, self.shared.mode.chains())
+        else {
             return false;
         };
         if !self.runs.first(chain).is_some_and(|it| matches!(it.item.then, Then::Block(..))) {
@@ -135,7 +141,7 @@ impl Connection {
             _ => return false,
         }
         blocking.turns = 0;
-        let interval = if chains.node().follows(chain).is_some() { INTERVAL } else { POLL };
+        let interval = if executor.node().follows(chain).is_some() { INTERVAL } else { POLL };
         let woken = blocking.waiter.rest();
         self.wake_after(interval, woken);
         true

@@ -1,0 +1,212 @@
+//! Connects clients to the chains, and runs the tasks that form batches and delete expired keys.
+
+use crate::node::chain::ChainProtocol;
+use crate::node::operate::Context;
+use crate::node::protocol::Role;
+use crate::node::session::batches::gather;
+use crate::resp::{Backend, BackupSnapshot, Events, Executor, ReadSnapshot};
+use crate::status::nearly_full;
+use chainring_commands::limits::Limits;
+use chainring_commands::{Level, Placement, long_string_len, read_with};
+use chainring_model::busy::INTERVAL;
+use chainring_model::front::delivery::Member;
+use chainring_model::kv::Table;
+use chainring_runtime::clock::{BootClock, Clock};
+use futures_util::future::BoxFuture;
+use std::sync::atomic::{
+    AtomicBool,
+    Ordering::{Relaxed, SeqCst},
+};
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::{MissedTickBehavior, interval};
+
+/// Interval at which the head's node checks for expired keys, and at which every node polls its
+/// replica's status.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Minimum interval between two small batches that delete expired keys. The pause leaves most of
+/// the chain's capacity to clients.
+const SLICES: Duration = Duration::from_millis(6);
+
+/// Maximum number of rows in an expiry batch that counts as small. A larger batch means that
+/// expired keys are piling up, so the next batch is sent without a pause.
+const SMALL_SLICE: usize = 512;
+
+#[derive(Clone)]
+struct Node {
+    context: Arc<Context<ChainProtocol>>,
+}
+
+/// Starts the tasks that batch client commands, delete expired keys and poll the replica's status.
+pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<()>) -> Executor {
+    let runs = context.clients.iter().map(|client| {
+        let (runs, gathered) = mpsc::unbounded_channel();
+        tasks.spawn(gather(client.clone(), gathered, Arc::clone(&context.activity)));
+        runs
+    });
+    let (node, queues) = (Node { context: Arc::clone(context) }, runs.collect());
+    let events = Arc::new(Events::default());
+    let (listener, sizes) = (Arc::clone(&events), Arc::clone(context.registry.sizes()));
+    let was_large = Arc::<AtomicBool>::default();
+    let is_large = Arc::clone(&was_large);
+    context.clients[node.own()].on_commit(move |index, effects| {
+        for (key, value) in effects.writes.iter().take_while(|(key, _)| key.table() != Table::Parts)
+        {
+            let value = value.as_deref().unwrap_or_default();
+            match (key.table(), &key[..]) {
+                (Table::Plain, name) => sizes.note(name, value.len()),
+                (_, [_db, name @ ..]) => sizes.note(name, long_string_len(value).unwrap_or(0)),
+                (_, []) => {}
+            }
+        }
+        if effects.writes.len() > SMALL_SLICE {
+            is_large.store(true, Relaxed);
+        }
+        listener.committed(index, effects);
+    });
+    let executor = Executor::new(node.clone(), queues, Arc::clone(&events));
+    _ = context.inputs.receivers.set(events.receivers());
+    tasks.spawn(sweep(node.clone(), executor.clone(), was_large));
+    tasks.spawn(executor.clone().answer_census());
+    tasks.spawn(async move {
+        let mut look = interval(POLL_INTERVAL);
+        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            look.tick().await;
+            events.poll(node.member(node.own()));
+        }
+    });
+    executor
+}
+
+/// Deletes expired keys through ordinary write requests while this node is the chain's head. It is
+/// safe for two nodes to do so concurrently.
+async fn sweep(node: Node, executor: Executor, was_large: Arc<AtomicBool>) {
+    let [mut look, mut slices] = [POLL_INTERVAL, SLICES].map(interval);
+    look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    slices.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    loop {
+        look.tick().await;
+        let view = node.context.gateway(node.own()).and_then(|gateway| gateway.view());
+        if view.and_then(|view| view.head()) == Some(node.context.node.replica()) {
+            let mut is_first = true;
+            while executor.sweep(node.own(), std::mem::take(&mut is_first)).await {
+                if !was_large.swap(false, Relaxed) {
+                    slices.tick().await;
+                }
+            }
+        }
+    }
+}
+
+impl Node {
+    /// Returns the state of the replica after its last step, if it is a member of `chain`.
+    fn published(&self, chain: usize) -> Option<Member> {
+        let replica = self.context.registry.with_role(Role::Replica).next()?;
+        let (view, status) = (replica.view().filter(|_| chain == self.own())?, replica.status());
+        let has_lease = status.lease || view.coordinators.is_empty();
+        let member = Member { committed: status.committed, received: status.received, has_lease };
+        view.chain.contains(&replica.config.id).then_some(member)
+    }
+
+    /// Returns the zero-based index of this node's chain.
+    fn own(&self) -> usize {
+        self.context.node.chain as usize - 1
+    }
+}
+
+impl Backend for Node {
+    fn placement(&self) -> Placement {
+        self.context.placement()
+    }
+
+    fn level(&self) -> Level {
+        self.context.level.in_use()
+    }
+
+    fn limits(&self) -> Limits {
+        self.context.limits()
+    }
+
+    fn own_chain(&self) -> usize {
+        self.own()
+    }
+
+    fn disk_room(&self) -> u64 {
+        self.context.room.bytes()
+    }
+
+    fn kill_scripts(&self) -> bool {
+        self.context.inputs.scripts.kill()
+    }
+
+    fn micros(&self) -> Option<i64> {
+        self.context.micros()
+    }
+
+    fn full(&self, chain: usize) -> Option<String> {
+        // Poisoning is harmless, since the list of nearly full disks is only replaced whole.
+        let full = self.context.full.lock().unwrap_or_else(PoisonError::into_inner);
+        full.get(chain).filter(|nodes| !nodes.is_empty()).map(nearly_full)
+    }
+
+    fn size_hint(&self, key: &[u8]) -> usize {
+        self.context.registry.sizes().of(key)
+    }
+
+    fn members(&self) -> usize {
+        let views = self.context.registry.with_role(Role::Gateway).filter_map(|it| it.view());
+        views.map(|view| view.chain.len()).min().unwrap_or(0)
+    }
+
+    fn follows(&self, chain: usize) -> Option<u64> {
+        self.published(chain).filter(|member| member.has_lease).map(|member| member.committed)
+    }
+
+    fn member(&self, chain: usize) -> Option<Member> {
+        // During a long step the lease ends, but the replica cannot publish that.
+        let activity = &self.context.activity;
+        let is_fresh = activity.step.age(BootClock.now()) < INTERVAL
+            && !activity.lease_is_unknown.load(SeqCst);
+        self.published(chain).map(|it| Member { has_lease: it.has_lease && is_fresh, ..it })
+    }
+
+    fn grace(&self) -> Option<Duration> {
+        self.context.activity.grace(&|_| true)
+    }
+
+    fn expired(&self) -> u64 {
+        self.context.registry.with_role(Role::Replica).map(|replica| replica.status().expired).sum()
+    }
+
+    fn snapshot(&self) -> BoxFuture<'_, Option<ReadSnapshot>> {
+        Box::pin(async {
+            let monitor = self.context.registry.with_role(Role::Replica).next()?.status().monitor;
+            let (rows, inputs) = (monitor.snapshot().await?, Arc::clone(&self.context.inputs));
+            let index = rows.committed;
+            let read = move |run: &[u8]| {
+                inputs.for_snapshot(|it| read_with(it, run, &*rows, usize::MAX)).into()
+            };
+            Some(ReadSnapshot { index, read: Box::new(read) })
+        })
+    }
+
+    fn freeze(&self) -> BoxFuture<'_, Option<BackupSnapshot>> {
+        Box::pin(async {
+            let monitor = self.context.registry.with_role(Role::Replica).next()?.status().monitor;
+            let has_lease = || self.member(self.own()).is_some_and(|it| it.has_lease);
+            let rows = super::snapshot::take(&monitor, has_lease).await?;
+            let store = rows.store.clone();
+            let is_too_old = Box::new(move || store.is_too_old());
+            Some(BackupSnapshot {
+                chain: self.context.node.chain,
+                index: rows.committed,
+                rows,
+                is_too_old,
+            })
+        })
+    }
+}

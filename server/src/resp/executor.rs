@@ -1,0 +1,314 @@
+//! A connection's interface to the cluster's chains or ring, which execute groups of commands
+//! called *runs*.
+//!
+//! A run consists of the commands that one connection has ready to send, encoded for
+//! [`chainring_commands`]. The node gathers the runs of all connections into batches. The entries
+//! that the local replica commits are reported to [`Events`], which wake blocked clients and reach
+//! subscribers.
+//!
+//! A ring accepts these runs of commands too, but each run addresses the register of one key: see
+//! [`ring`](super::ring).
+
+mod backup;
+mod compat;
+mod delivery;
+mod detached;
+mod large_reads;
+mod memory;
+mod relay;
+mod sharing;
+mod time_wait;
+
+pub(super) use backup::Pages;
+pub(super) use compat::Stamps;
+pub(super) use memory::{MemoryLimit, OVER_MEMORY};
+
+use super::backend::{Backend, Failure, Run, RunResult, encoded};
+use super::cursor::Cursors;
+use super::events::{Events, Relay};
+use super::peers::calls::Calls;
+use super::peers::scripts::Scripts;
+use super::peers::updates::{Session, Updates};
+use super::users::User;
+use chainring_commands::limits::{ENTRY_BYTES, Limits};
+use chainring_commands::{Answer, Answers, Header, Level, RunWriter};
+use chainring_model::chain::Reads;
+use chainring_model::kv::{Key, Value};
+use stateright::actor::Id;
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::iter::once;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, OnceLock};
+use time_wait::{TimeWait, lacks_time};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, sleep};
+
+/// A handle for executing batches of commands on a cluster's chains or ring. Only a node can create
+/// it.
+#[derive(Clone)]
+pub struct Executor(Arc<Inner>);
+
+struct Inner {
+    node: Box<dyn Backend>,
+    /// For each chain, the input queue of its batching task, which answers or drops each [`Run`] by
+    /// the deadline. The queue stays short because each connection has few requests in flight.
+    queues: Vec<mpsc::UnboundedSender<Run>>,
+    events: Arc<Events>,
+    scripts: Scripts,
+    cursors: Mutex<Cursors>,
+    calls: Calls,
+    /// The sessions in which other nodes send their changes.
+    sessions: Mutex<BTreeMap<Id, Session>>,
+    memory: MemoryLimit,
+    time_wait: TimeWait,
+    limits: OnceLock<Limits>,
+    /// Whether the node has reached the newest level, and so need not be asked again.
+    is_newest: AtomicBool,
+}
+
+/// A [`Run`] for a chain, before it is submitted.
+#[derive(Clone)]
+pub(super) struct Request {
+    chain: usize,
+    bytes: Value,
+    key: Option<Key>,
+    scripts: Vec<Value>,
+    reads: Option<Reads>,
+    is_persistent: bool,
+}
+
+/// The options shared by all commands of a [`Run`].
+#[derive(Clone, Copy, Default)]
+pub(super) struct RunOptions<'a> {
+    pub(super) resp3: bool,
+    /// See [`Run::reads`].
+    pub(super) reads: Option<Reads>,
+    /// See [`Run::is_persistent`].
+    pub(super) is_persistent: bool,
+    /// See [`Header::is_brief`].
+    pub(super) is_brief: bool,
+    /// See [`Run::key`].
+    pub(super) key: Option<&'a Key>,
+    /// The user whose rights apply inside scripts and transactions.
+    pub(super) user: Option<&'a User>,
+}
+
+impl Executor {
+    pub(crate) fn new(
+        node: impl Backend + 'static,
+        queues: Vec<mpsc::UnboundedSender<Run>>,
+        events: Arc<Events>,
+    ) -> Self {
+        let (cursors, calls, sessions, memory, time_wait, limits) = Default::default();
+        let scripts = Scripts::new(Arc::clone(&events.subscribers.updates));
+        if node.count() > 1 {
+            events.relay.get_or_init(|| Relay::new(node.count()));
+        }
+        Executor(Arc::new(Inner {
+            node: Box::new(node),
+            queues,
+            events,
+            scripts,
+            cursors,
+            calls,
+            sessions,
+            memory,
+            time_wait,
+            limits,
+            is_newest: AtomicBool::new(false),
+        }))
+    }
+
+    pub(crate) fn node(&self) -> &dyn Backend {
+        &*self.0.node
+    }
+
+    pub(super) fn events(&self) -> &Arc<Events> {
+        &self.0.events
+    }
+
+    pub(super) fn scripts(&self) -> &Scripts {
+        &self.0.scripts
+    }
+
+    pub(super) fn cursors(&self) -> &Mutex<Cursors> {
+        &self.0.cursors
+    }
+
+    pub(super) fn updates(&self) -> &Updates {
+        &self.0.events.subscribers.updates
+    }
+
+    pub(super) fn memory(&self) -> &MemoryLimit {
+        &self.0.memory
+    }
+
+    /// Returns the feature level in use.
+    #[inline]
+    pub(super) fn level(&self) -> Level {
+        if self.0.is_newest.load(Relaxed) { Level::NEWEST } else { self.ask_level() }
+    }
+
+    #[cold]
+    fn ask_level(&self) -> Level {
+        let level = self.node().level();
+        self.0.is_newest.fetch_or(level == Level::NEWEST, Relaxed);
+        level
+    }
+
+    /// Returns the limits on commands that are in force.
+    #[inline]
+    pub(super) fn limits(&self) -> &Limits {
+        if self.level().carries_limits() {
+            self.0.limits.get_or_init(|| self.node().limits())
+        } else {
+            &Limits::FIXED
+        }
+    }
+
+    /// Returns the size of a write for which the disk has room: it takes about four times that.
+    fn largest_write(&self) -> usize {
+        usize::try_from(self.node().disk_room() / 4).unwrap_or(usize::MAX).max(ENTRY_BYTES)
+    }
+
+    /// Adds to an error about `command-size` that the disk has lowered that limit, if it has.
+    pub(super) fn explain(&self, error: &mut Cow<'static, str>) {
+        let is_lowered = self.largest_write() < self.limits().command_bytes;
+        if is_lowered && error.contains("`command-size`") {
+            *error += ". This node's disk is nearly full, which lowers that limit for writes";
+        }
+    }
+
+    /// Puts encoded commands behind a header.
+    pub(super) fn request(
+        &self,
+        chain: usize,
+        options: RunOptions<'_>,
+        items: &mut dyn ExactSizeIterator<Item = &[u8]>,
+        scripts: Vec<Value>,
+        stamps: &mut Stamps,
+    ) -> Request {
+        let RunOptions { resp3, reads, is_persistent, is_brief, key, user } = options;
+        // A ring always reads from a quorum, whatever the read policy.
+        let reads = if key.is_some() { reads.and(Some(Reads::Any)) } else { reads };
+        let full = if reads.is_none() { self.node().full(chain) } else { None };
+        let (level, mut limits) = (self.level(), *self.limits());
+        if reads.is_none() {
+            limits.command_bytes = limits.command_bytes.min(self.largest_write());
+        }
+        let mut header = Header::at(level, limits);
+        (header.seed, header.resp3) = (fastrand::u64(..u64::MAX / 1000) * 1000, resp3);
+        if !level.stores_time()
+            && let Some(micros) = self.node().micros()
+        {
+            stamps.stamp(&mut header, micros, items.len());
+        }
+        (header.hides_due, header.full) = (reads == Some(Reads::Eventual), full.as_deref());
+        header.over_memory = self.memory().is_exceeded();
+        header.rights = user.map(User::inside_scripts).unwrap_or_default();
+        let placement = self.node().placement();
+        header.home = (placement.chains > 1).then_some((placement, chain as u32));
+        // A ring has no snapshot to read from, but its long scripts take turns too.
+        header.is_brief = is_brief && (key.is_none() || !scripts.is_empty());
+        let mut run = RunWriter::new(&header);
+        items.for_each(|item| run.append(item));
+        // A batch of reads has no scripts of its own.
+        scripts.iter().filter(|_| reads.is_some()).for_each(|script| run.script(script));
+        let (bytes, key) = (Value::from(run.as_bytes()), key.cloned());
+        Request { chain, bytes, key, scripts, reads, is_persistent }
+    }
+
+    /// Sends a request to its chain.
+    pub(super) fn submit(&self, mut request: Request) -> impl Future<Output = RunResult> + use<> {
+        let (this, reads) = (self.clone(), request.reads);
+        let submit = |executor: &Executor, request: &Request| {
+            let (reply_to, answers) = oneshot::channel();
+            let Request { chain, bytes, key, scripts, reads, is_persistent } = request.clone();
+            // Sending fails only at shutdown, when the batching task has ended. The reply channel
+            // is then dropped, which is handled below.
+            let _ = executor.0.queues[chain].send(Run {
+                bytes,
+                key,
+                scripts,
+                reads,
+                is_persistent,
+                reply_to,
+            });
+            answers
+        };
+        let dropped = if reads.is_some() { Failure::Unavailable } else { Failure::Unknown };
+        let is_whole = !request.scripts.iter().any(Scripts::is_missing);
+        let (sent, mut refused_at) = (is_whole.then(|| submit(self, &request)), None);
+        async move {
+            let mut pending = match sent {
+                Some(pending) => pending,
+                None => {
+                    Box::pin(this.find_scripts(&mut request.scripts, request.bytes.len())).await?;
+                    submit(&this, &request)
+                }
+            };
+            loop {
+                let answers = pending.await.unwrap_or(Err(dropped))?;
+                if reads.is_none() && this.events().trackers.has_clients() {
+                    let (trackers, calls) = (&this.events().trackers, &this.0.calls);
+                    Box::pin(trackers.await_invalidations(this.node(), calls, request.chain)).await;
+                }
+                let mut retries =
+                    |now| this.0.time_wait.retries(*refused_at.get_or_insert(now), now);
+                if !lacks_time(&answers) || !retries(Instant::now()) {
+                    return Ok(answers);
+                }
+                // Boxing the rarely needed timer keeps the enclosing future small.
+                Box::pin(sleep(time_wait::PAUSE)).await;
+                pending = submit(&this, &request);
+            }
+        }
+    }
+
+    /// Executes one encoded command. If `reads` is set, tries it as a read first. Otherwise, or if
+    /// the command needs to write, sends it through the replicated log.
+    pub(super) async fn ask(&self, chain: usize, reads: Option<Reads>, item: &[u8]) -> RunResult {
+        self.ask_as(chain, RunOptions { reads, ..RunOptions::default() }, item).await
+    }
+
+    /// Executes one encoded command as [`ask`](Self::ask) does, with these options.
+    pub(super) async fn ask_as(
+        &self,
+        chain: usize,
+        options: RunOptions<'_>,
+        item: &[u8],
+    ) -> RunResult {
+        let send = |options| {
+            let stamps = &mut Stamps::default();
+            self.submit(self.request(chain, options, &mut once(item), Vec::new(), stamps))
+        };
+        let answers = send(options).await?;
+        if Answers::new(&answers).next() != Some(Answer::NeedsWrite) {
+            return Ok(answers);
+        }
+        send(RunOptions { reads: None, ..options }).await
+    }
+
+    /// Commits a no-op log entry on `chain`, and returns whether that succeeded.
+    pub(crate) async fn commit_nothing(&self, chain: usize) -> bool {
+        self.ask(chain, None, &encoded(|run| run.literal(b"+OK\r\n"))).await.is_ok()
+    }
+
+    /// Deletes one batch of expired keys and of rows left over from deleted collections. Returns
+    /// whether more remain. The first batch is tried as a read, which avoids a write if there is
+    /// nothing to delete. Later batches skip the read: their rows may have uncommitted writes, so
+    /// the tail would have to scan past all recently deleted rows, delaying commits.
+    pub(crate) async fn sweep(&self, chain: usize, is_first: bool) -> bool {
+        let reads = is_first.then_some(Reads::Any);
+        let swept = self.ask(chain, reads, &encoded(RunWriter::sweep)).await;
+        swept.is_ok_and(|answers| Answers::new(&answers).next() == Some(Answer::Reply(b":1\r\n")))
+    }
+}
+
+impl fmt::Debug for Executor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Chains({})", self.node().count())
+    }
+}

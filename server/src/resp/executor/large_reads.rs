@@ -1,0 +1,67 @@
+//! Runs a long or large read on a snapshot of the node's replica, where it delays nobody else.
+//!
+//! The read first commits an entry that writes nothing. Whatever any client has written or seen by
+//! then has a lower index, so a snapshot of the committed entries before that one is not stale.
+//! This needs no lease. A node without such a snapshot sends the read to a replica like any other.
+
+use super::{Executor, Request, lacks_time};
+use crate::resp::backend::{ReadSnapshot, RunResult, encoded};
+use chainring_commands::{Answer, Answers, RunWriter};
+use chainring_model::chain::Reads;
+use futures_util::FutureExt;
+use std::time::Duration;
+use tokio::task::spawn_blocking;
+
+/// How long a read waits for the node's replica to catch up.
+const CATCH_UP: Duration = Duration::from_secs(2);
+
+impl Executor {
+    /// Executes a request that was too large to be brief. `turn` is kept for as long as a snapshot
+    /// is read, even if the client leaves.
+    pub(in crate::resp) async fn run_large(
+        &self,
+        request: Request,
+        mut turn: impl Send + 'static,
+    ) -> RunResult {
+        // An eventual read must not wait for a write.
+        if request.reads.is_some_and(|reads| reads != Reads::Eventual)
+            && self.node().member(request.chain).is_some()
+            && let Some(snapshot) = self.fresh_snapshot(request.chain).await
+        {
+            let run = request.bytes.clone();
+            let read = spawn_blocking(move || ((snapshot.read)(&run), turn));
+            // If the store has failed, the replica must meet that too, and end the node.
+            let Ok(done) = read.await else { return self.submit(request).await };
+            let answers;
+            (answers, turn) = done;
+            if !lacks_time(&answers) {
+                return Ok(answers);
+            }
+        }
+        let result = self.submit(request).await;
+        drop(turn);
+        result
+    }
+
+    async fn fresh_snapshot(&self, chain: usize) -> Option<ReadSnapshot> {
+        let mut first = self.node().snapshot();
+        // Ask before the write, since a replica takes a snapshot only after one of its steps.
+        let early = (&mut first).now_or_never();
+        let answers = self.ask(chain, None, &encoded(RunWriter::index)).await.ok()?;
+        let Answer::Reply([b':', digits @ ..]) = Answers::new(&answers).next()? else {
+            return None;
+        };
+        let index: u64 = str::from_utf8(digits).ok()?.trim_end().parse().ok()?;
+        let caught_up = async {
+            let mut snapshot = match early {
+                Some(early) => early?,
+                None => first.await?,
+            };
+            while snapshot.index + 1 < index {
+                snapshot = self.node().snapshot().await?;
+            }
+            Some(snapshot)
+        };
+        self.within(CATCH_UP, caught_up).await?
+    }
+}
