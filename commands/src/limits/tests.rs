@@ -5,7 +5,7 @@ use crate::buffer::{Buffer, Cursor};
 use crate::inputs::{Clock, Inputs};
 use crate::testing::{Store, show, split};
 use crate::{Bytes, Interrupts, KillSwitch, MemoryRows, Order, RunWriter, Table};
-use crate::{Executed, Level, Row, Rows, execute_with, read, script_sha};
+use crate::{Executed, Level, Row, Rows, execute_with, script_sha};
 use std::ops::Bound::{self, Unbounded};
 use std::sync::Arc;
 use std::time::Duration;

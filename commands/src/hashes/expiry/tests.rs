@@ -1,5 +1,5 @@
 use crate::testing::{Store, show, split};
-use crate::{RunWriter, read, recreate};
+use crate::{RunWriter, recreate};
 
 fn with_hash() -> Store {
     let mut store = Store::newest();
