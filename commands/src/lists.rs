@@ -1,11 +1,11 @@
 //! List commands. [`list`] has the rows, and [`pops`] the commands that take elements from an end.
 
+mod compat;
+mod end;
 mod list;
-mod long;
 mod pops;
 #[cfg(test)]
 mod tests;
-mod unpacked;
 
 use crate::args::{at_least, integer, integer_in, is};
 use crate::bulks::{Bulks, Form};
@@ -15,9 +15,9 @@ use crate::fact::Fact;
 use crate::key_use::{INSERTS, INSPECTS, REMOVES, TAKES};
 use crate::reply::Reply;
 use crate::spec::{Spec, counted_keys};
+use end::End;
 use list::List;
 use std::ops::Range;
-use unpacked::End;
 
 pub(crate) static COMMANDS: &[Spec] = &[
     Spec::new("list", "lpush", -3, "write denyoom fast", |c, words| push(c, words, End::Left))

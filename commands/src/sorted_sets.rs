@@ -8,37 +8,20 @@
 //! from a multiple of 384, and a member is *long* if its first chunk is whole. A member's *name* is
 //! the byte 0 and the member, or if it is long, the byte 1 and its BLAKE2s-256 digest.
 //!
-//! Format 6 has [`packed`] members. The rest of this describes format 5.
-//!
-//! The type's own bytes in the main row are the number of members before the first fence (8), the
-//! number of fences (8), and the last number that was given to a node (8). The element rows are:
-//!
-//! | suffix | value |
-//! |---|---|
-//! | `m`, hash (8), name | the score; the hash is the top 53 bits of XXH3-64 of the name's rest |
-//! | `b`, digest | a long member |
-//! | `o`, score, first chunk | a slot; these rows are the set in order |
-//! | `n`, node (8), chunk | a slot of a node |
-//! | `f`, score, first chunk | a fence: the number of members from here to the next fence (8) |
-//!
-//! A slot is empty for a member that is not long. For one long member it is the byte 0 and the
-//! digest. For long members that share a score and all chunks so far, it is the byte 1, a node (8),
-//! and the further whole chunks that they share. That node has a slot for each next chunk.
+//! Format 6 has [`packed`] members. [`compat`] describes format 5.
 
 mod algebra;
 mod bounds;
-mod change;
+mod compat;
+mod member;
 mod members;
-mod order;
 mod packed;
 mod pops;
 mod ranges;
-mod ranks;
 mod samples;
 mod set;
 #[cfg(test)]
 mod tests;
-mod unpacked;
 
 use crate::key_use::{CHANGES, INSPECTS, READS, REMOVES, REPLACES, TAKES};
 use crate::reply::Reply;
@@ -47,9 +30,9 @@ use crate::spec::{Spec, counted_keys};
 use algebra::Operation::{Difference, Intersection, Union};
 use algebra::{combine, combine_into};
 use bounds::By;
+use member::Pair;
 use pops::{bzpop, zpop};
 use ranges::{zcount, zrange, zremrange};
-use unpacked::Pair;
 
 /// A set of up to this many members is cheap to read whole. Redis keeps such a set in one piece.
 const SMALL: u64 = 128;

@@ -1,10 +1,11 @@
 //! A list in either layout. **This is a stored format**: later releases must read it.
 //!
 //! A packed list has one [tree](crate::tree) without keys, whose records are the elements'
-//! [cells](crate::chunks). Elements that still have [rows](super::unpacked) follow on the right.
+//! [cells](crate::chunks). Elements that still have [rows](super::compat) follow on the right.
 
-use super::long::LongElements;
-use super::unpacked::{End, Unpacked};
+use super::compat::long::LongElements;
+use super::compat::unpacked::Unpacked;
+use super::end::End;
 use crate::chunks::{Cell, INLINE_BYTES};
 use crate::codec::Reader;
 use crate::collection::Collection;

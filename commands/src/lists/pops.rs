@@ -1,8 +1,8 @@
 //! The commands that take elements from an end of a list, and those that wait for one.
 
+use super::end::End;
 use super::list::List;
 use super::push_event;
-use super::unpacked::End;
 use crate::args::{at_least, is, positive, timeout_seconds};
 use crate::context::Context;
 use crate::error::{Error, Result};

@@ -1,8 +1,8 @@
 //! Unions, intersections and differences of sorted sets and plain sets.
 
 use super::listing;
+use super::member::{Pair, Score};
 use super::set::{SortedSet, store};
-use super::unpacked::{Pair, Score};
 use crate::args::{at_least, integer, is, parse_float};
 use crate::collection::Collection;
 use crate::context::Context;

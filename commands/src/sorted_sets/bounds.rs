@@ -1,8 +1,7 @@
 //! The three kinds of range, and the members that each selects.
 
-use super::order::Cut;
+use super::member::{Cut, Score};
 use super::set::{Selection, SortedSet};
-use super::unpacked::Score;
 use crate::args::{integer, parse_float};
 use crate::context::Context;
 use crate::error::{Error, Result};

@@ -1,8 +1,7 @@
 //! Commands on members that are given by name.
 
-use super::order::Cut;
+use super::member::{Cut, Member, Score};
 use super::set::SortedSet;
-use super::unpacked::{Member, Score};
 use crate::args::{float, is};
 use crate::context::Context;
 use crate::error::{Error, Result};

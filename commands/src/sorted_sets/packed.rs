@@ -13,7 +13,7 @@
 //! a record is *stale*: the order does not have it. Trims clean the index stretch by stretch, which
 //! removes many records with each write. A long member's chunks go with its record in the index.
 
-use super::unpacked::{CHUNK, Member, Score};
+use super::member::{CHUNK, Member, Score};
 use crate::chunks::{Cell, Chunks};
 use crate::codec::{Reader, put_varint, short};
 use crate::collection::Collection;

@@ -1,8 +1,8 @@
 //! Commands that remove and return the members at one end.
 
 use super::listing;
+use super::member::Pair;
 use super::set::SortedSet;
-use super::unpacked::Pair;
 use crate::args::{at_least, is, positive, timeout_seconds};
 use crate::context::Context;
 use crate::error::{Error, Result};

@@ -2,8 +2,8 @@
 
 use super::SMALL;
 use super::bounds::{By, Limit, Range};
+use super::member::Pair;
 use super::set::{SortedSet, store};
-use super::unpacked::Pair;
 use crate::args::{integer, is};
 use crate::bulks::{Bulks, Form};
 use crate::context::Context;

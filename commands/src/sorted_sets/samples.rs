@@ -1,7 +1,8 @@
 //! Commands that go by the hashes of members: scanning, and choosing at random.
 
+use super::compat::unpacked::{MEMBER, Unpacked};
+use super::member::Pair;
 use super::set::SortedSet;
-use super::unpacked::{MEMBER, Pair, Unpacked};
 use super::{SMALL, listing};
 use crate::args::is;
 use crate::context::Context;

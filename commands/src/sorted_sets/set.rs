@@ -1,9 +1,10 @@
 //! A sorted set in either layout. While it is being converted, its [packed](super::packed) members
 //! come before all that still have rows.
 
-use super::order::{Cut, Found};
+use super::compat::order::Found;
+use super::compat::unpacked::Unpacked;
+use super::member::{Cut, Member, Pair, Score};
 use super::packed::Packed;
-use super::unpacked::{Member, Pair, Score, Unpacked};
 use crate::chunks::Cell;
 use crate::collection::Collection;
 use crate::context::Context;

@@ -1,6 +1,6 @@
 //! What a comparison with Redis on small sets cannot show.
 
-use super::unpacked::CHUNK;
+use super::member::CHUNK;
 use crate::Answers;
 use crate::Level;
 use crate::testing::{Store, at_each_level};

@@ -4,45 +4,21 @@
 //! chunks with compressed paths. Its root level is the whole index of a set of short members.
 //! The rows are described in the parent module.
 
-use super::unpacked::{CHUNK, Digest, NODE, ORDER, Pair, Score, Unpacked};
+use super::unpacked::{NODE, ORDER, Unpacked};
 use crate::codec::Reader;
 use crate::collection::{self, Element};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::limits::VALUE_BYTES;
 use crate::rows::{Bytes, Order};
+use crate::sorted_sets::member::{CHUNK, Cut, Digest, Pair, Score};
 use std::cmp::Ordering;
 use std::ops::Bound::Included;
 
 const LEAF: u8 = 0;
 const BRANCH: u8 = 1;
 
-/// A place in the order: just before where this member with this score is, or would be.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Cut {
-    pub score: u64,
-    pub member: Vec<u8>,
-}
-
 impl Cut {
-    /// Before all members. No score has these bits, nor those of `END`: both are NaNs.
-    pub const START: Cut = Cut { score: 0, member: Vec::new() };
-    pub const END: Cut = Cut { score: u64::MAX, member: Vec::new() };
-
-    pub fn before(score: Score, member: &[u8]) -> Cut {
-        Cut { score: score.0, member: member.to_vec() }
-    }
-
-    /// Before all members with this score.
-    pub fn below(score: Score) -> Cut {
-        Cut { score: score.0, member: Vec::new() }
-    }
-
-    /// After all members with this score.
-    pub fn above(score: Score) -> Cut {
-        Cut { score: score.0 + 1, member: Vec::new() }
-    }
-
     /// The score and the first chunk, whose bytes compare as the cuts do.
     pub fn slot(&self) -> Vec<u8> {
         slot(Score(self.score), &self.member)
@@ -56,7 +32,7 @@ impl Cut {
 }
 
 /// The slot of a member at the root level: its score and its first chunk.
-pub(super) fn slot(score: Score, member: &[u8]) -> Vec<u8> {
+pub(in crate::sorted_sets) fn slot(score: Score, member: &[u8]) -> Vec<u8> {
     [&score.0.to_be_bytes(), chunk(member, 0)].concat()
 }
 
@@ -134,7 +110,7 @@ impl Slot<'_> {
 
 impl Unpacked {
     /// Enters a member that is not in the order. The caller stores the body of a long one.
-    pub(super) fn link(
+    pub(in crate::sorted_sets) fn link(
         &mut self,
         context: &mut Context,
         score: Score,
@@ -183,7 +159,12 @@ impl Unpacked {
     }
 
     /// Takes a member out of the order, and with it the nodes that it leaves empty.
-    pub(super) fn unlink(&self, context: &mut Context, score: Score, member: &[u8]) -> Result<()> {
+    pub(in crate::sorted_sets) fn unlink(
+        &self,
+        context: &mut Context,
+        score: Score,
+        member: &[u8],
+    ) -> Result<()> {
         let mut node = Node::root(score.0);
         let mut above = Vec::new();
         while node.rest(member).is_some()
@@ -208,7 +189,13 @@ impl Unpacked {
     }
 
     /// The members between two cuts, of which the caller expects to take `expected`.
-    pub(super) fn walk(&self, from: Cut, to: Cut, order: Order, expected: u64) -> Walk<'_> {
+    pub(in crate::sorted_sets) fn walk(
+        &self,
+        from: Cut,
+        to: Cut,
+        order: Order,
+        expected: u64,
+    ) -> Walk<'_> {
         let expected = usize::try_from(expected).unwrap_or(usize::MAX);
         let mut levels = Vec::new();
         if from < to && self.len() > 0 {
@@ -222,7 +209,7 @@ impl Unpacked {
 }
 
 /// A member that a [`Walk`] has reached. The bytes of a long one are read only on demand.
-pub(super) struct Found {
+pub(in crate::sorted_sets) struct Found {
     pub score: Score,
     /// Its row at the root level.
     root: Element,
@@ -252,7 +239,7 @@ struct Level {
 }
 
 /// An iterator over members. It does not expect the set to change meanwhile.
-pub(super) struct Walk<'a> {
+pub(in crate::sorted_sets) struct Walk<'a> {
     set: &'a Unpacked,
     from: Cut,
     to: Cut,

@@ -1,9 +1,10 @@
 //! Adds and removes members, and keeps the order and the ranks up to date.
 
 use super::order::slot;
-use super::unpacked::{BODY, Member, Score, Unpacked};
+use super::unpacked::{BODY, Unpacked};
 use crate::context::Context;
 use crate::error::Result;
+use crate::sorted_sets::member::{Member, Score};
 
 impl Unpacked {
     /// Prepares the collection for being saved.

@@ -1,7 +1,7 @@
 //! Ranks. Fences divide the order of a large set into blocks, and each holds the size of the block
 //! that follows it. Finding a rank reads the fences from the nearer end, and a part of one block.
 
-use super::order::{Cut, Found, Walk};
+use super::order::{Found, Walk};
 use super::unpacked::{FENCE, Unpacked};
 use crate::buffer::AHEAD_ROWS;
 use crate::codec::Reader;
@@ -10,6 +10,7 @@ use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::layout::element_row;
 use crate::rows::Order::{self, Ascending, Descending};
+use crate::sorted_sets::member::Cut;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
 /// A block that grows to this size is split in half.
@@ -108,7 +109,7 @@ impl Unpacked {
     }
 
     /// Brings the blocks up to date with `changes`. Each block is read and written once.
-    pub(super) fn recount(&mut self, context: &mut Context) -> Result<()> {
+    pub(in crate::sorted_sets) fn recount(&mut self, context: &mut Context) -> Result<()> {
         let mut changes = std::mem::take(&mut self.changes);
         changes.sort_unstable();
         while let Some((slot, _)) = changes.last() {
@@ -183,7 +184,7 @@ impl Unpacked {
     }
 
     /// The number of members before a cut.
-    pub(super) fn rank(&self, context: &mut Context, cut: &Cut) -> Result<u64> {
+    pub(in crate::sorted_sets) fn rank(&self, context: &mut Context, cut: &Cut) -> Result<u64> {
         let block = self.block(context, Included(&cut.slot()))?;
         let mut before = self.walk(block.start()?, cut.clone(), Ascending, 4);
         let mut after = self.walk(cut.clone(), self.end(context, &block)?, Ascending, 4);
@@ -201,7 +202,12 @@ impl Unpacked {
     }
 
     /// The number of members between two cuts.
-    pub(super) fn count(&self, context: &mut Context, from: &Cut, to: &Cut) -> Result<u64> {
+    pub(in crate::sorted_sets) fn count(
+        &self,
+        context: &mut Context,
+        from: &Cut,
+        to: &Cut,
+    ) -> Result<u64> {
         let near = self.walk(from.clone(), to.clone(), Ascending, NEAR).take(context, NEAR)?.len();
         if (near as u64) < NEAR {
             return Ok(near as u64);
@@ -238,7 +244,7 @@ impl Unpacked {
     }
 
     /// `count` members in this order, after the first `skip`. The set has that many.
-    pub(super) fn by_rank(
+    pub(in crate::sorted_sets) fn by_rank(
         &self,
         context: &mut Context,
         order: Order,
@@ -256,7 +262,7 @@ impl Unpacked {
     }
 
     /// At most `count` of the members between two cuts, after the first `skip` in this order.
-    pub(super) fn between(
+    pub(in crate::sorted_sets) fn between(
         &self,
         context: &mut Context,
         (from, to): (Cut, Cut),

@@ -11,38 +11,16 @@ use crate::codec::Reader;
 use crate::collection::{Collection, Walk};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::rows::{Bytes, Order};
+use crate::lists::end::End;
+use crate::rows::Bytes;
 use crate::tree::Visitor;
 use std::ops::{Bound, Range};
 
 /// A cut of more elements leaves their rows to sweeps.
 const LONGEST_CUT: u64 = 1024;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum End {
-    Left,
-    Right,
-}
-
-impl End {
-    /// The order of a walk that starts here.
-    pub fn order(self) -> Order {
-        if self == End::Left { Order::Ascending } else { Order::Descending }
-    }
-
-    /// The index of the element, among `len`, that has `distance` others between it and this end.
-    pub fn index(self, len: u64, distance: u64) -> u64 {
-        if self == End::Left { distance } else { len - 1 - distance }
-    }
-
-    /// The indices of the `count` elements at this end, or of all `len` if there are fewer.
-    pub fn outermost(self, len: u64, count: u64) -> Range<u64> {
-        if self == End::Left { 0..count.min(len) } else { len.saturating_sub(count)..len }
-    }
-}
-
 /// The elements of a list that have rows of their own.
-pub(super) struct Unpacked {
+pub(in crate::lists) struct Unpacked {
     pub collection: Collection,
     /// The position of index 0.
     first: u64,

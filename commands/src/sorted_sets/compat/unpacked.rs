@@ -4,62 +4,20 @@ use crate::codec::Reader;
 use crate::collection::{Collection, Element};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::layout::{HASH_BITS, digest};
 use crate::rows::{Bytes, Order};
+use crate::sorted_sets::member::{Digest, Member, Pair, Score};
 use std::ops::Bound::{Included, Unbounded};
 
-pub(super) const BODY: u8 = b'b';
-pub(super) const FENCE: u8 = b'f';
-pub(super) const MEMBER: u8 = b'm';
-pub(super) const NODE: u8 = b'n';
-pub(super) const ORDER: u8 = b'o';
-
-/// How many bytes of a member one row key holds. A member of this length or more is long.
-pub(super) const CHUNK: usize = 384;
+pub(in crate::sorted_sets) const BODY: u8 = b'b';
+pub(in crate::sorted_sets) const FENCE: u8 = b'f';
+pub(in crate::sorted_sets) const MEMBER: u8 = b'm';
+pub(in crate::sorted_sets) const NODE: u8 = b'n';
+pub(in crate::sorted_sets) const ORDER: u8 = b'o';
 
 const SHORT: u8 = 0;
 const LONG: u8 = 1;
 
-pub(super) type Digest = [u8; 32];
-
-/// A member and its score, as commands handle them.
-pub(super) type Pair = (Bytes, f64);
-
-/// A score as bits that compare as the numbers do. It is never NaN or -0.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Score(pub u64);
-
-impl Score {
-    pub fn of(number: f64) -> Score {
-        let bits = (number + 0.0).to_bits();
-        Score(if bits >> 63 == 0 { bits | 1 << 63 } else { !bits })
-    }
-
-    pub fn number(self) -> f64 {
-        f64::from_bits(if self.0 >> 63 == 1 { self.0 ^ 1 << 63 } else { !self.0 })
-    }
-
-    pub fn decode(bytes: &[u8]) -> Result<Score> {
-        Reader(bytes).u64().map(Score).ok_or(Error::CORRUPT)
-    }
-}
-
-/// A member's bytes, and where its score is stored.
-pub(super) struct Member<'a> {
-    pub bytes: &'a [u8],
-    /// The digest of a long member.
-    pub digest: Option<Digest>,
-    pub hash: u64,
-}
-
-impl<'a> Member<'a> {
-    pub fn new(context: &mut Context, bytes: &'a [u8]) -> Result<Self> {
-        context.spend(bytes.len() / 128)?;
-        let digest = (bytes.len() >= CHUNK).then(|| digest(bytes));
-        let name = digest.as_ref().map_or(bytes, |digest| digest);
-        Ok(Member { bytes, digest, hash: xxhash_rust::xxh3::xxh3_64(name) >> (64 - HASH_BITS) })
-    }
-
+impl Member<'_> {
     /// The suffix of the row with its score.
     pub fn suffix(&self) -> Vec<u8> {
         let (form, name) = self.digest.as_ref().map_or((SHORT, self.bytes), |it| (LONG, it));
@@ -68,7 +26,7 @@ impl<'a> Member<'a> {
 }
 
 /// The members of a sorted set that have rows of their own.
-pub(super) struct Unpacked {
+pub(in crate::sorted_sets) struct Unpacked {
     pub rows: Collection,
     /// The number of members before the first fence.
     pub unfenced: u64,
@@ -111,7 +69,11 @@ impl Unpacked {
     }
 
     /// The bytes of a long member.
-    pub(super) fn body(&self, context: &mut Context, digest: &Digest) -> Result<Bytes> {
+    pub(in crate::sorted_sets) fn body(
+        &self,
+        context: &mut Context,
+        digest: &Digest,
+    ) -> Result<Bytes> {
         context.pieces(&self.rows, &[&[BODY][..], digest].concat())
     }
 

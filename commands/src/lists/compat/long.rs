@@ -14,7 +14,7 @@ use crate::rows::Bytes;
 use std::collections::BTreeMap;
 
 /// The cells by their indices.
-pub(super) struct LongElements(BTreeMap<u64, Cell<'static>>);
+pub(in crate::lists) struct LongElements(BTreeMap<u64, Cell<'static>>);
 
 impl LongElements {
     pub fn read(roots: &mut Reader) -> Option<LongElements> {
