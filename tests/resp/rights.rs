@@ -229,6 +229,29 @@ async fn a_backup_without_a_snapshot_may_read_until_its_own_user_changes() {
 }
 
 #[tokio::test]
+async fn scripts_need_the_permission_to_read_or_to_write() {
+    let sha = chainring_commands::script_sha(b"return").escape_ascii().to_string();
+    let lines = format!(
+        "SCRIPT LOAD return,EVAL return 0,EVAL_RO return 0,EVALSHA {sha} 0,EVALSHA_RO {sha} 0,\
+         FCALL call 0 PING,FCALL_RO read 0 PING"
+    );
+    for (may, is_allowed) in
+        [(&[][..], false), (&ALL[2..], false), (&ALL[..1], true), (&ALL[1..2], true)]
+    {
+        let (server, ..) = start(users(may, "*", "*")).await;
+        load_functions(&mut server.connect().await).await;
+        let mut client = app(&server).await;
+        // The read-only variants need `read` anyway.
+        for line in lines.split(',').filter(|line| may != [May::Write] || !line.contains("_RO")) {
+            for way in &WAYS[..2] {
+                let reply = client.ask(&way.replace("{}", line)).await;
+                assert_eq!(reply.contains("-NOPERM"), !is_allowed, "{may:?} {line}: {reply}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_script_cannot_pass_its_error_off_as_an_outage() {
     let (server, ..) = start(Vec::new()).await;
     let mut client = server.connect().await;

@@ -30,15 +30,17 @@ impl Rights {
     pub(super) const NONE: Rights = Rights(0);
     /// Being logged in as any user.
     pub(super) const LOGIN: Rights = Rights(1);
-    pub(super) const READ: Rights = Rights(2).and(Rights::LOGIN);
-    pub(super) const WRITE: Rights = Rights(4).and(Rights::LOGIN);
+    /// Running and loading scripts, which comes with either `READ` or `WRITE`.
+    pub(super) const SCRIPTS: Rights = Rights(64).and(Rights::LOGIN);
+    pub(super) const READ: Rights = Rights(2).and(Rights::SCRIPTS);
+    pub(super) const WRITE: Rights = Rights(4).and(Rights::SCRIPTS);
     pub(super) const ADMIN: Rights = Rights(8).and(Rights::LOGIN);
     /// Access to all keys, without patterns.
     pub(super) const EVERY_KEY: Rights = Rights(16);
     /// Access to all keys and all channels, without patterns.
     pub(super) const NO_PATTERNS: Rights = Rights(32).and(Rights::EVERY_KEY);
     /// The union of `READ`, `WRITE` and `ADMIN`.
-    const ALL: Rights = Rights(15);
+    const ALL: Rights = Rights::READ.and(Rights::WRITE).and(Rights::ADMIN);
 
     /// Returns the union of two sets.
     #[inline]

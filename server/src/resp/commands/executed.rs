@@ -33,6 +33,7 @@ pub(super) fn row(spec: &'static Spec) -> Command {
     let right = |is_needed, right| if is_needed { right } else { Rights::LOGIN };
     let needs = right(spec.needs_read(&fewest), Rights::READ)
         .and(right(spec.needs_write(), Rights::WRITE))
+        .and(right(spec.is_eval() || spec.has(Fact::CallsFunction), Rights::SCRIPTS))
         .and(right(function::is_change(spec), Rights::EVERY_KEY))
         .and(right(spec.needs_admin(), Rights::ADMIN.and(Rights::EVERY_KEY)));
     let (first, last, step) =

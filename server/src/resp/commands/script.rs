@@ -26,6 +26,7 @@ const ROW: Command = Command { flags: LOCAL, group: "scripting", since: "2.6.0",
 const LOAD: Command = Command {
     name: "LOAD",
     arity: 3,
+    flags: Flags::new(LOCAL.words, Rights::SCRIPTS),
     summary: "Compiles a script, gives it to all nodes, and returns its SHA-1.",
     arguments: &[Argument::new("script", Kind::Text)],
     run: load_everywhere,
