@@ -252,6 +252,24 @@ async fn scripts_need_the_permission_to_read_or_to_write() {
 }
 
 #[tokio::test]
+async fn the_slow_log_shows_no_password_of_a_refused_command() {
+    let (server, ..) = start(Vec::new()).await;
+    let mut client = server.connect().await;
+    client.ask("CONFIG SET slowlog-log-slower-than 0\nSET key shown").await;
+    for line in [
+        "ACL SETUSER app on >hidden",
+        "CONFIG SET requirepass hidden",
+        "SENTINEL SET main auth-pass hidden",
+        "MIGRATE host 1 key 0 1 AUTH hidden",
+        "HELLO 3 AUTH app hidden",
+    ] {
+        assert!(client.ask(line).await.starts_with('-'), "{line}");
+    }
+    let log = client.ask("SLOWLOG GET -1").await;
+    assert!(log.contains("shown") && log.contains("SETUSER") && !log.contains("hidden"), "{log}");
+}
+
+#[tokio::test]
 async fn a_script_cannot_pass_its_error_off_as_an_outage() {
     let (server, ..) = start(Vec::new()).await;
     let mut client = server.connect().await;

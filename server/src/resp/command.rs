@@ -319,6 +319,14 @@ impl<'a> Call<'a> {
         if is_allowed { Ok(()) } else { Err(self.shared.guard.refuse(Refusal::Channel)) }
     }
 
+    /// Returns where the call may have a password. An unknown command or subcommand may set one,
+    /// as `ACL SETUSER` does.
+    pub(super) fn secrets(&self) -> Secrets {
+        let is_unknown =
+            self.row.name.is_empty() || self.words.len() > 1 && !self.row.subcommands.is_empty();
+        if is_unknown { Secrets::Settings } else { self.command.secrets }
+    }
+
     /// Returns the parent command's name, if this is a call of a subcommand.
     pub(super) fn container(&self) -> Option<&'static str> {
         (!std::ptr::eq(self.command, self.row)).then_some(self.command.name)

@@ -8,13 +8,17 @@ pub(super) enum Secrets {
     Arguments,
     /// After a protocol version and the option `AUTH`, which `MONITOR` shows.
     AuthOption,
-    /// In a setting. `MONITOR` leaves the command out.
+    /// After the subcommand, where the slow log redacts. `MONITOR` leaves the command out.
     Settings,
 }
 
 impl Secrets {
-    /// Returns whether the arguments are credentials, which the slow log redacts.
-    pub fn are_credentials(self) -> bool {
-        matches!(self, Secrets::Arguments | Secrets::AuthOption)
+    /// Returns how many words the slow log shows, counting the command's name.
+    pub fn safe_words(self) -> usize {
+        match self {
+            Secrets::None => usize::MAX,
+            Secrets::Arguments | Secrets::AuthOption => 1,
+            Secrets::Settings => 2,
+        }
     }
 }

@@ -11,13 +11,8 @@ use chainring_commands::Reply;
 /// Shows a command to the monitors. Its reply has the number `reply`.
 #[cold]
 pub(super) fn show(call: &Call<'_>, reply: u64) {
-    // Unknown commands and settings may hold passwords, as `ACL SETUSER` does.
-    let is_unknown =
-        call.row.name.is_empty() || call.words.len() > 1 && !call.row.subcommands.is_empty();
-    let is_hidden = is_unknown
-        || call.row.flags.words.contains(&"admin")
-        || call.command.secrets == Secrets::Settings;
-    let shown = (!is_hidden).then_some((call.words, call.command.secrets));
+    let is_hidden = call.row.flags.words.contains(&"admin") || call.secrets() == Secrets::Settings;
+    let shown = (!is_hidden).then_some((call.words, call.secrets()));
     call.shared.monitors.show((call.client, reply), call.settings.db, shown);
 }
 

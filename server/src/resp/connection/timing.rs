@@ -60,7 +60,7 @@ impl Timing {
             id,
             since,
             bytes,
-            secrets: command.secrets,
+            secrets: call.secrets(),
             is_rejected: false,
             is_script_error: false,
         });

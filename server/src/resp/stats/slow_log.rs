@@ -133,10 +133,8 @@ impl SlowCommand {
         if all > WORDS {
             words.push(format!("... ({} more arguments)", all - words.len()).into());
         }
-        if let [_, arguments @ ..] = &mut words[..]
-            && self.secrets.are_credentials()
-        {
-            arguments.fill(b"(redacted)".to_vec());
+        if let Some(hidden) = words.get_mut(self.secrets.safe_words()..) {
+            hidden.fill(b"(redacted)".to_vec());
         }
         words
     }
