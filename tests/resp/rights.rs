@@ -281,8 +281,15 @@ async fn a_script_cannot_pass_its_error_off_as_an_outage() {
     }
     let piped = client.ask(&format!("SET k v\n{script} 'TRYAGAIN later'")).await;
     assert!(piped.starts_with("+OK -UNKNOWN in a pipeline"), "{piped}");
+    let library =
+        "#!lua name=l\nredis.register_function('f', function(_, it) return {err=it[1]} end)";
+    client.send(&frame(&["FUNCTION", "LOAD", library])).await;
+    client.expect(b"$1\r\nl\r\n").await;
+    for error in ["UNKNOWN product", "TRYAGAIN later"] {
+        assert_eq!(client.ask(&format!("FCALL f 0 '{error}'")).await, format!("-{error}"));
+    }
     let counts = client.ask("INFO errorstats").await.replace("errorstat_", "");
-    assert!(counts.ends_with("Errorstats ERR:count=1 OTHER:count=3 UNKNOWN:count=1"), "{counts}");
+    assert!(counts.ends_with("Errorstats ERR:count=1 OTHER:count=5 UNKNOWN:count=1"), "{counts}");
 }
 
 #[tokio::test]

@@ -26,6 +26,8 @@ pub(super) struct Item {
     pub(super) is_blocking_pop: bool,
     /// Whether the command may publish, and so waits for earlier commands for other chains.
     pub(super) may_publish: bool,
+    /// Whether the command runs a stored function.
+    pub(super) calls_function: bool,
     /// The known size of the values that the command reads, if they are large.
     pub(super) stored: usize,
     /// Whether the command has turned out to be too long or too large for a brief read.
@@ -103,6 +105,7 @@ impl Item {
             writes,
             is_blocking_pop: false,
             may_publish: false,
+            calls_function: false,
             stored: 0,
             is_large: false,
             shares_scripts: false,
@@ -116,6 +119,11 @@ impl Item {
     /// until it arrives.
     pub(super) fn holds_up(&self) -> bool {
         matches!(self.then, Then::Watch(..) | Then::Select(_) | Then::Block(..))
+    }
+
+    /// Returns whether a user's code may have chosen the text of an error in the reply.
+    pub(super) fn runs_lua(&self) -> bool {
+        self.calls_function || !self.scripts().is_empty()
     }
 
     /// Returns the scripts that are sent with the command.

@@ -183,7 +183,7 @@ fn item(
     // the user's key patterns. So it does for the keys that a function or a sort finds by itself.
     let filters = !writes && spec.key_range().0 == 0 || spec.has(Fact::FindsKeys);
     let inner = filters.then(|| Box::new((call.client.user(), Vec::new())));
-    Ok(Item { writes, inner, ..item })
+    Ok(Item { writes, inner, calls_function: spec.has(Fact::CallsFunction), ..item })
 }
 
 /// Refuses a command that is too large, needs a single chain in a cluster with several, or would

@@ -359,7 +359,7 @@ impl Connection {
             let Some(command) = self.runs.queues[number].on_answer(kind) else { break };
             let reply = match answer {
                 Answer::Reply(bytes) => {
-                    if bytes.starts_with(b"-") && !command.item.scripts().is_empty() {
+                    if bytes.starts_with(b"-") && command.item.runs_lua() {
                         self.timing.note_script_error(command.slot);
                     }
                     self.window.note(bytes.len(), self.shared.limits.operations);
