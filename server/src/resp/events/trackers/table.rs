@@ -12,6 +12,7 @@
 use crate::resp::pushes::Keys;
 use chainring_commands::Bytes;
 use chainring_commands::tracking::Change;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Included, Unbounded};
 
@@ -27,6 +28,8 @@ pub(super) struct Table {
     trackers: BTreeMap<u64, u64>,
     /// The prefixes of each tracker in broadcast mode. None of them starts with another.
     prefixes: BTreeMap<u64, BTreeSet<Bytes>>,
+    /// The inverse of `prefixes`: the trackers of each prefix, of which there is at least one.
+    by_prefix: BTreeMap<Bytes, BTreeSet<u64>>,
     /// The number of replies up to the last read, by key and tracker. The rows of a tracker that
     /// has left stay until they are invalidated or evicted, so that leaving is quick.
     keys: BTreeMap<(Bytes, u64), u64>,
@@ -42,13 +45,17 @@ impl Table {
     pub fn enter(&mut self, tracker: u64, prefixes: &BTreeSet<Bytes>) {
         self.trackers.entry(tracker).or_default();
         if !prefixes.is_empty() {
+            self.remove_prefixes(tracker);
             self.prefixes.insert(tracker, prefixes.clone());
+            for prefix in prefixes {
+                self.by_prefix.entry(prefix.clone()).or_default().insert(tracker);
+            }
         }
     }
 
     pub fn leave(&mut self, tracker: u64) {
         self.trackers.remove(&tracker);
-        self.prefixes.remove(&tracker);
+        self.remove_prefixes(tracker);
         if self.trackers.is_empty() {
             *self = Table::default();
         }
@@ -97,16 +104,49 @@ impl Table {
                 }
             }
         }
-        for (tracker, prefixes) in &self.prefixes {
-            let tell = |keys| tell(*tracker, self.trackers[tracker], keys);
-            broadcast(changes, *tracker, prefixes).into_iter().for_each(tell);
+        for tracker in self.audience(changes) {
+            let tell = |keys| tell(tracker, self.trackers[&tracker], keys);
+            broadcast(changes, tracker, &self.prefixes[&tracker]).into_iter().for_each(tell);
         }
     }
 
     /// Counts the trackers, the different keys, the keys of all trackers, and the prefixes.
     pub fn totals(&self) -> [usize; 4] {
-        let prefixes: BTreeSet<_> = self.prefixes.values().flatten().collect();
-        [self.trackers.len(), self.names, self.keys.len(), prefixes.len()]
+        [self.trackers.len(), self.names, self.keys.len(), self.by_prefix.len()]
+    }
+
+    /// Returns the trackers in broadcast mode that these changes may concern.
+    fn audience(&self, changes: &[Change]) -> BTreeSet<u64> {
+        let mut prefixes = BTreeSet::new();
+        for change in changes {
+            let mut rest = match change {
+                Change::Key { key, .. } => Some(&key[..]),
+                Change::Start(_) => return self.prefixes.keys().copied().collect(),
+                Change::Read { .. } | Change::All => None,
+            };
+            // Each prefix of `key` is also a prefix of the nearest entry at or below `key`.
+            while let Some(key) = rest
+                && let Some((nearest, _)) =
+                    self.by_prefix.range::<[u8], _>((Unbounded, Included(key))).next_back()
+            {
+                let common = key.iter().zip(&nearest[..]).take_while(|(a, b)| a == b).count();
+                let is_prefix = common == nearest.len();
+                prefixes.extend(is_prefix.then_some(nearest));
+                rest = common.checked_sub(is_prefix.into()).map(|length| &key[..length]);
+            }
+        }
+        prefixes.into_iter().flat_map(|prefix| &self.by_prefix[prefix]).copied().collect()
+    }
+
+    fn remove_prefixes(&mut self, tracker: u64) {
+        for prefix in self.prefixes.remove(&tracker).unwrap_or_default() {
+            if let Entry::Occupied(mut trackers) = self.by_prefix.entry(prefix) {
+                trackers.get_mut().remove(&tracker);
+                if trackers.get().is_empty() {
+                    trackers.remove();
+                }
+            }
+        }
     }
 
     fn has(&self, key: &Bytes) -> bool {

@@ -131,3 +131,24 @@ fn a_full_table_invalidates_what_it_forgets() {
     assert_eq!((table.totals(), told.len()), ([1, 10, 10, 0], 90));
     assert!(!told.iter().any(|key| table.has(key)));
 }
+
+#[test]
+fn a_write_concerns_exactly_the_trackers_of_its_prefixes() {
+    let (mut table, mut random) = (Table::default(), fastrand::Rng::with_seed(1));
+    let mut text = || Bytes::from(Vec::from_iter((0..random.u8(..5)).map(|_| random.u8(..3))));
+    let mut entered = BTreeMap::new();
+    for round in 0..2000 {
+        let (tracker, prefix, key) = (round % 20, text(), text());
+        if round % 7 == 0 {
+            table.leave(tracker);
+            entered.remove(&tracker);
+        } else {
+            table.enter(tracker, &[prefix.clone()].into());
+            entered.insert(tracker, prefix);
+        }
+        let expected = entered.iter().filter(|(_, prefix)| key.starts_with(prefix));
+        let expected = BTreeSet::from_iter(expected.map(|(tracker, _)| *tracker));
+        assert_eq!(table.audience(&[Change::Key { key, writer: 0 }]), expected);
+        assert_eq!(table.totals()[3], BTreeSet::from_iter(entered.values()).len());
+    }
+}
