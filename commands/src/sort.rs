@@ -98,7 +98,7 @@ fn sort(context: &mut Context, words: &[&[u8]], may_store: bool) -> Result {
         options.gets.push(b"#");
     }
     let mut values = Vec::new();
-    for element in elements.iter().skip(options.offset).take(options.count.unwrap_or(usize::MAX)) {
+    for element in &elements {
         context.hold(options.gets.len() * size_of::<Reply>())?;
         for pattern in &options.gets {
             values.push(look_up(context, pattern, element)?);
@@ -114,9 +114,14 @@ fn sort(context: &mut Context, words: &[&[u8]], may_store: bool) -> Result {
     Ok(Reply::count(values.len()))
 }
 
+/// Returns the elements within `LIMIT`, in their final order.
 fn ordered(context: &mut Context, key: &[u8], options: &mut Options) -> Result<Vec<Bytes>> {
-    let mut elements = match context.find(key)?.map(|value| value.kind) {
+    let elements = match context.find(key)?.map(|value| value.kind) {
         None => Vec::new(),
+        Some(Kind::List) if options.keeps_order => return slice(context, b"LRANGE", key, options),
+        Some(Kind::SortedSet) if options.keeps_order => {
+            return slice(context, b"ZRANGE", key, options);
+        }
         Some(Kind::List) => nested::strings(context, &[b"LRANGE", key, b"0", b"-1"])?,
         Some(Kind::SortedSet) => nested::strings(context, &[b"ZRANGE", key, b"0", b"-1"])?,
         Some(Kind::Set) => {
@@ -128,12 +133,6 @@ fn ordered(context: &mut Context, key: &[u8], options: &mut Options) -> Result<V
         }
         Some(_) => return Err(Error::WRONG_TYPE),
     };
-    if options.keeps_order {
-        if options.is_descending {
-            elements.reverse();
-        }
-        return Ok(elements);
-    }
     context.spend(elements.len() * 4)?;
     let mut weighted = Vec::new();
     for element in elements {
@@ -147,7 +146,22 @@ fn ordered(context: &mut Context, key: &[u8], options: &mut Options) -> Result<V
         let order = a.0.total_cmp(&b.0).then_with(|| a.1.cmp(&b.1));
         if options.is_descending { order.reverse() } else { order }
     });
-    Ok(weighted.into_iter().map(|(.., element)| element).collect())
+    let kept = weighted.into_iter().skip(options.offset).take(options.count.unwrap_or(usize::MAX));
+    Ok(kept.map(|(.., element)| element).collect())
+}
+
+/// Reads only the elements within `LIMIT`, through a command that takes a range of indexes.
+fn slice(context: &mut Context, range: &[u8], key: &[u8], options: &Options) -> Result<Vec<Bytes>> {
+    let Some(more) = options.count.unwrap_or(usize::MAX).checked_sub(1) else { return Ok(vec![]) };
+    let [first, last] = [options.offset, options.offset.saturating_add(more)]
+        .map(|index| (index as u64).min(1 << 62) as i64);
+    let indexes = if options.is_descending { [-1 - last, -1 - first] } else { [first, last] };
+    let [start, stop] = indexes.map(|index| index.to_string());
+    let mut elements = nested::strings(context, &[range, key, start.as_bytes(), stop.as_bytes()])?;
+    if options.is_descending {
+        elements.reverse();
+    }
+    Ok(elements)
 }
 
 /// Reads a weight as Redis does, for which it ends at a zero byte and may be empty.
@@ -196,6 +210,19 @@ fn look_up(context: &mut Context, pattern: &[u8], element: &Bytes) -> Result<Opt
 mod tests {
     use crate::limits::KEY_BYTES;
     use crate::testing::Store;
+
+    #[test]
+    fn a_limit_without_sorting_selects_what_it_does_with_sorting() {
+        let mut store = Store::newest();
+        store.check(&[("RPUSH l 1 2 3", "3"), ("ZADD z 1 1 2 2 3 3", "3")]);
+        let numbers = [-1, 0, 1, 2, 3, 4, i64::MAX];
+        for start in ["l", "l DESC", "z", "z DESC"] {
+            for (offset, count) in numbers.iter().flat_map(|it| numbers.map(|count| (it, count))) {
+                let line = format!("SORT {start} LIMIT {offset} {count}");
+                assert_eq!(store.run(&format!("{line} BY nosort")), store.run(&line), "{line}");
+            }
+        }
+    }
 
     #[test]
     fn a_pattern_finds_nothing_where_the_name_is_too_long_for_a_key() {

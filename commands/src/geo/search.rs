@@ -189,21 +189,32 @@ impl<'a> Query<'a> {
     fn run(&self, context: &mut Context) -> Result<Vec<Found>> {
         let (count, mut found) = (self.count.unwrap_or(usize::MAX), Vec::new());
         let Some((center, shape)) = self.center.zip(self.shape) else { return Ok(found) };
+        let enough = if self.takes_any { count } else { usize::MAX };
         for range in shape.ranges(center) {
             let (min, max) = (range.start.to_string(), format!("({}", range.end));
-            let words = [b"ZRANGEBYSCORE", self.key, min.as_bytes(), max.as_bytes(), b"WITHSCORES"];
-            for (member, score) in nested::scored(context, &words)? {
-                context.spend(2)?;
-                let point = Point::of_score(score);
-                if shape.contains(center, point) {
-                    found.push(Found { member, score, distance: center.distance(point) });
+            let mut read = 0;
+            // Pages double, since many points of a cell may lie outside the shape.
+            while found.len() < enough {
+                let page = enough.max(read).min(isize::MAX as usize);
+                let [offset, limit] = [read, page].map(|number| number.to_string());
+                let rest = [&*min, &max, "WITHSCORES", "LIMIT", &offset, &limit].map(str::as_bytes);
+                let points =
+                    nested::scored(context, &[&[b"ZRANGEBYSCORE", self.key], &rest[..]].concat())?;
+                let is_last = points.len() < page;
+                read += points.len();
+                for (member, score) in points {
+                    context.spend(2)?;
+                    let point = Point::of_score(score);
+                    if shape.contains(center, point) {
+                        found.push(Found { member, score, distance: center.distance(point) });
+                    }
+                }
+                if is_last {
+                    break;
                 }
             }
-            if self.takes_any && found.len() >= count {
-                found.truncate(count);
-                break;
-            }
         }
+        found.truncate(enough);
         if self.is_descending.is_some() || (self.count.is_some() && !self.takes_any) {
             let sign = if self.is_descending == Some(true) { -1.0 } else { 1.0 };
             found.sort_by(|a, b| (sign * a.distance).total_cmp(&(sign * b.distance)));
