@@ -123,3 +123,19 @@ fn a_library_is_overwritten_only_with_replace() {
     assert!(Import::start(&redis, &cluster, "--replace").succeeds());
     assert_eq!(ask::<u8>(connection, "FCALL f 0"), 2);
 }
+
+#[test]
+fn the_source_neither_fails_over_to_the_importer_nor_waits_for_it_to_shut_down() {
+    let Some((mut redis, cluster)) = set_up("1") else { return };
+    let _import = Import::start(&redis, &cluster, "--follow").says("Caught up");
+    for line in ["SET k v", "WAIT 1 0", "FAILOVER TIMEOUT 2000"] {
+        redis.ask::<()>(line).unwrap();
+    }
+    eventually("the failover finds no replica", || {
+        let info: String = redis.ask("INFO replication").unwrap();
+        assert!(info.contains("role:master"), "{info}");
+        info.contains("no-failover")
+    });
+    redis.ask::<()>("CONFIG SET shutdown-timeout 600").unwrap();
+    assert!(!redis.ask::<()>("SHUTDOWN").unwrap_err().is_timeout());
+}

@@ -159,9 +159,12 @@ impl Follower<'_> {
             let stopped = STOPPED.get();
             if !is_stored || stopped.is_some() {
                 self.target.send(&place.text(), reached.map_or(0, |sample| sample.time))?;
-                log.get_ref().acknowledge(offset);
                 sent = Some((offset, Instant::now()));
             }
+            // `FAILOVER` promotes a replica that has acknowledged everything, so stay a byte behind.
+            // `WAIT` still succeeds, because it appends its own request to the log.
+            let is_awaited = lag.as_ref().is_ok_and(|lag| lag.is_shutting_down);
+            log.get_ref().acknowledge(if is_awaited { offset } else { offset.saturating_sub(1) });
             broken?;
             // What has been received is applied even if the source is gone.
             let Some((bytes, time)) = behind else {

@@ -27,11 +27,18 @@ pub struct Lag {
     ahead: VecDeque<Sample>,
     /// The newest sample that the cluster has reached.
     pub reached: Option<Sample>,
+    /// Whether the source is waiting for its replicas in order to shut down.
+    pub is_shutting_down: bool,
 }
 
 impl Lag {
     pub fn new(source: &Source) -> Result<Lag, String> {
-        Ok(Lag { connection: source.connect()?, ahead: VecDeque::new(), reached: None })
+        Ok(Lag {
+            connection: source.connect()?,
+            ahead: VecDeque::new(),
+            reached: None,
+            is_shutting_down: false,
+        })
     }
 
     /// Asks the source where the log `id` ends.
@@ -40,6 +47,7 @@ impl Lag {
         let own = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |it| it.as_micros() as i64);
         let info = redis::cmd("INFO").query::<InfoDict>(&mut self.connection);
         let info = info.map_err(|error| format!("the source does not answer INFO: {error}"))?;
+        self.is_shutting_down = info.contains_key(&"shutdown_in_milliseconds");
         let has = |name, value| info.get::<String>(name).as_deref() == Some(value);
         let is_same = has("master_replid", id) && !has("master_link_status", "down");
         let offset = info.get("master_repl_offset").filter(|_| is_same);
