@@ -86,6 +86,8 @@ pub fn read_file(from: &mut dyn BufRead, longest: usize, take: Take) -> io::Resu
                 (0..input.length()?).try_for_each(|_| input.skip_lengths(2))?;
             }
             opcode::MODULE_DATA => take(Record::ModuleData(&value::skip_module(&mut input)?))?,
+            // No key need follow an unknown record.
+            kind if kind > value::kind::HIGHEST => return Err(value::unknown(kind)),
             kind => {
                 input.is_too_long = false;
                 let key = input.string()?;

@@ -36,6 +36,7 @@ pub(crate) mod kind {
     pub const EXPIRING_HASH_LISTPACK: u8 = 25;
     /// The five versions of a stream.
     pub const STREAMS: [u8; 5] = [15, 19, 21, 26, 27];
+    pub const HIGHEST: u8 = STREAMS[STREAMS.len() - 1];
 }
 
 /// The type of a packed collection.
@@ -72,14 +73,17 @@ pub(super) fn read(
     if input.is_too_long { (out.take)(Record::TooLong(key)) } else { Ok(()) }
 }
 
+pub(super) fn unknown(kind: u8) -> io::Error {
+    io::Error::new(io::ErrorKind::Unsupported, format!("RDB type {kind}"))
+}
+
 fn collection(input: &mut Input, kind: (u8, bool), out: &mut Commands) -> io::Result<()> {
     let ((kind, is_valkey), key) = (kind, out.key);
-    let unknown = || io::Error::new(io::ErrorKind::Unsupported, format!("RDB type {kind}"));
     match kind {
         kind::VALKEY_EXPIRING_HASH if is_valkey => each(input, &mut |input| {
             add_field(out, &input.string()?, &input.string()?, input.time()?)
         }),
-        23.. if is_valkey => Err(unknown()),
+        23.. if is_valkey => Err(unknown(kind)),
         kind::LIST => each(input, &mut |input| out.add(&[b"RPUSH", key], &[&input.string()?])),
         kind::SET => each(input, &mut |input| out.add(&[b"SADD", key], &[&input.string()?])),
         kind::HASH => each(input, &mut |it| add_field(out, &it.string()?, &it.string()?, 0)),
@@ -120,7 +124,8 @@ fn collection(input: &mut Input, kind: (u8, bool), out: &mut Commands) -> io::Re
         }
         kind::EARLY_EXPIRING_HASH_LISTPACK => packed(input, Listpack, Type::ExpiringHash, out),
         _ => {
-            let place = kind::STREAMS.iter().position(|it| *it == kind).ok_or_else(unknown)?;
+            let place =
+                kind::STREAMS.iter().position(|it| *it == kind).ok_or_else(|| unknown(kind))?;
             stream::read(input, place + 1, out)
         }
     }

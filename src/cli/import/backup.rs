@@ -38,6 +38,14 @@ impl Backup {
             let stdin = io::stdin().as_fd().try_clone_to_owned().map(File::from);
             return backup.add(backup.name.clone(), stdin, contents).map(|()| backup);
         }
+        // A URL may have a password, so no message shows it.
+        if backup.name.contains("://") && !path.exists() {
+            return Err("the file's name is a URL: pass a running server with --from".into());
+        }
+        if let Some(log) = redis_files::newer_log(path) {
+            let (name, log) = (&backup.name, log.display());
+            show!("warning: {log} is newer than {name}. Import that to get the later writes.\n");
+        }
         let is_listed = path.is_dir() || redis_files::is_manifest(path);
         if !is_listed && redis_files::is_part(path) {
             return Err(format!("{} has only some writes: name its directory", backup.name));
@@ -128,18 +136,24 @@ fn read(name: &str, from: impl Read, longest: usize, take: Take) -> Result<(), S
         (head, rest) = split(Box::new(unpacked)).map_err(failed)?;
     }
     // A log without a snapshot begins as an export may, so only its name tells them apart.
-    let is_log = name.trim_end_matches(".gz").ends_with(".aof");
+    let file_name = name.rsplit('/').next().unwrap_or(name);
+    let is_log = name.trim_end_matches(".gz").ends_with(".aof")
+        || file_name.starts_with("appendonly.aof") && !rdb::is_file(&head);
     if rdb::is_file(&head) || is_log {
         let mut from = BufReader::with_capacity(64 << 10, head.chain(rest));
         if rdb::is_file(&head) {
             redis_files::read_snapshot(name, &mut from, longest, take)?;
         }
-        // Redis ignores what else follows a snapshot, such as the end mark of a transfer.
         return match from.fill_buf().map_err(failed)? {
             next if rdb::is_file(next) => Err(format!("{name} has several snapshots: import each")),
             [b'*' | b'#', ..] => redis_files::read_log(name, &mut from, longest, take),
             _ if is_log => redis_files::read_log(name, &mut from, longest, take),
-            _ => Ok(()),
+            _ => is_only_padding(from).map_err(failed)?.then_some(()).ok_or_else(|| {
+                format!(
+                    "{name} has other data after its snapshot. If it joins the files of an \
+                 appendonlydir, unpack them into a directory, and import that"
+                )
+            }),
         };
     }
     let head = head.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&head);
@@ -148,6 +162,18 @@ fn read(name: &str, from: impl Read, longest: usize, take: Take) -> Result<(), S
     }
     keys::read(name, &mut head.chain(rest), longest, &mut |command| take(Item::Key(command)))
         .map(drop)
+}
+
+/// Returns whether the rest of a snapshot's file is at most the end mark of a transfer, which has
+/// 40 hexadecimal digits, and zeros or white space.
+fn is_only_padding(rest: impl BufRead) -> io::Result<bool> {
+    for (place, byte) in rest.bytes().enumerate() {
+        let byte = byte?;
+        if !(byte == 0 || byte.is_ascii_whitespace() || place < 40 && byte.is_ascii_hexdigit()) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// The first bytes of some input, and the rest.
@@ -180,7 +206,10 @@ fn other_format(head: &[u8]) -> Option<String> {
                 .to_string()
         }
         [b'*', ..] => return None,
-        _ if head.get(257..262) == Some(b"ustar") => packed("tar", "tar -xOf"),
+        _ if head.get(257..262) == Some(b"ustar") => {
+            "is packed by tar: unpack it, and import the file or the appendonlydir in it"
+                .to_string()
+        }
         _ => "is not a file that `chainring export` has written, nor one of Redis".to_string(),
     })
 }
@@ -225,6 +254,50 @@ mod tests {
     }
 
     #[test]
+    fn only_padding_may_be_ignored_after_a_snapshot() {
+        let with = |rest: &[u8]| count(&[b"REDIS0004\0\x01k\x01v\xff", rest].concat());
+        for rest in [&[][..], b"\n", &[b'f'; 40], &[0; 600]] {
+            assert_eq!(with(rest), Ok(1));
+        }
+        for rest in [&b"file a seq 1 type b\n"[..], b"\0*1\r\n$7\r\nFLUSHDB\r\n", &[b'f'; 41]] {
+            assert!(with(rest).unwrap_err().contains("other data after its snapshot"));
+        }
+    }
+
+    #[test]
+    fn a_deadline_of_keydb_is_named_with_its_member() {
+        let (file, mut named) = (b"REDIS0004\xfa\x13keydb-subexpire-key\x01m\xff", Vec::new());
+        let read = read("it", &file[..], 100, &mut |item| {
+            named.push(matches!(item, Item::LeftOut(_, member) if member == b"m"));
+            Ok(())
+        });
+        assert_eq!((read, named), (Ok(()), vec![true]));
+    }
+
+    #[test]
+    fn a_log_is_named_if_it_is_newer_than_the_dump_beside_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let [dump, log] = ["dump.rdb", "appendonlydir"].map(|name| dir.path().join(name));
+        std::fs::create_dir(&log).unwrap();
+        let touch = |path: &Path, seconds| {
+            let time = std::time::UNIX_EPOCH + std::time::Duration::from_secs(seconds);
+            File::create(path).unwrap().set_modified(time).unwrap();
+        };
+        touch(&dump, 200);
+        for (seconds, named) in [(100, None), (300, Some(&log))] {
+            touch(&log.join("appendonly.aof.1.incr.aof"), seconds);
+            assert_eq!(redis_files::newer_log(&dump).as_ref(), named);
+        }
+    }
+
+    #[test]
+    fn a_url_is_not_shown() {
+        let contents = &mut Contents::new(chainring::config::Protocol::Chain);
+        let said = Backup::check("redis://app:secret@host".as_ref(), 1, contents).err().unwrap();
+        assert!(said.contains("--from") && !said.contains("secret"), "{said}");
+    }
+
+    #[test]
     fn what_is_no_export_is_called_what_it_is() {
         let text = String::from_utf8(export()).unwrap();
         for (bytes, what) in [
@@ -233,6 +306,7 @@ mod tests {
             (text.replace('\n', "\r\n").into(), "line ends"),
             (text.encode_utf16().flat_map(u16::to_le_bytes).collect(), "UTF-16"),
             (b"\x28\xb5\x2f\xfd".into(), "zstdcat"),
+            (b"REDIS0011\x6b\x80\0\x10\0\0".into(), "RDB type 107"),
             (gzip(b"REDIS0010"), "cut short"),
             (gzip(&export())[..20].into(), "truncated"),
         ] {

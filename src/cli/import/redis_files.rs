@@ -50,6 +50,9 @@ pub fn read_snapshot(
             Record::Property(b"repl-stream-db", number) => {
                 Item::LogDatabase(String::from_utf8_lossy(number).parse().unwrap_or(0))
             }
+            Record::Property(b"keydb-subexpire-key", member) => {
+                Item::LeftOut("KeyDB's deadline of a member".into(), member.into())
+            }
             Record::Property(..) => return Ok(()),
             Record::Database(number) => {
                 db = number.try_into().unwrap_or(u32::MAX);
@@ -126,6 +129,16 @@ pub fn listed(path: &Path) -> Result<Vec<PathBuf>, String> {
         return Err(format!("{name} is cut short: copy it again from a stopped server"));
     }
     Ok(listed)
+}
+
+/// Returns the append-only file or directory beside a snapshot, if it was written later. Redis
+/// would load that instead.
+pub fn newer_log(snapshot: &Path) -> Option<PathBuf> {
+    let modified = |path: &Path| path.metadata().ok().filter(|it| it.is_file())?.modified().ok();
+    let saved = modified(snapshot).filter(|_| snapshot.extension() == Some("rdb".as_ref()))?;
+    let logs = ["appendonlydir", "appendonly.aof"].map(|name| snapshot.with_file_name(name));
+    logs.into_iter()
+        .find(|log| entries(log).iter().chain([log]).any(|it| modified(it) > Some(saved)))
 }
 
 pub fn is_manifest(path: &Path) -> bool {
