@@ -82,7 +82,7 @@ mod tests {
         store.check(&[("SET both three", "OK"), ("SWAPDB 0 3", "OK"), ("GET both", "\"zero\"")]);
         store.check(&[("DBSIZE", "3"), ("PTTL soon", "50"), ("LPOP l", "\"a\"")]);
         store.advance(51);
-        assert_eq!(store.element_rows(), 1);
+        assert_eq!(store.parts(), if level.packs_rows() { 0 } else { 1 });
         store.check(&[("DBSIZE", "2"), ("SWAPDB 3 3", "OK"), ("DBSIZE", "2")]);
         store.db = 0;
         store.check(&[("DBSIZE", "1"), ("GET both", "\"three\"")]);
@@ -100,6 +100,7 @@ mod tests {
         for prefix in 'a'..='d' {
             assert_eq!(store.run(&format!("{fill} {prefix}")), "nil");
         }
+        store.lower_limits();
         store.check(&[("SWAPDB 1 2", "OK"), ("DBSIZE", "0"), ("SET one more", "OK")]);
         assert!(store.run("SWAPDB 1 2").starts_with("-ERR SWAPDB moves each key, at most 4000"));
         store.check(&[("DBSIZE", "1")]);
@@ -109,7 +110,7 @@ mod tests {
         let mut store = Store::at(level);
         let flush = "EVAL 'redis.call(\"FLUSHDB\") return redis.call(\"INCR\",\"n\")' 0";
         store.check(&[("SET n 7", "OK"), ("COPY n n DB 1", "1"), ("SADD s a", "1"), (flush, "1")]);
-        assert_eq!(store.element_rows(), 0);
+        assert_eq!(store.parts(), 0);
         store.db = 1;
         store.check(&[("FLUSHALL now", "-ERR syntax error"), ("GET n", "\"7\"")]);
         for patterns in [None, Some(vec![&b"*"[..]])] {
@@ -122,7 +123,8 @@ mod tests {
             let pairs: String = (0..1000).map(|key| format!(" {part}:{key} v")).collect();
             store.check(&[(&format!("MSET{pairs}"), "OK")]);
         }
-        store.check(&[(flush, "TooLarge"), ("DBSIZE", "20001")]);
+        store.lower_limits();
+        store.check(&[(flush, &store.out_of_work()), ("DBSIZE", "20001")]);
     }
 
     fn a_script_is_told_why_it_cannot_call_a_command(level: Level) {

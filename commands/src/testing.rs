@@ -3,7 +3,7 @@
 use crate::inputs::Inputs;
 use crate::layout::{CHUNK, DETACHED, ELEMENT, ELEMENT_PREFIX, FIELD_DEADLINE, GARBAGE};
 use crate::layout::{IMPORT_ROW, TIME_ROW};
-use crate::limits::{Limits, ROW_BYTES};
+use crate::limits::{Limits, ROW_BYTES, exceeded};
 use crate::rows::{Bytes, Row};
 use crate::{Answer, Answers, Header, MemoryRows, Message, Order, Rows, RunWriter, Table};
 use crate::{Executed, Level, execute_with, read_with};
@@ -76,6 +76,22 @@ impl Store {
     pub fn upgrade(&mut self) {
         let Header { limits, later_level, .. } = header(Level::NEWEST);
         (self.header.limits, self.header.later_level) = (limits, later_level);
+    }
+
+    /// Lowers the limits on size and work to those of level 1, which a test can reach quickly.
+    pub fn lower_limits(&mut self) {
+        if let Some(limits) = &mut self.header.limits {
+            *limits = Limits { script_time: limits.script_time, ..Limits::FIXED };
+        }
+    }
+
+    /// The answer to a command that exceeds the limit on work.
+    pub fn out_of_work(&self) -> String {
+        if !self.header.level().carries_limits() {
+            return "TooLarge".into();
+        }
+        let limit = format!("{} units of work", self.header.item_limits().work);
+        format!("-{}", exceeded(&limit, "command-work"))
     }
 
     /// Calls `execute` with the inputs of the next batch.

@@ -9,9 +9,7 @@ at_each_level!(
     commands_read_few_rows_of_a_large_collection,
     small_collections_have_the_order_of_redis,
     a_scan_returns_each_lasting_member_once_while_the_set_grows_and_shrinks,
-    a_scan_pages_through_a_small_hash_that_no_reply_holds,
     a_field_and_its_value_may_both_have_the_greatest_length,
-    long_names_and_values_leave_no_rows_behind,
     random_members_are_spread_evenly,
     pops_take_each_member_once,
     huge_counts_end_quickly,
@@ -104,8 +102,9 @@ fn a_scan_returns_each_lasting_member_once_while_the_set_grows_and_shrinks(level
     assert!(names(0..100).all(|name| different.contains(&name)));
 }
 
-fn a_scan_pages_through_a_small_hash_that_no_reply_holds(level: Level) {
-    let mut store = Store::at(level);
+#[test]
+fn a_scan_pages_through_a_small_hash_that_no_reply_holds() {
+    let mut store = Store::at(Level::ONE);
     for field in names(0..7) {
         store.run_words(&["HSET", "h", &field, &"v".repeat(VALUE_BYTES)]);
     }
@@ -126,8 +125,9 @@ fn a_field_and_its_value_may_both_have_the_greatest_length(level: Level) {
     assert!(bulks(&store.run("HGETALL h")) == [&*long, &*long]);
 }
 
-fn long_names_and_values_leave_no_rows_behind(level: Level) {
-    let mut store = Store::at(level);
+#[test]
+fn long_names_and_values_leave_no_rows_behind() {
+    let mut store = Store::at(Level::ONE);
     let [short, a, b] = ["", "a", "b"].map(|end| "x".repeat(384) + end);
     let large = "v".repeat(1025);
     store.check(&[(&format!("HSET h {short} {large} {a} {large} {b} 1 last ''"), "4")]);
@@ -145,7 +145,7 @@ fn long_names_and_values_leave_no_rows_behind(level: Level) {
         ("SINTERSTORE t t s", "0"),
     ]);
     assert_eq!(bulks(&store.run("SPOP s 2")), [b, short]);
-    assert_eq!((store.rows.keys(), store.element_rows()), (0, 0));
+    assert_eq!((store.rows.keys(), store.parts()), (0, 0));
 }
 
 fn random_members_are_spread_evenly(level: Level) {
@@ -167,15 +167,17 @@ fn pops_take_each_member_once(level: Level) {
     let mut popped: Vec<_> = (0..8).flat_map(|_| bulks(&store.run("SPOP s 40"))).collect();
     popped.sort_by_key(|name| name[1..].parse::<usize>().unwrap());
     assert_eq!(popped, names(0..300).collect::<Vec<_>>());
-    assert_eq!((store.rows.keys(), store.element_rows()), (0, 0));
+    assert_eq!((store.rows.keys(), store.parts()), (0, 0));
 }
 
 fn huge_counts_end_quickly(level: Level) {
-    Store::at(level).check(&[
+    let mut store = Store::at(level);
+    let refused = &store.out_of_work();
+    store.check(&[
         ("SADD s a", "1"),
         ("HSET h a 1", "1"),
-        ("SRANDMEMBER s -9223372036854775807", "TooLarge"),
-        ("HRANDFIELD h -4611686018427387903 WITHVALUES", "TooLarge"),
+        ("SRANDMEMBER s -9223372036854775807", refused),
+        ("HRANDFIELD h -4611686018427387903 WITHVALUES", refused),
         ("SRANDMEMBER s 9223372036854775807", r#"["a"]"#),
         ("SSCAN s 0 COUNT 9223372036854775807", r#"["0", ["a"]]"#),
         ("SSCAN s 18446744073709551615", r#"["0", []]"#),

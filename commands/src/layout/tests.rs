@@ -88,7 +88,10 @@ fn packed_rows(lines: &str) -> String {
     };
     let mut text = format!("> {lines}\n");
     for table in [Table::Strings, Table::Keys, Table::Parts] {
-        for (key, row) in store.rows.scan(table, Unbounded, Unbounded, Order::Ascending, 99) {
+        let mut rows = store.rows.scan(table, Unbounded, Unbounded, Order::Ascending, 99);
+        // The batch's time belongs to no key. The tests of the clock check its row.
+        rows.retain(|(key, _)| (table, &**key) != (Table::Parts, super::TIME_ROW));
+        for (key, row) in rows {
             text += format!("{table:?} {} = {}", hex(&key), hex(&row.value)).trim_end();
             text += "\n";
         }

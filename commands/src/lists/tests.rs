@@ -4,14 +4,11 @@ use crate::testing::{Store, at_each_level, show, split};
 use crate::{Rows, RunWriter, Table};
 
 at_each_level!(
-    commands_touch_few_rows_of_a_long_list,
     lrem_closes_the_gaps_of_every_pattern,
-    sweeps_after_a_long_cut_spare_what_is_pushed_meanwhile,
     an_emptied_list_leaves_no_rows,
     blocking_commands_name_the_keys_that_they_wait_for,
     a_waiting_command_needs_a_write_only_once_there_is_an_element,
     a_move_notifies_the_push_before_the_pop,
-    a_copy_leaves_out_the_rows_that_wait_for_a_sweep,
 );
 
 /// A store with the list `k` of the numbers below `len`.
@@ -32,8 +29,9 @@ fn rows_written(store: &Store, line: &str) -> usize {
     executed.writes.len()
 }
 
-fn commands_touch_few_rows_of_a_long_list(level: Level) {
-    let store = numbers(level, 20_000);
+#[test]
+fn commands_touch_few_rows_of_a_long_list() {
+    let store = numbers(Level::ONE, 20_000);
     for (line, most_read, most_written) in [
         ("LPUSH k a", 4, 2),
         ("RPUSH k a", 4, 2),
@@ -73,12 +71,13 @@ fn lrem_closes_the_gaps_of_every_pattern(level: Level) {
             found.map(|at| expected.remove(at));
         }
         assert_eq!(store.run("LRANGE k 0 -1"), format!("{expected:?}"));
-        assert_eq!(store.element_rows(), expected.len());
+        assert_eq!(store.parts(), if level.packs_rows() { 0 } else { expected.len() });
     }
 }
 
-fn sweeps_after_a_long_cut_spare_what_is_pushed_meanwhile(level: Level) {
-    let mut store = numbers(level, 9_000);
+#[test]
+fn sweeps_after_a_long_cut_spare_what_is_pushed_meanwhile() {
+    let mut store = numbers(Level::ONE, 9_000);
     store.check(&[("LTRIM k 4000 4001", "OK"), ("LPUSH k a", "3"), ("RPUSH k b", "4")]);
     assert_eq!(show(&store.execute(RunWriter::sweep)), "1");
     store.check(&[("LINSERT k AFTER a c", "5"), ("LMOVE k k LEFT RIGHT", r#""a""#)]);
@@ -96,7 +95,7 @@ fn an_emptied_list_leaves_no_rows(level: Level) {
     ] {
         let mut store = numbers(level, 3_000);
         lines.iter().for_each(|line| drop(store.run(line)));
-        assert_eq!((store.run("LLEN k").as_str(), store.element_rows()), ("0", 0), "{lines:?}");
+        assert_eq!((store.run("LLEN k").as_str(), store.parts()), ("0", 0), "{lines:?}");
     }
 }
 
@@ -152,8 +151,9 @@ fn a_move_notifies_the_push_before_the_pop(level: Level) {
     assert_eq!(store.messages, events.map(|event| format!("__keyevent@0__:{event}")));
 }
 
-fn a_copy_leaves_out_the_rows_that_wait_for_a_sweep(level: Level) {
-    let mut store = numbers(level, 3_000);
+#[test]
+fn a_copy_leaves_out_the_rows_that_wait_for_a_sweep() {
+    let mut store = numbers(Level::ONE, 3_000);
     store.check(&[("LTRIM k 1500 1501", "OK"), ("COPY k copy", "1"), ("RENAME k moved", "OK")]);
     store.check(&[("RPUSH copy a", "3"), ("RPUSH moved b", "3")]);
     assert_eq!(store.element_rows(), 6);

@@ -60,7 +60,8 @@ fn text(answers: &[u8]) -> String {
 fn a_due_key_is_deleted_by_a_write_and_never_hidden_by_a_read() {
     let mut bench = Bench::of(0, "k");
     assert_eq!([bench.say(0, "SET k 1 PX 50"), bench.say(0, "INCR k")], ["+OK", ":2"]);
-    assert_eq!(bench.held, Some(Held::new(b"2"[..].into(), Some(1050), None)));
+    let held = Held::new(b"2"[..].into(), Some(1050), None);
+    assert_eq!(bench.held, Some(Held { time: Some(1_000_000), ..held }));
     assert_eq!((bench.say(0, "SET k 3 NX").as_str(), bench.version), ("$-1", 2));
     bench.now = 1051;
     let get = bench.run(|run| run.command(0, ["GET", "k"], false, 0));

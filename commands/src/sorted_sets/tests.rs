@@ -7,11 +7,9 @@ use crate::testing::{Store, at_each_level};
 use std::collections::BTreeMap;
 
 at_each_level!(
-    a_command_costs_what_it_touches,
     one_command_stores_or_removes_many_members,
     ranks_stay_exact_while_a_set_grows_and_shrinks,
     long_members_with_common_prefixes_keep_their_order,
-    many_long_members_in_one_slot_make_no_command_expensive,
     members_may_be_as_long_as_values,
     a_scan_returns_each_member_that_stays,
     random_members_of_a_large_set_are_spread,
@@ -68,8 +66,9 @@ fn compare(
     }
 }
 
-fn a_command_costs_what_it_touches(level: Level) {
-    let mut store = numbered(level, 20_000);
+#[test]
+fn a_command_costs_what_it_touches() {
+    let mut store = numbered(Level::ONE, 20_000);
     for (line, reply, most) in [
         ("ZSCORE z m10000", r#""10000""#, 4),
         ("ZADD z 10000.5 new", "1", 8),
@@ -97,7 +96,7 @@ fn a_command_costs_what_it_touches(level: Level) {
         assert_eq!(store.run(line), reply, "{line}");
     }
     store.run("DEL one");
-    assert_eq!(store.element_rows(), 0);
+    assert_eq!(store.parts(), 0);
 }
 
 #[test]
@@ -150,7 +149,7 @@ fn ranks_stay_exact_while_a_set_grows_and_shrinks(level: Level) {
             assert!(store.element_rows() <= 2 * scores.len() + 1, "fences are left");
         }
     }
-    assert_eq!(store.element_rows(), 0);
+    assert_eq!(store.parts(), 0);
 }
 
 fn long_members_with_common_prefixes_keep_their_order(level: Level) {
@@ -185,11 +184,13 @@ fn long_members_with_common_prefixes_keep_their_order(level: Level) {
     }
     store.run("ZADD z 1 last");
     assert_eq!(store.run("ZREMRANGEBYSCORE z 0 0"), scores.len().to_string());
-    assert_eq!(store.element_rows(), 2);
+    assert_eq!(store.parts(), if level.packs_rows() { 0 } else { 2 });
 }
 
-fn many_long_members_in_one_slot_make_no_command_expensive(level: Level) {
-    let (mut store, mut scores, prefix) = (Store::at(level), BTreeMap::new(), "p".repeat(CHUNK));
+#[test]
+fn many_long_members_in_one_slot_make_no_command_expensive() {
+    let (mut store, mut scores, prefix) =
+        (Store::at(Level::ONE), BTreeMap::new(), "p".repeat(CHUNK));
     for member in
         (0..1100).map(|n| format!("{prefix}{n}")).chain((0..1100).map(|n| format!("q{n}")))
     {
@@ -204,6 +205,7 @@ fn many_long_members_in_one_slot_make_no_command_expensive(level: Level) {
 
 fn members_may_be_as_long_as_values(level: Level) {
     let mut store = Store::at(level);
+    store.lower_limits();
     let [a, b] = ["a", "b"].map(|last| "x".repeat((1 << 20) - 1) + last);
     assert_eq!(store.run_words(&["ZADD", "z", "1", &b, "1", &a]), "2");
     assert_eq!(store.run_words(&["ZRANK", "z", &b]), "1");

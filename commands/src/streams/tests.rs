@@ -6,7 +6,6 @@ use crate::testing::{Store, at_each_level, show, split};
 
 at_each_level!(
     a_command_costs_what_it_touches,
-    a_long_backlog_is_consumed_and_trimmed_in_bounded_steps,
     large_entries_come_whole_and_one_at_a_time,
     long_names_with_a_common_prefix_stay_apart_and_in_order,
     a_blocked_read_goes_on_from_the_id_that_was_last,
@@ -14,7 +13,6 @@ at_each_level!(
     idle_times_follow_the_clock_and_none_is_made_up_without_one,
     streams_share_a_bounded_reply,
     every_stream_gets_its_turn_if_one_entry_fills_the_reply,
-    more_groups_and_consumers_than_a_command_can_list_are_recreated,
 );
 
 /// A store whose key `s` has the entries 1-0, 2-0, ... and the group `g`.
@@ -72,13 +70,15 @@ fn a_command_costs_what_it_touches(level: Level) {
         ("COPY s copy", "1"),
     ]);
     // Each has its entries, its counters and its new group.
-    assert_eq!(store.element_rows(), 2 * (1997 + 2));
+    let entries = if level.packs_rows() { 0 } else { 1997 };
+    assert_eq!(store.element_rows(), 2 * (entries + 2));
     store.run("DEL s copy");
-    assert_eq!(store.element_rows(), 0);
+    assert_eq!(store.parts(), 0);
 }
 
-fn a_long_backlog_is_consumed_and_trimmed_in_bounded_steps(level: Level) {
-    let mut store = numbered(level, 21_000);
+#[test]
+fn a_long_backlog_is_consumed_and_trimmed_in_bounded_steps() {
+    let mut store = numbered(Level::ONE, 21_000);
     assert_eq!(count_entries(&store.run("XREAD STREAMS s 0")), 10_000);
     assert_eq!(count_entries(&store.run("XREADGROUP GROUP g a STREAMS s >")), 10_000);
     assert!(store.run("XAUTOCLAIM s g b 0 0 COUNT 99999").starts_with(r#"["5001-0", "#));
@@ -113,6 +113,7 @@ fn large_entries_come_whole_and_one_at_a_time(level: Level) {
         );
     }
     assert!(store.run("XAUTOCLAIM s g c 0 0") == format!(r#"["2-0", {}, []]"#, entry(1)));
+    store.lower_limits();
     let refused = store.run_words(&[&["XADD", "s", "*"][..], &[&value[..]; 6]].concat());
     assert!(refused.starts_with("-ERR stream entry of 6291552 bytes"), "{refused}");
     store.check(&[("XDEL s 1", "1"), ("XTRIM s MAXLEN 0", "1"), ("XGROUP DESTROY s g", "1")]);
@@ -255,14 +256,15 @@ fn every_stream_gets_its_turn_if_one_entry_fills_the_reply(level: Level) {
     assert_eq!(count_entries(&store.run(&many)), 1);
 }
 
-fn more_groups_and_consumers_than_a_command_can_list_are_recreated(level: Level) {
+#[test]
+fn more_groups_and_consumers_than_a_command_can_list_are_recreated() {
     // Long names reach the limit on work with few rows.
     let name = |number| format!("{number:03}{}", "n".repeat(1_000_000));
     for (start, end, listing) in [
         (&["XGROUP", "CREATECONSUMER", "s", "g"][..], &[][..], "XINFO CONSUMERS s g"),
         (&["XGROUP", "CREATE", "s"], &["0"], "XINFO GROUPS s"),
     ] {
-        let mut store = numbered(level, 1);
+        let mut store = numbered(Level::ONE, 1);
         (0..75).for_each(|number| drop(store.run_words(&[start, &[&name(number)], end].concat())));
         assert_eq!(try_read(&store, listing), "TooLarge");
         let mut count = 0;

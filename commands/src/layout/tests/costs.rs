@@ -92,7 +92,7 @@ fn a_trim_of_a_stream_writes_few_rows() {
     pin(
         &store,
         &[
-            ("XADD x MAXLEN 5000 * a b", [6, 3557, 5, 3636]),
+            ("XADD x MAXLEN 5000 * a b", [6, 3557, 6, 3645]),
             ("XRANGE x 2000 + COUNT 10", [3, 2512, 0, 0]),
             ("XTRIM x MINID 2500", [5, 2865, 43, 2127]),
         ],
@@ -111,7 +111,7 @@ fn a_command_on_a_long_string_touches_one_chunk_or_none() {
             ("GETRANGE page 500000 500009", [3, 20438, 0, 0]),
             ("SETBIT new 536870911 1", [4, 0, 2, 1519]),
             ("STRLEN page", [2, 22, 0, 0]),
-            ("EXPIRE page 9", [4, 22, 3, 67]),
+            ("EXPIRE page 9", [4, 22, 4, 76]),
             ("TTL page", [2, 22, 0, 0]),
             ("KEYS *", [1, 22, 0, 0]),
             ("RENAME page other", [5, 22, 3, 36]),

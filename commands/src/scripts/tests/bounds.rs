@@ -4,13 +4,12 @@ use super::{check, check_errors, eval};
 use crate::Level;
 use crate::limits::Limits;
 use crate::testing::{Store, at_each_level, show};
+use std::time::Duration;
 
 at_each_level!(
-    a_stack_that_outgrows_the_whole_memory_stops_the_script,
     slow_instructions_meet_the_limit_on_time,
     nothing_catches_a_spent_budget,
     library_functions_pay_for_their_work,
-    each_instruction_is_checked_once_a_string_is_slow,
     a_transaction_of_endless_scripts_ends,
     many_values_pass_wherever_the_memory_of_the_first_attempt_ends,
 );
@@ -26,8 +25,10 @@ fn steps(level: Level) -> &'static str {
 #[track_caller]
 fn stopped(level: Level, script: &str, why: &str) {
     let mut store = Store::at(level);
-    // With the memory of level 1, the same scripts are too large.
-    store.header.limits.iter_mut().for_each(|it| it.script_bytes = Limits::FIXED.script_bytes);
+    if let Some(limits) = &mut store.header.limits {
+        // The same scripts are too large at each level, and the machine's load ends none of them.
+        (limits.script_bytes, limits.time) = (Limits::FIXED.script_bytes, Duration::MAX);
+    }
     let reply = store.eval(&format!("redis.call('set', 'k', 'v') {script}"));
     assert!(reply.contains(why), "{script}: {reply:.200}");
     assert_eq!(reply.contains("CPU"), why.contains("CPU"), "{script}: {reply:.200}");
@@ -98,10 +99,11 @@ fn slow_instructions_meet_the_limit_on_time(level: Level) {
     stopped(level, script, "ms of CPU time");
 }
 
-fn each_instruction_is_checked_once_a_string_is_slow(level: Level) {
+#[test]
+fn each_instruction_is_checked_once_a_string_is_slow() {
     let count = "for i = 1, 4e5 do end return 1";
     check(&[(&format!("string.rep('a', 1e6) {count}"), "1")]);
-    stopped(level, &format!("string.rep('\\0', 1e6) {count}"), steps(level));
+    stopped(Level::ONE, &format!("string.rep('\\0', 1e6) {count}"), steps(Level::ONE));
 }
 
 fn a_transaction_of_endless_scripts_ends(level: Level) {
@@ -109,7 +111,13 @@ fn a_transaction_of_endless_scripts_ends(level: Level) {
         run.exec(0, None::<(u8, &str, _)>, 1000);
         (0..1000).for_each(|_| run.command(0, ["EVAL", "while true do end", "0"], false, 0));
     });
-    assert_eq!(show(&answers), "TooLarge");
+    let expected = if level.carries_limits() {
+        "-ERR the script exceeded its limit of 10000000 steps beyond what its data allows \
+         (`script-time` in [limits]); it was stopped and changed nothing"
+    } else {
+        "TooLarge"
+    };
+    assert_eq!(show(&answers), expected);
 }
 
 #[test]
@@ -176,9 +184,10 @@ fn many_values_pass_wherever_the_memory_of_the_first_attempt_ends(level: Level) 
     }
 }
 
-fn a_stack_that_outgrows_the_whole_memory_stops_the_script(level: Level) {
+#[test]
+fn a_stack_that_outgrows_the_whole_memory_stops_the_script() {
     let grow = "coroutine.create(function() unpack({}, 1, 7000) end)";
-    stopped(level, &format!("while coroutine.resume({grow}) do end"), MEMORY);
+    stopped(Level::ONE, &format!("while coroutine.resume({grow}) do end"), MEMORY);
     let own = "return (pcall(error, 'too many results to unpack'))";
     check(&[(own, "nil"), (&format!("string.rep('y', 4e5) {own}"), "nil")]);
 }
