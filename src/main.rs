@@ -199,7 +199,7 @@ fn main() -> ExitCode {
     };
     // What cannot be written is dropped and counted, and nothing waits for it.
     tell::catch_panics();
-    log::init(tell::log);
+    log::init();
     let done = match command {
         Command::Check(args) => check::check(&args),
         Command::Prove(args) => prove::prove(&args),

@@ -114,8 +114,7 @@ fn explain(protocol: Protocol, error: &RedisError) -> String {
 /// An export under way.
 struct Export<W> {
     to: Writer<W>,
-    /// When a person at a terminal was last told how many keys there are.
-    shown: Instant,
+    progress: Progress,
     deleted: u64,
     /// Whether fields of the server's hashes may have deadlines.
     fields_expire: bool,
@@ -126,6 +125,28 @@ struct Export<W> {
     oversized: Option<Oversized>,
     /// What else the file lacks, in sentences.
     left_out: Vec<String>,
+}
+
+/// Shows the number of written keys on a terminal, once a second.
+pub struct Progress {
+    shown: Instant,
+}
+
+impl Default for Progress {
+    fn default() -> Self {
+        Progress { shown: Instant::now() }
+    }
+}
+
+impl Progress {
+    pub fn show(&mut self, keys: u64) {
+        if self.shown.elapsed() > Duration::from_secs(1) {
+            if io::stderr().is_terminal() {
+                let _ = write!(io::stderr(), "\r{keys} keys ");
+            }
+            self.shown = Instant::now();
+        }
+    }
 }
 
 /// Why an export ends early.
@@ -153,7 +174,7 @@ impl<W: Write> Export<W> {
     fn new(file: W) -> Self {
         Export {
             to: Writer::new(file),
-            shown: Instant::now(),
+            progress: Progress::default(),
             deleted: 0,
             fields_expire: true,
             other_types: Counted::default(),
@@ -161,6 +182,10 @@ impl<W: Write> Export<W> {
             oversized: None,
             left_out: Vec::new(),
         }
+    }
+
+    fn into_writer(self) -> Writer<W> {
+        self.to
     }
 
     /// Writes the keys of a Chainring cluster, in all its databases.
@@ -271,17 +296,8 @@ impl<W: Write> Export<W> {
     }
 
     fn write(&mut self, words: &[impl AsRef<[u8]>]) -> Result<(), Failure> {
-        self.put(words).map_err(Failure::File)
-    }
-
-    fn put(&mut self, words: &[impl AsRef<[u8]>]) -> io::Result<()> {
-        if self.shown.elapsed() > Duration::from_secs(1) {
-            if io::stderr().is_terminal() {
-                show!("\r{} keys ", self.to.keys());
-            }
-            self.shown = Instant::now();
-        }
-        self.to.write(words)
+        self.progress.show(self.to.keys());
+        self.to.write(words).map_err(Failure::File)
     }
 }
 

@@ -122,21 +122,16 @@ fn pack(words: &[impl AsRef<[u8]>]) -> Vec<u8> {
 }
 
 /// Writes keys.
-pub struct Writer<W> {
-    to: W,
+pub struct Writer<W: ?Sized> {
     sum: Sum,
     /// The database that the file has selected.
     selected: u32,
     /// The database of the keys that follow.
     pub db: u32,
+    to: W,
 }
 
-impl<W: Write> Writer<W> {
-    /// Begins with no key, in database 0.
-    pub fn new(to: W) -> Self {
-        Writer { to, sum: Sum::default(), selected: 0, db: 0 }
-    }
-
+impl<W: Write + ?Sized> Writer<W> {
     /// Writes one more command.
     pub fn write(&mut self, words: &[impl AsRef<[u8]>]) -> io::Result<()> {
         self.select(self.db)?;
@@ -156,6 +151,13 @@ impl<W: Write> Writer<W> {
     /// How many keys were written.
     pub fn keys(&self) -> u64 {
         self.sum.keys
+    }
+}
+
+impl<W: Write> Writer<W> {
+    /// Begins with no key, in database 0.
+    pub fn new(to: W) -> Self {
+        Writer { to, sum: Sum::default(), selected: 0, db: 0 }
     }
 
     /// Writes the end; what was written to.

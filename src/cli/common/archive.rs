@@ -103,26 +103,25 @@ impl<W> Hashed<W> {
 }
 
 /// Makes a backup of the export that is written to it.
-pub struct Packer<W: Write>(BufWriter<GzEncoder<Hashed<W>>>);
+pub struct Packer<'a>(BufWriter<GzEncoder<Hashed<&'a mut dyn Write>>>);
 
-impl<W: Write> Packer<W> {
-    pub fn new(to: W) -> Self {
+impl<'a> Packer<'a> {
+    pub fn new(to: &'a mut dyn Write) -> Self {
         let packed = GzEncoder::new(Hashed(to, Context::new(&SHA256)), Compression::fast());
         Packer(BufWriter::with_capacity(BUFFER, packed))
     }
 
-    /// Writes the end, and returns what was written to.
-    pub fn finish(self, manifest: &Manifest) -> io::Result<W> {
+    /// Writes the end.
+    pub fn finish(self, manifest: &Manifest) -> io::Result<()> {
         let mut to = self.0.into_inner()?.finish()?;
         to.write_all(HEAD)?;
         write!(to, "{VERSION} {} ", serde_json::to_string(manifest)?)?;
-        let (mut to, digest) = to.finish();
-        to.write_all(&[digest.as_bytes(), TAIL].concat())?;
-        Ok(to)
+        let (to, digest) = to.finish();
+        to.write_all(&[digest.as_bytes(), TAIL].concat())
     }
 }
 
-impl<W: Write> Write for Packer<W> {
+impl Write for Packer<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.write(bytes)
     }
@@ -224,9 +223,10 @@ mod tests {
     fn every_cut_and_every_changed_bit_is_refused() {
         let moment = Moment { chain: 1, index: 7, at: 5 };
         let manifest = Manifest { cluster: 3, chains: vec![moment], ..Manifest::default() };
-        let mut packer = Packer::new(Vec::new());
+        let mut whole = Vec::new();
+        let mut packer = Packer::new(&mut whole);
         packer.write_all(b"the export").unwrap();
-        let whole = packer.finish(&manifest).unwrap();
+        packer.finish(&manifest).unwrap();
         let checked = |bytes: &[u8]| check(&mut Cursor::new(bytes)).unwrap();
         assert_eq!(checked(&whole), Ok(manifest));
         assert_eq!(io::read_to_string(MultiGzDecoder::new(&whole[..])).unwrap(), "the export");

@@ -6,8 +6,8 @@
 
 use crate::cli::common::secret;
 use chainring::tell;
+use std::io::Write;
 use tracing_subscriber::EnvFilter;
-use tracing_subscriber::fmt::MakeWriter;
 
 /// What is logged where nothing is asked for: what becomes of each operation is not.
 const USUAL: &str = "info,chainring::operations=off";
@@ -15,8 +15,8 @@ const USUAL: &str = "info,chainring::operations=off";
 /// The words for how much is logged.
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 
-/// Begins to log, to this writer.
-pub fn init(writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static) {
+/// Begins to log, to standard error.
+pub fn init() {
     let asked = |name: &str| secret::word(name).ok().flatten();
     let mut wrong = Vec::new();
     let filter = match asked("CHAINRING_LOG").map(|asked| filter(&asked)) {
@@ -35,6 +35,14 @@ pub fn init(writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static) {
             false
         }
     };
+    install(filter, is_json, || Box::new(tell::log()));
+    for what in wrong {
+        tell::complain(format_args!("chainring: {what}"));
+    }
+}
+
+/// Sets the global subscriber. It calls `writer` for each line.
+pub fn install(filter: EnvFilter, is_json: bool, writer: fn() -> Box<dyn Write>) {
     let colours = std::io::IsTerminal::is_terminal(&std::io::stderr());
     let log = tracing_subscriber::fmt();
     let log = log.with_env_filter(filter).with_writer(writer).log_internal_errors(false);
@@ -42,9 +50,6 @@ pub fn init(writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static) {
         log.json().flatten_event(true).init();
     } else {
         log.with_ansi(colours).init();
-    }
-    for what in wrong {
-        tell::complain(format_args!("chainring: {what}"));
     }
 }
 

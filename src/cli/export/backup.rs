@@ -4,14 +4,14 @@
 use super::stored::Keys;
 use super::{Export, Failure, now};
 use crate::cli::common::archive::{Manifest, Moment, Packer};
-use crate::cli::common::keys::Word;
+use crate::cli::common::keys::{Word, Writer};
 use crate::cli::common::pages::PATIENCE;
 use crate::cli::common::{Where, failure, login, output, way};
 use chainring::config::{Cluster, NodeConfig, Protocol};
 use chainring::files::Access;
 use chainring_client::Connection;
 use clap::Args;
-use redis::{Cmd, RedisError};
+use redis::{Cmd, ConnectionLike, RedisError};
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -37,8 +37,8 @@ const RETRYING: Duration = Duration::from_secs(10);
 pub fn run(args: &BackupArgs) -> Result<ExitCode, String> {
     let cluster = args.cluster.read()?;
     let chosen = args.node.map(|id| cluster.node(id)).transpose().map_err(|it| it.to_string())?;
-    let mut export =
-        Export::new(Packer::new(output::File::with(&args.file, Access::PrivateAndNew)?));
+    let mut file = output::File::with(&args.file, Access::PrivateAndNew)?;
+    let mut export = Export::new(Packer::new(&mut file));
     let mut manifest = Manifest { cluster: cluster.cluster, began: time(), ..Manifest::default() };
     if cluster.protocol == Protocol::Ring {
         let mut connection = match chosen {
@@ -59,13 +59,13 @@ pub fn run(args: &BackupArgs) -> Result<ExitCode, String> {
                 let has_several = cluster.chains().count() > 1;
                 manifest.notifications = notifications(&mut connection, has_several)?;
             }
-            copy(&mut connection, &mut export, &|_, _, _| true)
-                .map_err(|it| it.explain(explain))?;
+            copy(&mut connection, &mut export.to, None).map_err(|it| it.explain(explain))?;
         }
     }
     (manifest.ended, manifest.keys) = (time(), export.to.keys());
-    let file = export.to.finish().and_then(|packer| packer.finish(&manifest));
-    file.map_err(|error| error.to_string())?.finish()?;
+    let packed = export.into_writer().finish().and_then(|packer| packer.finish(&manifest));
+    packed.map_err(|error| error.to_string())?;
+    file.finish()?;
     say!("{} has {}", args.file.display(), manifest.describe());
     Ok(ExitCode::SUCCESS)
 }
@@ -115,11 +115,11 @@ type Filter<'a> = &'a dyn Fn(u32, &[u8], &[u8]) -> bool;
 
 /// Writes keys of the connection's snapshot.
 pub(super) fn copy(
-    connection: &mut Connection,
-    export: &mut Export<impl Write>,
-    is_wanted: Filter,
+    connection: &mut dyn ConnectionLike,
+    to: &mut Writer<dyn Write + '_>,
+    filter: Option<Filter>,
 ) -> Result<(), Failure> {
-    let mut keys = Keys::new(export);
+    let mut keys = Keys::new(to);
     while let Some(page) = request().arg("NEXT").query::<Option<Vec<Vec<Word>>>>(connection)? {
         for command in &page {
             let words: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
@@ -127,7 +127,7 @@ pub(super) fn copy(
                 return Err(strange());
             };
             let db: u8 = String::from_utf8_lossy(db).parse().map_err(|_| strange())?;
-            if is_wanted(db.into(), words[1], key) {
+            if filter.is_none_or(|is_wanted| is_wanted(db.into(), words[1], key)) {
                 keys.take(db, key, &words[1..]).map_err(Failure::File)?;
             }
         }

@@ -36,7 +36,7 @@ pub(super) fn copy(cluster: &Cluster, export: &mut Export<impl Write>) -> Result
     for chain in cluster.chains() {
         let nodes = Vec::from_iter(cluster.nodes_of(chain));
         let (mut connection, _) = backup::begin(cluster, chain, &nodes).map_err(failed)?;
-        let copied = backup::copy(&mut connection, export, &is_wanted);
+        let copied = backup::copy(&mut connection, &mut export.to, Some(&is_wanted));
         copied.map_err(|failure| failure.explain(|error| failed(backup::explain(error))))?;
     }
     Ok(())
