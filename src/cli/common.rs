@@ -1,7 +1,6 @@
 //! What the commands share: finding and locking the cluster file, logging in, and output.
 
 pub mod addresses;
-pub mod archive;
 pub mod arguments;
 pub mod directories;
 pub mod failure;
@@ -21,7 +20,7 @@ pub mod secret;
 pub mod source;
 pub mod way;
 
-pub use chainring_tools::{export as keys, plural};
+pub use chainring_tools::{archive, export as keys, plural};
 
 use chainring::config::{Cluster, KEY_FILE};
 use clap::Args;

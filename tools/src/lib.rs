@@ -5,6 +5,8 @@
 //! generic function would be compiled with its caller.
 
 #[doc(hidden)]
+pub mod archive;
+#[doc(hidden)]
 pub mod export;
 #[cfg(feature = "load")]
 #[doc(hidden)]

@@ -1,6 +1,6 @@
 //! The file of a backup. **This is a stored format**: later releases must read it.
 //!
-//! It is a gzip file of two members. The first holds an [export](super::keys). The second is empty,
+//! It is a gzip file of two members. The first holds an [export](crate::export). The second is empty,
 //! and has this comment, in which the digest is the SHA-256 of all bytes of the file before it:
 //!
 //! ```text
@@ -9,8 +9,8 @@
 //!
 //! So `zcat` and `chainring import` take a backup as an export.
 
-use super::keys;
-use super::plural::count;
+use crate::export as keys;
+use crate::plural::count;
 use chainring_commands::limits::KEY_BYTES;
 use flate2::Compression;
 use flate2::bufread::MultiGzDecoder;
