@@ -17,6 +17,8 @@ use crate::cli::common::{Where, identity, output, pages, way};
 use chainring::config::Protocol;
 use chainring::files::Access;
 use chainring_client::Connection;
+use chainring_tools::progress::Progress;
+use chainring_tools::snapshot::Failure;
 use clap::Args;
 use other::Server;
 use oversized::Oversized;
@@ -24,10 +26,10 @@ use pages::PATIENCE;
 use redis::{InfoDict, RedisError, Value};
 use std::collections::{BTreeSet, HashMap};
 use std::fs::File;
-use std::io::{self, BufWriter, IsTerminal, Write};
+use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 /// What to export, and where to.
 #[derive(Args, Debug)]
@@ -125,49 +127,6 @@ struct Export<W> {
     oversized: Option<Oversized>,
     /// What else the file lacks, in sentences.
     left_out: Vec<String>,
-}
-
-/// Shows the number of written keys on a terminal, once a second.
-pub struct Progress {
-    shown: Instant,
-}
-
-impl Default for Progress {
-    fn default() -> Self {
-        Progress { shown: Instant::now() }
-    }
-}
-
-impl Progress {
-    pub fn show(&mut self, keys: u64) {
-        if self.shown.elapsed() > Duration::from_secs(1) {
-            if io::stderr().is_terminal() {
-                let _ = write!(io::stderr(), "\r{keys} keys ");
-            }
-            self.shown = Instant::now();
-        }
-    }
-}
-
-/// Why an export ends early.
-enum Failure {
-    Server(RedisError),
-    File(io::Error),
-}
-
-impl From<RedisError> for Failure {
-    fn from(error: RedisError) -> Self {
-        Failure::Server(error)
-    }
-}
-
-impl Failure {
-    fn explain(&self, of_server: impl Fn(&RedisError) -> String) -> String {
-        match self {
-            Failure::Server(error) => of_server(error),
-            Failure::File(error) => error.to_string(),
-        }
-    }
 }
 
 impl<W: Write> Export<W> {

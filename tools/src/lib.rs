@@ -15,6 +15,10 @@ pub mod load;
 pub mod log;
 #[doc(hidden)]
 pub mod plural;
+#[doc(hidden)]
+pub mod progress;
+#[doc(hidden)]
+pub mod snapshot;
 #[cfg(feature = "load")]
 #[doc(hidden)]
 pub mod wire;

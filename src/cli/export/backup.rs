@@ -1,18 +1,16 @@
 //! `chainring backup`: each chain as of one log index, from a snapshot at one of its members; or a
 //! ring, key by key.
 
-use super::stored::Keys;
-use super::{Export, Failure, now};
+use super::{Export, now};
 use crate::cli::common::archive::{Manifest, Moment, Packer};
-use crate::cli::common::keys::{Word, Writer};
 use crate::cli::common::pages::PATIENCE;
 use crate::cli::common::{Where, failure, login, output, way};
 use chainring::config::{Cluster, NodeConfig, Protocol};
 use chainring::files::Access;
 use chainring_client::Connection;
+use chainring_tools::snapshot::{copy, request};
 use clap::Args;
-use redis::{Cmd, ConnectionLike, RedisError};
-use std::io::Write;
+use redis::RedisError;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -110,35 +108,6 @@ fn connect(cluster: &Cluster, node: &NodeConfig) -> Result<Connection, String> {
     Ok(connection)
 }
 
-/// Chooses commands by their database, name and key.
-type Filter<'a> = &'a dyn Fn(u32, &[u8], &[u8]) -> bool;
-
-/// Writes keys of the connection's snapshot.
-pub(super) fn copy(
-    connection: &mut dyn ConnectionLike,
-    to: &mut Writer<dyn Write + '_>,
-    filter: Option<Filter>,
-) -> Result<(), Failure> {
-    let mut keys = Keys::new(to);
-    while let Some(page) = request().arg("NEXT").query::<Option<Vec<Vec<Word>>>>(connection)? {
-        for command in &page {
-            let words: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
-            let ([db, b"XGROUP", _, key, ..] | [db, _, key, ..]) = words[..] else {
-                return Err(strange());
-            };
-            let db: u8 = String::from_utf8_lossy(db).parse().map_err(|_| strange())?;
-            if filter.is_none_or(|is_wanted| is_wanted(db.into(), words[1], key)) {
-                keys.take(db, key, &words[1..]).map_err(Failure::File)?;
-            }
-        }
-    }
-    keys.end_string().map_err(Failure::File)
-}
-
-fn strange() -> Failure {
-    RedisError::from((redis::ErrorKind::Client, "a page of the backup cannot be read")).into()
-}
-
 /// The one setting that a chain stores. `CONFIG GET` leaves it out if the chain is slow to answer.
 /// With several chains, release 0.1.8 lacks it, and answers without that second of waiting.
 fn notifications(connection: &mut Connection, has_several: bool) -> Result<String, String> {
@@ -156,10 +125,6 @@ fn notifications(connection: &mut Connection, has_several: bool) -> Result<Strin
         std::thread::sleep(RETRYING / 50);
     }
     Err("no backup was written, because the chain answers no reads: see `status`".to_string())
-}
-
-fn request() -> Cmd {
-    redis::cmd("CHAINRING").arg("BACKUP").take()
 }
 
 fn time() -> u64 {

@@ -4,6 +4,7 @@
 use super::{Export, backup};
 use crate::cli::common::keys::Word;
 use chainring::config::Cluster;
+use chainring_tools::snapshot;
 use std::collections::BTreeSet;
 use std::io::Write;
 
@@ -36,7 +37,7 @@ pub(super) fn copy(cluster: &Cluster, export: &mut Export<impl Write>) -> Result
     for chain in cluster.chains() {
         let nodes = Vec::from_iter(cluster.nodes_of(chain));
         let (mut connection, _) = backup::begin(cluster, chain, &nodes).map_err(failed)?;
-        let copied = backup::copy(&mut connection, &mut export.to, Some(&is_wanted));
+        let copied = snapshot::copy(&mut connection, &mut export.to, Some(&is_wanted));
         copied.map_err(|failure| failure.explain(|error| failed(backup::explain(error))))?;
     }
     Ok(())
