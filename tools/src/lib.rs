@@ -19,6 +19,8 @@ pub mod plural;
 pub mod progress;
 #[doc(hidden)]
 pub mod snapshot;
+#[doc(hidden)]
+pub mod subscriber;
 #[cfg(feature = "load")]
 #[doc(hidden)]
 pub mod wire;

@@ -6,7 +6,7 @@
 
 use crate::cli::common::secret;
 use chainring::tell;
-use std::io::Write;
+use chainring_tools::subscriber;
 use tracing_subscriber::EnvFilter;
 
 /// What is logged where nothing is asked for: what becomes of each operation is not.
@@ -35,21 +35,9 @@ pub fn init() {
             false
         }
     };
-    install(filter, is_json, || Box::new(tell::log()));
+    subscriber::install(filter, is_json, || Box::new(tell::log()));
     for what in wrong {
         tell::complain(format_args!("chainring: {what}"));
-    }
-}
-
-/// Sets the global subscriber. It calls `writer` for each line.
-pub fn install(filter: EnvFilter, is_json: bool, writer: fn() -> Box<dyn Write>) {
-    let colours = std::io::IsTerminal::is_terminal(&std::io::stderr());
-    let log = tracing_subscriber::fmt();
-    let log = log.with_env_filter(filter).with_writer(writer).log_internal_errors(false);
-    if is_json {
-        log.json().flatten_event(true).init();
-    } else {
-        log.with_ansi(colours).init();
     }
 }
 
