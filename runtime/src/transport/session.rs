@@ -55,6 +55,8 @@
 //! known key id. An observer can copy those ids, and then causes as much work as a genuine
 //! datagram.
 
+#[cfg(fuzzing)]
+mod fuzzing;
 mod handshake;
 mod key;
 
