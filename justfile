@@ -41,6 +41,14 @@ million:
 bench *parts:
     cargo xtask measure speed {{parts}}
 
+# fuzz the parsers; `just fuzz rdb 60`
+fuzz *args:
+    bash .ci/fuzz {{args}}
+
+# build and try the release archive, into target/archives
+release *args:
+    bash .ci/release {{args}}
+
 # everything that CI asks for
 ci:
     bash .ci/run
