@@ -65,14 +65,14 @@ pub fn run(args: &ExportArgs) -> Result<ExitCode, String> {
     if let Some(dir) = &args.store {
         identity::refuse_flags("--store connects to no node")?;
         let found = stored::copy(dir, &mut export)?;
-        export.finish(&args.file)?;
+        finish(export, &args.file)?;
         show!("{}\n", rescue::words(dir, &found));
         return Ok(ExitCode::SUCCESS);
     }
     match &args.from {
         Some(address) => {
             identity::refuse_flags("--from takes --from-ca, --from-cert and --from-key")?;
-            export.other_store(&Source::parse(address, &args.source_tls)?, args.db)?;
+            other_store(&mut export, &Source::parse(address, &args.source_tls)?, args.db)?;
         }
         None => {
             let cluster = args.cluster.read()?;
@@ -83,7 +83,7 @@ pub fn run(args: &ExportArgs) -> Result<ExitCode, String> {
             oversized::copy(&cluster, &mut export)?;
         }
     }
-    let left_out = export.finish(&args.file)?;
+    let left_out = finish(export, &args.file)?;
     left_out.iter().for_each(|what| show!("  {what}\n"));
     if left_out.is_empty() || args.partial {
         return Ok(ExitCode::SUCCESS);
@@ -97,7 +97,7 @@ pub fn copy(source: &Source) -> Result<(File, Vec<String>), String> {
     let failed = |error| format!("cannot keep the copy in $TMPDIR: {error}");
     let file = tempfile::tempfile().map_err(failed)?;
     let mut export = Export::new(BufWriter::new(file.try_clone().map_err(failed)?));
-    export.other_store(source, None)?;
+    other_store(&mut export, source, None)?;
     let left_out = export.take_left_out();
     export.to.finish().map_err(failed)?;
     Ok((file, left_out))
@@ -113,9 +113,63 @@ fn explain(protocol: Protocol, error: &RedisError) -> String {
     text
 }
 
+/// Writes the keys of another store.
+fn other_store(
+    export: &mut Export<impl Write>,
+    source: &Source,
+    database: Option<u32>,
+) -> Result<(), String> {
+    let address = &source.address;
+    let mut first = Server::connect(source.clone())?;
+    let shards = first.shards().map_err(|error| source.explain(&error))?;
+    let Some((masters, missing)) = shards else { return server(export, first, database) };
+    show!("{address} is in a Redis Cluster of {} shards.\n", masters.len());
+    if missing > 0 {
+        export
+            .left_out
+            .push(format!("{missing} slots of the cluster are not assigned to any server"));
+    }
+    masters
+        .iter()
+        .try_for_each(|master| server(export, Server::connect(source.at(master))?, database))
+}
+
+fn server(
+    export: &mut Export<impl Write>,
+    mut server: Server,
+    only: Option<u32>,
+) -> Result<(), String> {
+    if let Some(database @ 1..) = only {
+        server.select(database)?;
+    }
+    export.left_out.extend(server.doubt());
+    if server.is_chainring() {
+        export.note_patterns(&mut server.connection);
+    }
+    export.fields_expire = server.may_expire_fields();
+    let known = server.databases();
+    let done = export.functions(&mut server.connection).and_then(|()| match only {
+        Some(_) => walk::database(&mut server.connection, export),
+        None => export.databases(&mut server.connection, known),
+    });
+    done.map_err(|failure| failure.explain(|error| server.source.explain(error)))
+}
+
+/// Puts the file in its place, and says so; what it lacks.
+fn finish(mut export: Export<output::File>, file: &Path) -> Result<Vec<String>, String> {
+    let twice = export.oversized.as_ref().map_or(0, |oversized| oversized.begun);
+    let (keys, left_out) = (export.to.keys() - twice, export.take_left_out());
+    export.to.finish().map_err(|error| error.to_string())?.finish()?;
+    show!("{} in {}.", count(keys, "key is", "keys are"), file.display());
+    if export.deleted > 0 {
+        show!(" {} more were deleted meanwhile.", export.deleted);
+    }
+    show!("\n");
+    Ok(left_out)
+}
+
 /// An export under way.
-struct Export<W> {
-    to: Writer<W>,
+struct Export<W: ?Sized> {
     progress: Progress,
     deleted: u64,
     /// Whether fields of the server's hashes may have deadlines.
@@ -127,6 +181,7 @@ struct Export<W> {
     oversized: Option<Oversized>,
     /// What else the file lacks, in sentences.
     left_out: Vec<String>,
+    to: Writer<W>,
 }
 
 impl<W: Write> Export<W> {
@@ -208,39 +263,6 @@ impl<W: Write> Export<W> {
         Ok(())
     }
 
-    /// Writes the keys of another store.
-    fn other_store(&mut self, source: &Source, database: Option<u32>) -> Result<(), String> {
-        let address = &source.address;
-        let mut first = Server::connect(source.clone())?;
-        let shards = first.shards().map_err(|error| source.explain(&error))?;
-        let Some((masters, missing)) = shards else { return self.server(first, database) };
-        show!("{address} is in a Redis Cluster of {} shards.\n", masters.len());
-        if missing > 0 {
-            self.left_out
-                .push(format!("{missing} slots of the cluster are not assigned to any server"));
-        }
-        masters
-            .iter()
-            .try_for_each(|master| self.server(Server::connect(source.at(master))?, database))
-    }
-
-    fn server(&mut self, mut server: Server, only: Option<u32>) -> Result<(), String> {
-        if let Some(database @ 1..) = only {
-            server.select(database)?;
-        }
-        self.left_out.extend(server.doubt());
-        if server.is_chainring() {
-            self.note_patterns(&mut server.connection);
-        }
-        self.fields_expire = server.may_expire_fields();
-        let known = server.databases();
-        let done = self.functions(&mut server.connection).and_then(|()| match only {
-            Some(_) => walk::database(&mut server.connection, self),
-            None => self.databases(&mut server.connection, known),
-        });
-        done.map_err(|failure| failure.explain(|error| server.source.explain(error)))
-    }
-
     /// Returns a sentence for each thing that the file lacks.
     fn take_left_out(&mut self) -> Vec<String> {
         self.left_out.extend(self.other_types.said(
@@ -253,25 +275,12 @@ impl<W: Write> Export<W> {
         ));
         std::mem::take(&mut self.left_out)
     }
+}
 
+impl<W: Write + ?Sized> Export<W> {
     fn write(&mut self, words: &[impl AsRef<[u8]>]) -> Result<(), Failure> {
         self.progress.show(self.to.keys());
         self.to.write(words).map_err(Failure::File)
-    }
-}
-
-impl Export<output::File> {
-    /// Puts the file in its place, and says so; what it lacks.
-    fn finish(mut self, file: &Path) -> Result<Vec<String>, String> {
-        let twice = self.oversized.as_ref().map_or(0, |oversized| oversized.begun);
-        let (keys, left_out) = (self.to.keys() - twice, self.take_left_out());
-        self.to.finish().map_err(|error| error.to_string())?.finish()?;
-        show!("{} in {}.", count(keys, "key is", "keys are"), file.display());
-        if self.deleted > 0 {
-            show!(" {} more were deleted meanwhile.", self.deleted);
-        }
-        show!("\n");
-        Ok(left_out)
     }
 }
 

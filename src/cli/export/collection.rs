@@ -83,7 +83,7 @@ impl Kind {
 /// its first `count` elements. Further pages have about `page_bytes`.
 pub(super) fn copy(
     connection: &mut Connection,
-    export: &mut Export<impl Write>,
+    export: &mut Export<impl Write + ?Sized>,
     kind: Kind,
     key: &[u8],
     (first, count): (Value, u64),
@@ -117,14 +117,14 @@ pub(super) fn copy(
 }
 
 /// The commands that rebuild one collection.
-struct Pieces<'a, W> {
+struct Pieces<'a, W: ?Sized> {
     export: &'a mut Export<W>,
     kind: Kind,
     key: &'a [u8],
     has_begun: bool,
 }
 
-impl<W: Write> Pieces<'_, W> {
+impl<W: Write + ?Sized> Pieces<'_, W> {
     fn write(&mut self, connection: &mut Connection, mut words: Vec<Word>) -> Result<(), Failure> {
         if !words.is_empty() && !std::mem::replace(&mut self.has_begun, true) {
             self.export.write(&[&b"DEL"[..], self.key])?;

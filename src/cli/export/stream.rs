@@ -18,7 +18,7 @@ type Info = HashMap<String, Value>;
 /// import, and none is passed over.
 pub(super) fn copy(
     connection: &mut Connection,
-    export: &mut Export<impl Write>,
+    export: &mut Export<impl Write + ?Sized>,
     key: &[u8],
     page_bytes: u64,
 ) -> Result<bool, Failure> {
@@ -39,14 +39,14 @@ pub(super) fn copy(
     Ok(true)
 }
 
-struct Stream<'a, W> {
+struct Stream<'a, W: ?Sized> {
     connection: &'a mut Connection,
     export: &'a mut Export<W>,
     key: &'a [u8],
     page_bytes: u64,
 }
 
-impl<W: Write> Stream<'_, W> {
+impl<W: Write + ?Sized> Stream<'_, W> {
     /// The reply to `XINFO`, unless the stream or the group is gone.
     fn info<T: FromRedisValue>(
         &mut self,

@@ -25,7 +25,7 @@ const DEADLINES: [&str; 2] = ["PEXPIRETIME", "PTTL"];
 /// Writes the keys of the connection's database.
 pub(super) fn database(
     connection: &mut Connection,
-    export: &mut Export<impl Write>,
+    export: &mut Export<dyn Write + '_>,
 ) -> Result<(), Failure> {
     let memory = Memory::of(connection)?;
     let (evicted, mut cursor) = (memory.evicted, 0);
@@ -52,7 +52,7 @@ pub(super) fn database(
     Ok(())
 }
 
-struct Walk<'a, W> {
+struct Walk<'a, W: ?Sized> {
     connection: &'a mut Connection,
     export: &'a mut Export<W>,
     memory: Memory,
@@ -72,7 +72,7 @@ struct Found<'a> {
 /// The deadline of a key that does not exist. That of a key that does not expire is -1.
 const GONE: i64 = -2;
 
-impl<W: Write> Walk<'_, W> {
+impl<W: Write + ?Sized> Walk<'_, W> {
     /// Writes keys. It asks for their sizes first, and then for as many at once as fit a page.
     fn copy(&mut self, keys: &[Word]) -> Result<(), Failure> {
         let lengths = pages::all(self.connection, keys.iter().map(|key| of_key("STRLEN", key)))?;
