@@ -14,13 +14,12 @@ pub mod newcomer;
 #[cfg(feature = "otlp")]
 pub mod otlp;
 pub mod output;
-pub mod pages;
 pub mod plan;
 pub mod secret;
 pub mod source;
 pub mod way;
 
-pub use chainring_tools::{archive, export as keys, plural};
+pub use chainring_tools::{archive, export as keys, pages, plural};
 
 use chainring::config::{Cluster, KEY_FILE};
 use clap::Args;

@@ -2,34 +2,25 @@
 //! the disk of one node, where the cluster is lost.
 
 pub mod backup;
-mod collection;
 pub mod other;
 mod oversized;
 mod rescue;
 mod stored;
-mod stream;
-mod walk;
 
-use crate::cli::common::keys::{self, Counted, Writer};
 use crate::cli::common::plural::count;
 use crate::cli::common::source::{Source, SourceTls};
 use crate::cli::common::{Where, identity, output, pages, way};
 use chainring::config::Protocol;
 use chainring::files::Access;
-use chainring_client::Connection;
-use chainring_tools::progress::Progress;
-use chainring_tools::snapshot::Failure;
+use chainring_tools::scan::{Export, Oversized, now, walk};
 use clap::Args;
 use other::Server;
-use oversized::Oversized;
 use pages::PATIENCE;
-use redis::{InfoDict, RedisError, Value};
-use std::collections::{BTreeSet, HashMap};
+use redis::RedisError;
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 /// What to export, and where to.
 #[derive(Args, Debug)]
@@ -106,7 +97,7 @@ pub fn copy(source: &Source) -> Result<(File, Vec<String>), String> {
 /// Explains an error of the cluster. A listing has to delete the expired keys that it finds, so it
 /// can fail on a chain that still answers reads. A backup deletes nothing.
 fn explain(protocol: Protocol, error: &RedisError) -> String {
-    let mut text = pages::explain(error);
+    let mut text = way::explain_read(error);
     if protocol == Protocol::Chain && matches!(error.code(), Some("TRYAGAIN" | "UNKNOWN")) {
         text += ". If the chain still answers reads, use `backup`: `import` reads its file too";
     }
@@ -166,125 +157,4 @@ fn finish(mut export: Export<output::File>, file: &Path) -> Result<Vec<String>, 
     }
     show!("\n");
     Ok(left_out)
-}
-
-/// An export under way.
-struct Export<W: ?Sized> {
-    progress: Progress,
-    deleted: u64,
-    /// Whether fields of the server's hashes may have deadlines.
-    fields_expire: bool,
-    other_types: Counted,
-    /// Lists that changed between two pages.
-    changed: Counted,
-    /// What is left to a snapshot, if the source is a cluster of chains.
-    oversized: Option<Oversized>,
-    /// What else the file lacks, in sentences.
-    left_out: Vec<String>,
-    to: Writer<W>,
-}
-
-impl<W: Write> Export<W> {
-    fn new(file: W) -> Self {
-        Export {
-            to: Writer::new(file),
-            progress: Progress::default(),
-            deleted: 0,
-            fields_expire: true,
-            other_types: Counted::default(),
-            changed: Counted::default(),
-            oversized: None,
-            left_out: Vec::new(),
-        }
-    }
-
-    fn into_writer(self) -> Writer<W> {
-        self.to
-    }
-
-    /// Writes the keys of a Chainring cluster, in all its databases.
-    fn cluster(&mut self, connection: &mut Connection) -> Result<(), Failure> {
-        self.note_patterns(connection);
-        self.functions(connection)?;
-        self.databases(connection, None)
-    }
-
-    /// Writes the libraries of functions, if the server has such a thing.
-    fn functions(&mut self, connection: &mut Connection) -> Result<(), Failure> {
-        let ask = redis::cmd("FUNCTION").arg("LIST").arg("WITHCODE").take();
-        let libraries: Vec<HashMap<String, Value>> = match pages::all(connection, [ask])?.remove(0)
-        {
-            Value::ServerError(error) if pages::exceeds_limit(&error.clone().into()) => {
-                self.oversized.as_mut().ok_or(RedisError::from(error))?.has_functions = true;
-                return Ok(());
-            }
-            Value::ServerError(error) if matches!(error.code(), "NOPERM" | "ERR") => {
-                let info = redis::cmd("INFO").arg("memory").query::<InfoDict>(connection);
-                if info.is_ok_and(|info| info.get("number_of_libraries").unwrap_or(0) > 0) {
-                    self.left_out.push("functions are left out: allow FUNCTION LIST".into());
-                }
-                return Ok(());
-            }
-            reply => redis::from_redis_value(reply.extract_error()?).map_err(RedisError::from)?,
-        };
-        for library in libraries {
-            if let Some(Value::BulkString(code)) = library.get("library_code") {
-                self.write(&[&b"FUNCTION"[..], b"LOAD", b"REPLACE", code])?;
-            }
-        }
-        Ok(())
-    }
-
-    fn note_patterns(&mut self, connection: &mut Connection) {
-        if pages::is_restricted(connection) {
-            let what = "keys outside the user's patterns (`keys` in the cluster file) are left \
-                        out: a user without patterns exports all";
-            self.left_out.push(what.to_string());
-        }
-    }
-
-    /// Writes these databases, or else all that can be selected, as far as Chainring has them.
-    fn databases(
-        &mut self,
-        connection: &mut Connection,
-        known: Option<BTreeSet<u32>>,
-    ) -> Result<(), Failure> {
-        let is_known = known.is_some();
-        for db in known.unwrap_or_else(|| (0..keys::DATABASES).collect()) {
-            if db > 0 {
-                match redis::cmd("SELECT").arg(db).exec(connection) {
-                    Err(error) if !is_known && error.code() == Some("ERR") => break,
-                    selected => selected?,
-                }
-            }
-            self.to.db = db;
-            walk::database(connection, self)?;
-        }
-        Ok(())
-    }
-
-    /// Returns a sentence for each thing that the file lacks.
-    fn take_left_out(&mut self) -> Vec<String> {
-        self.left_out.extend(self.other_types.said(
-            "key has a type that Chainring lacks, and is left out",
-            "keys have types that Chainring lacks, and are left out",
-        ));
-        self.left_out.extend(self.changed.said(
-            "long list changed while it was read, and may lack or repeat elements",
-            "long lists changed while they were read, and may lack or repeat elements",
-        ));
-        std::mem::take(&mut self.left_out)
-    }
-}
-
-impl<W: Write + ?Sized> Export<W> {
-    fn write(&mut self, words: &[impl AsRef<[u8]>]) -> Result<(), Failure> {
-        self.progress.show(self.to.keys());
-        self.to.write(words).map_err(Failure::File)
-    }
-}
-
-/// The clock of this machine, in milliseconds since 1970.
-fn now() -> i64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as i64)
 }

@@ -16,9 +16,10 @@ mod target;
 mod writes;
 
 use crate::cli::common::keys::DATABASES;
-use crate::cli::common::pages::{PATIENCE, ask, exceeds_limit, explain, page};
+use crate::cli::common::pages::{PATIENCE, ask, exceeds_limit, page};
 use crate::cli::common::plural::count;
 use crate::cli::common::source::{Source, SourceTls};
+use crate::cli::common::way::explain_read as explain;
 use crate::cli::common::{Where, file, way};
 use crate::cli::export::{self, other::Server};
 use backup::Backup;

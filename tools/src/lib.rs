@@ -14,9 +14,13 @@ pub mod load;
 #[doc(hidden)]
 pub mod log;
 #[doc(hidden)]
+pub mod pages;
+#[doc(hidden)]
 pub mod plural;
 #[doc(hidden)]
 pub mod progress;
+#[doc(hidden)]
+pub mod scan;
 #[doc(hidden)]
 pub mod snapshot;
 #[doc(hidden)]

@@ -123,3 +123,13 @@ pub fn explain_data(error: &RedisError) -> Option<String> {
 pub fn to(cluster: &Cluster) -> Result<Way, String> {
     Ok(Way { login: login::of(cluster)?, tls: identity::tls(cluster)? })
 }
+
+/// What an error of the cluster means, and what to do.
+pub fn explain_read(error: &RedisError) -> String {
+    explain_data(error).unwrap_or_else(|| {
+        format!(
+            "the store stopped answering: {error}. Try again when it is back; if the cluster is \
+             lost, see `export --store`"
+        )
+    })
+}

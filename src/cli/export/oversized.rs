@@ -2,21 +2,9 @@
 //! lowered. It comes from the snapshots of `backup`, which have no limits.
 
 use super::{Export, backup};
-use crate::cli::common::keys::Word;
 use chainring::config::Cluster;
 use chainring_tools::snapshot;
-use std::collections::BTreeSet;
 use std::io::Write;
-
-/// What ordinary commands could not read.
-#[derive(Default)]
-pub(super) struct Oversized {
-    /// The keys, with their databases.
-    pub keys: BTreeSet<(u32, Word)>,
-    /// How many of the file's keys are only the beginnings of those, or delete such beginnings.
-    pub begun: u64,
-    pub has_functions: bool,
-}
 
 /// Writes what the export has found to be oversized.
 pub(super) fn copy(cluster: &Cluster, export: &mut Export<impl Write>) -> Result<(), String> {

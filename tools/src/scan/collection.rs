@@ -1,9 +1,9 @@
 //! Reads a list, a hash, a set or a sorted set page by page, and writes it in pieces.
 
-use super::other::Memory;
+use super::memory::Memory;
 use super::{Export, Failure};
-use crate::cli::common::keys::Word;
-use crate::cli::common::pages;
+use crate::export::Word;
+use crate::pages;
 use chainring_client::Connection;
 use redis::{Cmd, RedisResult, Value, from_redis_value};
 use std::io::Write;

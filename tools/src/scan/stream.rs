@@ -2,8 +2,8 @@
 //! rebuild it.
 
 use super::{Export, Failure, now};
-use crate::cli::common::keys::Word;
-use crate::cli::common::pages;
+use crate::export::Word;
+use crate::pages;
 use chainring_client::Connection;
 use redis::{Cmd, FromRedisValue, RedisResult, Value, from_redis_value, from_redis_value_ref};
 use std::collections::HashMap;

@@ -1,11 +1,11 @@
 //! Reads all keys of one database through ordinary commands, from Chainring or from another server.
 
 use super::collection::{self, Kind};
-use super::other::Memory;
+use super::memory::Memory;
 use super::{Export, Failure, now, stream};
-use crate::cli::common::keys::Word;
-use crate::cli::common::pages;
-use crate::cli::common::plural::count;
+use crate::export::Word;
+use crate::pages;
+use crate::plural::count;
 use chainring_client::Connection;
 use redis::{Cmd, Value, from_redis_value};
 use std::io::Write;
@@ -23,7 +23,7 @@ const ATTEMPTS: usize = 3;
 const DEADLINES: [&str; 2] = ["PEXPIRETIME", "PTTL"];
 
 /// Writes the keys of the connection's database.
-pub(super) fn database(
+pub fn database(
     connection: &mut Connection,
     export: &mut Export<dyn Write + '_>,
 ) -> Result<(), Failure> {

@@ -1,6 +1,5 @@
 //! The keys and values of a Chainring cluster, page by page.
 
-use crate::cli::common::way;
 use chainring_client::Connection;
 use redis::{Cmd, ConnectionLike, FromRedisValue, RedisError, RedisResult, Value};
 use std::time::{Duration, Instant};
@@ -98,16 +97,6 @@ pub fn is_restricted(connection: &mut Connection) -> bool {
     let keys: [&[u8]; 2] = [b"\x01", b"\xfe\xff"];
     let asked = redis::cmd("EXISTS").arg(&keys).exec(connection);
     asked.is_err_and(|error| error.code() == Some("NOPERM"))
-}
-
-/// What an error of the cluster means, and what to do.
-pub fn explain(error: &RedisError) -> String {
-    way::explain_data(error).unwrap_or_else(|| {
-        format!(
-            "the store stopped answering: {error}. Try again when it is back; if the cluster is \
-             lost, see `export --store`"
-        )
-    })
 }
 
 /// Asks, and asks again while a cluster cannot answer because it changes.
