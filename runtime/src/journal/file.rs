@@ -109,7 +109,11 @@ impl Header {
             after: u64::from_le_bytes(*after),
             size: usize::try_from(u64::from_le_bytes(*size)).ok()?,
         };
-        (bytes.get(..HEADER)? == header.to_bytes()).then_some(header)
+        // Offsets and counters are computed from these fields, and must not overflow.
+        let is_in_range = header.size > BLOCK
+            && header.size.is_multiple_of(BLOCK)
+            && header.generation.max(header.after) <= u64::MAX / 2;
+        (is_in_range && bytes.get(..HEADER)? == header.to_bytes()).then_some(header)
     }
 }
 
@@ -300,5 +304,24 @@ impl JournalFile {
         self.file.read_exact_at(&mut bytes, self.last as u64).map_err(refused)?;
         self.file.write_all_at(&bytes, self.last as u64).map_err(refused)?;
         self.sync()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_header_with_a_valid_checksum_and_impossible_fields_is_refused() {
+        let valid = Header::generate(1, 1, 0, 16 * BLOCK).unwrap();
+        assert_eq!(Header::from_bytes(&valid.to_bytes()), Some(valid));
+        for header in [
+            Header { size: 0, ..valid },
+            Header { size: 4 * BLOCK + 200, ..valid },
+            Header { after: u64::MAX - 1, ..valid },
+            Header { generation: u64::MAX, ..valid },
+        ] {
+            assert_eq!(Header::from_bytes(&header.to_bytes()), None);
+        }
     }
 }
