@@ -1,7 +1,7 @@
 //! The file of a backup. **This is a stored format**: later releases must read it.
 //!
-//! It is a gzip file of two members. The first holds an [export](crate::export). The second is empty,
-//! and has this comment, in which the digest is the SHA-256 of all bytes of the file before it:
+//! It is a gzip file of two members. The first holds an [export](crate::export). The second is
+//! empty, and has this comment, in which the digest is the SHA-256 of all bytes before it:
 //!
 //! ```text
 //! chainring backup 1 MANIFEST-AS-JSON DIGEST-IN-HEX
