@@ -2,32 +2,25 @@
 //! the disk of one node, where the cluster is lost.
 
 pub mod backup;
-mod collection;
 pub mod other;
 mod oversized;
 mod rescue;
 mod stored;
-mod stream;
-mod walk;
 
-use crate::cli::common::keys::{self, Counted, Writer};
 use crate::cli::common::plural::count;
 use crate::cli::common::source::{Source, SourceTls};
 use crate::cli::common::{Where, identity, output, pages, way};
 use chainring::config::Protocol;
 use chainring::files::Access;
-use chainring_client::Connection;
+use chainring_tools::scan::{Export, Oversized, now, walk};
 use clap::Args;
 use other::Server;
-use oversized::Oversized;
 use pages::PATIENCE;
-use redis::{InfoDict, RedisError, Value};
-use std::collections::{BTreeSet, HashMap};
+use redis::RedisError;
 use std::fs::File;
-use std::io::{self, BufWriter, IsTerminal, Write};
+use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// What to export, and where to.
 #[derive(Args, Debug)]
@@ -63,14 +56,14 @@ pub fn run(args: &ExportArgs) -> Result<ExitCode, String> {
     if let Some(dir) = &args.store {
         identity::refuse_flags("--store connects to no node")?;
         let found = stored::copy(dir, &mut export)?;
-        export.finish(&args.file)?;
+        finish(export, &args.file)?;
         show!("{}\n", rescue::words(dir, &found));
         return Ok(ExitCode::SUCCESS);
     }
     match &args.from {
         Some(address) => {
             identity::refuse_flags("--from takes --from-ca, --from-cert and --from-key")?;
-            export.other_store(&Source::parse(address, &args.source_tls)?, args.db)?;
+            other_store(&mut export, &Source::parse(address, &args.source_tls)?, args.db)?;
         }
         None => {
             let cluster = args.cluster.read()?;
@@ -81,7 +74,7 @@ pub fn run(args: &ExportArgs) -> Result<ExitCode, String> {
             oversized::copy(&cluster, &mut export)?;
         }
     }
-    let left_out = export.finish(&args.file)?;
+    let left_out = finish(export, &args.file)?;
     left_out.iter().for_each(|what| show!("  {what}\n"));
     if left_out.is_empty() || args.partial {
         return Ok(ExitCode::SUCCESS);
@@ -95,7 +88,7 @@ pub fn copy(source: &Source) -> Result<(File, Vec<String>), String> {
     let failed = |error| format!("cannot keep the copy in $TMPDIR: {error}");
     let file = tempfile::tempfile().map_err(failed)?;
     let mut export = Export::new(BufWriter::new(file.try_clone().map_err(failed)?));
-    export.other_store(source, None)?;
+    other_store(&mut export, source, None)?;
     let left_out = export.take_left_out();
     export.to.finish().map_err(failed)?;
     Ok((file, left_out))
@@ -104,204 +97,64 @@ pub fn copy(source: &Source) -> Result<(File, Vec<String>), String> {
 /// Explains an error of the cluster. A listing has to delete the expired keys that it finds, so it
 /// can fail on a chain that still answers reads. A backup deletes nothing.
 fn explain(protocol: Protocol, error: &RedisError) -> String {
-    let mut text = pages::explain(error);
+    let mut text = way::explain_read(error);
     if protocol == Protocol::Chain && matches!(error.code(), Some("TRYAGAIN" | "UNKNOWN")) {
         text += ". If the chain still answers reads, use `backup`: `import` reads its file too";
     }
     text
 }
 
-/// An export under way.
-struct Export<W> {
-    to: Writer<W>,
-    /// When progress was last shown.
-    shown: Instant,
-    deleted: u64,
-    /// Whether fields of the server's hashes may have deadlines.
-    fields_expire: bool,
-    other_types: Counted,
-    /// Lists that changed between two pages.
-    changed: Counted,
-    /// The data that exceeds the limits and must be read from a snapshot. Only for a cluster of
-    /// chains.
-    oversized: Option<Oversized>,
-    /// What else the file lacks, in sentences.
-    left_out: Vec<String>,
+/// Writes the keys of another store.
+fn other_store(
+    export: &mut Export<impl Write>,
+    source: &Source,
+    database: Option<u32>,
+) -> Result<(), String> {
+    let address = &source.address;
+    let mut first = Server::connect(source.clone())?;
+    let shards = first.shards().map_err(|error| source.explain(&error))?;
+    let Some((masters, missing)) = shards else { return server(export, first, database) };
+    show!("{address} is in a Redis Cluster of {} shards.\n", masters.len());
+    if missing > 0 {
+        export
+            .left_out
+            .push(format!("{missing} slots of the cluster are not assigned to any server"));
+    }
+    masters
+        .iter()
+        .try_for_each(|master| server(export, Server::connect(source.at(master))?, database))
 }
 
-/// Why an export ends early.
-enum Failure {
-    Server(RedisError),
-    File(io::Error),
+fn server(
+    export: &mut Export<impl Write>,
+    mut server: Server,
+    only: Option<u32>,
+) -> Result<(), String> {
+    if let Some(database @ 1..) = only {
+        server.select(database)?;
+    }
+    export.left_out.extend(server.doubt());
+    if server.is_chainring() {
+        export.note_patterns(&mut server.connection);
+    }
+    export.fields_expire = server.may_expire_fields();
+    let known = server.databases();
+    let done = export.functions(&mut server.connection).and_then(|()| match only {
+        Some(_) => walk::database(&mut server.connection, export),
+        None => export.databases(&mut server.connection, known),
+    });
+    done.map_err(|failure| failure.explain(|error| server.source.explain(error)))
 }
 
-impl From<RedisError> for Failure {
-    fn from(error: RedisError) -> Self {
-        Failure::Server(error)
+/// Completes the file, and reports that. Returns a sentence for each thing that it lacks.
+fn finish(mut export: Export<output::File>, file: &Path) -> Result<Vec<String>, String> {
+    let twice = export.oversized.as_ref().map_or(0, |oversized| oversized.begun);
+    let (keys, left_out) = (export.to.keys() - twice, export.take_left_out());
+    export.to.finish().map_err(|error| error.to_string())?.finish()?;
+    show!("{} in {}.", count(keys, "key is", "keys are"), file.display());
+    if export.deleted > 0 {
+        show!(" {} more were deleted meanwhile.", export.deleted);
     }
-}
-
-impl Failure {
-    fn explain(&self, of_server: impl Fn(&RedisError) -> String) -> String {
-        match self {
-            Failure::Server(error) => of_server(error),
-            Failure::File(error) => error.to_string(),
-        }
-    }
-}
-
-impl<W: Write> Export<W> {
-    fn new(file: W) -> Self {
-        Export {
-            to: Writer::new(file),
-            shown: Instant::now(),
-            deleted: 0,
-            fields_expire: true,
-            other_types: Counted::default(),
-            changed: Counted::default(),
-            oversized: None,
-            left_out: Vec::new(),
-        }
-    }
-
-    /// Writes the keys of a Chainring cluster, in all its databases.
-    fn cluster(&mut self, connection: &mut Connection) -> Result<(), Failure> {
-        self.note_patterns(connection);
-        self.functions(connection)?;
-        self.databases(connection, None)
-    }
-
-    /// Writes the libraries of functions, if the server has such a thing.
-    fn functions(&mut self, connection: &mut Connection) -> Result<(), Failure> {
-        let ask = redis::cmd("FUNCTION").arg("LIST").arg("WITHCODE").take();
-        let libraries: Vec<HashMap<String, Value>> = match pages::all(connection, [ask])?.remove(0)
-        {
-            Value::ServerError(error) if pages::exceeds_limit(&error.clone().into()) => {
-                self.oversized.as_mut().ok_or(RedisError::from(error))?.has_functions = true;
-                return Ok(());
-            }
-            Value::ServerError(error) if matches!(error.code(), "NOPERM" | "ERR") => {
-                let info = redis::cmd("INFO").arg("memory").query::<InfoDict>(connection);
-                if info.is_ok_and(|info| info.get("number_of_libraries").unwrap_or(0) > 0) {
-                    self.left_out.push("functions are left out: allow FUNCTION LIST".into());
-                }
-                return Ok(());
-            }
-            reply => redis::from_redis_value(reply.extract_error()?).map_err(RedisError::from)?,
-        };
-        for library in libraries {
-            if let Some(Value::BulkString(code)) = library.get("library_code") {
-                self.write(&[&b"FUNCTION"[..], b"LOAD", b"REPLACE", code])?;
-            }
-        }
-        Ok(())
-    }
-
-    fn note_patterns(&mut self, connection: &mut Connection) {
-        if pages::is_restricted(connection) {
-            let what = "keys outside the user's patterns (`keys` in the cluster file) are left \
-                        out: a user without patterns exports all";
-            self.left_out.push(what.to_string());
-        }
-    }
-
-    /// Writes these databases, or else all that can be selected, as far as Chainring has them.
-    fn databases(
-        &mut self,
-        connection: &mut Connection,
-        known: Option<BTreeSet<u32>>,
-    ) -> Result<(), Failure> {
-        let is_known = known.is_some();
-        for db in known.unwrap_or_else(|| (0..keys::DATABASES).collect()) {
-            if db > 0 {
-                match redis::cmd("SELECT").arg(db).exec(connection) {
-                    Err(error) if !is_known && error.code() == Some("ERR") => break,
-                    selected => selected?,
-                }
-            }
-            self.to.db = db;
-            walk::database(connection, self)?;
-        }
-        Ok(())
-    }
-
-    /// Writes the keys of another store.
-    fn other_store(&mut self, source: &Source, database: Option<u32>) -> Result<(), String> {
-        let address = &source.address;
-        let mut first = Server::connect(source.clone())?;
-        let shards = first.shards().map_err(|error| source.explain(&error))?;
-        let Some((masters, missing)) = shards else { return self.server(first, database) };
-        show!("{address} is in a Redis Cluster of {} shards.\n", masters.len());
-        if missing > 0 {
-            self.left_out
-                .push(format!("{missing} slots of the cluster are not assigned to any server"));
-        }
-        masters
-            .iter()
-            .try_for_each(|master| self.server(Server::connect(source.at(master))?, database))
-    }
-
-    fn server(&mut self, mut server: Server, only: Option<u32>) -> Result<(), String> {
-        if let Some(database @ 1..) = only {
-            server.select(database)?;
-        }
-        self.left_out.extend(server.doubt());
-        if server.is_chainring() {
-            self.note_patterns(&mut server.connection);
-        }
-        self.fields_expire = server.may_expire_fields();
-        let known = server.databases();
-        let done = self.functions(&mut server.connection).and_then(|()| match only {
-            Some(_) => walk::database(&mut server.connection, self),
-            None => self.databases(&mut server.connection, known),
-        });
-        done.map_err(|failure| failure.explain(|error| server.source.explain(error)))
-    }
-
-    /// Returns a sentence for each thing that the file lacks.
-    fn take_left_out(&mut self) -> Vec<String> {
-        self.left_out.extend(self.other_types.said(
-            "key has a type that Chainring lacks, and is left out",
-            "keys have types that Chainring lacks, and are left out",
-        ));
-        self.left_out.extend(self.changed.said(
-            "long list changed while it was read, and may lack or repeat elements",
-            "long lists changed while they were read, and may lack or repeat elements",
-        ));
-        std::mem::take(&mut self.left_out)
-    }
-
-    fn write(&mut self, words: &[impl AsRef<[u8]>]) -> Result<(), Failure> {
-        self.put(words).map_err(Failure::File)
-    }
-
-    fn put(&mut self, words: &[impl AsRef<[u8]>]) -> io::Result<()> {
-        if self.shown.elapsed() > Duration::from_secs(1) {
-            if io::stderr().is_terminal() {
-                show!("\r{} keys ", self.to.keys());
-            }
-            self.shown = Instant::now();
-        }
-        self.to.write(words)
-    }
-}
-
-impl Export<output::File> {
-    /// Completes the file and reports that. Returns a message for each thing left out.
-    fn finish(mut self, file: &Path) -> Result<Vec<String>, String> {
-        let twice = self.oversized.as_ref().map_or(0, |oversized| oversized.begun);
-        let (keys, left_out) = (self.to.keys() - twice, self.take_left_out());
-        self.to.finish().map_err(|error| error.to_string())?.finish()?;
-        show!("{} in {}.", count(keys, "key is", "keys are"), file.display());
-        if self.deleted > 0 {
-            show!(" {} more were deleted meanwhile.", self.deleted);
-        }
-        show!("\n");
-        Ok(left_out)
-    }
-}
-
-/// The clock of this machine, in milliseconds since 1970.
-fn now() -> i64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as i64)
+    show!("\n");
+    Ok(left_out)
 }

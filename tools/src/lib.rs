@@ -5,6 +5,8 @@
 //! generic function would be compiled with its caller.
 
 #[doc(hidden)]
+pub mod archive;
+#[doc(hidden)]
 pub mod export;
 #[cfg(feature = "load")]
 #[doc(hidden)]
@@ -12,7 +14,17 @@ pub mod load;
 #[doc(hidden)]
 pub mod log;
 #[doc(hidden)]
+pub mod pages;
+#[doc(hidden)]
 pub mod plural;
+#[doc(hidden)]
+pub mod progress;
+#[doc(hidden)]
+pub mod scan;
+#[doc(hidden)]
+pub mod snapshot;
+#[doc(hidden)]
+pub mod subscriber;
 #[cfg(feature = "load")]
 #[doc(hidden)]
 pub mod wire;

@@ -1,18 +1,16 @@
 //! `chainring backup`: each chain as of one log index, from a snapshot at one of its members; or a
 //! ring, key by key.
 
-use super::stored::Keys;
-use super::{Export, Failure, now};
+use super::{Export, now};
 use crate::cli::common::archive::{Manifest, Moment, Packer};
-use crate::cli::common::keys::Word;
 use crate::cli::common::pages::PATIENCE;
 use crate::cli::common::{Where, failure, login, output, way};
 use chainring::config::{Cluster, NodeConfig, Protocol};
 use chainring::files::Access;
 use chainring_client::Connection;
+use chainring_tools::snapshot::{copy, request};
 use clap::Args;
-use redis::{Cmd, RedisError};
-use std::io::Write;
+use redis::RedisError;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -37,8 +35,8 @@ const RETRYING: Duration = Duration::from_secs(10);
 pub fn run(args: &BackupArgs) -> Result<ExitCode, String> {
     let cluster = args.cluster.read()?;
     let chosen = args.node.map(|id| cluster.node(id)).transpose().map_err(|it| it.to_string())?;
-    let mut export =
-        Export::new(Packer::new(output::File::with(&args.file, Access::PrivateAndNew)?));
+    let mut file = output::File::with(&args.file, Access::PrivateAndNew)?;
+    let mut export = Export::new(Packer::new(&mut file));
     let mut manifest = Manifest { cluster: cluster.cluster, began: time(), ..Manifest::default() };
     if cluster.protocol == Protocol::Ring {
         let mut connection = match chosen {
@@ -59,13 +57,13 @@ pub fn run(args: &BackupArgs) -> Result<ExitCode, String> {
                 let has_several = cluster.chains().count() > 1;
                 manifest.notifications = notifications(&mut connection, has_several)?;
             }
-            copy(&mut connection, &mut export, &|_, _, _| true)
-                .map_err(|it| it.explain(explain))?;
+            copy(&mut connection, &mut export.to, None).map_err(|it| it.explain(explain))?;
         }
     }
     (manifest.ended, manifest.keys) = (time(), export.to.keys());
-    let file = export.to.finish().and_then(|packer| packer.finish(&manifest));
-    file.map_err(|error| error.to_string())?.finish()?;
+    let packed = export.into_writer().finish().and_then(|packer| packer.finish(&manifest));
+    packed.map_err(|error| error.to_string())?;
+    file.finish()?;
     say!("{} has {}", args.file.display(), manifest.describe());
     Ok(ExitCode::SUCCESS)
 }
@@ -110,35 +108,6 @@ fn connect(cluster: &Cluster, node: &NodeConfig) -> Result<Connection, String> {
     Ok(connection)
 }
 
-/// Chooses commands by their database, name and key.
-type Filter<'a> = &'a dyn Fn(u32, &[u8], &[u8]) -> bool;
-
-/// Writes keys of the connection's snapshot.
-pub(super) fn copy(
-    connection: &mut Connection,
-    export: &mut Export<impl Write>,
-    is_wanted: Filter,
-) -> Result<(), Failure> {
-    let mut keys = Keys::new(export);
-    while let Some(page) = request().arg("NEXT").query::<Option<Vec<Vec<Word>>>>(connection)? {
-        for command in &page {
-            let words: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
-            let ([db, b"XGROUP", _, key, ..] | [db, _, key, ..]) = words[..] else {
-                return Err(strange());
-            };
-            let db: u8 = String::from_utf8_lossy(db).parse().map_err(|_| strange())?;
-            if is_wanted(db.into(), words[1], key) {
-                keys.take(db, key, &words[1..]).map_err(Failure::File)?;
-            }
-        }
-    }
-    keys.end_string().map_err(Failure::File)
-}
-
-fn strange() -> Failure {
-    RedisError::from((redis::ErrorKind::Client, "a page of the backup cannot be read")).into()
-}
-
 /// The one setting that a chain stores. `CONFIG GET` leaves it out if the chain is slow to answer.
 /// With several chains, release 0.1.8 lacks it, and answers without that second of waiting.
 fn notifications(connection: &mut Connection, has_several: bool) -> Result<String, String> {
@@ -156,10 +125,6 @@ fn notifications(connection: &mut Connection, has_several: bool) -> Result<Strin
         std::thread::sleep(RETRYING / 50);
     }
     Err("no backup was written, because the chain answers no reads: see `status`".to_string())
-}
-
-fn request() -> Cmd {
-    redis::cmd("CHAINRING").arg("BACKUP").take()
 }
 
 fn time() -> u64 {

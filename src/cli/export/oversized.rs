@@ -2,21 +2,9 @@
 //! lowered. It comes from the snapshots of `backup`, which have no limits.
 
 use super::{Export, backup};
-use crate::cli::common::keys::Word;
 use chainring::config::Cluster;
-use std::collections::BTreeSet;
+use chainring_tools::snapshot;
 use std::io::Write;
-
-/// What ordinary commands could not read.
-#[derive(Default)]
-pub(super) struct Oversized {
-    /// The keys, with their databases.
-    pub keys: BTreeSet<(u32, Word)>,
-    /// Number of entries in the file that hold only the start of an oversized key, or delete that
-    /// start.
-    pub begun: u64,
-    pub has_functions: bool,
-}
 
 /// Writes what the export has found to be oversized.
 pub(super) fn copy(cluster: &Cluster, export: &mut Export<impl Write>) -> Result<(), String> {
@@ -37,7 +25,7 @@ pub(super) fn copy(cluster: &Cluster, export: &mut Export<impl Write>) -> Result
     for chain in cluster.chains() {
         let nodes = Vec::from_iter(cluster.nodes_of(chain));
         let (mut connection, _) = backup::begin(cluster, chain, &nodes).map_err(failed)?;
-        let copied = backup::copy(&mut connection, export, &is_wanted);
+        let copied = snapshot::copy(&mut connection, &mut export.to, Some(&is_wanted));
         copied.map_err(|failure| failure.explain(|error| failed(backup::explain(error))))?;
     }
     Ok(())

@@ -2,8 +2,8 @@
 //! rebuild it.
 
 use super::{Export, Failure, now};
-use crate::cli::common::keys::Word;
-use crate::cli::common::pages;
+use crate::export::Word;
+use crate::pages;
 use chainring_client::Connection;
 use redis::{Cmd, FromRedisValue, RedisResult, Value, from_redis_value, from_redis_value_ref};
 use std::collections::HashMap;
@@ -18,7 +18,7 @@ type Info = HashMap<String, Value>;
 /// import, and none is passed over.
 pub(super) fn copy(
     connection: &mut Connection,
-    export: &mut Export<impl Write>,
+    export: &mut Export<impl Write + ?Sized>,
     key: &[u8],
     page_bytes: u64,
 ) -> Result<bool, Failure> {
@@ -39,14 +39,14 @@ pub(super) fn copy(
     Ok(true)
 }
 
-struct Stream<'a, W> {
+struct Stream<'a, W: ?Sized> {
     connection: &'a mut Connection,
     export: &'a mut Export<W>,
     key: &'a [u8],
     page_bytes: u64,
 }
 
-impl<W: Write> Stream<'_, W> {
+impl<W: Write + ?Sized> Stream<'_, W> {
     /// The reply to `XINFO`, unless the stream or the group is gone.
     fn info<T: FromRedisValue>(
         &mut self,

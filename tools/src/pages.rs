@@ -1,6 +1,5 @@
 //! The keys and values of a Chainring cluster, page by page.
 
-use crate::cli::common::way;
 use chainring_client::Connection;
 use redis::{Cmd, ConnectionLike, FromRedisValue, RedisError, RedisResult, Value};
 use std::time::{Duration, Instant};
@@ -101,17 +100,7 @@ pub fn is_restricted(connection: &mut Connection) -> bool {
     asked.is_err_and(|error| error.code() == Some("NOPERM"))
 }
 
-/// What an error of the cluster means, and what to do.
-pub fn explain(error: &RedisError) -> String {
-    way::explain_data(error).unwrap_or_else(|| {
-        format!(
-            "the store stopped answering: {error}. Try again when it is back; if the cluster is \
-             lost, see `export --store`"
-        )
-    })
-}
-
-/// Sends a command, and retries while the cluster is temporarily unavailable.
+/// Asks, and asks again while a cluster cannot answer because it changes.
 pub fn ask<T: FromRedisValue>(connection: &mut Connection, command: &Cmd) -> RedisResult<T> {
     let start = Instant::now();
     loop {
