@@ -140,8 +140,9 @@ impl Page {
         };
         shared.cursors().note_use(self.cursor);
         let next = page.next.clone().map_or(0, |at| shared.cursors().remember(at));
-        mode.executor()
-            .inspect(|it| it.share_cursor(self.cursor, page.next.as_ref().map(|at| (next, at))));
+        if let Some(executor) = mode.executor() {
+            executor.share_cursor(self.cursor, page.next.as_ref().map(|at| (next, at)));
+        }
         let mut keys = Vec::new();
         matching(&page, &self.wanted, &mut keys).await;
         Reply::Array(vec![Reply::text(next.to_string()), Reply::Array(keys)])
