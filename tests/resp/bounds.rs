@@ -196,14 +196,14 @@ async fn a_reply_that_will_not_fit_is_not_read_to_its_end(path: Path) {
     let keys = [vec!["MGET"], vec!["large:0"; 100_000]].concat();
     client.send(&[frame(&keys), frame(&["PING"])].concat()).await;
     let error = match path {
-        Path::Chains(_) => chainring_commands::limits::Limits::CHAIN.size_error("reply"),
+        Path::Chains(_) => chainring_commands::limits::Limits::CHAIN.size_error("data read"),
         Path::LevelOne(_) | Path::Operations => {
             "ERR the reply would be too large; ask for fewer keys at once".into()
         }
     };
     client.expect(format!("-{error}\r\n+PONG\r\n").as_bytes()).await;
     let calls = service.state().calls;
-    assert!(calls <= 8 + 2, "{calls} reads for a reply of 8 MiB at the most");
+    assert!(calls <= 8 + 2, "{calls} reads for a reply that cannot fit");
     // What is only counted is not held.
     let keys = [vec!["EXISTS"], vec!["large:0"; 1000]].concat();
     client.send(&frame(&keys)).await;
