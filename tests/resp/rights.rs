@@ -232,7 +232,7 @@ async fn a_backup_without_a_snapshot_may_read_until_its_own_user_changes() {
 async fn a_script_cannot_pass_its_error_off_as_an_outage() {
     let (server, ..) = start(Vec::new()).await;
     let mut client = server.connect().await;
-    let real = client.ask("EVAL 'return 1' 1 unknown:k").await;
+    let real = client.ask("EVAL 'redis.call(ARGV[1], KEYS[1])' 1 unsure:k INCR").await;
     assert!(real.starts_with("-UNKNOWN "), "{real}");
     let script = "EVAL 'return redis.error_reply(ARGV[1])' 0";
     for error in [&real[1..], "TRYAGAIN later", "ERR other"] {
