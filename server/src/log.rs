@@ -8,10 +8,11 @@ macro_rules! log_target {
     () => {{
         const MODULE: &str = module_path!().split_at(env!("CARGO_CRATE_NAME").len()).1;
         const BYTES: [u8; $crate::log::CRATE.len() + MODULE.len()] = $crate::log::target(MODULE);
-        match str::from_utf8(&BYTES) {
+        const TARGET: &str = match str::from_utf8(&BYTES) {
             Ok(target) => target,
             Err(_) => unreachable!(),
-        }
+        };
+        TARGET
     }};
 }
 
