@@ -9,8 +9,9 @@ archives for a new format instead. Needs redis-py, GNU tar and xz.
 
 For a later release with the same format, give FORMAT its commit as a suffix, as in `5-dcc2888`.
 
-Format 6 needs PREVIOUS, a `chainring` of format 5. That writes the collections of `OLD` first, so
-the chain has some that are partly converted, besides the others of `PACKED`.
+Format 6 takes PREVIOUS, a `chainring` of format 5. That writes the collections of `OLD` first, so
+the chain has some that are partly converted, besides the others of `PACKED`. Without PREVIOUS, the
+chain has the smaller collections and the function of `FRESH`.
 
 An archive is the directory of `chainring cluster`, and `keys.json`. That file maps each key to the
 values that it may have (null: absent): two where a write was in flight at the kill, else one. Its
@@ -145,6 +146,16 @@ PACKED: list[tuple[str, str | None]] = [
     *changed("new", 3000),
     ("SETBIT typed:bits 500000 1", None),
     ("BITPOS typed:bits 1", "500000"),
+]
+
+LIBRARY = "#!lua\tname=typed\nredis.register_function('seven',function()return(7)end)"
+
+FRESH: list[tuple[str, str | None]] = [
+    *large("new", 600),
+    *changed("new", 600),
+    *PACKED[-2:],
+    (f"FUNCTION LOAD {LIBRARY}", None),
+    ("FCALL seven 0", "7"),
 ]
 
 
@@ -302,7 +313,9 @@ def make(program: str, protocol: str, label: str, previous: str | None) -> None:
         cluster = Cluster(previous or program, protocol, directory)
         try:
             since, typed = (4, TYPED) if protocol == "chain" else (5, STRINGS)
-            if number >= 6 and protocol == "chain":
+            if number >= 6 and protocol == "chain" and previous is None:
+                typed = typed + FRESH
+            elif number >= 6 and protocol == "chain":
                 cluster.start(1, 2, 3)
                 write_typed(cluster, OLD)
                 cluster.kill(1, 2, 3)
