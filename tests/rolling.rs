@@ -1,6 +1,6 @@
-//! An upgrade under load from the previous release, one node at a time.
+//! An upgrade under load from an earlier release, one node at a time.
 //!
-//! `.ci/upgrade` builds that release, names it in `CHAINRING_PREVIOUS`, and runs these tests.
+//! `.ci/upgrade` builds each release, names it in `CHAINRING_PREVIOUS`, and runs these tests.
 
 use crate::clocks::until_level;
 use crate::harness::{Cluster, Protocol, Setup, Stop, answer, chainring, eventually};
@@ -18,6 +18,16 @@ fn stop(cluster: &Cluster, node: usize) {
     let before = stops();
     cluster.process(node).signal(Signal::TERM);
     eventually("it has stopped", || stops() > before);
+}
+
+/// Returns the highest feature level that the first node's program supports.
+fn supported_level(cluster: &Cluster) -> u32 {
+    let mut level = None;
+    eventually("it reports its level", || {
+        level = cluster.report()["health"]["1"]["supported_feature_level"].as_u64();
+        level.is_some()
+    });
+    level.unwrap().try_into().unwrap()
 }
 
 /// Counts up, at one node after the other. Every count that was acknowledged has to stay, and a
@@ -53,6 +63,8 @@ fn is_upgraded_under_load_and_can_go_back(protocol: Protocol) {
     symlink(&previous, &installed).unwrap();
     let (options, program) = (&["--nodes", "3"], Some(installed.as_path()));
     let mut cluster = Cluster::set_up(Setup { protocol, options, program, ..Setup::default() });
+    let old_level = supported_level(&cluster);
+    until_level(&cluster, old_level);
     answer::<()>(|| cluster.connect(0).set_ex("lasting", 1, 3600));
     let (done, acknowledged, nodes) =
         (AtomicBool::new(false), AtomicU64::new(0), cluster.resp.clone());
@@ -67,7 +79,7 @@ fn is_upgraded_under_load_and_can_go_back(protocol: Protocol) {
             symlink(build, &installed).unwrap();
             cluster.restart(node);
             eventually("all are members", || cluster.words().starts_with("HEALTHY"));
-            until_level(&cluster, if node == 2 { 2 } else { 1 });
+            until_level(&cluster, if node == 2 { supported_level(&cluster) } else { old_level });
             let before = acknowledged.load(Relaxed);
             eventually("all nodes take writes", || acknowledged.load(Relaxed) > before + 15);
         }
@@ -78,10 +90,20 @@ fn is_upgraded_under_load_and_can_go_back(protocol: Protocol) {
         assert!((1..=3600).contains(&answer::<i64>(|| client.ttl("lasting"))));
         eventually("brief keys expire", || answer::<Vec<String>>(|| client.keys("*")).len() == 2);
     }
+    let new_level = supported_level(&cluster);
+    assert!(new_level >= old_level.max(2), "this build supports only level {new_level}");
     stop(&cluster, 0);
     fs::remove_file(&installed).unwrap();
     symlink(&previous, &installed).unwrap();
-    assert!(cluster.refused(0).contains("the cluster uses feature level 2"));
+    if new_level > old_level {
+        assert!(
+            cluster.refused(0).contains(&format!("the cluster uses feature level {new_level}"))
+        );
+    } else {
+        cluster.restart(0);
+        eventually("all are members", || cluster.words().starts_with("HEALTHY"));
+        assert!(answer::<u64>(|| cluster.connect(0).get("count")) >= acknowledged.load(Relaxed));
+    }
 }
 
 #[test]
