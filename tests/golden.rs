@@ -10,6 +10,11 @@
 //!
 //! A change that only adds variants at the *end* of an enum leaves all lines as they are and adds
 //! some. To write the file anew: `cargo xtask regen golden`.
+//!
+//! Private types are pinned in the same way by unit tests, in the modules named `golden`.
+
+#[path = "golden/lines.rs"]
+mod lines;
 
 use chainring_model::chain;
 use chainring_model::coordinator;
@@ -20,32 +25,12 @@ use chainring_model::ring;
 use chainring_model::store::OrderedKey;
 use chainring_model::witness;
 use chainring_runtime::codec;
+use lines::{Lines, variants};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use stateright::actor::Id;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::{Debug, Write};
-use std::path::Path;
-
-/// What to do about bytes that have changed.
-const ADVICE: &str = "\
-Bytes have no names in them: a variant's place in its enum is its tag, and the fields follow in
-order.
-- If a variant or a field moved, went, or changed its type by mistake: put it back.
-- A new variant goes to the END of its enum: then the lines there were stay, and new ones come.
-  Use it only from a new feature level on: see docs/internals/contributing.md.
-- If bytes must change, nodes of two versions cannot understand each other, and stores from before
-  mean something else. Raise the version that says so. Messages: `VERSION` in transport/wire.rs; a
-  datagram of another version is dropped. Rows and keys: `FORMAT` in store/disk.rs; a store of
-  another version is refused. Traces, which hold messages, rows and timers: `FORMAT` in trace.rs.
-  (What all nodes of a cluster must have alike in their files is in `wire_number` of the
-  configuration, and no part of these bytes.)
-Then write the file anew, and read what `git diff` says of it:
-  cargo xtask regen golden";
-
-/// The lines of the file: a sample's name, and its bytes.
-#[derive(Default)]
-struct Lines(Vec<(String, String)>);
+use std::fmt::Debug;
 
 impl Lines {
     /// A sample as the codec writes it; which also has to read it.
@@ -80,80 +65,14 @@ impl Lines {
         assert_eq!(K::from_bytes(&bytes).as_ref(), Some(key), "{name} changes on its way");
         self.add(name, &bytes);
     }
-
-    fn add(&mut self, name: &str, bytes: &[u8]) {
-        let mut hex = String::new();
-        for byte in bytes {
-            write!(hex, "{byte:02x}").expect("a string takes everything");
-        }
-        self.0.push((name.to_string(), hex));
-    }
-}
-
-/// Adds samples of each variant of an enum. The variants are matched exhaustively.
-macro_rules! variants {
-    ($lines:ident.$how:ident, $of:ty as $name:literal, $($variant:ident: $($sample:expr),+;)+) => {{
-        type Of = $of;
-        fn name_of(value: &Of) -> &'static str {
-            match value {
-                $(Of::$variant { .. } => stringify!($variant),)+
-            }
-        }
-        $($({
-            let sample: Of = $sample;
-            assert_eq!(name_of(&sample), stringify!($variant), "the sample of another variant");
-            $lines.$how(concat!($name, "::", stringify!($variant)), &sample);
-        })+)+
-    }};
 }
 
 #[test]
 fn bytes_are_what_they_were() {
-    let lines = all();
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/bytes.txt");
-    let mut text = String::from(
-        "# A sample of each message, row, key and timer, and its bytes: see golden.rs.\n",
-    );
-    for (name, hex) in &lines.0 {
-        writeln!(text, "{name} {hex}").expect("a string takes everything");
-    }
-    if std::env::var("CHAINRING_GOLDEN").as_deref() == Ok("write") {
-        std::fs::write(&path, text).expect("the file can be written");
-        return;
-    }
-    let golden = std::fs::read_to_string(&path).expect("tests/golden/bytes.txt is there");
-    let found = differences(&golden, &lines);
-    assert!(found.is_empty(), "the bytes of these have changed:\n{found}\n\n{ADVICE}");
-    assert_eq!(golden, text, "the file has other lines than the samples.\n\n{ADVICE}");
+    all().assert_pinned("bytes");
 }
 
-/// What each line has to say that is not as the file has it.
-fn differences(golden: &str, lines: &Lines) -> String {
-    let mut before: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for line in golden.lines().filter(|line| !line.starts_with('#')) {
-        let (name, hex) = line.split_once(' ').unwrap_or((line, ""));
-        before.entry(name).or_default().push(hex);
-    }
-    let mut now: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for (name, hex) in &lines.0 {
-        now.entry(name).or_default().push(hex);
-    }
-    let mut found = String::new();
-    for (name, hexes) in &now {
-        let was = match before.remove(name) {
-            None => "has no line in the file yet".to_string(),
-            Some(was) if was != *hexes => format!("was {}", was.join(", ")),
-            Some(_) => continue,
-        };
-        let _ = writeln!(found, "  {name}: {}; {was}", hexes.join(", "));
-    }
-    for name in before.keys() {
-        let _ = writeln!(found, "  {name}: has a line in the file, and no sample any more");
-    }
-    found
-}
-
-/// Of everything that leaves a process or outlives one.
+/// Collects the samples of the actors' types.
 fn all() -> Lines {
     let mut lines = Lines::default();
     operations(&mut lines);

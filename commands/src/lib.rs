@@ -38,6 +38,9 @@ mod entry;
 mod error;
 mod families;
 pub mod glob;
+#[cfg(test)]
+#[path = "../../tests/golden/lines.rs"]
+mod golden;
 mod import_state;
 mod interrupts;
 mod invoke;
@@ -68,6 +71,10 @@ mod stopwatch;
 mod table;
 #[cfg(test)]
 mod testing;
+#[cfg(test)]
+mod tests {
+    mod golden;
+}
 #[doc(hidden)]
 pub mod tracking;
 mod transaction;

@@ -79,6 +79,9 @@ mod compat;
 pub mod disk;
 pub mod driver;
 mod filesystem;
+#[cfg(test)]
+#[path = "../../tests/golden/lines.rs"]
+mod golden;
 pub mod journal;
 mod spawn;
 pub mod store;

@@ -10,6 +10,9 @@ pub mod address;
 pub mod compat;
 pub mod config;
 pub mod files;
+#[cfg(test)]
+#[path = "../../tests/golden/lines.rs"]
+mod golden;
 pub mod local;
 pub mod members;
 mod mutex;

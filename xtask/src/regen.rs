@@ -14,7 +14,7 @@ cargo xtask regen commands               the tables of docs/commands.md
 cargo xtask regen configuration          the tables of docs/configuration.md
 cargo xtask regen picture                docs/stale-read.svg
 cargo xtask regen transcript             the replies in tests/resp/transcript.txt
-cargo xtask regen golden                 tests/golden/bytes.txt
+cargo xtask regen golden                 the bytes in tests/golden/
 
 cargo xtask regen models [MODEL...]      proofs/data/models.tsv: these models, or the default ones
 cargo xtask regen models --from FILE...  the same, from saved output of `chainring check --json`
@@ -54,7 +54,10 @@ fn regenerate(name: &str, arguments: &[String]) -> Anything<()> {
             run(Command::new(program()?).current_dir(root()).args(draw))
         }
         ("transcript", []) => run(test(&["--test", "program", "transcript"]).env("UPDATE", "1")),
-        ("golden", []) => run(test(&["--test", "golden"]).env("CHAINRING_GOLDEN", "write")),
+        ("golden", []) => {
+            let tests = ["--lib", "--test", "golden", "bytes_are_what_they_were"];
+            run(test(&tests).env("CHAINRING_GOLDEN", "write"))
+        }
         ("models", _) => models::regenerate(arguments),
         ("mutation", []) => Ok(crate::mutate::command(&["changed".to_string()])?),
         ("redis-suite", [] | [_]) => {

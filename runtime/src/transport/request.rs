@@ -191,3 +191,6 @@ mod tests {
         assert!(opened(&[key(1)], &reply).is_none());
     }
 }
+
+#[cfg(test)]
+mod golden;

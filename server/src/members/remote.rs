@@ -178,3 +178,6 @@ fn ask(
 fn unexpected(address: SocketAddr) -> String {
     format!("the answer of the node at UDP {address} is too long, or not understood")
 }
+
+#[cfg(test)]
+mod golden;

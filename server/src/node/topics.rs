@@ -32,3 +32,6 @@ pub(super) fn dispatch(
         None => witness(src, bytes),
     }
 }
+
+#[cfg(test)]
+mod golden;

@@ -66,3 +66,6 @@ pub(crate) async fn watch_levels<P: Operate>(node: Arc<Context<P>>) -> DiskError
         }
     }
 }
+
+#[cfg(test)]
+mod golden;

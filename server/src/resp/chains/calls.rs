@@ -119,3 +119,6 @@ impl Drop for Ticket<'_> {
         lock(&self.0.waiting).remove(&self.1);
     }
 }
+
+#[cfg(test)]
+mod golden;

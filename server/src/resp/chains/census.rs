@@ -138,3 +138,6 @@ impl Chains {
         self.ask(0, None, &encoded(|run| run.signal(&content))).await.map(drop)
     }
 }
+
+#[cfg(test)]
+mod golden;

@@ -1,0 +1,33 @@
+//! Pins the bytes of a message of each topic. Extensions and calls have further samples elsewhere.
+
+use super::{CALLS, CLOCKS, EXTENSIONS, FIGURES, Listener, STOPPING, dispatch};
+use crate::golden::{Lines, variants};
+use chainring_model::clocks::Msg;
+use chainring_model::extension::Extension;
+use chainring_model::kv::Value;
+use chainring_runtime::codec::encode;
+use serde::Serialize;
+
+fn bytes(sample: &impl Serialize) -> Vec<u8> {
+    encode(sample).expect("samples are short")
+}
+
+#[test]
+fn bytes_are_what_they_were() {
+    let mut lines = Lines::default();
+    let samples = [
+        ("EXTENSIONS", bytes(&(EXTENSIONS, Extension::Busy))),
+        ("CLOCKS", bytes(&(CLOCKS, Msg::Question { sent: 300 }))),
+        ("FIGURES", bytes(&(FIGURES, br#"{"epoch":"3"}"#.to_vec()))),
+        ("STOPPING", bytes(&STOPPING)),
+        ("CALLS", bytes(&(CALLS, Value::from("packet")))),
+    ];
+    samples.iter().for_each(|(name, message)| lines.add(name, message));
+    // This takes one listener for each topic, so it does not compile if a topic has no sample.
+    _ = dispatch(samples.map(|(_, it)| (it[0], Box::new(|_, _: &[u8]| ()) as Listener)), |_, _| ());
+    variants! { lines.add(bytes), Msg as "clocks::Msg",
+        Question: Of::Question { sent: 300 };
+        Answer: Of::Answer { sent: 300, wall: 70_000 };
+    }
+    lines.assert_pinned("topics");
+}
