@@ -28,9 +28,10 @@ pub const PATIENCE: Duration = Duration::from_secs(60);
 pub const PATIENT: &str =
     "[timeouts]\nheartbeat = 100\nlease = 1000\ngrant = 1200\nsuspect = 1200\ndeadline = 5000\n";
 
-/// The program under test.
+/// The program under test. `cargo xtask release` names another one in `CHAINRING_PROGRAM`.
 pub fn chainring() -> Command {
-    Command::new(env!("CARGO_BIN_EXE_chainring"))
+    let other = std::env::var_os("CHAINRING_PROGRAM");
+    Command::new(other.unwrap_or_else(|| env!("CARGO_BIN_EXE_chainring").into()))
 }
 
 /// Runs the program to its end. A test that fails shows all that it said.

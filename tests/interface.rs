@@ -1,12 +1,16 @@
 //! Scripts and files that work with a release keep working: what it offered is in
 //! `interface/list.txt`, and the program has to offer all of that. More is fine.
 //!
-//! Each line of the list begins with its kind, and one test finds the lines of each kind. The tests
-//! leave all that they found in `target/tmp/interface/`: at a release, add the new lines to the
-//! list. Never remove one. (`.ci/api` does the same for the Rust API.)
+//! Each line of the list begins with its kind, and one test finds the lines of each kind.
+//! `cargo xtask release` runs the tests named `released_…` on a release's program, and adds what
+//! they find to the list. Never remove a line. (`.ci/api` does the same for the Rust API.)
 
+mod http;
 mod info_page;
+mod models;
 mod paths;
+pub mod releases;
+mod settings;
 
 use crate::harness::{Cluster, PATIENCE, Protocol, answer, run};
 use chainring::config;
@@ -14,10 +18,15 @@ use chainring::status::{DifferenceStatus, LinkStatus, RingLostStatus};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::Path;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 const LIST: &str = include_str!("interface/list.txt");
+
+/// While a release is recorded: the directory that gets a file with the lines of each kind.
+fn recording() -> Option<PathBuf> {
+    std::env::var_os("CHAINRING_RECORD").map(PathBuf::from)
+}
 
 /// What the program offers, of one kind.
 struct Found {
@@ -65,16 +74,34 @@ impl Found {
     fn missing(&self) -> Vec<&'static str> {
         let listed = LIST.lines().filter(|line| line.split(' ').next() == Some(self.kind));
         let listed: Vec<_> = listed.collect();
-        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("interface");
-        let text: String = self.lines.iter().map(|line| format!("{line}\n")).collect();
-        fs::create_dir_all(&dir).and_then(|()| fs::write(dir.join(self.kind), text)).unwrap();
-        assert!(!listed.is_empty(), "the list has no line of the kind `{}`", self.kind);
+        let is_known = !listed.is_empty() || recording().is_some();
+        assert!(is_known, "the list has no line of the kind `{}`", self.kind);
         listed.into_iter().filter(|line| !self.lines.contains(*line)).collect()
     }
 
     fn assert_all_is_there(&self) {
         let missing = self.missing().join("\n");
         assert!(missing.is_empty(), "a release offered these, so bring them back:\n{missing}");
+        if let Some(dir) = recording() {
+            assert!(!self.lines.is_empty(), "found nothing of the kind `{}`", self.kind);
+            let text: String = self.lines.iter().map(|line| format!("{line}\n")).collect();
+            fs::write(dir.join(self.kind), text).unwrap();
+        }
+    }
+
+    /// Calls `add` until nothing is missing, since some lines appear only a while after the start.
+    fn assert_all_appears(mut self, mut add: impl FnMut(&mut Found)) {
+        // A recording cannot know which new lines to wait for.
+        if recording().is_some() {
+            std::thread::sleep(Duration::from_secs(5));
+        }
+        let start = Instant::now();
+        add(&mut self);
+        while !self.missing().is_empty() && start.elapsed() < PATIENCE / 2 {
+            std::thread::sleep(Duration::from_millis(200));
+            add(&mut self);
+        }
+        self.assert_all_is_there();
     }
 }
 
@@ -114,6 +141,11 @@ fn add_arguments(found: &mut Found, command: &str, help: &str) {
         let mut flags = typed.split([' ', ',']).filter(|word| word.starts_with('-'));
         let value = if typed.contains('<') { " VALUE" } else { "" };
         flags.clone().for_each(|flag| found.add(format!("{command} {flag}{value}")));
+        let aliases = description.split("[alias").nth(1).and_then(|rest| rest.split(']').next());
+        for alias in aliases.unwrap_or_default().split([' ', ',']).filter(|it| it.starts_with('-'))
+        {
+            found.add(format!("{command} {alias}{value}"));
+        }
         add_values(found, flags.next_back().map(str::to_string), description);
     }
 }
@@ -187,10 +219,10 @@ const STALLS: [&str; 5] = [
     "a gateway sends again in its first lane alone",
 ];
 
-/// The two files have every key, none with its default. So a key that is read and then ignored is
-/// missing when the file is written again.
+/// The two files have every key of `Cluster`, none with its default. So a key that is read and then
+/// ignored is missing when the file is written again.
 #[test]
-fn released_keys_of_the_cluster_file_are_read() {
+fn the_library_keeps_each_key_of_a_cluster_file() {
     fn add_keys(found: &mut Found, path: &str, value: &toml::Value) {
         match value {
             toml::Value::Table(table) => {
@@ -218,7 +250,7 @@ fn add_cluster(found: &mut Found, cluster: &Cluster) {
         let connection = &mut cluster.connect(node);
         let info: String = answer(|| redis::cmd("INFO").query(connection));
         let mut section = "";
-        for line in info.lines().filter(|line| !line.is_empty()) {
+        for line in info.lines().filter(|it| !it.is_empty() && !it.starts_with("errorstat_")) {
             match line.strip_prefix("# ") {
                 Some(name) => section = name,
                 None => found.add(format!("INFO {section} {}", line.split(':').next().unwrap())),
@@ -229,16 +261,9 @@ fn add_cluster(found: &mut Found, cluster: &Cluster) {
     }
 }
 
-/// Some fields appear only a while after the start.
-fn assert_fields_appear(mut found: Found, cluster: &Cluster) {
+fn assert_fields_appear(found: Found, cluster: &Cluster) {
     answer(|| redis::cmd("SET").arg("key").arg("value").exec(&mut cluster.connect(0)));
-    let start = Instant::now();
-    add_cluster(&mut found, cluster);
-    while !found.missing().is_empty() && start.elapsed() < PATIENCE / 2 {
-        std::thread::sleep(Duration::from_millis(200));
-        add_cluster(&mut found, cluster);
-    }
-    found.assert_all_is_there();
+    found.assert_all_appears(|found| add_cluster(found, cluster));
 }
 
 #[test]
@@ -255,8 +280,12 @@ fn released_fields_of_a_ring_are_there() {
 fn released_redis_commands_and_settings_are_there() {
     let (mut found, cluster) = (Found::new("redis"), Cluster::start(1));
     let connection = &mut cluster.connect(0);
-    let commands: Vec<String> = redis::cmd("COMMAND").arg("LIST").query(connection).unwrap();
-    commands.iter().for_each(|command| found.add(command));
+    let list = |connection: &mut chainring_client::Connection| -> Vec<String> {
+        redis::cmd("COMMAND").arg("LIST").query(connection).unwrap()
+    };
+    list(connection).iter().for_each(|command| found.add(command));
+    let ring = Cluster::of(Protocol::Ring, 1);
+    list(&mut ring.connect(0)).iter().for_each(|command| found.add(format!("on a ring {command}")));
     for (name, words) in [("CONFIG GET", &["CONFIG", "GET", "*"][..]), ("HELLO", &["HELLO"])] {
         let fields: BTreeMap<String, redis::Value> =
             redis::Cmd::new().arg(words).query(connection).unwrap();

@@ -216,6 +216,27 @@ fn a_ring_of_format_6_opens_whole() {
 }
 
 #[test]
+fn a_chain_of_release_0_1_9_opens_whole() {
+    let cluster = opens_whole(Protocol::Chain, |file| replace(file, Protocol::Chain, "6-1eeabf43"));
+    assert!(read_types(&cluster, 1, cluster.dir.path()) > 25);
+}
+
+#[test]
+fn a_ring_of_release_0_1_9_opens_whole() {
+    let cluster = opens_whole(Protocol::Ring, |file| replace(file, Protocol::Ring, "6-1eeabf43"));
+    assert!(read_types(&cluster, 1, cluster.dir.path()) > 8);
+}
+
+#[test]
+fn the_last_release_has_its_archives() {
+    let (_, commit) = crate::interface::releases::all().pop().unwrap();
+    for protocol in [Protocol::Chain, Protocol::Ring] {
+        let exists = (1..=FORMAT).any(|it| archive(protocol, format!("{it}-{commit}")).exists());
+        assert!(exists, "make the archives of {commit} by make.py, and open them in tests here");
+    }
+}
+
+#[test]
 fn every_store_format_has_its_archives() {
     for protocol in [Protocol::Chain, Protocol::Ring] {
         for archive in (1..=FORMAT).map(|format| archive(protocol, format)) {
@@ -266,6 +287,14 @@ fn exports_and_backups_of_release_0_1_8_come_back_whole() {
     for command in [["import", "backup", "--config"], ["restore", "moment", "--into"]] {
         assert!(comes_back_whole(Protocol::Chain, "5-dcc2888", command) > 15);
         assert!(comes_back_whole(Protocol::Ring, "5-dcc2888", command) > 8);
+    }
+}
+
+#[test]
+fn exports_and_backups_of_release_0_1_9_come_back_whole() {
+    for command in [["import", "backup", "--config"], ["restore", "moment", "--into"]] {
+        assert!(comes_back_whole(Protocol::Chain, "6-1eeabf43", command) > 25);
+        assert!(comes_back_whole(Protocol::Ring, "6-1eeabf43", command) > 8);
     }
 }
 

@@ -3,6 +3,7 @@
 mod measure;
 mod mutate;
 mod regen;
+mod release;
 
 use chainring_examples::Anything;
 use std::path::{Path, PathBuf};
@@ -11,7 +12,9 @@ use std::process::{Command, ExitCode};
 const USAGE: &str = "\
 cargo xtask regen [FILE]      rewrite generated files; `regen help` lists them
 cargo xtask mutate STEP       mutate the protocols, and see whether a check notices
-cargo xtask measure WHAT      measure clusters, stores or the failure detector";
+cargo xtask measure WHAT      measure clusters, stores or the failure detector
+cargo xtask release COMMIT PROGRAM
+                              record what a release offers, for the tests of later versions";
 
 fn main() -> ExitCode {
     let arguments: Vec<_> = std::env::args().skip(1).collect();
@@ -19,6 +22,7 @@ fn main() -> ExitCode {
         Some(("regen", rest)) => regen::command(rest),
         Some(("mutate", rest)) => mutate::command(rest).map_err(Into::into),
         Some(("measure", rest)) => measure::command(rest),
+        Some(("release", rest)) => release::command(rest),
         Some(("help" | "--help" | "-h", _)) => {
             println!("{USAGE}");
             Ok(())
