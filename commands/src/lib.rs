@@ -40,6 +40,9 @@ mod error;
 mod fact;
 mod families;
 pub mod glob;
+#[cfg(test)]
+#[path = "../../tests/golden/lines.rs"]
+mod golden;
 mod import_state;
 #[doc(hidden)]
 pub mod inputs;
@@ -74,6 +77,10 @@ mod stopwatch;
 mod table;
 #[cfg(test)]
 mod testing;
+#[cfg(test)]
+mod tests {
+    mod golden;
+}
 #[doc(hidden)]
 pub mod tracking;
 mod transaction;

@@ -100,7 +100,7 @@ pub fn is_restricted(connection: &mut Connection) -> bool {
     asked.is_err_and(|error| error.code() == Some("NOPERM"))
 }
 
-/// Asks, and asks again while a cluster cannot answer because it changes.
+/// Sends a command, and retries while the cluster is temporarily unavailable.
 pub fn ask<T: FromRedisValue>(connection: &mut Connection, command: &Cmd) -> RedisResult<T> {
     let start = Instant::now();
     loop {

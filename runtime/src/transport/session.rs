@@ -486,3 +486,6 @@ mod tests {
         }
     }
 }
+
+#[cfg(test)]
+mod golden;

@@ -81,3 +81,6 @@ impl Census {
         lock(&self.state)
     }
 }
+
+#[cfg(test)]
+mod golden;
