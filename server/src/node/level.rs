@@ -13,6 +13,7 @@ use chainring_commands::Level;
 use chainring_runtime::codec;
 use chainring_runtime::disk::DiskError;
 use std::io::ErrorKind;
+use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use tokio::sync::watch;
@@ -86,10 +87,12 @@ impl NodeLevel {
     fn open_supporting(dir: &Path, supported: u32) -> Result<Self, DiskError> {
         let file = dir.join(FILE);
         let in_use = match files::read_text(&file) {
-            Ok(text) => text.trim().parse().map_err(|_| DiskError::Damaged {
-                path: file.clone(),
-                what: "it holds no feature level: copy this file from another node".to_string(),
-            })?,
+            Ok(text) => {
+                text.trim().parse().map(NonZeroU32::get).map_err(|_| DiskError::Damaged {
+                    path: file.clone(),
+                    what: "it holds no feature level: copy this file from another node".to_string(),
+                })?
+            }
             Err(error) if error.kind() == ErrorKind::NotFound => Level::ONE.number(),
             Err(error) => return Err(DiskError::io("inspect", &file, error)),
         };
@@ -186,6 +189,18 @@ mod tests {
         assert_eq!(next(&[at(4, 3), None]), 3);
         assert_eq!(next(&[at(1, 1)]), 2, "it is never lowered");
         assert_eq!(next(&[at(5, 5)]), 5, "which this node then refuses");
+    }
+
+    #[test]
+    fn a_file_without_a_level_is_damaged() {
+        let dir = tempfile::tempdir().unwrap();
+        for text in ["", "0", "two"] {
+            std::fs::write(dir.path().join(FILE), text).unwrap();
+            assert!(
+                matches!(NodeLevel::open(dir.path()), Err(DiskError::Damaged { .. })),
+                "{text}"
+            );
+        }
     }
 
     #[tokio::test]
