@@ -120,9 +120,21 @@ fn other_store(
             .left_out
             .push(format!("{missing} slots of the cluster are not assigned to any server"));
     }
-    masters
-        .iter()
-        .try_for_each(|master| server(export, Server::connect(source.at(master))?, database))
+    for master in masters.keys() {
+        server(export, Server::connect(source.at(master))?, database)?;
+    }
+    // A slot may have moved to a shard that was read already. Its old master knows that first.
+    for (master, slots) in &masters {
+        let mut server = Server::connect(source.at(master))?;
+        let now = server.shards().map_err(|error| server.source.explain(&error))?;
+        let is_same = now.is_some_and(|(masters, _)| masters.values().any(|it| it == slots));
+        let moved =
+            || format!("the slots of {master} have changed: keys that moved may be missing");
+        let doubt = if is_same { server.doubt() } else { Some(moved()) };
+        let doubt = doubt.filter(|it| !export.left_out.contains(it));
+        export.left_out.extend(doubt);
+    }
+    Ok(())
 }
 
 fn server(

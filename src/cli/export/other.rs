@@ -4,13 +4,16 @@
 use crate::cli::common::source::Source;
 use chainring_client::Connection;
 use redis::{InfoDict, RedisResult, Value};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How many slots a Redis Cluster has.
 const SLOTS: u64 = 16_384;
 
 /// What Redis and Valkey call the count of hashes with expiring fields, in `INFO keyspace`.
 const FIELD_DEADLINES: [&str; 2] = ["subexpiry", "keys_with_volatile_items"];
+
+/// The ranges of slots of each master of a Redis Cluster, by its address.
+pub type Shards = BTreeMap<String, BTreeSet<(i64, i64)>>;
 
 /// One server of the store.
 pub struct Server {
@@ -42,14 +45,14 @@ impl Server {
         self.field("chainring_version").is_some()
     }
 
-    /// Of a Redis Cluster: the addresses of its masters, and how many slots none of them has.
-    pub fn shards(&mut self) -> RedisResult<Option<(BTreeSet<String>, u64)>> {
+    /// Of a Redis Cluster: its masters, and how many slots none of them has.
+    pub fn shards(&mut self) -> RedisResult<Option<(Shards, u64)>> {
         if self.field("cluster_enabled").as_deref() != Some("1") {
             return Ok(None);
         }
         let ranges: Vec<Vec<Value>> =
             redis::cmd("CLUSTER").arg("SLOTS").query(&mut self.connection)?;
-        let (mut masters, mut missing) = (BTreeSet::new(), SLOTS);
+        let (mut masters, mut missing) = (Shards::new(), SLOTS);
         for range in &ranges {
             let [Value::Int(first), Value::Int(last), Value::Array(master), ..] = &range[..] else {
                 continue;
@@ -59,7 +62,7 @@ impl Server {
             let named = redis::from_redis_value_ref::<String>(host).unwrap_or_default();
             let asked = self.source.address.rsplit_once(':').map_or("", |(host, _)| host);
             let host = if named.is_empty() { asked } else { &named };
-            masters.insert(format!("{host}:{port}"));
+            masters.entry(format!("{host}:{port}")).or_default().insert((*first, *last));
             missing = missing.saturating_sub(last.abs_diff(*first).saturating_add(1));
         }
         Ok(Some((masters, missing)))
@@ -75,7 +78,8 @@ impl Server {
     pub fn databases(&self) -> Option<BTreeSet<u32>> {
         let names = self.info.as_ref().filter(|_| !self.is_chainring())?.keys();
         let numbers = names.filter_map(|name| name.strip_prefix("db")?.parse().ok());
-        Some(numbers.chain([0]).collect())
+        // A server that lists none may be empty, or may list them in a form of its own.
+        numbers.clone().next().map(|_| numbers.chain([0]).collect())
     }
 
     /// Says whether fields of its hashes may have deadlines.
