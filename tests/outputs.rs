@@ -4,9 +4,10 @@
 use crate::harness::{Cluster, Process, chainring, eventually, has_tool, output, run, start};
 use chainring_client::{Connection, connect};
 use std::fs::{self, File};
+use std::io::Read;
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 fn errors(out: &Output) -> String {
@@ -162,4 +163,16 @@ fn an_export_of_a_redis_cluster_has_all_shards() {
     let out = output(&mut shards[0].export(&[]));
     assert_eq!(written, 100);
     assert!(out.status.success() && errors(&out).contains("100 keys are in"));
+
+    // The export stalls on its full pipe in this value, while a slot moves.
+    shards[0].ask::<()>("SETRANGE b 4000000 x").unwrap();
+    let mut export = shards[0].export(&[]);
+    let mut export = export.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    export.stdout.as_mut().unwrap().read_exact(&mut [0; 100_000]).unwrap();
+    let assign =
+        format!("CLUSTER SETSLOT 0 NODE {}", shards[1].ask::<String>("CLUSTER MYID").unwrap());
+    shards[1].ask::<()>("CLUSTER BUMPEPOCH").unwrap();
+    shards.iter_mut().rev().for_each(|shard| shard.ask(&assign).unwrap());
+    let out = export.wait_with_output().unwrap();
+    assert!(!out.status.success() && errors(&out).contains("have changed"), "{}", errors(&out));
 }
