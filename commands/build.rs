@@ -13,7 +13,8 @@ fn main() {
     unsafe {
         env::set_var("CFLAGS", format!("{flags} -Ilua -DLUA_USER_H=<whole_hash.h>"));
     }
-    let lua = lua_src::Build::new().build(lua_src::Lua51);
+    // A debug build has assertions, which Lua's own `pcall` trips when it returns many values.
+    let lua = lua_src::Build::new().debug(false).build(lua_src::Lua51);
     println!("cargo::rustc-link-search=native={}", lua.lib_dir().display());
     for library in lua.libs() {
         // The linker meets this crate before `mlua`, and would otherwise drop what that needs.
