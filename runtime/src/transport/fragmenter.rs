@@ -3,7 +3,8 @@
 //! The receiver acknowledges fragments selectively. A missing fragment is retransmitted once enough
 //! later fragments have arrived, or after a timeout that doubles each time. A message is kept until
 //! it is fully acknowledged, however long that takes. It is lost only if it makes no progress for
-//! a whole timeout, which also bounds the time that it waits for its turn.
+//! a whole timeout, which also bounds the time that it waits for its turn. Only the message next
+//! after a slow transfer waits longer, so that a protocol's retries cannot pile up.
 //!
 //! Each peer has one window, in bytes, which keeps bursts from overflowing its socket buffer.
 //! Short messages use it in FIFO order, and so do long ones. When both kinds wait, each gets half
@@ -281,7 +282,7 @@ impl Fragmenter {
             peer.on_ack(now, round_trip, &self.limits);
         } else {
             if message.is_long() {
-                peer.in_flight -= message.resume_at(acknowledgement.below, peer.is_backing_off);
+                peer.in_flight -= message.resume(acknowledgement, peer.is_backing_off);
             }
             let (mut acked, mut newest) = (false, 0);
             let mut landed = 0;
@@ -319,6 +320,10 @@ impl Fragmenter {
                 peer.in_flight -= landed;
                 peer.on_ack(now, round_trip, &self.limits);
             }
+        }
+        let is_waiting = |it: &&mut Message| it.is_long() && it.began.is_none();
+        if shows_progress && let Some(next) = peer.messages.iter_mut().find(is_waiting) {
+            next.progressed = now;
         }
         let limits = self.peer_limits.get(&from).unwrap_or(&self.limits);
         peer.pump(from, limits, &mut self.datagram, now, counters, send);
@@ -514,12 +519,15 @@ impl Message {
 
     /// Continues at the receiver's first missing fragment if that is ahead, or if the receiver has
     /// lost what it had acknowledged. A late acknowledgement looks like such a loss, so it counts
-    /// only when the transfer stalls or has nothing left to send. Returns the bytes that are no
-    /// longer in flight.
-    fn resume_at(&mut self, first_missing: u32, is_stalled: bool) -> usize {
+    /// only when the transfer stalls or has no other fragment outstanding. Returns the bytes that
+    /// are no longer in flight.
+    fn resume(&mut self, acknowledgement: &Acknowledgement<'_>, is_stalled: bool) -> usize {
+        let first_missing = acknowledgement.below;
         self.next = self.next.max(first_missing);
         let mut open = self.flying.iter().map(|it| &it.index).chain(&self.missing);
-        if !(is_stalled || self.next == self.whole.count())
+        let is_last = self.next == self.whole.count()
+            && open.clone().all(|index| acknowledgement.covers(*index));
+        if !(is_stalled || is_last)
             || first_missing == self.next
             || open.any(|index| *index <= first_missing)
         {

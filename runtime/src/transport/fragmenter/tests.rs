@@ -205,12 +205,12 @@ fn a_transfer_takes_smaller_fragments_only_when_it_stalls() {
 
 /// Otherwise a message that the peer refuses would stay for ever, and retries would pile up.
 #[test]
-fn the_progress_of_one_message_keeps_no_other() {
+fn the_progress_of_one_message_keeps_only_the_next_in_line() {
     let limits = Limits { kept: 1 << 24, ..limits() };
     let (mut large, counters) = (Fragmenter::new(limits, 7), AtomicCounters::default());
     let (begun, to) = (Instant::now(), "127.0.0.1:1".parse().unwrap());
     let (src, dst) = (Id::from(1), Id::from(2));
-    for fragments in [2, 200, 300] {
+    for fragments in [2, 200, 300, 400] {
         let bytes = vec![0; fragments * FRAGMENT];
         large.start(to, (src, dst), bytes, begun, &counters, &mut |_, _| ());
     }
@@ -221,5 +221,19 @@ fn the_progress_of_one_message_keeps_no_other() {
         assert!(!large.acknowledged(to, &ack, now, &counters, &mut |_, _| ()), "a duplicate");
         large.tick(now, &counters, &mut |_, _| ());
     }
-    assert_eq!(large.queued(to), 200 * FRAGMENT);
+    assert_eq!(large.queued(to), (200 + 300) * FRAGMENT);
+}
+
+#[test]
+fn a_late_acknowledgement_repeats_nothing() {
+    let (mut large, counters) = (Fragmenter::new(limits(), 7), AtomicCounters::default());
+    let (now, to) = (Instant::now(), "127.0.0.1:1".parse().unwrap());
+    let (mut out, (src, dst)) = (Out::default(), (Id::from(1), Id::from(2)));
+    let mut send = |it: &mut [u8], to| out.send(it, to);
+    large.start(to, (src, dst), vec![0; 70 * FRAGMENT], now, &counters, &mut send);
+    for below in [20, 10] {
+        let ack = Acknowledgement { src, dst, nonce: 7, number: 0, below, bitmap: &[] };
+        large.acknowledged(to, &ack, now, &counters, &mut send);
+    }
+    assert_eq!(out.0.len(), 70);
 }
