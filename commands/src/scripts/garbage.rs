@@ -18,8 +18,10 @@ const FRAME_SLOTS: c_int = 250;
 pub(super) const AT_EVERY_HOOK: bool =
     cfg!(test) && option_env!("CHAINRING_COLLECT_AT_EVERY_HOOK").is_some();
 
-/// Runs a full collection, and leaves the collector stopped. Fails if the stack cannot grow.
+/// Runs a full collection, and leaves the collector stopped.
 pub(super) fn collect(lua: &Lua) -> mlua::Result<()> {
+    // The stack may have to grow before anything is freed.
+    let limit = lua.set_memory_limit(0)?;
     // SAFETY: `state` is the running coroutine, in a protected call. The closure leaves nothing on
     // the stack, and owns nothing that an error's jump would leak.
     #[allow(unsafe_code)]
@@ -30,7 +32,7 @@ pub(super) fn collect(lua: &Lua) -> mlua::Result<()> {
         })
     };
     lua.gc_stop();
-    collected
+    lua.set_memory_limit(limit).and(collected)
 }
 
 #[cfg(test)]
