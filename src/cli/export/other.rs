@@ -21,18 +21,20 @@ pub struct Server {
     pub connection: Connection,
     /// `None` if it refuses `INFO`.
     info: Option<InfoDict>,
+    databases: Option<BTreeSet<u32>>,
 }
 
 impl Server {
     pub fn connect(source: Source) -> Result<Self, String> {
         let mut connection = source.connect()?;
-        let info = match redis::cmd("INFO").query(&mut connection) {
+        let info = match redis::cmd("INFO").query::<String>(&mut connection) {
             Ok(info) => Some(info),
             Err(error) if matches!(error.code(), Some("ERR" | "NOPERM")) => None,
             Err(error) if error.code().is_some() => return Err(source.explain(&error)),
             Err(error) => return Err(source.explain_silence(&error)),
         };
-        Ok(Server { source, connection, info })
+        let databases = info.as_deref().map(listed_databases);
+        Ok(Server { source, connection, info: info.as_deref().map(InfoDict::new), databases })
     }
 
     /// Returns a field of `INFO`.
@@ -76,10 +78,7 @@ impl Server {
 
     /// The databases that have keys, and database 0; `None` if `INFO` does not tell.
     pub fn databases(&self) -> Option<BTreeSet<u32>> {
-        let names = self.info.as_ref().filter(|_| !self.is_chainring())?.keys();
-        let numbers = names.filter_map(|name| name.strip_prefix("db")?.parse().ok());
-        // A server that lists none may be empty, or may list them in a form of its own.
-        numbers.clone().next().map(|_| numbers.chain([0]).collect())
+        self.databases.clone().filter(|_| !self.is_chainring())
     }
 
     /// Says whether fields of its hashes may have deadlines.
@@ -107,5 +106,20 @@ impl Server {
         let nodes: String = redis::cmd("CLUSTER").arg("NODES").query(&mut self.connection).ok()?;
         (nodes.contains("->-") || nodes.contains("-<-"))
             .then(|| format!("{address} is moving slots: keys that moved meanwhile may be missing"))
+    }
+}
+
+/// Returns database 0, and each that has a line in `INFO`. Not all servers write `db3:…` there.
+fn listed_databases(info: &str) -> BTreeSet<u32> {
+    let number = |line: &str| line.strip_prefix("db")?.split([':', ' ', '_']).next()?.parse().ok();
+    info.lines().filter_map(number).chain([0]).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_database_is_found_whatever_follows_its_number() {
+        let info = "db_size:9\r\n# Keyspace\r\ndb2:keys=1\r\ndb17 Strings_keys=90\r\n";
+        assert_eq!(super::listed_databases(info), [0, 2, 17].into());
     }
 }
