@@ -8,6 +8,8 @@ pub enum Fact {
     OnRegister,
     /// A ring's node answers it, although no register can.
     OnRingNode,
+    /// An export sends it to size keys, so a source's statistics do not show that clients need it.
+    SentByExport,
     /// It runs a script that is no stored function.
     Evaluates,
     /// It names its script by the SHA-1.

@@ -30,7 +30,7 @@ pub(crate) static COMMANDS: &[Spec] =
 
 static MEMORY: &[Spec] = &[
     Spec::new("server", "memory|usage", -3, "readonly", usage)
-        .with(&[Fact::OnRingNode])
+        .with(&[Fact::SentByExport])
         .key_flags(INSPECTS)
         .keys_at(2, 2, 1)
         .doc("4.0.0", "key [SAMPLES count]", "Returns about how many bytes a key takes.")

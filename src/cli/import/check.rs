@@ -55,12 +55,12 @@ fn lack(name: &str, protocol: Protocol) -> Option<String> {
     if protocol == Protocol::Ring && matches!(name, "client|tracking" | "client|caching") {
         return Some("needs a chain".into());
     }
-    let is_on_ring = |spec: &Spec| {
-        register::takes(spec)
-            || spec.subcommand(subcommand.as_bytes()).unwrap_or(spec).has(Fact::OnRingNode)
+    let suits_ring = |spec: &Spec| {
+        let row = spec.subcommand(subcommand.as_bytes()).unwrap_or(spec);
+        register::takes(spec) || row.has(Fact::OnRingNode) || row.has(Fact::SentByExport)
     };
     match chainring_commands::lookup(command.as_bytes()) {
-        Some(spec) if protocol == Protocol::Ring && !is_on_ring(spec) => {
+        Some(spec) if protocol == Protocol::Ring && !suits_ring(spec) => {
             Some("needs a chain".into())
         }
         None if !left_out::is_of_the_node(command.as_bytes()) => Some("is unknown here".into()),
