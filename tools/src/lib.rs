@@ -1,8 +1,8 @@
 //! The inner loops of the `chainring` program's command line. This is no stable API.
 //!
-//! The profile `release` compiles the command line without optimization. Its code that
-//! runs for every byte, request or allocation is here. Entry points take `dyn` arguments, because a
-//! generic function would be compiled with its caller.
+//! The profile `release` compiles the command line without optimization. What a node, a backup, an
+//! export or a benchmark runs for every byte, request or allocation is here. Entry points take
+//! `dyn` arguments, because a generic function would be compiled with its caller.
 
 #[doc(hidden)]
 pub mod archive;
