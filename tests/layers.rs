@@ -312,10 +312,10 @@ fn the_parts_of_a_node_import_downward_only() {
         "server/src",
         &["node"],
         &[
-            &["activity", "protocol", "shard", "time", "topics"],
+            &["activity", "level", "protocol", "shard", "time", "topics"],
             &["session", "shaper"],
             &["observe"],
-            &["level", "members"],
+            &["inputs", "members"],
             &["operate"],
             &["chain", "ring"],
             &["stores", "trace", "service"],

@@ -5,9 +5,9 @@ use std::path::Path;
 
 /// The folders that hold what is ours; what a cluster or a build leaves beside them is not looked
 /// at.
-pub const FOLDERS: [&str; 11] = [
-    ".ci", "client", "docs", "examples", "model", "proofs", "runtime", "server", "src", "tests",
-    "xtask",
+pub const FOLDERS: [&str; 14] = [
+    ".ci", ".github", "client", "commands", "docs", "examples", "model", "proofs", "runtime",
+    "server", "src", "tests", "tools", "xtask",
 ];
 
 /// A text file.

@@ -149,7 +149,7 @@ impl Engine {
         })
     }
 
-    /// Collects more than `garbage` bytes of garbage, and gives up a state that has grown too large.
+    /// Collects more than `garbage` bytes of garbage, and drops a state that has grown too large.
     fn tidied(mut self: Box<Self>, garbage: usize) -> Option<Box<Self>> {
         if self.lua.used_memory() > self.live_bytes + garbage {
             super::garbage::collect(&self.lua).ok()?;

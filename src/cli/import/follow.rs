@@ -161,7 +161,7 @@ impl Follower<'_> {
                 self.target.send(&place.text(), reached.map_or(0, |sample| sample.time))?;
                 sent = Some((offset, Instant::now()));
             }
-            // `FAILOVER` promotes a replica that has acknowledged everything, so stay a byte behind.
+            // `FAILOVER` promotes a replica that has acknowledged all, so stay a byte behind.
             // `WAIT` still succeeds, because it appends its own request to the log.
             let is_awaited = lag.as_ref().is_ok_and(|lag| lag.is_shutting_down);
             log.get_ref().acknowledge(if is_awaited { offset } else { offset.saturating_sub(1) });
