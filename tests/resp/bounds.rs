@@ -204,10 +204,20 @@ async fn a_reply_that_will_not_fit_is_not_read_to_its_end(path: Path) {
     client.expect(format!("-{error}\r\n+PONG\r\n").as_bytes()).await;
     let calls = service.state().calls;
     assert!(calls <= 8 + 2, "{calls} reads for a reply that cannot fit");
-    // What is only counted is not held.
+    // What is only counted is not held. `SET` stores the value in the layout of the path's level.
+    client.send(&frame(&["SET", "large:0", &"x".repeat(MIB)])).await;
+    client.expect(b"+OK\r\n").await;
     let keys = [vec!["EXISTS"], vec!["large:0"; 1000]].concat();
     client.send(&frame(&keys)).await;
     client.expect(b":1000\r\n").await;
+}
+
+#[tokio::test]
+async fn the_reply_to_a_read_of_two_chains_is_bounded() {
+    let server = TestServer::open(with_large(Path::Chains(2), 10), small()).await;
+    let keys = String::from_iter((0..100).map(|n| format!(" large:{}", n % 10)));
+    let reply = server.connect().await.ask(&format!("MGET{keys}")).await;
+    assert!(reply.starts_with("-ERR the reply would be too large"), "{reply:.80}");
 }
 
 #[tokio::test]
