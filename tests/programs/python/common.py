@@ -33,9 +33,9 @@ def patient(url: str) -> str:
     return f"{url}?socket_timeout={PATIENCE}"
 
 
-def until(what: str, holds: Callable[[], object]) -> None:
+def until(what: str, holds: Callable[[], object], seconds: float = PATIENCE) -> None:
     """Waits until a condition holds."""
-    end = time.monotonic() + PATIENCE
+    end = time.monotonic() + seconds
     while not holds():
         assert time.monotonic() < end, f"waited in vain until {what}"
         time.sleep(0.05)
