@@ -3,7 +3,9 @@
 use super::{http, send};
 use crate::harness::browser::Browser;
 use crate::harness::{Cluster, Protocol, answer, eventually};
+use chainring::local::ports;
 use serde_json::json;
+use std::net::TcpListener;
 
 /// The text of all elements that a selector finds.
 fn text(browser: &mut Browser, selector: &str) -> String {
@@ -30,6 +32,11 @@ fn the_page_shows_a_chain_before_during_and_after_a_kill() {
     const ROLES: &str = "#picture .role";
     let Some(mut browser) = Browser::start() else { return };
     let mut cluster = Cluster::start(3);
+    // Once this node is killed, another test's node would take the default port, and answer.
+    let free = ports::somewhere(|port| TcpListener::bind(("127.0.0.1", port)));
+    let address = free.unwrap().local_addr().unwrap();
+    cluster.give_file(0, |text| format!("http = '{address}'\n{text}"));
+    cluster.restart_all();
     answer(|| send::<()>(&mut cluster.connect(0), "SET private-key private-value"));
     browser.open(&format!("http://{}/", http(&cluster, 0)));
     until(&mut browser, ROLES, "head|middle|tail");
