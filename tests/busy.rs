@@ -26,9 +26,7 @@ fn start(protocol: Protocol, trace: bool) -> Cluster {
     let options = &["--nodes", "3"];
     let setup = Setup { protocol, options, trace, before_start, ..Setup::default() };
     let cluster = Cluster::set_up(setup);
-    eventually("all nodes use the level of the busy message", || {
-        cluster.report().to_string().matches("\"feature_level\":2").count() >= 3
-    });
+    cluster.until_newest_level();
     cluster
 }
 

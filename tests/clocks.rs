@@ -16,14 +16,6 @@ pub fn shift(file: &Path, node: usize, millis: i64) {
     chainring::config::write(&path, &millis.to_string()).unwrap();
 }
 
-/// Waits until three nodes use a feature level.
-pub fn until_level(cluster: &Cluster, level: u32) {
-    eventually("all nodes use the level", || {
-        let health = cluster.report()["health"].take();
-        ["1", "2", "3"].iter().all(|node| health[node]["feature_level"] == level)
-    });
-}
-
 fn now() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as i64
 }
@@ -197,7 +189,7 @@ fn shift_all(cluster: &Cluster, millis: i64, mut meanwhile: impl FnMut()) {
 fn follows_all_clocks_and_replays(protocol: Protocol) {
     let mut cluster = Cluster::traced(protocol, 3);
     shift_all(&cluster, YEAR_MS, || ());
-    until_level(&cluster, 2);
+    cluster.until_newest_level();
     let (mut clients, mut last) = ([0, 1, 2].map(|node| Client::of(&cluster, node)), 0);
     // Nodes follow this small step back at different moments.
     shift_all(&cluster, YEAR_MS - 300, || {

@@ -351,6 +351,14 @@ impl Cluster {
         String::from_utf8_lossy(&self.ask(&[]).stdout).into_owned()
     }
 
+    /// Waits until all nodes use the newest feature level.
+    pub fn until_newest_level(&self) {
+        let newest = format!("\"feature_level\":{}", chainring_commands::Level::NEWEST.number());
+        eventually("all nodes use the newest feature level", || {
+            self.report().to_string().matches(&newest).count() >= self.resp.len()
+        });
+    }
+
     /// What `chainring status --json` says.
     pub fn report(&self) -> Value {
         let out = self.ask(&["--json"]);

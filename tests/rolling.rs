@@ -2,7 +2,6 @@
 //!
 //! `.ci/upgrade` builds each release, names it in `CHAINRING_PREVIOUS`, and runs these tests.
 
-use crate::clocks::until_level;
 use crate::harness::{Cluster, Protocol, Setup, Stop, answer, chainring, eventually};
 use redis::Commands;
 use rustix::process::Signal;
@@ -18,6 +17,14 @@ fn stop(cluster: &Cluster, node: usize) {
     let before = stops();
     cluster.process(node).signal(Signal::TERM);
     eventually("it has stopped", || stops() > before);
+}
+
+/// Waits until three nodes use a feature level.
+fn until_level(cluster: &Cluster, level: u32) {
+    eventually("all nodes use the level", || {
+        let health = cluster.report()["health"].take();
+        ["1", "2", "3"].iter().all(|node| health[node]["feature_level"] == level)
+    });
 }
 
 /// Returns the highest feature level that the first node's program supports.

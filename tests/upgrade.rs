@@ -142,7 +142,7 @@ fn ends_the_full_stop(cluster: &Cluster) {
     let status = run(&["status", "--wait", "healthy", "--config", file.to_str().unwrap()]);
     let versions = format!("all run version {} (wire {WIRE_VERSION}, ", env!("CARGO_PKG_VERSION"));
     assert!(status.status.success() && String::from_utf8_lossy(&status.stdout).contains(&versions));
-    crate::clocks::until_level(cluster, 2);
+    cluster.until_newest_level();
 }
 
 /// Format 3 is that of 8f49a4a, the first release.

@@ -12,8 +12,10 @@ impl Level {
     pub const ONE: Level = Level(1);
     /// The level of release 0.1.9.
     pub const TWO: Level = Level(2);
+    /// The level of release 0.1.10.
+    pub const THREE: Level = Level(3);
     /// The highest level that this release supports.
-    pub const NEWEST: Level = Level::TWO;
+    pub const NEWEST: Level = Level::THREE;
 
     /// Returns the level with this number, or `None` if this release does not support it.
     #[inline]

@@ -2,7 +2,7 @@
 
 use super::failover::{linked, links_of, until_it_says};
 use super::{ports, program, run};
-use crate::harness::{Cluster, Protocol, Setup, eventually, has_tool, output, start};
+use crate::harness::{Cluster, Protocol, Setup, has_tool, output, start};
 use rustix::process::Signal;
 use std::fs;
 use std::io::Write;
@@ -28,10 +28,7 @@ fn replies_and_pushes_are_those_of_redis() {
     }
     let redis = String::from_utf8(output(&mut Command::new(finder)).stdout).expect("a path");
     for cluster in [|| Cluster::start(3), two_chains].iter().map(|start| start()) {
-        eventually("the nodes use feature level 2", || {
-            cluster.report().to_string().matches("\"feature_level\":2").count()
-                >= cluster.resp.len()
-        });
+        cluster.until_newest_level();
         let mut python = Command::new("python3");
         python.arg(program("like_redis.py")).arg(redis.trim()).args(&ports(&cluster)[..2]);
         run(&mut python).unwrap_or_else(|why| panic!("{} nodes: {why}", cluster.resp.len()));

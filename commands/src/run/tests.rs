@@ -11,6 +11,7 @@ fn a_header_keeps_its_level_and_the_bytes_of_its_release() {
         (Level::ONE, false, [&[0x38], &common[..]].concat()),
         (Level::TWO, false, second(0)),
         (Level::TWO, true, second(1)),
+        (Level::THREE, true, second(3)),
     ] {
         let header = Header { is_brief, ..testing::header(level) };
         assert_eq!(RunWriter::new(&header).as_bytes(), bytes);
