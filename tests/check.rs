@@ -147,18 +147,20 @@ fn a_system_that_cannot_be_built_gets_a_sentence() {
 }
 
 #[test]
-fn the_connection_models_hold_with_the_states_that_the_manual_has() {
-    let (text, page) = (said(&["check", "connection"], 0), include_str!("../docs/verification.md"));
-    assert!(text.contains("4 models hold"), "{text}");
-    for line in text.lines().filter(|line| line.starts_with("ok")) {
-        let words: Vec<_> = line.split_whitespace().collect();
-        assert!(page.contains(&format!("| `{}` | {} |", words[1], words[2])), "{line}");
+fn the_models_of_components_hold_with_the_states_that_the_manual_has() {
+    let page = include_str!("../docs/verification.md");
+    for system in chainring_proofs::components::all() {
+        let text = said(&["check", system.name], 0);
+        let states = text.split_whitespace().nth(2).unwrap();
+        assert_eq!(states.replace(',', ""), system.states.to_string(), "{text}");
+        assert!(page.contains(&format!("| `{}` | {states} |", system.name)), "{text}");
     }
 }
 
 #[test]
-fn each_mutant_of_a_connection_is_caught() {
-    assert_eq!(said(&["check", "connection", "--mutants"], 0).matches("caught by").count(), 17);
+fn each_mutant_of_a_component_is_caught() {
+    let all = chainring_proofs::components::all().iter().map(|it| it.mutants.len()).sum::<usize>();
+    assert_eq!(said(&["check", "components", "--mutants"], 0).matches("caught by").count(), all);
     let text = said(&["check", "--mutant", "a blocking pop has a deadline"], 0);
     assert!(text.contains("a popped job reaches its client") && text.contains("passes"), "{text}");
     for wrong in [&["chain"][..], &["--liveness"], &["--mutant", "no lease wait"]] {

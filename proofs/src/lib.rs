@@ -29,6 +29,8 @@ pub mod certificate;
 pub mod claim;
 pub mod compat;
 #[doc(hidden)]
+pub mod components;
+#[doc(hidden)]
 pub mod coverage;
 pub mod history;
 #[doc(hidden)]
@@ -58,6 +60,7 @@ pub mod checker {
     pub mod crash_points;
     pub mod disks;
     pub mod entry;
+    pub(crate) mod erased;
     mod expand;
     pub mod explore;
     pub mod graph;

@@ -2,7 +2,7 @@
 
 mod bounds;
 mod certificate;
-mod connection;
+mod components;
 mod endings;
 mod from;
 mod limits;
@@ -44,7 +44,7 @@ pub struct CheckArgs {
     /// Models by name or by prefix: `chain` means all whose names begin with `chain-`, and
     /// `chain-reads*` all that begin with `chain-reads`. A model that is explored only in part
     /// needs its full name. `spec` or `spec-NAME` searches the specifications of `chainring prove`.
-    /// `connection` or `connection-NAME` searches a node's client connections.
+    /// `components` searches the state machines beside the protocols, such as `connection`.
     /// With flags such as --replicas, `chain` or `ring` is a system of your own.
     /// [default: all but those and the ones that --deep adds]
     models: Vec<String>,
@@ -131,8 +131,8 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
             "a custom system takes none of --liveness, --mutants, --deep and --certificate".into(),
         );
     }
-    if connection::is_named(args) {
-        return connection::check(args);
+    if components::is_named(args) {
+        return components::check(args);
     }
     let mutant = args.mutant.as_deref().map(variant::mutant).transpose()?;
     let lacks = || args.mutant.as_deref().map(mechanism).transpose();

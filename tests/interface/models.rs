@@ -14,7 +14,7 @@ fn listed(arguments: &[&str], field: &str) -> Vec<String> {
 #[test]
 fn released_models_are_there() {
     let mut found = Found::new("model");
-    for arguments in [&[][..], &["--liveness"], &["spec"], &["connection"]] {
+    for arguments in [&[][..], &["--liveness"], &["spec"], &["components"]] {
         listed(arguments, "name").iter().for_each(|name| found.add(name));
     }
     found.assert_all_is_there();
@@ -23,7 +23,7 @@ fn released_models_are_there() {
 #[test]
 fn released_mutants_are_there() {
     let mut found = Found::new("mutant");
-    for arguments in [&["--mutants"][..], &["--mutants", "connection"]] {
+    for arguments in [&["--mutants"][..], &["--mutants", "components"]] {
         listed(arguments, "mutant").iter().for_each(|name| found.add(name));
     }
     found.assert_all_is_there();

@@ -2,15 +2,15 @@
 //! chain.
 //!
 //! They run the state machines of [`chainring_model::front`] and the chain's gateway, as a node
-//! does. The chain behind them is abstracted to the guarantees that its own models verify. These
-//! are plain stateright models and not systems of actors, so they are not in the catalogue.
+//! does. The chain behind them is abstracted to the guarantees that its own models verify.
 
 mod commands;
 mod events;
 mod messages;
 mod search;
 
-use crate::checker::run::{Options, Report, Search, breadth_first};
+use crate::checker::erased::{self, Searchable};
+use crate::checker::run::Report;
 use chainring_model::front::rules::{Rule, Rules};
 use commands::Kind::{Delete, DueGet, EventualGet, Get, HugeSet, LargeGet, Pop, Push, Set};
 use events::Event;
@@ -24,6 +24,8 @@ pub struct System {
     pub name: &'static str,
     /// A human-readable description of the model and its bounds.
     pub configuration: &'static str,
+    /// The pinned number of unique states.
+    pub(crate) states: usize,
     /// The commands that each client pipelines. An empty list selects the pub/sub model.
     clients: &'static [&'static [commands::Kind]],
     /// The events that must each occur in some execution.
@@ -38,7 +40,7 @@ pub struct Mutant {
     pub name: &'static str,
     /// The model in which the checker catches this mutant.
     pub system: &'static System,
-    rule: Rule,
+    pub(crate) rule: Rule,
     violation: Event,
 }
 
@@ -49,6 +51,7 @@ const ORDER: System = System {
     name: "connection-order",
     configuration: "1 client pipelines an eventual GET, a GET of an expired key, a DEL that is \
         split in two, a GET too large for an entry, and a SET; 1 missed deadline",
+    states: 1_354,
     clients: &[&[EventualGet, DueGet, Delete, LargeGet, Set]],
     reaches: &[Event::AllExecuted, Event::Unknown],
 };
@@ -57,6 +60,7 @@ const RESEND: System = System {
     name: "connection-resend",
     configuration: "2 clients share batches: GET and SET; GET, a SET that fits no entry, and \
         SET; 1 missed deadline",
+    states: 4_822,
     clients: &[&[Get, Set], &[Get, HugeSet, Set]],
     reaches: &[Event::Resent, Event::Unknown],
 };
@@ -65,6 +69,7 @@ const POP: System = System {
     name: "connection-pop",
     configuration: "2 clients: LPUSH and BRPOP; BRPOP. Each is woken once at most, and may time \
         out; 1 missed deadline",
+    states: 5_518,
     clients: &[&[Push, Pop], &[Pop]],
     reaches: &[Event::LateJob, Event::TimedOut],
 };
@@ -73,6 +78,7 @@ const SUBSCRIBE: System = System {
     name: "connection-subscribe",
     configuration: "1 client subscribes and unsubscribes at a member; 3 messages; any lapses of \
         the lease; the member is removed and returns, any number of times",
+    states: 69_455,
     clients: &[],
     reaches: &[Event::Unsubscribed, Event::Closed],
 };
@@ -110,9 +116,12 @@ impl System {
         self.search_with(Rules::default(), None)
     }
 
+    pub(crate) fn model(&self, rules: Rules) -> impl Searchable + use<> {
+        Searched::new(self.clients, self.reaches, rules)
+    }
+
     fn search_with(&self, rules: Rules, until: Option<&'static str>) -> Report {
-        let options = Options { search: Search::Breadth, threads: 1, until, ..Options::default() };
-        let report = breadth_first(Searched::new(self.clients, self.reaches, rules), &options);
+        let report = erased::search(Box::new(self.model(rules)), until);
         Report { name: self.name.into(), configuration: self.configuration.into(), ..report }
     }
 }

@@ -18,7 +18,7 @@ const LEGEND: &str = "\
 States and seconds are from the last recorded run. `off` names the features of a node that a model \
 lacks. `deep` models run with --deep or by name. Those that run `in part` are too large to search \
 fully, and nothing is claimed about them. A name or prefix shortens this list, and -v adds the \
-configurations. Add `connection`, `spec` or --liveness for further models.";
+configurations. Add `components`, `spec` or --liveness for further models.";
 
 /// Prints the models as JSON.
 pub fn json(entries: &[Entry]) {

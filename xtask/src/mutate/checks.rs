@@ -2,7 +2,7 @@
 
 use chainring_proofs::catalogue::{self, Effort};
 use chainring_proofs::checker::run::Options;
-use chainring_proofs::{mutants, record, simulations};
+use chainring_proofs::{components, mutants, record, simulations};
 use serde::{Deserialize, Serialize};
 use simulations::Simulation;
 
@@ -51,6 +51,7 @@ pub fn all(states: usize, seeds: u64) -> Vec<Check> {
     let models = models.filter(|entry| entry.effort == Effort::Default);
     let models = models
         .filter_map(|entry| Some((record::of(entry.name)?.unique_states, entry.name.to_string())));
+    let models = models.chain(components::all().into_iter().map(|it| (it.states, it.name.into())));
     let mut models: Vec<_> = models.filter(|(size, _)| *size <= states).collect();
     models.sort();
     let schedules = mutants::all().into_iter().filter(|mutant| mutant.schedule.is_some());
@@ -86,9 +87,10 @@ fn one(name: &str) -> Seen {
         let fell = driven.fell.map(|verdict| verdict.property.to_string());
         return Seen { fell, states: 0, steps: driven.trace.steps.len() };
     }
-    let entry = catalogue::find(name).expect("a model of the catalogue");
-    let options = Options { threads: 1, ..Options::default() };
-    let report = entry.run(None, &options);
+    let report = match catalogue::find(name) {
+        Some(entry) => entry.run(None, &Options { threads: 1, ..Options::default() }),
+        None => components::all().iter().find(|it| it.name == name).expect("a model").search(),
+    };
     let fallen = report.properties.iter().find(|verdict| !verdict.stands);
     // A search that stops at a failure has not reached everything.
     let fallen = report.properties.iter().find(|it| !it.stands && it.trace.is_some()).or(fallen);

@@ -1,5 +1,4 @@
-//! Wraps the pipelining and pub/sub models in one stateright model type, so that the generic
-//! checker is compiled only once.
+//! Wraps the pipelining and pub/sub models in one stateright model type.
 
 use super::events::Event;
 use super::{commands, messages};

@@ -1,19 +1,26 @@
-//! `chainring check connection`: the models of what happens between a socket and a batch.
+//! `chainring check connection` and the other models of a node's components.
 
 use super::screen::Screen;
 use super::{CheckArgs, lines, summarize};
 use crate::cli::common::output::print_json;
-use chainring_proofs::front::connection::{MUTANTS, Mutant, SYSTEMS, System};
+use chainring_proofs::components::{self, Mutant, System};
 use serde_json::json;
 use std::process::ExitCode;
 
-/// The names that mean all of these models.
-const ALL: [&str; 3] = ["connection", "connection*", "connection-*"];
+/// The name that means all of these models.
+const ALL: &str = "components";
 
 /// Returns whether the arguments name one of these models, or one of their mutants.
 pub(super) fn is_named(args: &CheckArgs) -> bool {
-    args.models.iter().any(|model| model.starts_with("connection"))
-        || MUTANTS.iter().any(|mutant| args.mutant.as_deref() == Some(mutant.name))
+    components::all().iter().any(|system| {
+        args.models.iter().any(|model| model == ALL || model.starts_with(system.family()))
+            || system.mutants.iter().any(|mutant| args.mutant.as_deref() == Some(mutant.name))
+    })
+}
+
+fn names(model: &str, system: &System) -> bool {
+    [ALL, system.family(), system.name].contains(&model)
+        || model.strip_suffix('*').is_some_and(|prefix| system.name.starts_with(prefix))
 }
 
 /// Searches or lists the named models, or their mutants.
@@ -23,31 +30,32 @@ pub(super) fn check(args: &CheckArgs) -> Result<ExitCode, String> {
     let has_mode = args.bounds || args.deep || args.liveness || args.engine.is_some();
     let has_mode = has_mode || args.limits.are_given();
     if has_file || has_system || has_mode || !args.from.files.is_empty() {
-        return Err("the `connection` models take only --list, --verbose, --json, --mutants and \
+        return Err("the models of components take only --list, --verbose, --json, --mutants and \
                     --mutant: leave out the other options"
             .into());
     }
-    let names = |model: &String, system: &System| ALL.contains(&&**model) || model == system.name;
-    if let Some(model) = args.models.iter().find(|it| !SYSTEMS.iter().any(|of| names(it, of))) {
-        let all = SYSTEMS.map(|system| system.name).join(", ");
+    let all = components::all();
+    if let Some(model) = args.models.iter().find(|it| !all.iter().any(|of| names(it, of))) {
+        let all = Vec::from_iter(all.iter().map(|system| system.name)).join(", ");
         return Err(format!(
             "`{model}` is none of {all}: check other models in a separate command"
         ));
     }
     let is_wanted =
         |system: &System| args.models.is_empty() || args.models.iter().any(|it| names(it, system));
+    let systems = Vec::from_iter(all.iter().filter(|it| is_wanted(it)));
     let is_ok = if args.mutants || args.mutant.is_some() {
         let is_named = |mutant: &Mutant| args.mutant.as_ref().is_none_or(|it| it == mutant.name);
-        let mutants =
-            Vec::from_iter(MUTANTS.iter().filter(|it| is_wanted(it.system) && is_named(it)));
+        let mutants = systems.iter().flat_map(|of| of.mutants.iter().map(|it| (of.name, it)));
+        let mutants = Vec::from_iter(mutants.filter(|(_, it)| is_named(it)));
         if mutants.is_empty() {
-            return Err("these models have no such mutant: `chainring check connection --mutants \
+            return Err("these models have no such mutant: `chainring check components --mutants \
                         --list` prints the names"
                 .into());
         }
         check_mutants(args, &mutants)
     } else {
-        check_systems(args, &Vec::from_iter(SYSTEMS.into_iter().filter(|it| is_wanted(it))))
+        check_systems(args, &systems)
     };
     Ok(if is_ok { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
@@ -81,10 +89,10 @@ fn check_systems(args: &CheckArgs, systems: &[&System]) -> bool {
     failed == 0
 }
 
-fn check_mutants(args: &CheckArgs, mutants: &[&Mutant]) -> bool {
+fn check_mutants(args: &CheckArgs, mutants: &[(&str, &Mutant)]) -> bool {
     let (mut objects, mut are_caught) = (Vec::new(), true);
-    for mutant in mutants {
-        let (name, model, property) = (mutant.name, mutant.system.name, mutant.property());
+    let width = mutants.iter().map(|(_, mutant)| mutant.name.len()).max().unwrap_or(0);
+    for (model, mutant @ Mutant { name, property, .. }) in mutants {
         let mut object = json!({ "mutant": name, "model": model, "property": property });
         let (mut verdict, mut steps) = ("", None);
         if !args.list {
@@ -95,7 +103,7 @@ fn check_mutants(args: &CheckArgs, mutants: &[&Mutant]) -> bool {
         }
         objects.push(object);
         if !args.json {
-            say!("{name:39} {model:21} {verdict}`{property}`");
+            say!("{name:width$}  {model:21} {verdict}`{property}`");
             print_steps(&steps.filter(|_| args.verbose || !args.mutants).unwrap_or_default());
         }
     }

@@ -1,0 +1,78 @@
+//! Models of the state machines that a node runs beside its replication protocol.
+//!
+//! Each runs code of `chainring-model` as a node does, and abstracts the rest of the cluster to what
+//! the protocols' own models verify. They are plain stateright models and not systems of actors, so
+//! they are not in the catalogue.
+
+mod connection;
+
+use crate::checker::erased::{Searchable, search};
+use crate::checker::run::Report;
+
+/// Returns all models. The first word of a model's name is its family.
+pub fn all() -> Vec<System> {
+    let mut all = connection::systems();
+    all.sort_by_key(System::family);
+    all
+}
+
+type Build = Box<dyn Fn() -> Box<dyn Searchable>>;
+
+/// A named model.
+pub struct System {
+    /// The name for `chainring check`.
+    pub name: &'static str,
+    /// What the model contains, with its bounds.
+    pub configuration: &'static str,
+    /// The pinned number of unique states.
+    pub states: usize,
+    /// The mutants that this model catches.
+    pub mutants: Vec<Mutant>,
+    build: Build,
+}
+
+/// A model with one rule disabled.
+pub struct Mutant {
+    /// The name for `chainring check --mutant`.
+    pub name: &'static str,
+    /// The property that it must violate.
+    pub property: &'static str,
+    build: Build,
+}
+
+impl System {
+    /// Describes a model. `build` takes the rule to disable, and each mutant is a name, a rule and
+    /// the violated property.
+    pub(crate) fn new<R: Copy + 'static, M: Searchable + 'static>(
+        name: &'static str,
+        configuration: &'static str,
+        states: usize,
+        build: impl Fn(Option<R>) -> M + Copy + 'static,
+        mutants: &[(&'static str, R, &'static str)],
+    ) -> Self {
+        let without = |rule| -> Build { Box::new(move || Box::new(build(rule))) };
+        let mutant =
+            |&(name, rule, property)| Mutant { name, property, build: without(Some(rule)) };
+        let mutants = mutants.iter().map(mutant).collect();
+        System { name, configuration, states, mutants, build: without(None) }
+    }
+
+    /// Returns the name that selects this model and its siblings.
+    pub fn family(&self) -> &'static str {
+        self.name.split_once('-').map_or(self.name, |(family, _)| family)
+    }
+
+    /// Explores every reachable state.
+    pub fn search(&self) -> Report {
+        let report = search((self.build)(), None);
+        Report { name: self.name.into(), configuration: self.configuration.into(), ..report }
+    }
+}
+
+impl Mutant {
+    /// Returns the steps of a shortest counterexample, or `None` if the mutant is not caught.
+    pub fn counterexample(&self) -> Option<Vec<String>> {
+        let report = search((self.build)(), Some(self.property));
+        Some(report.verdict(self.property).filter(|it| !it.stands)?.trace.clone()?.steps)
+    }
+}
