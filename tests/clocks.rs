@@ -134,6 +134,34 @@ fn a_sole_coordinator_that_starts_first_waits_for_other_clocks() {
 }
 
 #[test]
+fn restarted_nodes_adopt_the_time_of_a_running_one() {
+    let mut cluster = Cluster::start(3);
+    eventually("the node has a time", || has_time(&cluster, 1));
+    cluster.kill(2);
+    shift(&cluster.file(), 0, YEAR_MS);
+    cluster.restart(0);
+    eventually("the time is adopted", || has_time(&cluster, 0));
+    eventually("a lock is taken", || Client::of(&cluster, 1).ask("SET lock 1 PX 50") == "OK");
+    eventually("it ends", || Client::of(&cluster, 1).ask("GET lock") == "nil");
+}
+
+#[test]
+fn nodes_of_two_chains_do_not_confirm_each_others_clock() {
+    let mut cluster = Cluster::made(&["--nodes", "6", "--chains", "2"]);
+    (0..6).for_each(|node| cluster.kill(node));
+    for node in [0, 3] {
+        shift(&cluster.file(), node, YEAR_MS);
+        cluster.restart(node);
+    }
+    cluster.restart(1);
+    eventually("it has compared", || {
+        !has_time(&cluster, 0) && info(&cluster, 0, "problems").contains("node 2")
+    });
+    cluster.restart(2);
+    eventually("it has the right time", || has_time(&cluster, 0));
+}
+
+#[test]
 fn a_command_waits_for_the_time() {
     for protocol in [Protocol::Chain, Protocol::Ring] {
         let before_start = Some((|file| shift(file, 1, YEAR_MS)) as fn(&Path));

@@ -13,10 +13,16 @@
 //! Nothing is persisted.
 //!
 //! The time is within half of [`MARGIN`] of the true time: 10 ms for the error of a correct clock,
-//! 30 ms for the initial estimate or a round trip, and 10 ms for drift. `model/tests/clocks.rs`
+//! 30 ms for the initial estimate or a round trip, and 10 ms for drift. `chainring check clocks`
 //! checks that.
 //!
+//! Nodes of different chains may share a machine, so only the clocks of one chain vote. A node
+//! whose peers' clocks give it no time *adopts* the time of a peer that has one. That adds at most
+//! [`ADOPTION_ERROR`], and is no vote: the node still answers with its wall clock.
+//!
 //! This module is not part of the released API.
+
+mod mutants;
 
 use serde::{Deserialize, Serialize};
 use stateright::actor::{Actor, Id, Out};
@@ -33,6 +39,9 @@ pub const MARGIN: Micros = 100_000;
 /// The round-trip time above which an answer counts as late. Also the maximum distance of a node's
 /// initial agreed time from the correct clocks.
 pub const PRECISION: Micros = 30_000;
+
+/// The maximum distance of an adopted time from the agreed time that it stems from.
+pub const ADOPTION_ERROR: Micros = 15_000;
 
 /// The interval between rounds of clock queries, and the age at which an answer expires.
 pub const ROUND: Micros = 1_000_000;
@@ -54,8 +63,23 @@ const SILENT_ROUNDS: u8 = 10;
 /// query.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Hash, PartialEq, Serialize)]
 pub enum Msg {
-    Question { sent: Micros },
-    Answer { sent: Micros, wall: Micros },
+    Question {
+        sent: Micros,
+    },
+    Answer {
+        sent: Micros,
+        wall: Micros,
+    },
+    /// Asks for a time to adopt. An earlier release ignores this.
+    TimeQuestion {
+        sent: Micros,
+    },
+    /// The sender's time, and its distance from an agreed time at most.
+    TimeAnswer {
+        sent: Micros,
+        time: Micros,
+        error: Micros,
+    },
 }
 
 /// A rule of clock agreement that a mutant can disable.
@@ -79,6 +103,14 @@ pub enum Rule {
     Spread,
     /// A node falls back to its own clock only if it can accept writes without its peers.
     Alone,
+    /// Only the nodes of one chain vote.
+    OneChain,
+    /// A node without a time adopts a peer's.
+    Adoption,
+    /// The round trips over which a time was adopted are short in sum.
+    AdoptionBound,
+    /// A node answers a clock query with its wall clock, and not with an adopted time.
+    NoSecondVote,
 }
 
 /// The clock agreement actor. Its fields are inputs, which the node updates before each step.
@@ -127,22 +159,38 @@ pub struct State {
     pub late: BTreeMap<Id, (u8, Micros)>,
     /// The number of consecutive rounds in which the node served alone and no peer answered.
     pub silent: u8,
+    /// A peer's time as an offset, and the error that adopting it has added. Cleared once a time is
+    /// agreed.
+    pub adopted: Option<(Micros, Micros)>,
+    /// Whether the time stems from the node's own clock alone. No peer adopts such a time.
+    pub is_unconfirmed: bool,
 }
 
 impl State {
     /// Returns the node's time, as an offset from the monotonic clock.
     pub fn offset(&self) -> Option<Micros> {
-        self.agreed.or(self.fallback)
+        self.agreed.or(self.adopted.map(|(offset, _)| offset)).or(self.fallback)
     }
 
     /// Stops following the node's own wall clock. Keeps the current offset, because keys' expiry
     /// times were computed from it.
     fn end_fallback(&mut self) {
-        (self.agreed, self.fallback, self.silent) = (self.offset(), None, 0);
+        if self.agreed.is_none() && self.adopted.is_none() {
+            (self.agreed, self.is_unconfirmed) = (self.fallback, self.fallback.is_some());
+        }
+        (self.fallback, self.silent) = (None, 0);
     }
 }
 
 impl Timekeeper {
+    /// Chooses the peers of a node of `chain` among the other nodes, each given with its chain. A
+    /// node that is or serves alone has only the other chains' clocks to go by.
+    pub fn choose_peers(&mut self, chain: u32, others: &[(Id, u32)]) {
+        let has_own = others.iter().any(|(_, its)| *its == chain) && self.keeps(Rule::OneChain);
+        let votes = others.iter().filter(|(_, its)| *its == chain || !has_own || self.serves_alone);
+        self.peers = votes.map(|(peer, _)| *peer).collect();
+    }
+
     /// Returns the offset of the node's own wall clock.
     pub fn own(&self) -> Micros {
         self.wall.saturating_sub(self.monotonic)
@@ -160,7 +208,7 @@ impl Timekeeper {
         state.heard = state.answers.len();
         state.answers.retain(|_, (_, sent)| self.is_fresh(*sent));
         if self.peers.is_empty() {
-            (state.agreed, state.silent) = (None, SILENT_ROUNDS);
+            (state.agreed, state.adopted, state.silent) = (None, None, SILENT_ROUNDS);
         } else if self.serves_alone || !self.keeps(Rule::Alone) {
             state.silent = SILENT_ROUNDS.min(state.silent + 1);
         } else {
@@ -168,6 +216,9 @@ impl Timekeeper {
         }
         state.fallback = (state.silent == SILENT_ROUNDS).then(|| self.own());
         out.broadcast(&self.peers, &Msg::Question { sent: self.monotonic });
+        if state.agreed.is_none() && state.heard > 0 && self.keeps(Rule::Adoption) {
+            out.broadcast(&self.peers, &Msg::TimeQuestion { sent: self.monotonic });
+        }
         let waits = state.agreed.is_none() && !self.peers.is_empty();
         let pause = Duration::from_micros(if waits { RETRY } else { ROUND }.unsigned_abs());
         out.set_timer((), pause..pause);
@@ -190,6 +241,32 @@ impl Timekeeper {
         state.agreed = self.decide(state, held).or(held);
         if state.agreed.is_some() {
             state.late.clear();
+            state.adopted = None;
+        }
+        state.is_unconfirmed = state.is_unconfirmed && self.decide(state, None).is_none();
+    }
+
+    fn on_time_question(&self, state: &State, peer: Id, sent: Micros, out: &mut Out<Self>) {
+        let agreed = state.agreed.filter(|_| !state.is_unconfirmed).map(|offset| (offset, 0));
+        if let Some((offset, error)) = agreed.or(state.adopted) {
+            out.send(
+                peer,
+                Msg::TimeAnswer { sent, time: self.monotonic.saturating_add(offset), error },
+            );
+        }
+    }
+
+    /// Adopts a peer's time, as of the middle of the round trip. An adopted time then changes only
+    /// if a peer's agreed time has moved away from it.
+    fn on_time_answer(&self, state: &mut State, sent: Micros, time: Micros, error: Micros) {
+        let half = (self.monotonic - sent + 1) / 2;
+        let (offset, sum) = (time.saturating_sub(sent + half), error.saturating_add(half));
+        let is_close = (0..=ADOPTION_ERROR).contains(&sum) || !self.keeps(Rule::AdoptionBound);
+        let is_news = state.adopted.is_none_or(|(held, held_error)| {
+            error == 0 && held.saturating_sub(offset).saturating_abs() > held_error + half
+        });
+        if state.agreed.is_none() && is_close && is_news {
+            state.adopted = Some((offset, sum));
         }
     }
 
@@ -249,11 +326,17 @@ impl Actor for Timekeeper {
 
     fn on_msg(&self, _: Id, state: &mut Cow<'_, State>, src: Id, msg: Msg, out: &mut Out<Self>) {
         match msg {
-            Msg::Question { sent } => out.send(src, Msg::Answer { sent, wall: self.wall }),
-            Msg::Answer { sent, wall } if self.is_fresh(sent) && self.peers.contains(&src) => {
-                self.on_answer(state.to_mut(), src, sent, wall);
+            Msg::Question { sent } => {
+                let wall = mutants::second_vote(self, state).unwrap_or(self.wall);
+                out.send(src, Msg::Answer { sent, wall });
             }
-            Msg::Answer { .. } => {}
+            Msg::TimeQuestion { sent } => self.on_time_question(state, src, sent, out),
+            Msg::Answer { sent, .. } | Msg::TimeAnswer { sent, .. }
+                if !self.is_fresh(sent) || !self.peers.contains(&src) => {}
+            Msg::Answer { sent, wall } => self.on_answer(state.to_mut(), src, sent, wall),
+            Msg::TimeAnswer { sent, time, error } => {
+                self.on_time_answer(state.to_mut(), sent, time, error)
+            }
         }
     }
 

@@ -28,9 +28,13 @@ impl Node {
         let mut out = Out::new();
         self.actor.on_timeout(0.into(), &mut self.state, &(), &mut out);
         let [questions @ .., Command::SetTimer((), pause)] = &out[..] else { panic!("{out:?}") };
-        let question = Msg::Question { sent: self.actor.monotonic };
-        assert!(questions.iter().all(|it| matches!(it, Command::Send(_, it) if *it == question)));
-        assert_eq!(questions.len(), self.actor.peers.len());
+        let (sent, peers) = (self.actor.monotonic, self.actor.peers.len());
+        let count = |msg| {
+            questions.iter().filter(|it| matches!(it, Command::Send(_, it) if *it == msg)).count()
+        };
+        let lacks_time = self.state.agreed.is_none() && self.state.heard > 0;
+        assert_eq!(count(Msg::Question { sent }), peers);
+        assert_eq!(count(Msg::TimeQuestion { sent }), if lacks_time { peers } else { 0 });
         pause.start.as_millis()
     }
 
@@ -41,6 +45,24 @@ impl Node {
         let answer = Msg::Answer { sent: now - trip, wall: now.saturating_add(offset) };
         self.actor.on_msg(0.into(), &mut self.state, peer.into(), answer, &mut Out::new());
         self.state.offset()
+    }
+
+    /// Delivers a peer's time, taken at the end of a round trip. Returns what is then adopted.
+    fn adopt(&mut self, offset: Micros, error: Micros, trip: Micros) -> Option<(Micros, Micros)> {
+        let now = self.actor.monotonic;
+        let answer = Msg::TimeAnswer { sent: now - trip, time: now + offset, error };
+        self.actor.on_msg(0.into(), &mut self.state, 1.into(), answer, &mut Out::new());
+        self.state.adopted
+    }
+
+    /// Returns the offset and the error that the node offers for adoption.
+    fn offer(&mut self) -> Option<(Micros, Micros)> {
+        let (question, mut out) = (Msg::TimeQuestion { sent: 3 }, Out::new());
+        self.actor.on_msg(0.into(), &mut self.state, 1.into(), question, &mut out);
+        let Command::Send(_, Msg::TimeAnswer { sent: 3, time, error }) = out.first()? else {
+            panic!("{out:?}")
+        };
+        Some((time - self.actor.monotonic, *error))
     }
 
     /// Runs a round in which peers 1, 2, … immediately answer with the given clock offsets.
@@ -194,4 +216,37 @@ fn a_stale_answer_does_not_replace_a_fresh_one() {
     node.hear(1, YEAR, 0);
     node.hear(1, 0, 1000 * MS);
     assert_eq!(node.hear(2, YEAR, 0), Some(YEAR));
+}
+
+#[test]
+fn a_time_is_adopted_over_short_round_trips_until_clocks_agree() {
+    let mut node = Node::start(2, YEAR);
+    assert_eq!([node.adopt(0, 14_000, 2001), node.offer()], [None; 2]);
+    assert_eq!([node.adopt(0, 14_000, 2000), node.offer()], [Some((1000, 15_000)); 2]);
+    assert_eq!([node.adopt(YEAR, 1, 0), node.adopt(16_000, 0, 20)], [Some((1000, 15_000)); 2]);
+    assert_eq!(node.adopt(16_001, 0, 20), Some((16_011, 10)));
+    node.actor.serves_alone = true;
+    assert_eq!([(); 12].map(|()| node.compare(&[])), [Some(16_011); 12]);
+    assert_eq!([node.compare(&[0]), node.compare(&[0, 0])], [Some(16_011), Some(0)]);
+    assert_eq!([node.adopt(5, 0, 0), node.offer()], [None, Some((0, 0))]);
+    node.compare(&[0]);
+    assert_eq!(node.offer(), Some((0, 0)));
+}
+
+#[test]
+fn a_time_from_one_clock_is_not_offered() {
+    let mut node = Node::start(0, 7);
+    node.actor.peers = vec![1.into()];
+    assert_eq!((node.compare(&[YEAR]), node.offer()), (Some(7), None));
+    assert_eq!((node.compare(&[7]), node.offer()), (Some(7), Some((7, 0))));
+}
+
+#[test]
+fn other_chains_vote_only_for_a_chain_of_one() {
+    let (mut actor, [a, b]) = (Timekeeper::default(), [1, 2].map(Id::from));
+    for (chain, alone, peers) in [(1, false, &[a][..]), (1, true, &[a, b]), (3, false, &[a, b])] {
+        actor.serves_alone = alone;
+        actor.choose_peers(chain, &[(a, 1), (b, 2)]);
+        assert_eq!(actor.peers, peers);
+    }
 }

@@ -135,10 +135,14 @@ impl<P: Operate> Context<P> {
         let own = &self.node;
         let view = |index| self.gateway(index).and_then(ActorStatus::view);
         let (protocol, mut nodes): (_, Vec<_>) = self.with_roster(|cluster| {
-            (cluster.protocol, cluster.nodes.iter().map(|it| (it.id, it.replica())).collect())
+            (
+                cluster.protocol,
+                cluster.nodes.iter().map(|it| (it.id, it.replica(), it.chain)).collect(),
+            )
         });
+        let in_chain = nodes.iter().filter(|it| it.2 == own.chain).count();
         let (smallest_group, serves_alone) = match (protocol, view(own.chain as usize - 1)) {
-            (_, None) => (nodes.len(), false),
+            (_, None) => (in_chain, false),
             (Protocol::Ring, Some(view)) => {
                 // To bound the cost, compare clocks only with the next few members in node number
                 // order.
@@ -148,16 +152,18 @@ impl<P: Operate> Context<P> {
                 (members.len().min(PANEL), members.iter().eq([&own.replica()]))
             }
             (Protocol::Chain, Some(chain)) => {
-                let views = (0..self.clients.len()).filter_map(view);
-                let groups = views.flat_map(|it| [it.leased().len(), it.coordinators().len()]);
+                let groups = [chain.leased().len(), chain.coordinators().len()].into_iter();
                 let serves_alone = chain.leased() == [own.replica()]
                     && chain.coordinators().iter().all(|it| *it == own.coordinator_actor());
-                (groups.filter(|size| *size > 0).min().unwrap_or(nodes.len()), serves_alone)
+                (groups.filter(|size| *size > 0).min().unwrap_or(in_chain), serves_alone)
             }
         };
-        let peers = nodes.iter().filter(|it| it.0 != own.id).map(|it| id(it.0)).collect();
+        let others = nodes.iter().filter(|it| it.0 != own.id).map(|it| (id(it.0), it.2));
         let (quorum, (monotonic, wall)) = (smallest_group / 2 + 1, read_clocks(&self.dir));
-        Timekeeper { peers, quorum, serves_alone, monotonic, wall, without: None }
+        let mut actor =
+            Timekeeper { quorum, serves_alone, monotonic, wall, ..Timekeeper::default() };
+        actor.choose_peers(own.chain, &Vec::from_iter(others));
+        actor
     }
 
     fn send_to_timekeeper(&self, peer: u32, msg: Msg) {

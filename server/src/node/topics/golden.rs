@@ -28,6 +28,8 @@ fn bytes_are_what_they_were() {
     variants! { lines.add(bytes), Msg as "clocks::Msg",
         Question: Of::Question { sent: 300 };
         Answer: Of::Answer { sent: 300, wall: 70_000 };
+        TimeQuestion: Of::TimeQuestion { sent: 300 };
+        TimeAnswer: Of::TimeAnswer { sent: 300, time: 70_000, error: 9 };
     }
     lines.assert_pinned("topics");
 }
