@@ -456,10 +456,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
                 (newest, outcome)
             } else {
                 let smallest = pending.base.filter(|_| self.keeps(Mechanism::SmallestBase));
-                let base = smallest.map_or(newest.version, |base| base.min(newest.version));
+                let mut base = smallest.map_or(newest.version, |base| base.min(newest.version));
                 let is_remembered = newest.version - base <= self.recent as u64;
                 if !pending.op.is_read() && !is_remembered && self.keeps(Mechanism::Recent) {
-                    return self.end(state, id, Outcome::Unknown, out);
+                    if pending.proposed {
+                        return self.end(state, id, Outcome::Unknown, out);
+                    }
+                    base = newest.version; // no earlier attempt can take effect
                 }
                 // If this version was chosen without the operation, no attempt on an older version
                 // can still take effect.

@@ -336,6 +336,15 @@ fn a_write_that_the_register_may_have_forgotten_is_unknown() {
 }
 
 #[test]
+fn a_write_that_was_never_proposed_is_not_unknown() {
+    let mut gateway = doing(Op::Delete);
+    proposed(promise(&mut gateway, Shown::Missing, Content::default()));
+    retry(&mut gateway);
+    assert_eq!(proposed(promise(&mut gateway, Shown::HalfDone, old(90))).version, 91);
+    assert_eq!(pending(&gateway).base, Some(90));
+}
+
+#[test]
 fn a_content_that_was_chosen_without_a_write_settles_its_earlier_attempts() {
     assert_eq!(proposed(third_attempt(Shown::Chosen)).value, Some("new".into()));
 }
