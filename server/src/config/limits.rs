@@ -41,6 +41,17 @@ impl LimitsTable {
         limits
     }
 
+    /// Returns a warning if the timeout `busy` lowers `script-time`. That is no mistake, since
+    /// earlier releases start with such a file.
+    pub(crate) fn warning(&self, busy: Duration) -> Option<String> {
+        let most = busy.as_millis() / 2;
+        let set = self.script_time.filter(|set| u128::from(*set) > most)?;
+        Some(format!(
+            "`script-time` is {set} ms, but scripts end after {most} ms, which is half of `busy`: \
+             raise `busy` in [timeouts], or lower `script-time` in [limits]"
+        ))
+    }
+
     /// Returns an error message if these settings are invalid.
     pub(super) fn mistake(&self, protocol: Protocol) -> Option<String> {
         let half = self.command_size.unwrap_or(Limits::CHAIN.command_bytes as u32) / 2;

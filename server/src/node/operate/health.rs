@@ -23,6 +23,8 @@ impl<P: Operate> Context<P> {
         self.members.report(&mut health);
         self.level.report(&mut health);
         self.clocks.report(&mut health);
+        let tuning = &self.members.tuning;
+        health.warnings.extend(tuning.limits.and_then(|limits| limits.warning(tuning.busy())));
         P::health(self, &mut health);
         health
     }
