@@ -1,5 +1,6 @@
 //! Real processes: a node in a long step stays in its cluster, and a dead or hung one does not.
 
+use crate::batches::client::Client;
 use crate::harness::keys::{PASSWORD, user};
 use crate::harness::{Cluster, Protocol, Setup, answer, eventually, run};
 use crate::limits::await_limits;
@@ -155,6 +156,33 @@ fn a_head_that_dies_in_a_long_step_is_replaced() {
 }
 
 #[test]
+fn a_command_during_which_the_head_dies_is_refused_and_its_neighbours_are_not() {
+    let mut cluster = start(Protocol::Chain, true);
+    cluster.stop();
+    // The deadline has to outlast the failover.
+    cluster.give_file(2, |text| text.replace("deadline = 1200", "deadline = 30000"));
+    cluster.restart_all();
+    let mut client = Client::of(&cluster, 2);
+    client.send(&format!("RPUSH l a; EVAL {} 1 n; RPUSH l b", ENDLESS.replace(' ', "~")));
+    await_step(&cluster, 0, 500);
+    cluster.kill(0);
+    let replies = [(); 3].map(|()| client.next().unwrap());
+    assert!(replies[1].starts_with("-ERR a node failed while it executed"), "{replies:?}");
+    client.is("LRANGE l 0 -1; GET n", "[a b]; nil");
+    cluster.stop();
+    assert!(run(&["replay", &cluster.trace_file(1).display().to_string()]).status.success());
+}
+
+#[test]
+fn a_stopping_node_answers_a_script_that_outlasts_its_usual_wait() {
+    let cluster = start(Protocol::Chain, false);
+    let script = occupy(&cluster, 0, 0);
+    cluster.process(0).signal(rustix::process::Signal::TERM);
+    sleep(chainring::resp::Limits::default().drain_time + Duration::from_millis(500));
+    kill(&cluster, 1, script);
+}
+
+#[test]
 fn a_head_whose_step_exceeds_the_bound_is_replaced() {
     let mut cluster = start(Protocol::Chain, false);
     cluster.stop();
@@ -175,6 +203,7 @@ fn a_transaction_is_ended_before_its_node_counts_as_hung() {
     cluster.give_file(2, |text| text.replace("'120s'", "'1500ms'"));
     cluster.restart_all();
     await_limits(&cluster);
+    assert!(field(&cluster, 2, "warnings").unwrap().contains("scripts end after 750 ms"));
     let (connection, mut pipe) = (&mut cluster.connect(2), redis::pipe());
     let () = answer(|| connection.sadd("set", Vec::from_iter(0..10_000)));
     pipe.cmd("MULTI");

@@ -87,6 +87,41 @@ fn a_node_that_does_nothing_notices_it_as_well(protocol: Protocol) {
     assert!(log.contains("removed, moved or replaced"), "{log}");
 }
 
+/// Preloads `failing_sync.c`, and returns the file that switches the fault of `variable` on.
+fn preload(cluster: &Cluster, command: &mut Command, variable: &str) -> std::path::PathBuf {
+    let library = cluster.dir.path().join("failing_sync.so");
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/disk/failing_sync.c");
+    let mut compile = Command::new("cc");
+    compile.args(["-shared", "-fPIC", "-o"]).arg(&library).arg(source);
+    assert!(output(&mut compile).status.success());
+    let file = cluster.dir.path().join("the-disk-fails");
+    command.env("LD_PRELOAD", library).env(variable, &file);
+    file
+}
+
+#[test]
+fn large_values_do_not_keep_a_slow_disk_in_the_chain() {
+    if !has_tool("cc", &["--version"]) {
+        return;
+    }
+    let mut cluster = Cluster::start(3);
+    cluster.until_newest_level();
+    cluster.kill(2);
+    cluster.until_role(1, 1, "tail");
+    let mut command = cluster.command(2);
+    let switch = preload(&cluster, &mut command, "SLOW_SYNC");
+    let _node = harness::start(&mut command, &cluster.log_file(2));
+    cluster.until_role(1, 2, "tail");
+    let set =
+        || redis::cmd("SET").arg("page").arg(vec![0_u8; 1_200_000]).exec(&mut cluster.connect(0));
+    answer(set);
+    fs::write(switch, "").expect("a directory of ours");
+    harness::eventually("the member is removed", || {
+        set().is_ok()
+            && crate::monitoring::field(&cluster, 0, "chain").is_some_and(|it| !it.contains('3'))
+    });
+}
+
 /// A preloaded library makes every sync fail with EIO.
 fn a_sync_that_fails_ends_the_node_and_its_clients_hear_of_it(protocol: Protocol) {
     if !has_tool("cc", &["--version"]) {
@@ -94,14 +129,7 @@ fn a_sync_that_fails_ends_the_node_and_its_clients_hear_of_it(protocol: Protocol
     }
     let mut switch = None;
     let (cluster, mut node) = start_with(protocol, |cluster, command| {
-        let library = cluster.dir.path().join("failing_sync.so");
-        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/disk/failing_sync.c");
-        let mut compile = Command::new("cc");
-        compile.args(["-shared", "-fPIC", "-o"]).arg(&library).arg(source);
-        assert!(output(&mut compile).status.success());
-        let file = cluster.dir.path().join("the-disk-fails");
-        command.env("LD_PRELOAD", library).env("FAILING_SYNC", &file);
-        switch = Some(file);
+        switch = Some(preload(cluster, command, "FAILING_SYNC"));
     });
     let mut connection = cluster.connect(0);
     let mut set = |value: u32| redis::cmd("SET").arg("a").arg(value).query::<()>(&mut connection);

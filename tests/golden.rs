@@ -602,6 +602,8 @@ fn extensions(lines: &mut Lines) {
         AuditQuestion: Of::AuditQuestion { epoch: 5, round, committed: 7, after, upto: None };
         AuditAnswer: Of::AuditAnswer { round, digests: vec![Some(9), None] };
         Busy: Of::Busy;
+        Backlog: Of::Backlog;
+        Executing: Of::Executing { command: Some(300) };
     }
 }
 

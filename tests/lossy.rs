@@ -39,6 +39,26 @@ fn a_view_is_decided_over_slow_links() {
     answer(|| cluster.connect(0).set::<_, _, ()>("k", 2));
 }
 
+#[test]
+fn a_sole_coordinator_removes_a_member_that_only_its_predecessor_cannot_reach() {
+    let cluster = Cluster::made(&["--nodes", "3", "--coordinators", "1"]);
+    let (cluster, links) = relayed(cluster, &Faults::default());
+    answer(|| cluster.connect(0).set::<_, _, ()>("k", 1));
+    links.cut(2, 3);
+    answer(|| cluster.connect(0).set::<_, _, ()>("k", 2));
+}
+
+/// No write is under way, so no neighbour can report it.
+#[test]
+fn a_member_that_receives_nothing_is_removed_and_comes_back() {
+    let (cluster, links) = linked(Protocol::Chain, &Faults::default());
+    cluster.until_role(1, 2, "tail");
+    (1..3).for_each(|other| links.cut(other, 3));
+    cluster.until_role(1, 1, "tail");
+    (1..3).for_each(|other| links.mend(other, 3));
+    cluster.until_role(1, 1, "middle");
+}
+
 /// With Linux's usual socket buffers, each hop of this value takes longer than a client's deadline,
 /// and than the transport's timeout.
 fn a_slow_transfer_completes(protocol: Protocol) {

@@ -22,6 +22,9 @@ use crate::{notify, slices, transaction};
 /// How many bytes are reserved for each answer to a read.
 const USUAL_ANSWER: usize = 128;
 
+const FATAL: &str = "ERR a node failed while it executed this command, so the command was not \
+    tried again and has had no effect. Check that node's log and memory before you repeat it";
+
 /// The effects of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Executed {
@@ -221,10 +224,17 @@ fn answer(
 ) -> Result<bool> {
     context.expired.clear();
     let (start, resp3) = (out.len(), context.resp3);
+    // The node's own runs have no seed.
+    let seed = run.header.seed;
+    let interrupts = context.buffer.interrupts.filter(|_| seed != 0);
+    let is_fatal =
+        interrupts.is_some_and(|it| it.begin_command(seed.wrapping_add(context.answered)));
     let result = match item {
+        _ if is_fatal => Err(Error::fixed(FATAL)),
         Item::Command { .. } => perform(context, run, item, out, limit),
         _ => undoing(context, |context| perform(context, run, item, out, limit)),
     };
+    interrupts.inspect(|it| _ = it.begin_command(0));
     context.inputs.inspect(|it| it.clock.end_item());
     // A node sends such an item again, so it is refused only as the first of its run, and ends it.
     let awaits_time = context.inputs.is_some() && result == Err(Error::NoTime);

@@ -3,11 +3,12 @@
 //! A script affects its entry only when it starts and when it calls a command. So an interrupt is
 //! recorded with the number of those calls in the batch, and a replay repeats it at that number.
 //! Any command also ends if it is overdue, which is checked at fixed amounts of work. That is
-//! recorded with the number of those checks.
+//! recorded with the number of those checks. A command during which another node has died is not
+//! begun, which is recorded with its id.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// How many killed runs are remembered.
@@ -18,6 +19,8 @@ const REMEMBERED: usize = 64;
 pub struct KillSwitch {
     running: AtomicU64,
     kills: AtomicU64,
+    /// The id of the command that the node's step is executing, or 0.
+    command: AtomicU64,
     /// The seeds of the runs that were killed last. A ring executes a run again for each attempt,
     /// and so does a chain for each retry of a read.
     killed: Mutex<VecDeque<u64>>,
@@ -26,9 +29,20 @@ pub struct KillSwitch {
 impl KillSwitch {
     /// Ends the slow scripts that are running, and returns whether there are any.
     pub fn kill(&self) -> bool {
-        let is_busy = self.running.load(SeqCst) > 0;
+        let is_busy = self.has_slow_script();
         self.kills.fetch_add(is_busy.into(), SeqCst);
         is_busy
+    }
+
+    /// Returns whether a slow script is running, on any thread.
+    pub fn has_slow_script(&self) -> bool {
+        self.running.load(SeqCst) > 0
+    }
+
+    /// Returns the id of the client's command that the node's step is executing. A command keeps
+    /// its id when its request is sent to another node.
+    pub fn command(&self) -> Option<u64> {
+        Some(self.command.load(Relaxed)).filter(|id| *id != 0)
     }
 
     /// Counts a script of the run with this seed as slow, until the result is dropped.
@@ -85,6 +99,8 @@ pub(crate) enum Interrupt {
     Overdue = 5,
     /// The same has happened between two calls of a script.
     ScriptOverdue = 6,
+    /// Another node has died while it executed the item.
+    Fatal = 16,
 }
 
 /// The interrupts of one batch.
@@ -92,6 +108,8 @@ pub(crate) enum Interrupt {
 pub struct Interrupts {
     pub(crate) switch: Option<Arc<KillSwitch>>,
     pub(crate) is_replay: bool,
+    /// In a node's step: the ids of the commands to refuse.
+    fatal: Option<Vec<u64>>,
     calls: Cell<u64>,
     checks: Cell<u64>,
     /// The number of calls before each interrupt, and its kind.
@@ -102,6 +120,28 @@ impl Interrupts {
     /// Lets `switch` end the batch's scripts.
     pub fn by(switch: Arc<KillSwitch>) -> Self {
         Interrupts { switch: Some(switch), ..Interrupts::default() }
+    }
+
+    /// Makes the batch [show](KillSwitch::command) each command that it executes, and refuse those
+    /// with these ids.
+    pub fn refusing(self, fatal: Vec<u64>) -> Self {
+        Interrupts { fatal: Some(fatal), ..self }
+    }
+
+    /// Notes that the command with this id begins, or with 0 that none runs. Returns whether it has
+    /// to be refused.
+    #[inline]
+    pub(crate) fn begin_command(&self, id: u64) -> bool {
+        let refusal = (id, Interrupt::Fatal as u8);
+        let Some((switch, fatal)) = self.switch.as_ref().zip(self.fatal.as_ref()) else {
+            return self.is_replay && self.recorded.borrow().contains(&refusal);
+        };
+        switch.command.store(id, Relaxed);
+        let is_fatal = !fatal.is_empty() && fatal.contains(&id);
+        if is_fatal {
+            self.recorded.borrow_mut().push(refusal);
+        }
+        is_fatal
     }
 
     /// Repeats the [recorded](Self::into_recorded) interrupts, and allows no others.

@@ -12,6 +12,10 @@
 //! | `Resend`, `Retry` | a member is busy, and much would be sent | copies do not pile up |
 //! | `Deadline` | a member is busy | a slow command does not fail |
 //!
+//! A replica with a queue of short requests still answers its peers. Its node sends
+//! [`Extension::Backlog`], which postpones only large resends, and the deadlines of requests that
+//! may be in that queue. [`Sender`] decides which message a node sends, and to whom.
+//!
 //! A coordinator whose own loop was stalled has missed heartbeats and busy messages alike. A
 //! `Suspect` that fell due in that time waits until it has had time to read them.
 //!
@@ -21,7 +25,11 @@
 //! Two bounds keep a hung node from stalling the others. It stops sending the message once it has
 //! made no progress for [`Policy::bound`], and no timer is postponed for ever.
 
-use crate::chain::{ChainState, ReplicaState, Timer, View};
+mod sender;
+
+pub use sender::{Observation, Sender};
+
+use crate::chain::{ChainState, Msg, ReplicaState, Report, Timer, View};
 use crate::coordinator::{self, View as _};
 use crate::extension::Extension;
 use crate::ring;
@@ -70,6 +78,20 @@ pub enum Rule {
     ReceiverBound,
     /// A busy replica's lease ends on time.
     LeaseEnds,
+    /// A backlog excuses no silence.
+    BacklogApart,
+    /// A large save excuses slow commits.
+    SaveExcuses,
+    /// Slow commits use up the time that large saves have earned.
+    CreditSpent,
+    /// Other work does not hide a disk that hangs.
+    DiskBound,
+    /// A node does not say that it is busy to a peer that it cannot hear.
+    PeerHeard,
+    /// A member that hears no peer stops its heartbeats.
+    DeafIsSilent,
+    /// A sole coordinator gets no heartbeats of a member that it removes for a cut link.
+    ReportedIsIgnored,
 }
 
 /// A node's rules for sending and heeding busy messages.
@@ -90,17 +112,28 @@ pub struct Heard {
     latest: BTreeMap<Id, Duration>,
     /// Until when each replica postpones deadlines.
     grace: BTreeMap<Id, Duration>,
+    /// The same two times for each replica's backlog messages.
+    backlogs: BTreeMap<Id, (Duration, Duration)>,
     /// The latest period in which this node read no messages.
     stall: Range<Duration>,
 }
 
 impl Heard {
-    /// Records a message. Deadlines then wait for about as long again as the replica has been busy:
-    /// a long step leaves work to finish, whereas a short delay must not hide an outage.
+    /// Records a busy or a backlog message, and ignores any other.
+    pub fn on_message(&mut self, replica: Id, msg: &Extension, now: Duration) {
+        if *msg == Extension::Busy {
+            self.on_busy(replica, now);
+        } else if *msg == Extension::Backlog {
+            let (latest, grace) = self.backlogs.entry(replica).or_default();
+            (*latest, *grace) = (now, extended(*grace, now));
+        }
+    }
+
+    /// Records a busy message.
     pub fn on_busy(&mut self, replica: Id, now: Duration) {
         self.latest.insert(replica, now);
         let grace = self.grace.entry(replica).or_default();
-        *grace = (*grace + INTERVAL * 2).clamp(now + MIN_DELAY, now + MAX_GRACE);
+        *grace = extended(*grace, now);
     }
 
     /// Records a period in which this node read no messages.
@@ -110,12 +143,24 @@ impl Heard {
 
     /// Returns until when the selected replicas postpone deadlines.
     pub fn grace(&self, selects: &dyn Fn(Id) -> bool) -> Option<Duration> {
-        self.grace.iter().filter(|(id, _)| selects(**id)).map(|(_, until)| *until).max()
+        self.grace_of(selects, selects)
+    }
+
+    /// Works like [`Self::grace`], but selects busy replicas and those with a backlog apart.
+    fn grace_of(&self, busy: &dyn Fn(Id) -> bool, behind: &dyn Fn(Id) -> bool) -> Option<Duration> {
+        let steps = self.grace.iter().filter(|(id, _)| busy(**id)).map(|(_, until)| *until);
+        steps.chain(self.backlogs.iter().filter(|(id, _)| behind(**id)).map(|(_, it)| it.1)).max()
     }
 
     fn latest(&self, replica: Id) -> Option<Duration> {
         self.latest.get(&replica).copied()
     }
+}
+
+/// Makes deadlines wait for about as long again as a replica has been busy: a long step leaves work
+/// to finish, whereas a short delay must not hide an outage.
+fn extended(grace: Duration, now: Duration) -> Duration {
+    (grace + INTERVAL * 2).clamp(now + MIN_DELAY, now + MAX_GRACE)
 }
 
 impl Policy {
@@ -153,7 +198,11 @@ impl Policy {
             // An unsent write waits for a missing member, not for a busy one.
             (ChainState::Gateway(state), Timer::Deadline(lane)) if state.lanes.get(&lane)?.sent => {
                 let members = state.view.members();
-                return self.deadline(heard, &|id| id == self.own || members.contains(&id), set);
+                let is_read = state.lanes.get(&lane)?.pending.as_ref()?.1.is_read();
+                let takes_part = |id| id == self.own || members.contains(&id);
+                let queues =
+                    |id| if is_read { takes_part(id) } else { state.view.head() == Some(id) };
+                return self.deadline(heard.grace_of(&takes_part, &queues), set);
             }
             _ => None,
         };
@@ -178,6 +227,22 @@ impl Policy {
         until
     }
 
+    /// Returns whether to drop a message before an actor in this state gets it. A member behind a
+    /// cut link keeps sending heartbeats, and only coordinators other than the proposer stop
+    /// granting them. So a sole coordinator would wait for its own grants for ever.
+    pub fn ignores<S>(&self, state: &ChainState<S>, src: Id, msg: &Msg) -> bool {
+        let (ChainState::Coordinator(state), Msg::Views(coordinator::Msg::Heartbeat(_))) =
+            (state, msg)
+        else {
+            return false;
+        };
+        let proposed = state.proposal.as_ref().and_then(|proposal| proposal.view.as_ref());
+        state.decided.coordinators.len() == 1
+            && proposed.is_some_and(|view| !view.chain.contains(&src))
+            && state.reports.values().any(|report| matches!(report, Report::Silent { .. }))
+            && self.keeps(Rule::ReportedIsIgnored)
+    }
+
     /// Works like [`Self::postpone_in_chain`] for a ring. Only its deadlines are postponed: a busy
     /// node's failure detector keeps running, and resends already wait longer for large values.
     pub fn postpone_in_ring(
@@ -188,7 +253,8 @@ impl Policy {
     ) -> Option<Duration> {
         // A long script that loses each ballot runs again, and so postpones its own deadline.
         let last = set.end + self.bound;
-        self.deadline(heard, &|_| may_postpone_in_ring(timer), set).map(|until| until.min(last))
+        self.deadline(heard.grace(&|_| may_postpone_in_ring(timer)), set)
+            .map(|until| until.min(last))
     }
 
     /// Returns when the replica for which this timer waits was last busy.
@@ -200,7 +266,9 @@ impl Policy {
     ) -> Option<Duration> {
         let neighbour = match timer {
             Timer::Lapse(_) if !self.keeps(Rule::LeaseEnds) => return heard.latest(self.own),
-            Timer::Resend if window.bytes() > CHEAP_BYTES => return self.latest_in(heard, view),
+            Timer::Resend if window.bytes() > CHEAP_BYTES && *unheard < UNANSWERED => {
+                return self.latest_in(heard, view);
+            }
             // After a long step of this tail, the learner's requests are still in its queue.
             Timer::Silence => return heard.latest(view.learner()?).max(heard.latest(self.own)),
             Timer::Resend => view.successor(self.own).or(view.learner()),
@@ -210,18 +278,14 @@ impl Policy {
         heard.latest(neighbour?).filter(|_| *unheard >= UNANSWERED && self.keeps(Rule::Silence))
     }
 
-    /// Returns when this node or any replica of `view` was last busy.
+    /// Returns when this node or any replica of `view` was last busy, or had a backlog.
     fn latest_in(&self, heard: &Heard, view: &View) -> Option<Duration> {
-        view.members().into_iter().chain([self.own]).filter_map(|id| heard.latest(id)).max()
+        let latest = |id| heard.latest(id).max(heard.backlogs.get(&id).map(|it| it.0));
+        view.members().into_iter().chain([self.own]).filter_map(latest).max()
     }
 
-    fn deadline(
-        &self,
-        heard: &Heard,
-        selects: &dyn Fn(Id) -> bool,
-        set: Range<Duration>,
-    ) -> Option<Duration> {
-        let until = heard.grace(selects).filter(|_| self.keeps(Rule::Deadline))?;
+    fn deadline(&self, grace: Option<Duration>, set: Range<Duration>) -> Option<Duration> {
+        let until = grace.filter(|_| self.keeps(Rule::Deadline))?;
         Some(self.limit(until, set.end + self.bound * QUEUED_STEPS))
     }
 

@@ -40,20 +40,49 @@ pub enum Extension {
     AuditAnswer { round: u64, digests: Vec<Option<u64>> },
     /// The sending replica is alive, but [busy](crate::busy) with long work. It asks for no lease.
     Busy,
+    /// The sending replica answers its peers, but clients' requests queue up before it.
+    Backlog,
+    /// The sending replica has been executing this command for long, or no longer executes any:
+    /// see [`fatal`](crate::fatal).
+    Executing { command: Option<u64> },
 }
 
+/// The facts that a node needs to send or accept an extension.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub struct Listed {
+    /// The message's second encoded byte.
+    pub number: u8,
+    /// The feature level from which all nodes understand it.
+    pub level: u32,
+    /// Its maximum encoded size. A node drops a longer one before decoding it.
+    pub max_bytes: usize,
+}
+
+/// All extensions, in the order of their variants.
+pub const LIST: [Listed; 5] = [
+    Listed { number: 0, level: 1, max_bytes: 4096 }, // AuditQuestion
+    Listed { number: 1, level: 1, max_bytes: 4096 }, // AuditAnswer
+    Listed { number: 2, level: 2, max_bytes: 2 },    // Busy
+    Listed { number: 3, level: 3, max_bytes: 2 },    // Backlog
+    Listed { number: 4, level: 3, max_bytes: 12 },   // Executing
+];
+
 impl Extension {
-    /// Returns the minimum feature level at which all nodes understand this message.
-    fn level(&self) -> u32 {
+    /// Returns this message's row of [`LIST`].
+    pub fn listed(&self) -> Listed {
+        let [question, answer, busy, backlog, executing] = LIST;
         match self {
-            Extension::AuditQuestion { .. } | Extension::AuditAnswer { .. } => 1,
-            Extension::Busy => 2,
+            Extension::AuditQuestion { .. } => question,
+            Extension::AuditAnswer { .. } => answer,
+            Extension::Busy => busy,
+            Extension::Backlog => backlog,
+            Extension::Executing { .. } => executing,
         }
     }
 
     /// Returns the packet to send, or `None` while the feature level in use is too low.
     pub fn at_level<M>(self, in_use: u32) -> Option<Packet<M>> {
-        (in_use >= self.level()).then_some(Packet::Extension(self))
+        (in_use >= self.listed().level).then_some(Packet::Extension(self))
     }
 }
 

@@ -20,6 +20,8 @@ pub mod coordinator;
 pub mod encoding;
 #[doc(hidden)]
 pub mod extension;
+#[doc(hidden)]
+pub mod fatal;
 pub mod front;
 pub mod kv;
 pub mod machine;

@@ -77,7 +77,7 @@
 //! not there, the version decides. An attempt that saw version v can take effect as number v + 1,
 //! or not at all. So if the version is at most K beyond the *smallest* that any attempt of the
 //! operation has seen, the operation would still be in `recent`: it has not happened. Otherwise its
-//! outcome is *unknown*.
+//! outcome is *unknown*, unless it was never proposed.
 //!
 //! If a quorum of promises votes for one ballot, its content is *chosen*, and the lineage up to
 //! there is settled:
@@ -158,6 +158,8 @@ mod node;
 mod obsolete;
 mod oracle;
 pub mod place;
+#[doc(hidden)]
+pub mod promises;
 mod register;
 mod rows;
 mod script;

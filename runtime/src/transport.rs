@@ -304,6 +304,7 @@ impl Endpoint {
             counters: Default::default(),
             troubles: Default::default(),
             greetings: Default::default(),
+            silences: Default::default(),
             new_greeting: Default::default(),
             listener: Default::default(),
             fragmenter: Mutex::new(Fragmenter::new(limits, fastrand::u64(..))),
@@ -383,6 +384,14 @@ impl Transport {
     #[doc(hidden)]
     pub fn is_carrying_large(&self) -> bool {
         self.shared.transfers.is_progressing()
+    }
+
+    /// Returns for how long the process of this actor had sent nothing when the socket was last
+    /// read. Returns `None` if it has no address.
+    #[doc(hidden)]
+    pub fn silence(&self, actor: Id) -> Option<Duration> {
+        let peer = normalize(self.book.address(actor)?);
+        self.shared.silences().iter().find(|it| it.0 == peer).map(|it| it.1)
     }
 
     /// Returns the socket's local address.
@@ -561,7 +570,11 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         self.buffer = buffer;
         self.acknowledge();
         let now = Instant::now();
-        if now.saturating_duration_since(self.ticked) >= TICK {
+        let elapsed = now.saturating_duration_since(self.ticked);
+        if elapsed >= TICK {
+            for ((_, silence), is_heard) in self.shared.silences().iter_mut().zip(&self.heard) {
+                *silence = if *is_heard { Duration::ZERO } else { *silence + elapsed };
+            }
             self.ticked = now;
             self.tick(now);
         }
@@ -595,6 +608,7 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         self.peers.sort_unstable();
         self.peers.dedup();
         self.heard = vec![false; self.peers.len()];
+        *self.shared.silences() = self.peers.iter().map(|peer| (*peer, Duration::ZERO)).collect();
         self.shared.paths.retain(|to| self.is_known(to));
         self.shared.fragmenter().retain(|to| self.is_known(to));
         self.shared.transfers.fragmenter().retain(|to| self.is_known(to));
@@ -937,13 +951,14 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         shared.is_pacing.store(false, Ordering::Relaxed);
         for path in shared.paths.all() {
             let peer = self.peers.binary_search(&normalize(path.to));
-            let is_heard = peer.is_ok_and(|peer| std::mem::take(&mut self.heard[peer]));
+            let is_heard = peer.is_ok_and(|peer| self.heard[peer]);
             let queued = shared.fragmenter().queued(path.to);
             if queued + shared.transfers.fragmenter().queued(path.to) > 0 {
                 path.keep_probing(now);
             }
             shared.is_pacing.fetch_or(path.tick(is_heard, shared, now), Ordering::Relaxed);
         }
+        self.heard.fill(false);
         shared.fragmenter().tick(now, &shared.counters, &mut send);
         shared.transfers.fragmenter().tick(now, &shared.counters, &mut send);
         let expired = self.reassembly.expire(now) + self.large_reassembly.expire(now);

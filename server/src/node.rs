@@ -387,6 +387,7 @@ impl<P: Operate> Running<P> {
         let configs = actors_with::<P>(cluster, node, deadline);
         let mut server_options = server_options::of(cluster, tuning, node, base, configs.len())?;
         server_options.limits.exchange_time = deadline;
+        server_options.limits.drain_time += tuning.busy() * 2 / 3; // see `Stopping::drained`
         let hash_tags = placement::hash_tags(cluster, tuning, node, base)?;
         let http = http::Port::open(tuning.http.unwrap_or_default(), node.id).await?;
         let (configs, disks) = open_stores::<P>(cluster, hash_tags, node, configs, base).await?;
@@ -397,14 +398,14 @@ impl<P: Operate> Running<P> {
         let endpoint = Endpoint::bind(node.udp, config)?;
 
         let registry = StatusRegistry::of(&configs, &members.roster);
-        let (inputs, is_traced) = (inputs::InputSource::new(level), trace.is_some());
+        let (activity, is_traced) = (Activity::new(node.replica(), tuning.busy()), trace.is_some());
+        let inputs = inputs::InputSource::new(level, Arc::clone(&activity));
         inputs.enter(is_traced);
         let watches = ActorObservers::of(&registry, is_traced);
         #[cfg(feature = "otlp")]
         let watches = observe::spans::WithSpans::new(watches, tuning, cluster.cluster, node.id);
         let driver = driver::<P>(configs, Timed(disks, http.syncs()), watches, trace);
         let heartbeats = Heartbeats::new();
-        let activity = Activity::new(node.replica(), tuning.busy());
         let driver = driver.shaped(NodeShaper::<P>::new(heartbeats.clone(), activity.clone()));
         #[cfg(feature = "mutants")]
         let (is_led, driver) = match options.lead {
@@ -461,7 +462,8 @@ impl<P: Operate> Running<P> {
             inputs,
             http: http.address(),
         });
-        actors.spawn(takeover::run(jobs, event_loop, Watchdog::new(&context, heartbeats, journal)));
+        let watchdog = Watchdog::new(&context, heartbeats, journal, is_led);
+        actors.spawn(takeover::run(jobs, event_loop, watchdog));
         beside.spawn(watch_clocks(Arc::clone(&context), clocks));
         let executor = start_tasks(&context, upgrade, heard.calls, &mut beside, is_led);
         actors.spawn(audit(Arc::clone(&context), &inboxes, heard.audit));
@@ -508,7 +510,13 @@ impl<P: Operate> Running<P> {
             let coordinator = self.context.node.coordinator_actor();
             let coordinator = self.inboxes.iter().find(|(id, _)| *id == coordinator);
             let (stop, stopped) = oneshot::channel::<()>();
-            let serves = server.serve(async { stopped.await.unwrap_or_default() });
+            let stopped = futures_util::FutureExt::shared(stopped);
+            let serves = async {
+                tokio::select! {
+                    () = server.serve(async { _ = stopped.clone().await }) => {}
+                    () = Stopping::drained(&self.context, stopped.clone()) => {}
+                }
+            };
             let hands_over = async {
                 shutdown.await;
                 drop(stop);

@@ -1,4 +1,5 @@
-/* Lets no file be synced while the file that FAILING_SYNC names is there. For LD_PRELOAD. */
+/* Lets no file be synced while the file that FAILING_SYNC names is there, and makes each sync
+ * take two seconds while that of SLOW_SYNC is. For LD_PRELOAD. */
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/syscall.h>
@@ -9,6 +10,10 @@ static long fails_or(long call, long a, long b, long c) {
     if (path && access(path, F_OK) == 0) {
         errno = EIO;
         return -1;
+    }
+    path = getenv("SLOW_SYNC");
+    if (path && access(path, F_OK) == 0) {
+        sleep(2);
     }
     return syscall(call, a, b, c);
 }

@@ -107,6 +107,7 @@ fn a_replica_waits_for_a_silent_neighbour_and_before_it_resends_much() {
         (0, 1, CHEAP_BYTES, Timer::Resend, &[][..]),
         (0, 0, CHEAP_BYTES + 1, Timer::Resend, &[0, 1, 2]),
         (0, 2, 1, Timer::Resend, &[1]),
+        (0, 2, CHEAP_BYTES + 1, Timer::Resend, &[1]),
         (1, 2, 1, Timer::Resend, &[2]),
         (1, 0, 1, Timer::Silence, &[1, 2]),
         (2, 2, 1, Timer::Learn, &[1]),
@@ -165,7 +166,7 @@ fn deadlines_wait_as_long_again_as_a_node_was_busy_within_limits() {
         let mut heard = Heard::default();
         (0..=busy).step_by(50).for_each(|now| heard.on_busy(1.into(), ms(now)));
         let postponed = |timer| policy(0).postpone_in_ring(&heard, timer, ms(0)..ms(100));
-        assert_eq!(policy(0).deadline(&heard, &|_| true, ms(0)..ms(100)), Some(ms(until)));
+        assert_eq!(policy(0).deadline(heard.grace(&|_| true), ms(0)..ms(100)), Some(ms(until)));
         assert_eq!(postponed(ring::Timer::Deadline(0)), Some(ms(until.min(1100))));
         assert_eq!(postponed(ring::Timer::Resend(0)), None);
     }
@@ -182,4 +183,61 @@ fn deadlines_wait_for_the_node_that_was_busy_last() {
 fn a_mutant_lacks_only_its_rule() {
     let mutant = Policy { without: Some(Rule::Silence), ..policy(0) };
     assert!(!mutant.keeps(Rule::Silence) && mutant.keeps(Rule::Deadline));
+}
+
+#[test]
+fn a_backlog_postpones_only_the_requests_that_may_wait_in_it() {
+    let large = write(CHEAP_BYTES + 1);
+    for (op, timer, expected) in [
+        (Op::Get, Timer::Deadline(0), &[0, 1, 2, 4][..]),
+        (large.op.clone(), Timer::Deadline(0), &[0]),
+        (large.op, Timer::Retry(0), &[0, 1, 2, 4]),
+    ] {
+        let mut store = Disk::default();
+        Gateway::init(&mut store);
+        let gateway = Gateway::new(6.into(), None, view(), Timeouts::default());
+        let mut gateway = Solo::start(ChainActor::Gateway(gateway), 5, store);
+        gateway
+            .hears(6, Msg::Invoke(Invoke { id: large.id, key: "".into(), op, reads: Reads::Any }));
+        let postpones = |replica: &usize| {
+            let mut heard = Heard::default();
+            heard.on_message((*replica).into(), &Extension::Backlog, ms(5));
+            assert_eq!(heard.latest((*replica).into()), None);
+            policy(4).postpone_in_chain(&heard, &gateway.state, timer, ms(0)..ms(9))
+                == Some(ms(205))
+        };
+        assert_eq!(Vec::from_iter((0..5).filter(postpones)), expected, "{timer:?}");
+    }
+    let mut other = Heard::default();
+    other.on_message(0.into(), &Extension::Executing { command: None }, ms(5));
+    other.on_message(0.into(), &Extension::Busy, ms(5));
+    assert_eq!(other, heard(0, 5));
+}
+
+#[test]
+fn a_sole_coordinator_ignores_only_the_heartbeats_of_a_reported_member() {
+    let heartbeat = coordinator::msg::Heartbeat { boot: 1, n: 1, epoch: 1 };
+    let heartbeat = Msg::Views(coordinator::Msg::Heartbeat(heartbeat));
+    let silent = Msg::Views(coordinator::Msg::Report(Report::Silent { epoch: 1 }));
+    let ignored = |state: &_, msg| [0, 1].map(|src| policy(0).ignores(state, src.into(), msg));
+    let mut this = coordinator();
+    let ChainState::Coordinator(state) = &mut this.state else { panic!("it has a store") };
+    state.decided.coordinators.truncate(1);
+    state.reports.insert(1.into(), Report::Silent { epoch: 1 });
+    assert_eq!(ignored(&this.state, &heartbeat), [false; 2], "nothing is proposed");
+    let ChainState::Coordinator(state) = &mut this.state else { panic!("it has a store") };
+    state.reports.clear();
+    this.hears(0, silent.clone());
+    assert_eq!(
+        [&heartbeat, &silent].map(|msg| ignored(&this.state, msg)),
+        [[false, true], [false; 2]]
+    );
+    let ChainState::Coordinator(state) = &this.state else { panic!("it has a store") };
+    let mut others = [(); 3].map(|()| state.clone());
+    others[0].decided.coordinators.push(9.into());
+    others[1].reports.insert(0.into(), Report::Join);
+    others[2].reports.clear();
+    for state in others.map(ChainState::Coordinator) {
+        assert_eq!(ignored(&state, &heartbeat), [false; 2]);
+    }
 }

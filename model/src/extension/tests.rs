@@ -69,7 +69,9 @@ impl Actor for Member {
                 *replica = part.into_owned();
                 lift(nested, out, Packet::Released, identity, identity);
             }
-            Packet::Extension(Extension::Busy) => {}
+            Packet::Extension(
+                Extension::Busy | Extension::Backlog | Extension::Executing { .. },
+            ) => {}
             Packet::Extension(Extension::AuditQuestion { round, .. }) => {
                 let digests = vec![Some(self.digest)];
                 self.send(&[src], Extension::AuditAnswer { round, digests }, out);
@@ -115,4 +117,28 @@ fn a_released_message_keeps_its_hash_and_its_printed_form() {
     assert_eq!(format!("{:?}", Packet::Released(&msg)), format!("{msg:?}"));
     let answer = |round| Extension::AuditAnswer { round, digests: vec![] }.at_level::<Msg>(1);
     assert_ne!(hasher.hash_one(answer(1)), hasher.hash_one(answer(2)));
+}
+
+#[test]
+fn the_list_has_the_number_and_the_size_of_each_message() {
+    let (most, key) = (u64::MAX, || Some(crate::chain::Key::Data(vec![0; 511].into())));
+    let largest: [_; LIST.len()] = [
+        Extension::AuditQuestion {
+            epoch: most,
+            round: most,
+            committed: most,
+            after: key(),
+            upto: key(),
+        },
+        Extension::AuditAnswer { round: most, digests: vec![Some(most); 256] },
+        Extension::Busy,
+        Extension::Backlog,
+        Extension::Executing { command: Some(most) },
+    ];
+    for (msg, listed) in largest.into_iter().zip(LIST) {
+        assert_eq!(msg.listed(), listed);
+        let packet = Packet::<Msg>::Extension(msg);
+        let bytes = bincode::serde::encode_to_vec(&packet, bincode::config::standard()).unwrap();
+        assert!(bytes[1] == listed.number && bytes.len() <= listed.max_bytes, "{packet:?}");
+    }
 }

@@ -10,7 +10,7 @@ use std::task::{Poll, Waker};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use stateright::actor::{Actor, Out};
+use stateright::actor::{Actor, Envelope, Out};
 
 use super::backlog::Backlog;
 use super::commits::Commits;
@@ -304,6 +304,26 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
 
     /// Returns the next message that the [shaper](super::Shaper) neither delays nor drops.
     fn next_message(&mut self, now: Duration) -> Option<Waiting<A::Msg>> {
+        loop {
+            // Beside a step, the receiver of a held message may be out of the loop.
+            let shaper = self.iteration.shaper.as_mut().filter(|_| !self.current.is_beside_step);
+            if let Some(Envelope { src, dst, msg }) = shaper.and_then(|it| it.next_held(now)) {
+                return Some(Waiting { index: self.iteration.index(dst)?, src, msg, bytes: 0 });
+            }
+            let waiting @ Waiting { index, src, bytes, .. } = self.next_queued(now)?;
+            let ActorSlot { id, state, .. } = &self.slots[index];
+            let Some((shaper, state)) = self.iteration.shaper.as_mut().zip(state.as_deref()) else {
+                return Some(waiting);
+            };
+            if let Some(msg) = shaper.hold(state, Envelope { src, dst: *id, msg: waiting.msg }, now)
+            {
+                return Some(Waiting { index, src, msg, bytes });
+            }
+        }
+    }
+
+    /// Returns the next message of the queue or the backlog that need not be deferred.
+    fn next_queued(&mut self, now: Duration) -> Option<Waiting<A::Msg>> {
         let Iteration { shaper, queue, running, .. } = &mut self.iteration;
         let Some(shaper) = shaper.as_deref() else { return queue.pop_front() };
         let behind = self.backlog.actor.filter(|_| self.backlog.is_open);
@@ -437,7 +457,9 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
     fn sleep_time(&self) -> Option<Duration> {
         let saves = (!self.iteration.saves.is_empty()).then(|| self.iteration.since + SAVE_DELAY);
         let due = self.slots.iter().flat_map(|slot| [slot.deadlines.next(), slot.deferred.due()]);
-        let backlog = self.backlog.due().filter(|_| !self.current.is_beside_step);
+        let held = self.iteration.shaper.as_ref().and_then(|shaper| shaper.held_until());
+        let backlog =
+            self.backlog.due().into_iter().chain(held).filter(|_| !self.current.is_beside_step);
         let next = due.flatten().chain(saves).chain(backlog).min()?;
         Some(next.saturating_sub(self.clock.now()).min(MAX_SLEEP))
     }

@@ -78,8 +78,9 @@ impl<A: Actor> Iteration<A> {
 
     /// Queues a message from an actor whose newest save is in commit `saved`.
     pub fn send(&mut self, actor: &A, saved: u64, (src, dst): (Id, Id), msg: Box<A::Msg>) {
-        if self.shaper.as_ref().is_some_and(|shaper| shaper.drops(src, &msg))
-            || self.is_running(&msg)
+        if self.shaper.as_ref().is_some_and(|shaper| {
+            shaper.drops(src, &msg) || shaper.drops_remote(&msg) && self.index(dst).is_none()
+        }) || self.is_running(&msg)
         {
             return;
         }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::Duration;
 
-use stateright::actor::{Actor, Id};
+use stateright::actor::{Actor, Envelope, Id};
 
 use super::inbox::Waiting;
 
@@ -62,6 +62,36 @@ pub trait Shaper<A: Actor>: Send {
     #[doc(hidden)]
     fn may_take_long(&self, _state: &A::State, _msg: &A::Msg) -> bool {
         false
+    }
+
+    /// Returns whether to drop a message for an actor of another driver.
+    #[doc(hidden)]
+    fn drops_remote(&self, _msg: &A::Msg) -> bool {
+        false
+    }
+
+    /// Returns an incoming message, drops it, or keeps it for [`next_held`](Self::next_held). The
+    /// shaper itself must bound what it keeps.
+    #[doc(hidden)]
+    fn hold(
+        &mut self,
+        _: &A::State,
+        msg: Envelope<Box<A::Msg>>,
+        _now: Duration,
+    ) -> Option<Box<A::Msg>> {
+        Some(msg.msg)
+    }
+
+    /// Returns when a message that the shaper has kept is to be handled.
+    #[doc(hidden)]
+    fn held_until(&self) -> Option<Duration> {
+        None
+    }
+
+    /// Gives back a message whose time has come.
+    #[doc(hidden)]
+    fn next_held(&mut self, _now: Duration) -> Option<Envelope<Box<A::Msg>>> {
+        None
     }
 
     /// Identifies a client's request. An actor that has fallen behind handles other messages

@@ -1,5 +1,6 @@
-//! Tells other threads when commits may be slow because of a large save.
+//! Tells other threads which commit is being written, and how large the saves have been.
 
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -12,7 +13,15 @@ const AFTERMATH: Duration = Duration::from_secs(15);
 /// A live view of what a journal is doing.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
-pub struct Activity(Arc<Mutex<LargeSave>>);
+pub struct Activity(Arc<Shared>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    large: Mutex<LargeSave>,
+    /// Counts the starts and ends of commits, and so is odd during one.
+    edges: AtomicU64,
+    large_bytes: AtomicU64,
+}
 
 /// The state of the latest large save.
 #[derive(Debug, Default)]
@@ -33,20 +42,35 @@ impl Activity {
         }
     }
 
+    /// Returns a number that identifies the commit that is being written, if there is one.
+    pub fn commit(&self) -> Option<u64> {
+        Some(self.0.edges.load(Relaxed)).filter(|edges| edges % 2 == 1)
+    }
+
+    /// Returns the bytes of the large saves whose commits have begun since the last call.
+    pub fn take_large_bytes(&self) -> u64 {
+        self.0.large_bytes.swap(0, Relaxed)
+    }
+
     /// Runs a commit of this many bytes.
     pub(super) fn during<T>(&self, bytes: usize, commit: impl FnOnce() -> T) -> T {
-        if bytes < LARGE_BYTES {
-            return commit();
+        let is_large = bytes >= LARGE_BYTES;
+        if is_large {
+            self.0.large_bytes.fetch_add(bytes as u64, Relaxed);
+            *self.lock() = LargeSave::Committing;
         }
-        *self.lock() = LargeSave::Committing;
+        self.0.edges.fetch_add(1, Relaxed);
         let result = commit();
-        *self.lock() = LargeSave::Committed(Instant::now());
+        self.0.edges.fetch_add(1, Relaxed);
+        if is_large {
+            *self.lock() = LargeSave::Committed(Instant::now());
+        }
         result
     }
 
     fn lock(&self) -> MutexGuard<'_, LargeSave> {
         // Poisoning is harmless, since each change is one assignment.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.large.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

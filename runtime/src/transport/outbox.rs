@@ -6,7 +6,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::panic::{AssertUnwindSafe, RefUnwindSafe, UnwindSafe};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use stateright::actor::Id;
@@ -46,6 +46,8 @@ pub(super) struct SharedSocket {
     pub troubles: ErrorTable,
     /// The latest greeting (self-description) received from each peer.
     pub greetings: Mutex<HashMap<SocketAddr, Vec<u8>>>,
+    /// For how long each peer had sent nothing at the receiver's last tick.
+    pub silences: Mutex<Vec<(SocketAddr, Duration)>>,
     /// A pending replacement for this node's greeting (its self-description). The local `Receiver`
     /// takes it and sends it to the peers.
     pub new_greeting: Mutex<Option<Vec<u8>>>,
@@ -173,6 +175,11 @@ impl SharedSocket {
     /// assignment.
     pub fn greetings(&self) -> MutexGuard<'_, HashMap<SocketAddr, Vec<u8>>> {
         self.greetings.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Locks the peers' silences, ignoring poisoning, since each is replaced in one assignment.
+    pub fn silences(&self) -> MutexGuard<'_, Vec<(SocketAddr, Duration)>> {
+        self.silences.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Locks this node's pending greeting, ignoring poisoning, since it is replaced in one

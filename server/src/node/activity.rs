@@ -1,6 +1,9 @@
 //! What a node knows about long work: the progress of its own loop, and which replicas are busy.
 
+use crate::mutex::lock;
 use chainring_model::busy::{Heard, INTERVAL, Policy};
+use chainring_model::extension::Extension;
+use chainring_model::fatal::Named;
 use chainring_runtime::clock::{BootClock, Clock};
 use stateright::actor::Id;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -16,19 +19,33 @@ pub(crate) struct Activity {
     pub turn: Moment,
     /// Since when the loop has had a backlog.
     pub backlog: Moment,
-    /// Since when the loop has waited for the same commit.
-    pub commit: Moment,
+    /// Whether the node hears no peer, and so withholds its heartbeats from them.
+    pub is_deaf: AtomicBool,
     /// Whether a long step has ended, and the timers that fell due in it have yet to fire.
     pub lease_is_unknown: AtomicBool,
     heard: Mutex<Heard>,
+    named: Mutex<Named>,
+    /// Whether `named` has any command, so that a batch usually need not look.
+    has_names: AtomicBool,
 }
 
 impl Activity {
     /// Creates the state for the node of the replica `own`, which counts as hung after `bound`.
     pub fn new(own: Id, bound: Duration) -> Arc<Self> {
-        let (step, turn, backlog, commit, lease_is_unknown, heard) = Default::default();
+        let (step, turn, backlog, is_deaf, lease_is_unknown, heard, named, has_names) =
+            Default::default();
         let policy = Policy { own, bound, without: None };
-        Arc::new(Activity { policy, step, turn, backlog, commit, lease_is_unknown, heard })
+        Arc::new(Activity {
+            policy,
+            step,
+            turn,
+            backlog,
+            is_deaf,
+            lease_is_unknown,
+            heard,
+            named,
+            has_names,
+        })
     }
 
     /// Locks the record of busy messages.
@@ -45,9 +62,27 @@ impl Activity {
         self.turn.set(Some(now));
     }
 
-    /// Records a busy message.
-    pub fn on_busy(&self, replica: Id) {
-        self.heard().on_busy(replica, BootClock.now());
+    /// Records what a replica says about its work.
+    pub fn on_message(&self, replica: Id, msg: &Extension) {
+        let now = BootClock.now();
+        self.heard().on_message(replica, msg, now);
+        let mut named = lock(&self.named);
+        named.on_message(replica, msg, now);
+        self.has_names.store(*named != Named::default(), Ordering::Release);
+    }
+
+    /// Returns the commands that a batch must refuse, because another node has failed during them.
+    #[inline]
+    pub fn fatal(&self, is_read: bool) -> Vec<u64> {
+        if !self.has_names.load(Ordering::Acquire) {
+            return Vec::new();
+        }
+        lock(&self.named).fatal(self.policy.own, is_read, BootClock.now(), None)
+    }
+
+    /// Returns whether any node is executing a long command.
+    pub fn has_long_command(&self) -> bool {
+        lock(&self.named).is_any_running(BootClock.now())
     }
 
     /// Returns for how much longer the selected replicas postpone deadlines, if they do.

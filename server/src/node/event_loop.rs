@@ -26,8 +26,6 @@ pub(super) struct EventLoop<A: Actor + 'static, O> {
     activity: Arc<Activity>,
     /// Whether the socket may still hold datagrams.
     more: bool,
-    /// The commit for which the last turn waited.
-    awaited: Option<u64>,
     waits: ShortWaits,
 }
 
@@ -43,16 +41,7 @@ impl<A: Actor<Msg: DeserializeOwned> + 'static, O: Outbox<A::Msg>> EventLoop<A, 
     ) -> Result<Self, DriverError> {
         let socket = socket(&receiver).map_err(DriverError::Socket)?;
         let (alarm, waits) = (Alarm::new().map_err(DriverError::Socket)?, ShortWaits::default());
-        Ok(EventLoop {
-            actors,
-            receiver,
-            socket,
-            alarm,
-            activity,
-            more: false,
-            awaited: None,
-            waits,
-        })
+        Ok(EventLoop { actors, receiver, socket, alarm, activity, more: false, waits })
     }
 
     /// Receives datagrams and runs the actors, up to a step that may take long. Returns `None` once
@@ -64,7 +53,7 @@ impl<A: Actor<Msg: DeserializeOwned> + 'static, O: Outbox<A::Msg>> EventLoop<A, 
     /// # Errors
     /// When an actor, the socket or the timer fails.
     pub async fn run(&mut self, mut is_resumed: bool) -> Result<Option<Detached<A>>, DriverError> {
-        let EventLoop { actors, receiver, socket, alarm, activity, more, awaited, waits } = self;
+        let EventLoop { actors, receiver, socket, alarm, activity, more, waits } = self;
         let (mut arrived, follows_step) = (true, is_resumed);
         loop {
             let next = if std::mem::take(&mut is_resumed) {
@@ -86,9 +75,6 @@ impl<A: Actor<Msg: DeserializeOwned> + 'static, O: Outbox<A::Msg>> EventLoop<A, 
                     Turn::Done(next) => next,
                 }
             };
-            if std::mem::replace(awaited, actors.awaited_commit()) != *awaited {
-                activity.commit.set(awaited.map(|_| BootClock.now()));
-            }
             let pause = match next {
                 Next::Ended => return Ok(None),
                 Next::Now => None,

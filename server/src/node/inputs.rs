@@ -4,6 +4,7 @@
 //! nodes, so each node passes its source in a thread-local variable. A trace records the inputs of
 //! every batch for replay.
 
+use super::activity::Activity;
 use super::level::NodeLevel;
 use super::time::Time;
 use chainring_commands::inputs::{Clock, Inputs};
@@ -22,6 +23,13 @@ thread_local! {
     static SOURCE: RefCell<Option<(Arc<InputSource>, bool)>> = const { RefCell::new(None) };
 }
 
+/// The kind of batch that an actor's step executes.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Step {
+    Read,
+    Write,
+}
+
 /// The parts of a node from which each batch gets its inputs.
 pub(crate) struct InputSource {
     pub level: Arc<NodeLevel>,
@@ -30,19 +38,39 @@ pub(crate) struct InputSource {
     pub scripts: Arc<KillSwitch>,
     /// Counts the cluster's subscribers for `PUBLISH`.
     pub receivers: OnceLock<CountReceivers>,
+    /// Knows the commands during which other nodes have failed.
+    activity: Arc<Activity>,
 }
 
 impl InputSource {
-    pub fn new(level: NodeLevel) -> Arc<Self> {
+    pub fn new(level: NodeLevel, activity: Arc<Activity>) -> Arc<Self> {
         let (scripts, receivers) = Default::default();
-        Arc::new(InputSource { level: Arc::new(level), time: Time::new(), scripts, receivers })
+        Arc::new(InputSource {
+            level: Arc::new(level),
+            time: Time::new(),
+            scripts,
+            receivers,
+            activity,
+        })
     }
 
-    /// Calls `execute` with the inputs of commands that start now, on any thread. `is_traced` says
-    /// whether they are part of a traced step.
-    pub fn with_inputs<T>(&self, is_traced: bool, execute: impl FnOnce(Option<&Inputs>) -> T) -> T {
+    /// Calls `execute` with the inputs of commands that start now, outside an actor's step.
+    pub fn with_inputs<T>(&self, execute: impl FnOnce(Option<&Inputs>) -> T) -> T {
+        self.provide(None, false, execute)
+    }
+
+    /// Calls `execute` with the inputs of commands that start now, in a `step` or outside one.
+    fn provide<T>(
+        &self,
+        step: Option<Step>,
+        is_traced: bool,
+        execute: impl FnOnce(Option<&Inputs>) -> T,
+    ) -> T {
         self.time.with_clock(|micros, clock| {
-            let (level, interrupts, receivers) = self.parts();
+            let (level, mut interrupts, receivers) = self.parts();
+            if let Some(step) = step {
+                interrupts = interrupts.refusing(self.activity.fatal(step == Step::Read));
+            }
             let inputs = Inputs { level, clock, interrupts: &interrupts, receivers: &receivers };
             let result = execute(Some(&inputs));
             if is_traced {
@@ -73,10 +101,10 @@ impl InputSource {
 
 /// Calls `execute` with the inputs of a batch that an actor executes. Passes `None` when
 /// replaying a trace from an older release, whose commands carry their own timestamps.
-pub(super) fn with_inputs<T>(execute: impl FnOnce(Option<&Inputs>) -> T) -> T {
+pub(super) fn with_inputs<T>(step: Step, execute: impl FnOnce(Option<&Inputs>) -> T) -> T {
     SOURCE.with_borrow(|own| {
         if let Some((source, is_traced)) = own {
-            source.with_inputs(*is_traced, execute)
+            source.provide(Some(step), *is_traced, execute)
         } else if let Some(((micros, level), interrupts, receivers)) = replayed_input::<Recorded>()
             && let Some(level) = Level::new(u32::from(level) + 1)
         {

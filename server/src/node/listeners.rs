@@ -5,7 +5,7 @@ use super::http::{PeerMessages, peer_listener};
 use super::operate::Stopping;
 use super::shaper::Heartbeats;
 use super::topics::{CALLS, CLOCKS, EXTENSIONS, FIGURES, Listener, STOPPING};
-use chainring_model::extension::{Extension, Packet};
+use chainring_model::extension::{Extension, LIST, Packet};
 use chainring_model::kv::Value;
 use chainring_model::witness;
 use chainring_runtime::codec;
@@ -16,9 +16,6 @@ use tokio::sync::mpsc;
 /// Capacity of the message queue of the auditor, the task that compares replicas' data. Each other
 /// chain member sends two messages per second.
 const AUDIT_QUEUE: usize = 32;
-
-/// Maximum size of an audit message, which holds two keys or one digest per hash bucket.
-const AUDIT_BYTES: usize = 4096;
 
 /// Capacity of the queue of other nodes' requests and responses, and the maximum size of one.
 const CALL_QUEUE: usize = 1024;
@@ -69,13 +66,19 @@ fn call_listener() -> (Listener, mpsc::Receiver<(Id, Value)>) {
 fn extension_listener(activity: Arc<Activity>) -> (Listener, mpsc::Receiver<(Id, Extension)>) {
     let (auditor, heard) = mpsc::channel(AUDIT_QUEUE);
     let listener = move |src, bytes: &[u8]| {
-        if bytes.len() > AUDIT_BYTES {
-            return;
-        }
-        match codec::decode_message::<Packet<witness::Msg>>(bytes) {
-            Ok((Packet::Extension(Extension::Busy), _)) => activity.on_busy(src),
-            Ok((Packet::Extension(msg), _)) => _ = auditor.try_send((src, msg)),
-            Ok((Packet::Released(_), _)) | Err(_) => {}
+        let listed = LIST.iter().find(|it| bytes.get(1) == Some(&it.number));
+        let fits = listed.is_some_and(|it| bytes.len() <= it.max_bytes);
+        let decoded = fits.then(|| codec::decode_message::<Packet<witness::Msg>>(bytes));
+        let Some(Ok((Packet::Extension(msg), _))) = decoded else {
+            return debug!(bytes = bytes.len(), "dropped an unknown or oversized extension");
+        };
+        match msg {
+            Extension::AuditQuestion { .. } | Extension::AuditAnswer { .. } => {
+                _ = auditor.try_send((src, msg));
+            }
+            Extension::Busy | Extension::Backlog | Extension::Executing { .. } => {
+                activity.on_message(src, &msg);
+            }
         }
     };
     (Box::new(listener), heard)

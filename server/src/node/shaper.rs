@@ -2,10 +2,11 @@
 
 use super::activity::Activity;
 use super::protocol::Traffic;
+use chainring_model::ring::promises::Promises;
 use chainring_runtime::driver::{RequestId, Shaper};
-use stateright::actor::Id;
-use std::marker::PhantomData;
+use stateright::actor::{Envelope, Id};
 use std::ops::Range;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -51,17 +52,46 @@ impl Heartbeats {
 }
 
 /// Drops and delays messages according to the protocol's [`Traffic`] rules.
-pub(crate) struct NodeShaper<P>(Heartbeats, Arc<Activity>, PhantomData<P>);
+pub(crate) struct NodeShaper<P: Traffic>(
+    Heartbeats,
+    Arc<Activity>,
+    Promises<Envelope<Box<P::Msg>>>,
+);
 
-impl<P> NodeShaper<P> {
+impl<P: Traffic> NodeShaper<P> {
     pub fn new(heartbeats: Heartbeats, activity: Arc<Activity>) -> Self {
-        NodeShaper(heartbeats, activity, PhantomData)
+        NodeShaper(heartbeats, activity, Promises::new(None))
     }
 }
 
 impl<P: Traffic> Shaper<P::Actor> for NodeShaper<P> {
     fn drops(&self, _: Id, msg: &P::Msg) -> bool {
         P::is_heartbeat(msg) && !self.0.passes()
+    }
+
+    fn drops_remote(&self, msg: &P::Msg) -> bool {
+        P::asks_for_lease(msg) && self.1.is_deaf.load(Relaxed)
+    }
+
+    fn hold(
+        &mut self,
+        state: &P::State,
+        sent: Envelope<Box<P::Msg>>,
+        now: Duration,
+    ) -> Option<Box<P::Msg>> {
+        if P::ignores(&self.1.policy, state, sent.src, &sent.msg) {
+            return None;
+        }
+        let Some(promise) = P::promise(state, &sent.msg) else { return Some(sent.msg) };
+        self.2.hold(sent.src, promise, sent, now).map(|sent| sent.msg)
+    }
+
+    fn held_until(&self) -> Option<Duration> {
+        P::SERVES_BY_QUORUM.then(|| self.2.due())?
+    }
+
+    fn next_held(&mut self, now: Duration) -> Option<Envelope<Box<P::Msg>>> {
+        P::SERVES_BY_QUORUM.then(|| self.2.release(now))?
     }
 
     fn may_take_long(&self, state: &P::State, msg: &P::Msg) -> bool {

@@ -1,18 +1,24 @@
 //! The thread that notices long work. It wakes the spare thread (see `takeover`), and sends
-//! [busy messages](chainring_model::busy).
+//! [busy messages](chainring_model::busy) and the [names of long commands](chainring_model::fatal).
 
 use super::activity::Activity;
+use super::inputs::InputSource;
+use super::observe::Roster;
 use super::operate::{Context, Operate};
 use super::shaper::Heartbeats;
-use chainring_model::busy::INTERVAL;
+use crate::config::NodeConfig;
+use chainring_model::busy::{INTERVAL, Observation, Sender};
 use chainring_model::extension::Extension;
+use chainring_model::fatal::Announcer;
 use chainring_model::witness;
 use chainring_runtime::clock::{BootClock, Clock};
 use chainring_runtime::driver::Outbox;
 use chainring_runtime::journal;
 use chainring_runtime::transport::Transport;
+use stateright::actor::Id;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, PoisonError};
 use std::time::Duration;
 
 /// The duration from which a step counts as long.
@@ -22,49 +28,60 @@ const LONG_STEP: Duration = Duration::from_millis(5);
 /// Otherwise it looks every [`INTERVAL`], since each wake-up costs CPU time.
 const ALERT: Duration = Duration::from_millis(250);
 
-/// A node that postpones deadlines by more than this has sent several busy messages in a row.
-const LONG_GRACE: Duration = Duration::from_millis(250);
-
 pub(super) struct Watchdog {
     pub activity: Arc<Activity>,
+    own: NodeConfig,
+    roster: Roster,
+    inputs: Arc<InputSource>,
     transport: Arc<OnceLock<Transport>>,
+    heartbeats: Heartbeats,
     journal: journal::Activity,
-    /// Sends a message to all other nodes.
-    broadcast: Box<dyn Fn(Extension) + Send>,
+    lease: Duration,
+    /// Asks the other nodes of the chain for an answer. `None` if their silence means nothing.
+    probe: Option<Box<dyn Fn() + Send>>,
+    sender: Sender,
+    announcer: Announcer,
 }
 
 impl Watchdog {
+    /// Creates a node's watchdog. `is_led` says that a test scheduler decides when actors speak.
     pub fn new<P: Operate>(
         node: &Arc<Context<P>>,
         heartbeats: Heartbeats,
         journal: journal::Activity,
+        is_led: bool,
     ) -> Self {
-        let (activity, transport) = (Arc::clone(&node.activity), Arc::clone(&node.transport));
-        let node = Arc::clone(node);
-        let broadcast = move |msg: Extension| {
-            // A node that is leaving its chain wants to be suspected.
-            let Some(transport) = node.transport.get().filter(|_| !heartbeats.is_muted()) else {
-                return;
-            };
-            let Some(packet) = msg.at_level::<witness::Msg>(node.level.get().in_use) else {
-                return;
-            };
-            let mut post = transport.post();
-            node.with_roster(|cluster| {
-                for other in cluster.nodes.iter().filter(|other| other.id != node.node.id) {
-                    post.send(node.node.replica(), other.witness(), packet.clone());
-                }
+        let context = Arc::clone(node);
+        let probe = move || {
+            let NodeConfig { id, chain, .. } = context.node;
+            let probes = context.with_roster(|cluster| {
+                let others = cluster.nodes_of(chain).filter(|other| other.id != id);
+                Vec::from_iter(others.filter_map(|other| P::probe(other, 0)))
             });
-            post.flush();
+            probes
+                .into_iter()
+                .for_each(|(dst, msg)| context.clients[chain as usize - 1].send(dst, msg));
         };
-        Watchdog { activity, transport, journal, broadcast: Box::new(broadcast) }
+        Watchdog {
+            probe: (!is_led && !P::SERVES_BY_QUORUM).then(|| Box::new(probe) as _),
+            activity: Arc::clone(&node.activity),
+            own: node.node.clone(),
+            roster: Arc::clone(&node.roster),
+            inputs: Arc::clone(&node.inputs),
+            transport: Arc::clone(&node.transport),
+            heartbeats,
+            journal,
+            lease: node.with_roster(|cluster| cluster.timeouts.views().lease),
+            sender: Sender::default(),
+            announcer: Announcer::default(),
+        }
     }
 
     /// Watches the node until the sender of `alive` is dropped.
-    pub fn run(self, spare: &SyncSender<()>, alive: &Receiver<()>) {
-        let Activity { policy, step, turn, backlog, commit, .. } = &*self.activity;
-        let (mut pause, mut alert_until, mut sent) = (INTERVAL, Duration::ZERO, Duration::ZERO);
-        let (mut was_hung, mut explained) = (false, None);
+    pub fn run(mut self, spare: &SyncSender<()>, alive: &Receiver<()>) {
+        let Activity { policy, step, turn, .. } = &*Arc::clone(&self.activity);
+        let (mut pause, mut alert_until, mut reported) = (INTERVAL, Duration::ZERO, Duration::ZERO);
+        let mut was_hung = false;
         while alive.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
             let now = BootClock.now();
             if (LONG_STEP..policy.bound).contains(&step.age(now)) {
@@ -72,24 +89,10 @@ impl Watchdog {
                 alert_until = now + ALERT;
             }
             pause = if now < alert_until { LONG_STEP } else { INTERVAL };
-            let is_carrying = self.transport.get().is_some_and(Transport::is_carrying_large);
-            // Work that shows its progress may go on for any time.
-            let progressing = if is_carrying { INTERVAL } else { backlog.age(now) };
-            // A slow commit shows a failing disk, unless large work explains it. Other nodes count
-            // too, since they may share the disk.
-            if self.journal.is_writing_large()
-                || self.activity.grace(&|id| id != policy.own) > Some(LONG_GRACE)
-            {
-                explained = commit.get();
-            }
-            let syncing = if explained == commit.get() { commit.age(now) } else { Duration::ZERO };
-            let stalled = step.age(now).max(turn.age(now)).max(syncing);
-            if let Some(msg) = policy.message(stalled.max(progressing.min(INTERVAL)))
-                && now >= sent + INTERVAL
-            {
-                sent = now;
-                self.activity.on_busy(policy.own);
-                (self.broadcast)(msg);
+            let stalled = step.age(now).max(turn.age(now));
+            if now >= reported + INTERVAL {
+                reported = now;
+                self.report(now, stalled);
             }
             let is_hung = stalled > policy.bound;
             if !std::mem::replace(&mut was_hung, is_hung) && is_hung {
@@ -100,5 +103,58 @@ impl Watchdog {
                 );
             }
         }
+    }
+
+    /// Tells all nodes about this node's work, if it has any.
+    fn report(&mut self, now: Duration, step: Duration) {
+        let Some(transport) = self.transport.get() else { return };
+        let (policy, peers) = (&self.activity.policy, self.peers(transport));
+        let seen = Observation {
+            now,
+            step,
+            commit: self.journal.commit(),
+            large_bytes: self.journal.take_large_bytes(),
+            is_carrying: transport.is_carrying_large(),
+            has_backlog: self.activity.backlog.age(now) >= INTERVAL,
+            silence: peers.iter().filter_map(|(_, silence)| *silence).min().unwrap_or_default(),
+        };
+        let work = self.sender.observe(policy, seen);
+        let is_deaf = self.sender.is_deaf(policy, self.lease);
+        self.activity.is_deaf.store(is_deaf, Relaxed);
+        // A learner gets no grants, and a deaf member asks for none.
+        if self.sender.is_deaf(policy, self.lease / 2) {
+            self.probe.iter().for_each(|probe| probe());
+        }
+        // A node that is leaving its chain wants to be suspected, and no command is to blame.
+        let is_leaving = self.heartbeats.is_muted();
+        let command = self.inputs.scripts.command().filter(|_| !is_leaving);
+        // A hung node leaves its last name standing, as a dead one does.
+        let name = self.announcer.observe(command, now, None).filter(|_| step <= policy.bound);
+        work.iter().chain(&name).for_each(|msg| self.activity.on_message(policy.own, msg));
+
+        let packet = |msg: Extension| msg.at_level::<witness::Msg>(self.inputs.level.get().in_use);
+        // Feature level 2 has one message for all work.
+        let work = work.and_then(|msg| packet(msg).or(packet(Extension::Busy)));
+        let (work, name) = (work.filter(|_| !is_leaving), name.and_then(packet));
+        if work.is_some() || name.is_some() {
+            let mut post = transport.post();
+            for (peer, silence) in peers {
+                let work = work
+                    .iter()
+                    .filter(|_| silence.is_none_or(|it| !is_deaf && Sender::tells(policy, it)));
+                work.chain(&name).for_each(|packet| post.send(policy.own, peer, packet.clone()));
+            }
+            post.flush();
+        }
+    }
+
+    /// Lists the other nodes. For those of this node's chain, adds how long they have been silent.
+    fn peers(&self, transport: &Transport) -> Vec<(Id, Option<Duration>)> {
+        let cluster = self.roster.read().unwrap_or_else(PoisonError::into_inner);
+        let peer = |other: &NodeConfig| {
+            let is_watched = self.probe.is_some() && other.chain == self.own.chain;
+            (other.witness(), is_watched.then(|| transport.silence(other.replica())).flatten())
+        };
+        cluster.nodes.iter().filter(|other| other.id != self.own.id).map(peer).collect()
     }
 }

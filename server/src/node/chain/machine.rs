@@ -1,7 +1,7 @@
 //! Implements the chain's replicated state machine with Redis commands, converting between the
 //! types of the `model` and `commands` crates.
 
-use crate::node::inputs::with_inputs;
+use crate::node::inputs::{Step, with_inputs};
 use chainring_commands::{self as commands, Bytes};
 use chainring_model::kv::{Batch, Effects, Key, Table, Value};
 use chainring_model::machine::{Machine, Order, Rows};
@@ -20,7 +20,7 @@ impl Machine for Redis {
     fn execute(&self, batch: &Batch, index: u64, rows: &dyn Rows) -> Effects {
         let [runs, scripts] = [&batch.runs, &batch.shared]
             .map(|parts| parts.iter().map(|part| &part[..]).collect::<Vec<_>>());
-        let done = with_inputs(|inputs| {
+        let done = with_inputs(Step::Write, |inputs| {
             commands::execute_with(inputs, &runs, &scripts, index, &Stored(rows))
         });
         let writes = done.writes.into_iter();
@@ -32,7 +32,8 @@ impl Machine for Redis {
     }
 
     fn read(&self, run: &Value, room: usize, rows: &dyn Rows) -> Value {
-        with_inputs(|inputs| commands::read_with(inputs, run, &Stored(rows), room)).into()
+        with_inputs(Step::Read, |inputs| commands::read_with(inputs, run, &Stored(rows), room))
+            .into()
     }
 }
 

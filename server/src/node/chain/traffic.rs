@@ -100,6 +100,14 @@ impl Traffic for ChainProtocol {
         matches!(msg, chain::Msg::Views(Heartbeat(_) | Reported(Report::Join)))
     }
 
+    fn ignores(policy: &Policy, state: &Self::State, src: Id, msg: &chain::Msg) -> bool {
+        policy.ignores(state, src, msg)
+    }
+
+    fn asks_for_lease(msg: &chain::Msg) -> bool {
+        matches!(msg, chain::Msg::Views(coordinator::Msg::Heartbeat(_)))
+    }
+
     /// Returns whether `later` supersedes a learner's `earlier` state transfer request. A learner
     /// retries every 50 ms, and a busy tail may take longer than that to answer each request.
     fn repeats(earlier: &chain::Msg, later: &chain::Msg) -> bool {

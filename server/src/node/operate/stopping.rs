@@ -8,6 +8,7 @@ use super::{Context, Operate};
 use crate::config::NodeConfig;
 use crate::node::shaper::Heartbeats;
 use crate::node::topics::{Listener, STOPPING};
+use crate::resp::Limits;
 use chainring_runtime::driver::Outbox;
 use std::convert::Infallible;
 use std::time::Duration;
@@ -35,10 +36,33 @@ impl Stopping {
         (Box::new(listener), Stopping { heartbeats, peer_stopping_at })
     }
 
+    /// Waits for `stopped`, and then until clients have had the usual time for their last replies.
+    /// That time starts again while a long command runs, up to the server's own limit.
+    pub async fn drained<P: Operate>(node: &Context<P>, stopped: impl Future) {
+        stopped.await;
+        let (mut since, usual) = (Instant::now(), Limits::default().drain_time);
+        while since.elapsed() < usual {
+            sleep(ANNOUNCE_INTERVAL).await;
+            if node.activity.has_long_command() || node.inputs.scripts.has_slow_script() {
+                since = Instant::now();
+            }
+        }
+        warn!("connections closed at shutdown");
+    }
+
     /// Hands this node's role over to its peers. Gives up as soon as another node is also stopping.
     pub async fn hand_over<P: Operate>(&mut self, node: &Context<P>) {
         let Stopping { heartbeats, peer_stopping_at } = self;
         let alone = async {
+            // A long command would be lost with this member's place, and be executed again.
+            let (command, end) =
+                (node.inputs.scripts.command(), Instant::now() + node.activity.policy.bound);
+            while command.is_some()
+                && node.inputs.scripts.command() == command
+                && Instant::now() < end
+            {
+                sleep(ANNOUNCE_INTERVAL).await;
+            }
             sleep(TOGETHER).await;
             P::hand_over(node, heartbeats).await;
         };

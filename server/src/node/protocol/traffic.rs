@@ -4,6 +4,7 @@
 use super::{Protocol, StoreOf};
 use crate::config::NodeConfig;
 use chainring_model::busy::{Heard, Policy};
+use chainring_model::ring::promises::Arrival;
 use chainring_runtime::driver::RequestId;
 use chainring_runtime::transport::Purpose;
 use stateright::actor::Id;
@@ -56,6 +57,21 @@ pub(crate) trait Traffic: Protocol {
     /// Returns whether a message is a replica's heartbeat or request to join.
     fn is_heartbeat(_msg: &Self::Msg) -> bool {
         false
+    }
+
+    /// Returns whether a message is a heartbeat, which coordinators answer.
+    fn asks_for_lease(_msg: &Self::Msg) -> bool {
+        false
+    }
+
+    /// Returns whether to drop an incoming message.
+    fn ignores(_: &Policy, _: &Self::State, _src: Id, _: &Self::Msg) -> bool {
+        false
+    }
+
+    /// Describes a message if it is a promise for a ring's gateway.
+    fn promise<'a>(_state: &'a Self::State, _msg: &Self::Msg) -> Option<Arrival<'a>> {
+        None
     }
 
     /// See [`Shaper::repeats`](chainring_runtime::driver::Shaper::repeats).

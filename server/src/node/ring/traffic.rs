@@ -6,6 +6,7 @@ use crate::config::NodeConfig;
 use crate::node::protocol::{StoreOf, Traffic};
 use chainring_model::busy::{Heard, Policy};
 use chainring_model::ring::encoding::Message;
+use chainring_model::ring::promises::Arrival;
 use chainring_model::ring::{self, RingState};
 use chainring_runtime::transport::Purpose;
 use stateright::actor::Id;
@@ -68,6 +69,10 @@ impl Traffic for RingProtocol {
         set: Range<Duration>,
     ) -> Option<Duration> {
         policy.postpone_in_ring(heard, timer, set)
+    }
+
+    fn promise<'a>(state: &'a Self::State, msg: &ring::Msg) -> Option<Arrival<'a>> {
+        Arrival::of(state, msg)
     }
 
     /// Pings the replica instead of asking for its view, which may be large in a ring.

@@ -146,7 +146,10 @@ impl Audit<'_> {
                     self.link.replica.try_deliver(own, audit::resync(view.epoch));
                 }
             }
-            Extension::AuditAnswer { .. } | Extension::Busy => {}
+            Extension::AuditAnswer { .. }
+            | Extension::Busy
+            | Extension::Backlog
+            | Extension::Executing { .. } => {}
         }
     }
 

@@ -20,8 +20,7 @@ pub(super) async fn execute_all(source: Arc<InputSource>, mut runs: UnboundedRec
 
 fn execute(source: &InputSource, run: Run) {
     let scripts: Vec<_> = run.scripts.iter().map(|script| &script[..]).collect();
-    let (_, replies) = source.with_inputs(false, |inputs| {
-        Register::default().execute_with(inputs, &[&run.bytes], &scripts)
-    });
+    let (_, replies) = source
+        .with_inputs(|inputs| Register::default().execute_with(inputs, &[&run.bytes], &scripts));
     drop(run.reply_to.send(Ok(replies.concat().into())));
 }

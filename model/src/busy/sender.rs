@@ -1,0 +1,205 @@
+//! Decides what a node says about its work. Work excuses only the delay that it causes.
+//!
+//! - **Disks.** A large save earns time in proportion to its bytes, and slow commits use that up.
+//!   Beyond it a slow commit is a failure, which no other work hides for long.
+//! - **Links.** A node keeps receiving during a long step. If nothing arrives from a peer, the work
+//!   is not why that peer gets no answer, and so it is not told.
+//! - **Heartbeats** show only that a member can send. One that hears no peer therefore stops them,
+//!   and is removed like a dead one. To the protocol that is message loss.
+
+use super::{INTERVAL, MIN_DELAY, Policy, Rule};
+use crate::extension::Extension;
+use std::collections::VecDeque;
+use std::time::Duration;
+
+/// The lowest rate of a sound disk, in bytes per millisecond.
+const DISK_RATE: u64 = 4096;
+
+/// How long after a large save its checkpoint may slow other commits down.
+const CHECKPOINT_DELAY: Duration = Duration::from_secs(15);
+
+/// How much unexplained delay of commits other work may hide. A sound disk earns it back in eight
+/// times as long.
+const OVERDUE: Duration = Duration::from_secs(1);
+
+/// The silence after which a link counts as cut. Any two nodes of a chain send each other at least
+/// two clock messages a second.
+const CUT: Duration = Duration::from_millis(2500);
+
+/// What a node sees of itself, at least once in an [`INTERVAL`].
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Observation {
+    /// The reading of the node's clock.
+    pub now: Duration,
+    /// For how long a step has been running, or the loop has been late.
+    pub step: Duration,
+    /// The number of the commit that is being written.
+    pub commit: Option<u64>,
+    /// The bytes of the large saves that have begun since the last observation.
+    pub large_bytes: u64,
+    /// Whether a slow transfer makes progress.
+    pub is_carrying: bool,
+    /// Whether requests queue up.
+    pub has_backlog: bool,
+    /// For how long nothing has arrived from any other node of the chain.
+    pub silence: Duration,
+}
+
+/// What a node remembers of its observations.
+#[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
+pub struct Sender {
+    observed: Duration,
+    commit: Option<u64>,
+    /// How long that commit has taken.
+    syncing: Duration,
+    /// The time that recent commits have taken beyond [`MIN_DELAY`] and any credit.
+    overdue: Duration,
+    /// The unused time of each large save, and when it lapses.
+    credits: VecDeque<(Duration, Duration)>,
+    /// For how long the replica has sent heartbeats since the node last heard a peer.
+    unanswered: Duration,
+}
+
+impl Sender {
+    /// Takes an observation, and returns the message that describes the node's work.
+    pub fn observe(&mut self, policy: &Policy, seen: Observation) -> Option<Extension> {
+        // A pause of the whole machine is the fault of no disk or link.
+        let elapsed = seen.now.saturating_sub(self.observed).min(INTERVAL * 2);
+        self.observed = seen.now;
+        let explained = self.time_commit(policy, seen, elapsed);
+        if seen.step.max(self.syncing) < INTERVAL {
+            self.unanswered += elapsed;
+        }
+        self.unanswered = self.unanswered.min(seen.silence);
+        let unexplained = self.syncing - explained;
+        self.overdue = match unexplained > MIN_DELAY {
+            true => (self.overdue + elapsed).min(OVERDUE * 2),
+            false => self.overdue.saturating_sub(elapsed / 8),
+        };
+        if self.overdue > OVERDUE && !unexplained.is_zero() && policy.keeps(Rule::DiskBound) {
+            return None;
+        }
+        let stalled = seen.step.max(explained);
+        if stalled >= INTERVAL {
+            return policy.message(stalled);
+        }
+        // Work that shows its progress may go on for any time.
+        if seen.is_carrying || seen.has_backlog && !policy.keeps(Rule::BacklogApart) {
+            return Some(Extension::Busy);
+        }
+        seen.has_backlog.then_some(Extension::Backlog)
+    }
+
+    /// Returns whether heartbeats have gone unanswered for a whole `lease`. The node then sends
+    /// its peers neither those nor busy messages.
+    pub fn is_deaf(&self, policy: &Policy, lease: Duration) -> bool {
+        self.unanswered >= lease && policy.keeps(Rule::DeafIsSilent)
+    }
+
+    /// Returns whether to send busy messages to a node of the chain that has been silent so long.
+    pub fn tells(policy: &Policy, silence: Duration) -> bool {
+        silence < CUT || !policy.keeps(Rule::PeerHeard)
+    }
+
+    /// Returns how long the current commit has taken if large saves explain that, and else zero.
+    fn time_commit(&mut self, policy: &Policy, seen: Observation, elapsed: Duration) -> Duration {
+        let earned = Duration::from_millis(seen.large_bytes / DISK_RATE);
+        self.credits.push_back((earned, seen.now + earned + CHECKPOINT_DELAY));
+        self.credits.retain(|(left, lapses)| !left.is_zero() && seen.now < *lapses);
+        if std::mem::replace(&mut self.commit, seen.commit) != seen.commit || seen.commit.is_none()
+        {
+            self.syncing = Duration::ZERO;
+            return Duration::ZERO;
+        }
+        self.syncing += elapsed;
+        let credit = self.credits.front_mut().filter(|_| policy.keeps(Rule::SaveExcuses));
+        let Some((left, _)) = credit else {
+            return Duration::ZERO;
+        };
+        if policy.keeps(Rule::CreditSpent) {
+            *left = left.saturating_sub(elapsed);
+        }
+        self.syncing
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use Extension::{Backlog, Busy};
+
+    fn ms(millis: u64) -> Duration {
+        Duration::from_millis(millis)
+    }
+
+    fn policy() -> Policy {
+        Policy { own: 0.into(), bound: ms(3000), without: None }
+    }
+
+    fn tick(sender: &mut Sender, seen: Observation) -> Option<Extension> {
+        sender.observe(&policy(), Observation { now: sender.observed + INTERVAL, ..seen })
+    }
+
+    /// Counts the messages during so many intervals.
+    fn count(sender: &mut Sender, ticks: usize, seen: Observation) -> usize {
+        (0..ticks).filter_map(|_| tick(sender, seen)).count()
+    }
+
+    fn commit(number: u64) -> Observation {
+        Observation { commit: Some(number), ..Observation::default() }
+    }
+
+    fn saved(millis: u64) -> Sender {
+        let mut sender = Sender::default();
+        tick(&mut sender, Observation { large_bytes: millis * 4096, ..commit(1) });
+        sender
+    }
+
+    #[test]
+    fn the_message_names_the_work() {
+        for (step, is_carrying, has_backlog, expected) in [
+            (49, false, false, None),
+            (49, false, true, Some(Backlog)),
+            (50, false, true, Some(Busy)),
+            (0, true, false, Some(Busy)),
+            (3001, true, true, None),
+        ] {
+            let seen = Observation { step: ms(step), is_carrying, has_backlog, ..commit(1) };
+            assert_eq!(tick(&mut Sender::default(), seen), expected, "{seen:?}");
+        }
+    }
+
+    #[test]
+    fn slow_commits_use_up_the_time_of_a_large_save() {
+        let mut sender = saved(500);
+        assert_eq!([1, 2, 3, 4].map(|number| count(&mut sender, 4, commit(number))), [4, 3, 3, 0]);
+        assert_eq!(count(&mut saved(9000), 200, commit(1)), 60, "up to the bound");
+        let mut sender = saved(500);
+        assert_eq!(count(&mut sender, 306, Observation::default()), 0);
+        assert_eq!(count(&mut sender, 9, commit(2)), 2, "the rest has lapsed");
+    }
+
+    #[test]
+    fn other_work_hides_slow_commits_for_a_second_in_all() {
+        let (sender, busy) =
+            (&mut saved(0), |number| Observation { step: ms(50), ..commit(number) });
+        assert_eq!([1, 2].map(|number| count(sender, 40, busy(number))), [24, 1]);
+        count(sender, 80, Observation::default());
+        assert_eq!(sender.overdue, ms(1500));
+        assert_eq!(count(sender, 9, Observation { large_bytes: 1 << 20, ..busy(3) }), 9);
+    }
+
+    #[test]
+    fn a_node_is_deaf_after_a_lease_of_unanswered_heartbeats() {
+        let silent = Observation { silence: ms(9000), ..Observation::default() };
+        let mut sender = saved(0);
+        count(&mut sender, 9, Observation { commit: Some(1), ..silent });
+        count(&mut sender, 9, Observation { step: ms(50), ..silent });
+        sender.observe(&policy(), Observation { now: ms(9000), ..silent });
+        count(&mut sender, 3, silent);
+        assert_eq!([250, 251].map(|lease| sender.is_deaf(&policy(), ms(lease))), [true, false]);
+        tick(&mut sender, Observation { silence: ms(249), ..silent });
+        assert!(!sender.is_deaf(&policy(), ms(250)));
+        assert_eq!([2499, 2500].map(|it| Sender::tells(&policy(), ms(it))), [true, false]);
+    }
+}
