@@ -1,10 +1,15 @@
 //! Models of the state machines that a node runs beside its replication protocol.
 //!
-//! Each runs code of `chainring-model` as a node does, and abstracts the rest of the cluster to what
-//! the protocols' own models verify. They are plain stateright models and not systems of actors, so
-//! they are not in the catalogue.
+//! Each runs code of `chainring-model` as a node does, and abstracts the rest of the cluster to
+//! what the protocols' own models verify. They are plain stateright models and not systems of
+//! actors, so they are not in the catalogue.
 
+mod busy;
+mod clocks;
 mod connection;
+mod fatal;
+mod race;
+mod steps;
 
 use crate::checker::erased::{Searchable, search};
 use crate::checker::run::Report;
@@ -12,6 +17,10 @@ use crate::checker::run::Report;
 /// Returns all models. The first word of a model's name is its family.
 pub fn all() -> Vec<System> {
     let mut all = connection::systems();
+    all.extend(busy::systems());
+    all.extend(clocks::systems());
+    all.extend(fatal::systems());
+    all.push(race::system());
     all.sort_by_key(System::family);
     all
 }

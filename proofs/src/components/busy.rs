@@ -5,7 +5,9 @@
 //! before the write. At any tick the step may end, or the node may be killed. The step may also
 //! never end. In addition, a run may have one of the [`Fault`]s.
 
-use chainring_model::busy::{Heard, INTERVAL, Policy, Rule};
+mod faults;
+
+use chainring_model::busy::{Heard, INTERVAL, Observation, Policy, Rule, Sender};
 use chainring_model::chain::msg::Invoke;
 use chainring_model::chain::{ChainActor, ChainState, Gateway, Key, Msg, Nested, Reads};
 use chainring_model::chain::{Replica, Row, Timeouts, Timer, View};
@@ -13,7 +15,7 @@ use chainring_model::coordinator::Coordinator;
 use chainring_model::kv::{Op, OpId, Outcome};
 use chainring_model::{Intact, shipped::ChainActors, store::MapStore};
 use stateright::actor::{Actor, Command, Id, Out};
-use stateright::{Checker, Model, Property};
+use stateright::{Model, Property};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -63,6 +65,8 @@ struct World {
     /// The busy messages that each actor's node has received.
     heard: [Heard; 4],
     network: Vec<(usize, usize, Msg)>,
+    /// The links that lose all messages.
+    cut: Vec<(usize, usize)>,
     /// The replica that takes the long step.
     slow: usize,
     finished: Option<Duration>,
@@ -112,6 +116,7 @@ impl World {
             match command {
                 Command::Send(_, Msg::Return(it)) => self.outcome = Some(it.outcome),
                 Command::Send(_, Msg::Opened(_)) => {}
+                Command::Send(dst, _) if self.cut.contains(&(actor, dst.into())) => {}
                 Command::Send(dst, msg) => self.network.push((actor, dst.into(), msg)),
                 Command::SetTimer(timer, delay) => {
                     self.timers.insert((actor, timer), self.now..self.now + delay.start);
@@ -125,15 +130,13 @@ impl World {
 
 struct System {
     actors: Vec<(ChainActor<Disk>, Disk)>,
+    bound: Duration,
     without: Option<Rule>,
 }
 
 impl System {
-    fn new(without: Option<Rule>) -> Self {
+    fn new(timeouts: Timeouts, bound: Duration, without: Option<Rule>) -> Self {
         let view = View::new(1, vec![0.into(), 1.into()]).decided_by(vec![COORDINATOR.into()]);
-        // The deadline and the report of silence are shortened to come before the bound.
-        let (deadline, unheard) = (Some(Duration::from_millis(600)), Some(2));
-        let timeouts = Timeouts { deadline, unheard, ..Timeouts::default() };
         let build = ChainActors::new(timeouts, 1, 0, Intact);
         let [mut of_replica, mut of_gateway, disk] = [(); 3].map(|()| Disk::default());
         let mut of_coordinator = Nested(disk);
@@ -144,11 +147,11 @@ impl System {
         let coordinator = build.coordinator(vec![GATEWAY.into()], None, 1);
         actors.push((ChainActor::Coordinator(coordinator), of_coordinator.0));
         actors.push((ChainActor::Gateway(build.gateway(CLIENT.into(), None, view)), of_gateway));
-        System { actors, without }
+        System { actors, bound, without }
     }
 
     fn policy(&self, actor: usize) -> Policy {
-        Policy { own: actor.into(), bound: BOUND, without: self.without }
+        Policy { own: actor.into(), bound: self.bound, without: self.without }
     }
 
     /// Lets an actor handle a message, or else a timer.
@@ -183,7 +186,8 @@ impl System {
 
     fn announce(&self, world: &mut World) {
         let is_working = world.finished.or(world.killed).is_none();
-        let msg = self.policy(world.slow).message(world.now).filter(|_| is_working);
+        let seen = Observation { now: world.now, step: world.now, ..Observation::default() };
+        let msg = Sender::default().observe(&self.policy(world.slow), seen).filter(|_| is_working);
         let level = if world.had(Fault::OldLevel) { 1 } else { 2 };
         let is_sent = msg.clone().and_then(|msg| msg.at_level::<Msg>(level)).is_some();
         let arrives = is_sent && !world.suffers(Fault::Loss, 2) || world.had(Fault::Echo);
@@ -202,7 +206,9 @@ impl System {
                 let is_leased = dst == world.slow && replica.lease.is_live();
                 world.was_stale |= is_leased && !world.is_member();
             }
-            self.step(world, dst, Ok((src, msg)));
+            if !self.policy(dst).ignores(&world.states[dst], src.into(), &msg) {
+                self.step(world, dst, Ok((src, msg)));
+            }
         }
     }
 }
@@ -282,27 +288,27 @@ impl Model for System {
     }
 }
 
-#[test]
-fn a_busy_replica_stays_and_a_dead_or_hung_one_is_removed() {
-    let checker = System::new(None).checker().spawn_dfs().join();
-    checker.assert_properties();
-    assert_eq!(checker.unique_state_count(), 20_411);
-}
-
-#[test]
-fn each_rule_is_needed() {
-    for (rule, property) in [
-        (Rule::Suspicion, "busy is not suspected"),
-        (Rule::OwnStall, "busy is not suspected"),
-        (Rule::Proposal, "busy stays"),
-        (Rule::Silence, "busy stays"),
-        (Rule::Deadline, "the write waits"),
-        (Rule::SenderBound, "hung is removed"),
-        (Rule::ReceiverBound, "echoes end"),
-        (Rule::LeaseEnds, "no lease outside the view"),
-    ] {
-        let found = stateright::HasDiscoveries::AnyOf([property].into());
-        let checker = System::new(Some(rule)).checker().finish_when(found).spawn_dfs().join();
-        assert!(checker.discovery(property).is_some(), "{property:?} holds without {rule:?}");
-    }
+pub(super) fn systems() -> [super::System; 2] {
+    // The deadline and the report of silence are shortened to come before the bound.
+    let (deadline, unheard) = (Some(Duration::from_millis(600)), Some(2));
+    let step = super::System::new(
+        "busy-step",
+        "2 replicas, 1 coordinator, 1 write; 1 long step, which ends at any tick of 50 ms or \
+         never; 1 kill; lost or repeated busy messages, or a paused coordinator",
+        20_411,
+        move |without| {
+            System::new(Timeouts { deadline, unheard, ..Timeouts::default() }, BOUND, without)
+        },
+        &[
+            ("a busy member is suspected", Rule::Suspicion, "busy is not suspected"),
+            ("a stalled coordinator suspects", Rule::OwnStall, "busy is not suspected"),
+            ("a busy suspect is removed", Rule::Proposal, "busy stays"),
+            ("a busy neighbour is reported", Rule::Silence, "busy stays"),
+            ("a deadline ignores a busy member", Rule::Deadline, "the write waits"),
+            ("a hung node stays busy", Rule::SenderBound, "hung is removed"),
+            ("a timer is postponed for ever", Rule::ReceiverBound, "echoes end"),
+            ("a busy replica keeps its lease", Rule::LeaseEnds, "no lease outside the view"),
+        ],
+    );
+    [step, faults::system()]
 }

@@ -6,9 +6,12 @@
 //! are unbounded. Monotonic clocks count from the start of the round, so an offset is the error of
 //! a node's time.
 
+mod adoption;
+
+use super::System;
 use chainring_model::clocks::{MARGIN, Micros, Msg, ROUND, Rule, State, Timekeeper};
 use stateright::actor::{Actor, Command, Id, Out};
-use stateright::{Checker, HasDiscoveries, Model, Property};
+use stateright::{Model, Property};
 use std::borrow::Cow;
 
 const MS: Micros = 1000;
@@ -75,6 +78,8 @@ struct World {
 struct Clocks {
     /// The number of nodes whose state the model tracks. The other nodes only answer clock queries.
     followed: usize,
+    /// The number of chains, among which the nodes take turns.
+    chains: usize,
     /// The possible errors of all wall clocks in a round.
     clocks: Vec<Vec<Micros>>,
     trips: Vec<Trip>,
@@ -100,16 +105,25 @@ impl Clocks {
         let mut clocks = sequences(errors, nodes);
         clocks.retain(|it| it.iter().filter(|error| error.abs() > ERROR).count() <= wrong);
         let (trips, start) = (vec![Trip::Lost, Trip::Takes(0, 0)], State::default());
-        Clocks { followed: 1, clocks, trips, drifts: &[], start, actor: Timekeeper::default() }
+        Clocks {
+            followed: 1,
+            chains: 1,
+            clocks,
+            trips,
+            drifts: &[],
+            start,
+            actor: Timekeeper::default(),
+        }
     }
 
     fn round(&self, node: &mut Node, own: usize, clocks: &[Micros], trips: &[Trip]) {
-        let actor = |of: usize, now| Timekeeper {
-            peers: (0..clocks.len()).filter(|peer| *peer != of).map(Id::from).collect(),
-            monotonic: now,
-            wall: now + clocks[of],
-            ..self.actor
-        };
+        let chain = |of: usize| (of % self.chains) as u32;
+        let others =
+            (0..clocks.len()).filter(|peer| *peer != own).map(|it| (Id::from(it), chain(it)));
+        let mut asker = self.actor.clone();
+        asker.choose_peers(chain(own), &Vec::from_iter(others));
+        let actor =
+            |of: usize, now| Timekeeper { monotonic: now, wall: now + clocks[of], ..asker.clone() };
         let (mut answers, is_right) = (Vec::new(), |of: usize| clocks[of].abs() <= ERROR);
         let mut good = usize::from(is_right(own));
         for (peer, trip) in (0..clocks.len()).filter(|peer| *peer != own).zip(trips) {
@@ -122,7 +136,9 @@ impl Clocks {
                     actor(peer, there).on_msg(peer.into(), state, own.into(), question, &mut out);
                     let [Command::Send(_, answer)] = out[..] else { panic!("{out:?}") };
                     answers.push((there + back, peer, answer));
-                    good += usize::from(is_right(peer) && there + back <= PROMPT);
+                    good += usize::from(
+                        is_right(peer) && chain(peer) == chain(own) && there + back <= PROMPT,
+                    );
                 }
             }
         }
@@ -143,7 +159,7 @@ impl Clocks {
         let bad = offsets.into_iter().find(|it| it.abs() > MARGIN / 2 && !node.is_misled);
         node.state.agreed = bad.or(node.state.agreed);
         node.must_have_time |= node.state.fallback.is_some();
-        if good > clocks.len() / 2 {
+        if good > clocks.len() / self.chains / 2 {
             (node.must_have_time, node.has_drifted, node.is_misled) = (true, false, false);
         }
     }
@@ -266,51 +282,93 @@ fn alone() -> Clocks {
     model
 }
 
-#[test]
-fn the_margin_holds() {
-    let models =
-        [delays(2), delays(3), restarts(), corrected(), scattered(), five(), ring(), alone()];
-    let states = models.map(|model| {
-        let checker = model.checker().finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
-        checker.assert_properties();
-        println!("{} steps, to a depth of {}", checker.state_count(), checker.max_depth());
-        checker.unique_state_count()
-    });
-    assert_eq!(states, [80, 137, 484, 450, 6, 2, 17, 372]);
+/// Returns a model of two chains on three machines, each of which runs one node of either chain.
+fn machines() -> Clocks {
+    let mut model = Clocks { chains: 2, ..Clocks::new(6, &[0, YEAR], 2) };
+    model.clocks.retain(|clocks| clocks.chunks(2).all(|machine| machine[0] == machine[1]));
+    model
 }
 
-#[test]
-fn each_rule_is_needed() {
-    for (rule, model, property) in [
-        (Rule::TwoClocks, restarts(), NOT_EARLY),
-        (Rule::Majority, five(), ACCURATE),
-        (Rule::RoundTrip, delays(3), ACCURATE),
-        (Rule::Fresh, delays(2), ACCURATE),
-        (Rule::NarrowStart, restarts(), NOT_EARLY),
-        (Rule::Holdover, restarts(), HAS_TIME),
-        (Rule::Holdover, alone(), HAS_TIME),
-        (Rule::StepBack, corrected(), ACCURATE),
-        (Rule::Spread, scattered(), ACCURATE),
-        (Rule::Alone, delays(2), ACCURATE),
-    ] {
-        let mut mutant = model;
-        mutant.actor.without = Some(rule);
-        assert!(violates(&mutant, property), "{rule:?}");
-    }
-}
-
-/// Searches breadth first, and stops at the first violation. Stateright would go on for another
-/// thousand states, each of which has thousands of steps here.
-fn violates(model: &Clocks, property: &'static str) -> bool {
-    let (holds, mut seen) = (model.property(property).condition, std::collections::HashSet::new());
-    let mut queue = std::collections::VecDeque::from(model.init_states());
-    while let Some(world) = queue.pop_front() {
-        for next in model.next_states(&world).into_iter().filter(|it| model.within_boundary(it)) {
-            if !holds(model, &next) {
-                return true;
-            }
-            queue.extend(seen.insert(next.clone()).then_some(next));
-        }
-    }
-    false
+pub(super) fn systems() -> Vec<System> {
+    let system = |name, bounds, states, model: fn() -> Clocks, mutants: &[_]| {
+        let build = move |without| {
+            let mut model = model();
+            model.actor.without = without;
+            model
+        };
+        System::new(name, bounds, states, build, mutants)
+    };
+    vec![
+        system(
+            "clocks-two",
+            "2 nodes; 1 wrong clock; drift; lost, late and stale answers",
+            80,
+            || delays(2),
+            &[
+                ("an old clock reading counts", Rule::Fresh, ACCURATE),
+                ("any node trusts its own clock", Rule::Alone, ACCURATE),
+            ],
+        ),
+        system(
+            "clocks-three",
+            "3 nodes; 1 wrong clock; drift; lost, late and stale answers",
+            137,
+            || delays(3),
+            &[("a clock reading takes no time", Rule::RoundTrip, ACCURATE)],
+        ),
+        system(
+            "clocks-restarts",
+            "3 nodes, 2 of them followed; 1 wrong clock; nodes down; any restarts",
+            484,
+            restarts,
+            &[
+                ("one clock is a quorum", Rule::TwoClocks, NOT_EARLY),
+                ("a first time from distant clocks", Rule::NarrowStart, NOT_EARLY),
+                ("the time ends when clocks differ", Rule::Holdover, HAS_TIME),
+            ],
+        ),
+        system(
+            "clocks-corrected",
+            "3 nodes, 2 of them followed; any clocks a year ahead, and corrected",
+            450,
+            corrected,
+            &[("the time never goes back", Rule::StepBack, ACCURATE)],
+        ),
+        system(
+            "clocks-scattered",
+            "3 nodes; 2 clocks wrong by different amounts",
+            6,
+            scattered,
+            &[("scattered clocks are a quorum", Rule::Spread, ACCURATE)],
+        ),
+        system(
+            "clocks-five",
+            "5 nodes that all answer; 2 clocks wrong alike",
+            2,
+            five,
+            &[("the first clocks to answer decide", Rule::Majority, ACCURATE)],
+        ),
+        system(
+            "clocks-ring",
+            "5 nodes with a quorum of 3; 1 wrong clock; nodes down",
+            17,
+            ring,
+            &[],
+        ),
+        system(
+            "clocks-alone",
+            "1 node serves alone, and then a peer with any clock comes",
+            449,
+            alone,
+            &[("the time ends when a peer comes", Rule::Holdover, HAS_TIME)],
+        ),
+        system(
+            "clocks-machines",
+            "2 chains on 3 machines; 1 machine's clock wrong; nodes down",
+            5,
+            machines,
+            &[("nodes of any chain vote on the time", Rule::OneChain, ACCURATE)],
+        ),
+        adoption::system(),
+    ]
 }
