@@ -6,6 +6,7 @@ use crate::error::{Error, Result, Wait};
 use crate::glob::Pattern;
 use crate::inputs::Inputs;
 use crate::interrupts::Watched;
+use crate::layout::Object;
 use crate::level::Level;
 use crate::limits::Limits;
 use crate::message::{Message, MessageKind};
@@ -13,6 +14,16 @@ use crate::reply::Reply;
 use crate::rows::Rows;
 use crate::run::Header;
 use crate::stopwatch::Stopwatch;
+
+/// On whose behalf keys are written.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Writer {
+    /// A sweep, a flush, or a read that finds a due key.
+    Node,
+    Client,
+    /// An import, with the object that lists the keys of clients, if there are any.
+    Import(Option<Object>),
+}
 
 pub(crate) struct Context<'a> {
     pub buffer: Buffer<'a>,
@@ -42,8 +53,11 @@ pub(crate) struct Context<'a> {
     pub expired: Vec<(u8, Vec<u8>)>,
     /// The flags of keyspace notifications, once they have been read.
     pub notifications: Option<u16>,
-    /// Whether the row of an import has been looked for, and is absent.
+    /// Whether the row of an import has been looked for, and does not concern writes.
     pub has_no_import: bool,
+    pub writer: Writer,
+    /// Whether an imported command has used a client's key.
+    pub has_conflict: bool,
     /// Runs from the entry's first script on.
     pub stopwatch: Option<Stopwatch>,
     /// Lets `SCRIPT KILL` reach a slow transaction between its scripts.
@@ -81,6 +95,8 @@ impl<'a> Context<'a> {
             expired: Vec::new(),
             notifications: None,
             has_no_import: false,
+            writer: Writer::Node,
+            has_conflict: false,
             stopwatch: None,
             watched: None,
             lacked_space: None,

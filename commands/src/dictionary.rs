@@ -23,7 +23,7 @@
 //! has in Redis: the integers that a set started with ascend, and the rest is in insertion order.
 
 pub(crate) mod deadlines;
-mod hash;
+pub(crate) mod hash;
 pub(crate) mod listing;
 mod packed;
 pub(crate) mod scan;
@@ -158,7 +158,7 @@ impl Dictionary {
     pub fn open(context: &mut Context, key: &[u8], kind: Kind) -> Result<Option<Dictionary>> {
         let Some(collection) = context.collection(key, kind)? else { return Ok(None) };
         let mut it = Dictionary::decode(collection)?;
-        if context.is_due(it.collection.field_deadline)? {
+        if context.is_due(key, it.collection.field_deadline)? {
             let hides = context.buffer.index.is_none() && context.header.hides_due;
             if !hides {
                 context.require_head()?;
@@ -166,6 +166,7 @@ impl Dictionary {
             it.remove_due(context, &|_| false)?;
             if !hides {
                 context.notes.write(key, false);
+                context.note_expiry(key)?;
                 it.save(context, "hexpired")?;
             }
         }

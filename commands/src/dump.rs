@@ -144,7 +144,7 @@ fn restore(context: &mut Context, words: &[&[u8]]) -> Result {
     let existed = context.delete(key)?;
     let mark = context.buffer.mark();
     rebuild(context, key, payload)?;
-    let is_due = context.is_due(deadline)?;
+    let is_due = context.is_due(key, deadline)?;
     let Some(value) = context.find(key)?.filter(|_| !is_due) else {
         context.buffer.undo(mark);
         if existed {

@@ -281,8 +281,8 @@ fn perform(
             return transaction::exec(context, watched, (steps, &run.words), out, limit);
         }
         Item::Flush { db, after } => {
-            context.note_client_flush()?;
-            return slices::flush(context, *db, *after).map(&mut page);
+            slices::flush(context, *db, *after).map(&mut page)?;
+            return context.note_client_flush();
         }
         Item::List { db, after, count, kind } => {
             context.db = *db;

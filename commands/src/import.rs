@@ -5,17 +5,20 @@
 //! argument of each subcommand is a key that only selects the chain.
 
 use crate::args::{database, integer, is, positive, shown};
-use crate::context::Context;
+use crate::chunks::new_object;
+use crate::codec::Reader;
+use crate::context::{Context, Writer};
 use crate::error::{Error, Result};
 use crate::fact::Fact;
-use crate::import_state::ImportState;
+use crate::import_guard::LIBRARIES;
+use crate::import_state::{Failure, Guard, ImportState, LEASE};
 use crate::invoke::undoing;
+use crate::layout::EXPIRED_ROW;
+use crate::limits::DATABASES;
 use crate::reply::Reply;
+use crate::rows::Table;
 use crate::spec::{Handler, Spec, help};
 use crate::{families, functions, slices};
-
-/// How long an import may pause and still go on, in ms.
-const LEASE: i64 = 60_000;
 
 /// The longest position, in bytes.
 const POSITION_BYTES: usize = 256;
@@ -40,6 +43,11 @@ static IMPORT: &[Spec] = &[
         "key",
         "Returns the position, whether the import can go on, whether there is other data, and \
          the number of failed commands.",
+    ),
+    row("import|inspect", 3, inspect).doc(
+        "",
+        "key",
+        "Returns the stored state, the time, and the numbers of expired and of imported keys.",
     ),
     row("import|begin", 6, begin).doc(
         "",
@@ -67,18 +75,23 @@ static IMPORT: &[Spec] = &[
         "Runs commands and moves to a new position, unless it is there. Returns their errors.",
     ),
     row("import|end", 5, end).doc("", "key from to", "Ends an import, so keys expire as usual."),
+    row("import|abandon", 3, abandon).doc(
+        "",
+        "key",
+        "Forgets an unfinished import. Its keys stay.",
+    ),
     Spec::new("server", "import|help", 2, "loading stale", |_, _| Ok(help("IMPORT", IMPORT)))
         .no_keys()
         .doc("", "", "Lists the subcommands."),
 ];
 
 const ELSEWHERE: Error = Error::fixed("BUSY another import has taken over");
-const LAPSED: Error = Error::fixed("LAPSED the import has paused for more than a minute");
+const LAPSED: Error = Error::fixed("LAPSED the import has ended, or the cluster was flushed");
 const OTHER_DATA: Error = Error::fixed("ERR the cluster has data that is not from the source");
 
 fn state(context: &mut Context, _: &[&[u8]]) -> Result {
     context.require_auxiliary_rows()?;
-    let import = ImportState::load(context)?.unwrap_or_default();
+    let import = context.load_import()?.unwrap_or_default();
     Ok(Reply::Array(vec![
         Reply::bulk(import.position),
         Reply::count(context.now()? <= import.lease_end),
@@ -87,67 +100,130 @@ fn state(context: &mut Context, _: &[&[u8]]) -> Result {
     ]))
 }
 
-/// Moves from one position to the next, and returns the state, unless it is there already.
-fn advance(context: &mut Context, from: &[u8], to: &[u8]) -> Result<Option<ImportState>> {
+/// The last item has each database's keys without and with a deadline, as if no client had written.
+fn inspect(context: &mut Context, _: &[&[u8]]) -> Result {
+    if !context.cluster_level().guards_imports() {
+        return Err(Error::fixed(
+            "TRYAGAIN this needs feature level 3: upgrade and start all nodes",
+        ));
+    }
+    let (import, mut counts) = (context.load_import()?.unwrap_or_default(), Vec::new());
+    for db in 0..DATABASES {
+        let added = import.active_guard().map(|it| context.added_by_clients(&it.object, db));
+        let added = added.transpose()?.unwrap_or_default();
+        let (all, expiring) = (context.size(db)? as i64, context.counts(db)?.1 as i64);
+        counts.extend([all - expiring - added[0], expiring - added[1]].map(Reply::Integer));
+    }
+    let expired = context.buffer.get(Table::Parts, EXPIRED_ROW)?;
+    Ok(Reply::Array(vec![
+        Reply::bulk(import.encode()),
+        Reply::Integer(context.now()?),
+        Reply::count(expired.and_then(|row| Reader(&row.value).u64()).unwrap_or(0)),
+        Reply::Array(counts),
+    ]))
+}
+
+/// Returns the state at the position `words[3]`, or `None` if it is at `words[4]` already.
+fn state_before(context: &mut Context, words: &[&[u8]]) -> Result<Option<ImportState>> {
     context.require_auxiliary_rows()?;
-    // Without a row, whatever the chain has is not from an import.
-    let none = || ImportState { has_other_data: true, ..ImportState::default() };
-    match ImportState::load(context)?.unwrap_or_else(none) {
+    let (from, to) = (words[3], words[4]);
+    match context.load_import()?.unwrap_or_default() {
         _ if !(1..=POSITION_BYTES).contains(&to.len()) || from == to => Err(Error::SYNTAX),
         import if import.position == to => Ok(None),
-        import if import.position == from => {
-            Ok(Some(ImportState { position: to.into(), ..import }))
-        }
+        import if import.position == from => Ok(Some(import)),
         import if import.position.is_empty() => Err(LAPSED),
         _ => Err(ELSEWHERE),
     }
 }
 
+/// Returns the state at the next position and with a new lease, if the import can go on.
+fn advance(context: &Context, import: &ImportState, to: &[u8]) -> Result<ImportState> {
+    let now = context.now()?;
+    match import.failure() {
+        Some(why @ Failure::Expired) => Err(Error::new(format!("LAPSED {}", why.reason()))),
+        Some(why) => Err(Error::new(format!("CONFLICT {}", why.reason()))),
+        None if import.active_guard().is_none() && now > import.lease_end => Err(LAPSED),
+        None => Ok(ImportState { position: to.into(), lease_end: now + LEASE, ..import.clone() }),
+    }
+}
+
 fn begin(context: &mut Context, words: &[&[u8]]) -> Result {
-    let has_other_data = is(words[5], "shared");
-    if !has_other_data && !is(words[5], "exclusive") {
+    let is_shared = is(words[5], "shared");
+    if !is_shared && !is(words[5], "exclusive") {
         return Err(Error::SYNTAX);
     }
-    let Some(old) = advance(context, words[3], words[4])? else { return Ok(Reply::OK) };
-    if !has_other_data && old.has_other_data && context.buffer.keys() > 0 {
+    let Some(old) = state_before(context, words)? else { return Ok(Reply::OK) };
+    let is_in_use = match context.buffer.keys() {
+        // Clients may have deleted them all.
+        0 => old.has_other_data && old.guard.is_some(),
+        _ => old.has_other_data || old.position.is_empty() || old.is_finished(),
+    };
+    if is_in_use && !is_shared {
         return Err(OTHER_DATA);
     }
-    let (lease_end, position) = (context.now()? + LEASE, old.position);
-    let new = ImportState { lease_end, has_other_data, position, ..ImportState::default() };
-    new.save(context).map(|()| Reply::OK)
+    let object = context.cluster_level().guards_imports().then(|| new_object(context));
+    let guard = |object| Guard { object, has_client_keys: false, is_shared, failure: None };
+    let new = ImportState {
+        lease_end: context.now()? + LEASE,
+        has_other_data: is_shared,
+        position: words[4].into(),
+        guard: object.transpose()?.map(guard),
+        ..ImportState::default()
+    };
+    context.save_import(Some(&new)).map(|()| Reply::OK)
 }
 
 fn lock(context: &mut Context, words: &[&[u8]], is_locked: bool) -> Result {
-    if let Some(import) = advance(context, words[3], words[4])? {
-        if context.now()? > import.lease_end {
-            return Err(LAPSED);
-        }
-        ImportState { is_locked, ..import }.save(context)?;
+    if let Some(old) = state_before(context, words)? {
+        context
+            .save_import(Some(&ImportState { is_locked, ..advance(context, &old, words[4])? }))?;
     }
-    Ok(Reply::count(ImportState::load(context)?.is_some_and(|import| import.has_other_data)))
+    Ok(Reply::count(context.load_import()?.is_some_and(|import| import.has_other_data)))
 }
 
 fn clear(context: &mut Context, words: &[&[u8]]) -> Result {
-    if let Some(import) = advance(context, words[3], words[4])? {
-        if import.has_other_data {
+    if let Some(old) = state_before(context, words)? {
+        if old.has_other_data {
             return Err(OTHER_DATA);
         }
+        context.save_import(Some(&advance(context, &old, words[4])?))?;
+        context.writer = Writer::Import(None);
         slices::flush(context, None, None)?;
-        ImportState { lease_end: context.now()? + LEASE, ..import }.save(context)?;
     }
     Ok(Reply::count(context.buffer.keys()))
 }
 
 fn apply(context: &mut Context, words: &[&[u8]]) -> Result {
-    let (mut errors, now, db) = (Vec::new(), context.now()?, context.db);
-    let Some(mut import) = advance(context, words[3], words[4])? else {
-        return Ok(Reply::Array(errors));
-    };
-    if now > import.lease_end {
-        return Err(LAPSED);
+    let Some(old) = state_before(context, words)? else { return Ok(Reply::Array(Vec::new())) };
+    let (mut import, db) = (advance(context, &old, words[4])?, context.db);
+    let (time, commands) = (integer(words[5])?, &words[6..]);
+    // Only progress renews the lease. While a snapshot loads, that may be in another chain.
+    let stands_still = import.offset().is_some_and(|offset| old.has_applied(offset));
+    if stands_still && commands.is_empty() && time <= old.source_time {
+        import.lease_end = old.lease_end;
     }
-    context.may_block = false;
-    let mut rest = &words[6..];
+    (context.may_block, context.has_conflict) = (false, false);
+    // A conflict undoes the whole batch, so that no transaction of the source is applied in part.
+    let applied = undoing(context, |context| {
+        context.save_import(Some(&import))?;
+        let errors = run_all(context, &mut import, commands)?;
+        import.source_time = import.source_time.max(time);
+        context.save_import(Some(&import)).map(|()| errors)
+    });
+    context.db = db;
+    match applied {
+        Err(Error::Reply(text)) if context.has_conflict => {
+            context.fail_import(old, Failure::Conflict).map(|()| Reply::Error(text))
+        }
+        applied => applied,
+    }
+}
+
+/// Runs the commands of a batch, counts those that fail, and replies their errors.
+fn run_all(context: &mut Context, import: &mut ImportState, mut rest: &[&[u8]]) -> Result {
+    let guard = import.guard.filter(|guard| guard.has_client_keys);
+    context.writer = Writer::Import(guard.map(|guard| guard.object));
+    let mut errors = Vec::new();
     while !rest.is_empty() {
         let ([db, count], after) = rest.split_first_chunk().ok_or(Error::SYNTAX)?;
         let command;
@@ -157,19 +233,21 @@ fn apply(context: &mut Context, words: &[&[u8]]) -> Result {
             import.failures += 1;
             continue;
         }
-        match undoing(context, |context| run(context, &import, db, command)) {
+        let start = || Vec::from_iter(command.iter().take(2).map(|word| shown(word))).join(" ");
+        match undoing(context, |context| run(context, import, db, command)) {
+            Ok(_) | Err(Error::Reply(_)) if context.has_conflict => {
+                let why = Failure::Conflict.reason();
+                return Err(Error::new(format!("CONFLICT {why} ({})", start().escape_debug())));
+            }
             Err(Error::Reply(why)) => {
                 import.failures += 1;
-                let start = Vec::from_iter(command.iter().take(2).map(|word| shown(word)));
-                let text = || Reply::text(format!("{}: {why}", start.join(" ")));
+                let text = || Reply::text(format!("{}: {why}", start()));
                 errors.extend((errors.len() < DESCRIBED).then(text));
             }
             result => _ = result?,
         }
     }
-    import.source_time = import.source_time.max(integer(words[5])?);
-    (import.lease_end, context.db) = (now + LEASE, db);
-    import.save(context).map(|()| Reply::Array(errors))
+    Ok(Reply::Array(errors))
 }
 
 fn run(context: &mut Context, import: &ImportState, db: &[u8], words: &[&[u8]]) -> Result {
@@ -177,110 +255,45 @@ fn run(context: &mut Context, import: &ImportState, db: &[u8], words: &[&[u8]]) 
     let spec = families::lookup(words[0]).or_else(function);
     let spec = spec.ok_or(Error::fixed("ERR Chainring lacks this command"))?;
     let spec = spec.resolve(words).map_err(Error::new)?;
-    if import.has_other_data && (spec.needs_admin() || spec.has(Fact::FlushesFunctions)) {
-        return Err(OTHER_DATA);
+    context.db = database(db)?;
+    if spec.has(Fact::FlushesKeys) || spec.has(Fact::FlushesFunctions) {
+        let emptied = match spec.name() {
+            "flushdb" => vec![context.db],
+            "swapdb" => vec![database(words[1])?, database(words[2])?],
+            _ if spec.has(Fact::FlushesFunctions) => vec![LIBRARIES],
+            _ => (0..DATABASES).collect(),
+        };
+        emptied.into_iter().try_for_each(|db| context.note_use_of_all(db))?;
+        if context.has_conflict || import.guard.map_or(import.has_other_data, |it| it.is_shared) {
+            return Err(OTHER_DATA);
+        }
     }
     if let Some((placement, chain)) = context.header.home
         && spec.keys(words).any(|at| placement.place(words[at]) != chain)
     {
         return Err(Error::fixed("CROSSSLOT its keys are in different chains"));
     }
-    context.db = database(db)?;
     (spec.handler)(context, words)
 }
 
 fn end(context: &mut Context, words: &[&[u8]]) -> Result {
-    let Some(import) = advance(context, words[3], words[4])? else { return Ok(Reply::OK) };
-    ImportState { lease_end: 0, ..import }.save(context).map(|()| Reply::OK)
+    let Some(old) = state_before(context, words)? else { return Ok(Reply::OK) };
+    let new = ImportState { position: words[4].into(), lease_end: 0, ..old.clone() };
+    if new.is_finished() {
+        advance(context, &old, words[4])?;
+    }
+    if !old.position.is_empty() && !old.is_finished() {
+        context.save_import(Some(&new))?;
+    }
+    Ok(Reply::OK)
+}
+
+fn abandon(context: &mut Context, _: &[&[u8]]) -> Result {
+    if context.load_import()?.is_some_and(|import| !import.is_finished()) {
+        context.save_import(None)?;
+    }
+    Ok(Reply::OK)
 }
 
 #[cfg(test)]
-mod tests {
-    use crate::testing::Store;
-
-    fn begun() -> Store {
-        let mut store = Store::newest();
-        store.check(&[("IMPORT BEGIN k '' a EXCLUSIVE", "OK")]);
-        store
-    }
-
-    #[test]
-    fn a_batch_is_applied_once_and_its_failures_are_counted() {
-        begun().check(&[
-            (
-                "IMPORT APPLY k a b 0 0 2 INCR n 16 2 INCR n",
-                r#"["INCR n: ERR DB index is out of range"]"#,
-            ),
-            ("IMPORT APPLY k a b 0 0 2 INCR n 16 2 INCR n", "[]"),
-            ("IMPORT APPLY k b c 0 0 2 INCR n 0 3 INCR n", "-ERR syntax error"),
-            ("IMPORT APPLY k b c 0 1 2 INCR n", "[]"),
-            ("IMPORT APPLY k a b 0 0 2 INCR n", "-BUSY another import has taken over"),
-            ("IMPORT BEGIN k '' a EXCLUSIVE", "-BUSY another import has taken over"),
-            ("IMPORT STATE k", r#"["c", 1, 0, 1]"#),
-            ("GET n", r#""1""#),
-        ]);
-    }
-
-    #[test]
-    fn keys_and_fields_expire_by_the_time_of_the_log_until_the_import_is_abandoned() {
-        let mut store = begun();
-        store.check(&[
-            ("IMPORT APPLY k a b 0 0 5 SET s v PXAT 50 0 3 SADD t v 0 3 PEXPIREAT t 70", "[]"),
-            ("IMPORT APPLY k b c 0 0 4 HSET h f v 0 6 HPEXPIREAT h 70 FIELDS 1 f", "[]"),
-        ]);
-        store.element_rows();
-        store.check(&[
-            ("IMPORT APPLY k c d 60 0 2 PERSIST s 0 5 SET u v PXAT 59", "[]"),
-            ("EXISTS s t h", "3"),
-            ("PTTL t", "0"),
-            ("HPTTL h FIELDS 1 f", "[0]"),
-            ("EXISTS u", "0"),
-        ]);
-        store.advance(super::LEASE + 1);
-        store.check(&[
-            ("HGET h f", "nil"),
-            ("EXISTS s t", "1"),
-            ("IMPORT APPLY k d e 60", "-LAPSED the import has paused for more than a minute"),
-        ]);
-    }
-
-    #[test]
-    fn no_first_write_comes_between_a_lock_and_its_end() {
-        let refusal = "-TRYAGAIN an import is emptying the cluster; nothing was changed";
-        for is_abandoned in [false, true] {
-            let mut store = begun();
-            store.check(&[
-                ("IMPORT LOCK k a b", "0"),
-                ("INCR own", refusal),
-                ("IMPORT APPLY k b c 0 0 1 FLUSHALL", "[]"),
-                ("INCR own", refusal),
-            ]);
-            match is_abandoned {
-                true => store.advance(super::LEASE + 1),
-                false => store.check(&[("IMPORT UNLOCK k c d", "0")]),
-            }
-            store.check(&[("INCR own", "1")]);
-        }
-        let lock = ("IMPORT LOCK k a b", "1");
-        begun().check(&[("INCR own", "1"), lock, lock, ("INCR own", "2")]);
-    }
-
-    #[test]
-    fn the_writes_of_clients_are_never_flushed() {
-        let refusal = "ERR the cluster has data that is not from the source";
-        begun().check(&[
-            ("IMPORT APPLY k a b 0 0 1 FLUSHALL 0 3 SET s v", "[]"),
-            ("SORT l", "[]"),
-            ("GEORADIUS g 1 1 1 km", "[]"),
-            ("IMPORT BEGIN k b a EXCLUSIVE", "OK"),
-            ("IMPORT CLEAR k a c", "0"),
-            ("SET own 1", "OK"),
-            ("IMPORT APPLY k c d 0 0 1 FLUSHALL", &format!(r#"["FLUSHALL: {refusal}"]"#)),
-            ("IMPORT BEGIN k d e EXCLUSIVE", &format!("-{refusal}")),
-            ("IMPORT CLEAR k d e", &format!("-{refusal}")),
-            ("IMPORT END k d e", "OK"),
-            ("INCR own", "2"),
-            ("IMPORT BEGIN k '' e EXCLUSIVE", &format!("-{refusal}")),
-        ]);
-    }
-}
+mod tests;

@@ -1,6 +1,6 @@
 //! Runs the handler of a command, and undoes its writes if it fails.
 
-use crate::context::Context;
+use crate::context::{Context, Writer};
 use crate::error::{Error, Result};
 use crate::fact::Fact;
 use crate::reply::Reply;
@@ -31,21 +31,39 @@ pub(crate) fn invoke(
         if !spec.takes_payload() {
             words.iter().try_for_each(|word| context.check_value(word.len()))?;
         }
-        let reply = (spec.handler)(context, words)?;
         if spec.is_write() && context.buffer.index.is_some() {
-            let only_reads = spec.has(Fact::OptionalDestination) && spec.keys(words).count() == 1;
-            if spec.has(Fact::FlushesKeys) {
-                context.note_client_flush()?;
-            } else if !only_reads && !spec.has(Fact::Imports) {
-                context.note_client_write()?;
-            }
+            return write(context, spec, words);
         }
-        Ok(reply)
+        (spec.handler)(context, words)
     });
     match result {
         Err(Error::Reply(text)) => Ok(Reply::Error(text)),
         other => other,
     }
+}
+
+/// Runs a command with the flag `write`, and tells an import of it.
+fn write(context: &mut Context, spec: &Spec, words: &[&[u8]]) -> Result {
+    let has_one_key = || spec.keys(words).count() == 1;
+    if spec.has(Fact::Imports) || spec.has(Fact::OptionalDestination) && has_one_key() {
+        return (spec.handler)(context, words);
+    }
+    if spec.has(Fact::FlushesKeys) {
+        let reply = (spec.handler)(context, words)?;
+        return context.note_client_flush().map(|()| reply);
+    }
+    context.writer = Writer::Client;
+    let reply = (spec.handler)(context, words)?;
+    context.note_client_write()?;
+    // A client relies on its `DEL` or `SADD` even if that has found nothing to change.
+    if !context.has_no_import
+        && !matches!(reply, Reply::Nil)
+        && !spec.needs_read(words)
+        && (spec.has(Fact::DeletesEach) || has_one_key())
+    {
+        spec.keys(words).try_for_each(|at| context.note_write(context.db, words[at], [None; 2]))?;
+    }
+    Ok(reply)
 }
 
 /// Runs `action`. If that fails or panics, its writes are dropped, but the keys that it found
@@ -55,12 +73,13 @@ pub(crate) fn undoing<T>(
     action: impl FnOnce(&mut Context) -> Result<T>,
 ) -> Result<T> {
     let (mark, expired, db) = (context.buffer.mark(), context.expired.len(), context.db);
-    let resp3 = context.resp3;
+    let (resp3, writer) = (context.resp3, context.writer);
     let result = match catch_unwind(AssertUnwindSafe(|| action(context))) {
         Err(panic) if context.buffer.in_store => resume_unwind(panic),
         Err(_) => Err(Error::fixed("ERR internal error; the command changed nothing")),
         Ok(result) => result,
     };
+    context.writer = writer;
     assert!(!context.buffer.in_store, "the store has failed");
     if let Err(Error::Reply(_) | Error::NoTime) = result {
         context.buffer.undo(mark);

@@ -23,7 +23,7 @@ impl Context<'_> {
     /// What a key holds. A due key is deleted, and is absent.
     pub fn find(&mut self, key: &[u8]) -> Result<Option<Value>> {
         let Some(Stored { value, .. }) = self.stored(key)? else { return Ok(None) };
-        if !self.is_due(value.deadline)? {
+        if !self.is_due(key, value.deadline)? {
             return Ok(Some(value));
         }
         if self.buffer.index.is_some() || !self.header.hides_due {
@@ -48,12 +48,13 @@ impl Context<'_> {
     /// The collection at `key`, or `WRONGTYPE` for a key of another type.
     pub fn collection(&mut self, key: &[u8], kind: Kind) -> Result<Option<Collection>> {
         if self.has_quick_path(key) {
+            self.note_use(self.db, key)?;
             let Some(row) = self.buffer.get(Table::Keys, &main_key(self.db, key))? else {
                 let is_plain = self.db == 0 && self.buffer.get(Table::Strings, key)?.is_some();
                 return if is_plain { Err(Error::WRONG_TYPE) } else { Ok(None) };
             };
             let row = MainRow::decode(&row.value)?;
-            if row.kind == kind && !self.is_due(row.deadline)? {
+            if row.kind == kind && !self.is_due(key, row.deadline)? {
                 return Collection::of_row(key, &row).map(Some);
             }
         }
@@ -78,6 +79,7 @@ impl Context<'_> {
                 && let Some(new) = collection.updated_row(&old.value)?
             {
                 self.notes.write(key, true);
+                self.note_write(self.db, key, [None; 2])?;
                 return self.buffer.write(Table::Keys, &row_key, Some(new));
             }
             self.store(key, &collection.value())
@@ -152,6 +154,7 @@ impl Context<'_> {
     pub fn expire(&mut self, key: &[u8], old: &Value) -> Result<()> {
         self.remove(key, old)?;
         self.notes.write(key, false);
+        self.note_expiry(key)?;
         self.expired.push((self.db, key.to_vec()));
         let row = self.buffer.get(Table::Parts, EXPIRED_ROW)?;
         let count = row.and_then(|row| Reader(&row.value).u64()).unwrap_or(0).wrapping_add(1);
@@ -159,8 +162,11 @@ impl Context<'_> {
         self.notify(Class::Expired, "expired", key)
     }
 
-    pub fn is_due(&mut self, deadline: Option<i64>) -> Result<bool> {
-        Ok(deadline.is_some() && self.clock() > deadline && self.expiry_clock()? > deadline)
+    /// Says whether a deadline of a key or of one of its fields has passed.
+    pub fn is_due(&mut self, key: &[u8], deadline: Option<i64>) -> Result<bool> {
+        Ok(deadline.is_some()
+            && self.clock() > deadline
+            && (self.expiry_clock()? > deadline || self.is_client_key(key)?))
     }
 
     pub fn stored(&mut self, key: &[u8]) -> Result<Option<Stored>> {
@@ -170,6 +176,7 @@ impl Context<'_> {
         if self.register.is_some() {
             return self.stored_in_register(key);
         }
+        self.note_use(self.db, key)?;
         if self.may_be_plain(key)
             && let Some(row) = self.buffer.get(Table::Strings, key)?
         {
@@ -199,6 +206,7 @@ impl Context<'_> {
             return self.write_register(key, new);
         }
         self.notes.write(key, true);
+        self.note_write(self.db, key, [old, new])?;
         let may_be_plain = self.may_be_plain(key);
         let is_plain = |it: &&Value| may_be_plain && it.object().is_none() && it.deadline.is_none();
         if new.is_none() {

@@ -69,6 +69,9 @@ pub(crate) const HASH_BITS: u32 = 53;
 /// The bytes of such a hash at the start of a record.
 pub(crate) const HASH_BYTES: usize = 7;
 
+/// The latest deadline that Redis takes for a field. Valkey takes later ones.
+pub const LATEST_FIELD_DEADLINE: i64 = (1 << 46) - 1;
+
 pub(crate) const COUNTS: u8 = b'c';
 pub(crate) const DEADLINE: u8 = b'd';
 pub(crate) const ELEMENT: u8 = b'e';

@@ -83,4 +83,6 @@ features! {
     relays_messages: TWO,
     /// Whether nodes tell each other of their subscribers. Otherwise they ask through the log.
     shares_subscribers: TWO,
+    /// Whether an import records the keys that clients write, and why it has failed.
+    guards_imports: THREE,
 }

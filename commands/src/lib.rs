@@ -43,7 +43,9 @@ pub mod glob;
 #[cfg(test)]
 #[path = "../../tests/golden/lines.rs"]
 mod golden;
-mod import_state;
+mod import_guard;
+#[doc(hidden)]
+pub mod import_state;
 #[doc(hidden)]
 pub mod inputs;
 mod interrupts;
@@ -122,13 +124,15 @@ pub use table::{all, lookup};
 #[doc(hidden)]
 pub use {
     compat::{Clock, execute_at, read_at},
+    dictionary::hash::of_name as field_hash,
     entry::{execute_with, read_with},
     error::NO_TIME,
     fact::Fact,
     interrupts::{Interrupts, KillSwitch},
-    layout::long_string_len,
+    layout::{LATEST_FIELD_DEADLINE, long_string_len},
     level::Level,
     receivers::{CountReceivers, Receivers},
     recreate::{long_strings, read_string},
     slices::by_name::list_start,
+    sorted_sets::member::member_hash,
 };

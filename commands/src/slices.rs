@@ -81,7 +81,7 @@ impl Found {
     /// Says whether a listing shows this key of the selected database. A due key is deleted first:
     /// if it were only left out, a renewal that is under way would bring it back.
     pub fn is_live(&self, context: &mut Context) -> Result<bool> {
-        Ok(!context.is_due(self.value.deadline)? || context.find(&self.key)?.is_some())
+        Ok(!context.is_due(&self.key, self.value.deadline)? || context.find(&self.key)?.is_some())
     }
 
     fn position(&self) -> Vec<u8> {
@@ -220,9 +220,9 @@ fn delete_due(context: &mut Context, tag: u8) -> Result<bool> {
         let row = MainRow::decode(&row.value)?;
         let (key, value) = (row.key(row_key), &row.value());
         context.db = row_key[0];
-        if context.is_due(value.deadline)? {
+        if context.is_due(key, value.deadline)? {
             context.expire(key, value)?;
-        } else if context.is_due(value.field_deadline)? {
+        } else if context.is_due(key, value.field_deadline)? {
             expire_fields(context, (key, value), &|context| slice.is_full(context))?;
             if slice.is_full(context) {
                 return Ok(true);

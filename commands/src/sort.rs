@@ -1,7 +1,7 @@
 //! `SORT` and `SORT_RO`.
 
 use crate::args::{integer, is, parse_float};
-use crate::context::Context;
+use crate::context::{Context, Writer};
 use crate::error::{Error, Result};
 use crate::fact::Fact;
 use crate::key_use::{Place, READS, REPLACES};
@@ -146,6 +146,12 @@ fn ordered(context: &mut Context, key: &[u8], options: &mut Options) -> Result<V
         let order = a.0.total_cmp(&b.0).then_with(|| a.1.cmp(&b.1));
         if options.is_descending { order.reverse() } else { order }
     });
+    if matches!(context.writer, Writer::Import(_))
+        && options.is_alphabetic
+        && weighted.windows(2).any(|pair| pair[0].1 == pair[1].1 && pair[0].2 != pair[1].2)
+    {
+        return Err(Error::fixed("ERR the source's order of equal ALPHA weights is unknown"));
+    }
     let kept = weighted.into_iter().skip(options.offset).take(options.count.unwrap_or(usize::MAX));
     Ok(kept.map(|(.., element)| element).collect())
 }

@@ -13,7 +13,7 @@
 mod algebra;
 mod bounds;
 mod compat;
-mod member;
+pub(crate) mod member;
 mod members;
 mod packed;
 mod pops;

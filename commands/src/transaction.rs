@@ -19,7 +19,7 @@ pub(crate) fn version(context: &mut Context, key: &[u8]) -> Result<Version> {
         return Ok(Version(context.stored(key)?.map_or(0, |stored| stored.index << 1 | 1)));
     }
     if let Some(stored) = context.stored(key)? {
-        if !context.is_due(stored.value.deadline)? {
+        if !context.is_due(key, stored.value.deadline)? {
             return Ok(Version(stored.index << 1 | 1));
         }
         context.expire(key, &stored.value)?;

@@ -95,7 +95,7 @@ impl Dictionary {
     ) -> Result<()> {
         while let Some(deadlines) = &self.deadlines
             && let Some((deadline, sequence, hash)) = deadlines.first(context)?
-            && context.is_due(Some(deadline))?
+            && context.is_due(&self.collection.key, Some(deadline))?
         {
             let mut walk = self.walk(context, hash, 1)?;
             let entry = loop {
@@ -122,5 +122,6 @@ pub(crate) fn expire_fields(
     context.require_head()?;
     let mut hash = Dictionary::decode(Collection::decode(key, value)?)?;
     hash.remove_due(context, is_enough)?;
+    context.note_expiry(key)?;
     hash.save(context, "hexpired")
 }

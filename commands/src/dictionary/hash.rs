@@ -18,7 +18,8 @@ pub(super) fn of_digest(digest: &[u8]) -> u64 {
     Reader(digest).u64().unwrap_or(0) >> (64 - HASH_BITS)
 }
 
-pub(super) fn of_name(name: &[u8]) -> u64 {
+/// Returns the hash by which the fields of a hash and the members of a set are stored.
+pub fn of_name(name: &[u8]) -> u64 {
     let mut padded = Padded::default();
     let Some(place) = padded[1..].get_mut(..name.len()) else { return of_digest(&digest(name)) };
     place.copy_from_slice(name);

@@ -9,6 +9,7 @@ use crate::buffer::Cursor;
 use crate::codec::{Reader, put_bytes};
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::import_guard::LIBRARIES;
 use crate::layout::{FUNCTION, LIBRARY};
 use crate::rows::{Bytes, Table};
 use crate::scripts::{is_name, script_sha};
@@ -58,6 +59,7 @@ impl Library {
     }
 
     pub fn find(context: &mut Context, name: &[u8]) -> Result<Option<Library>> {
+        context.note_use(LIBRARIES, name)?;
         get(context, LIBRARY, name)?.map(|row| Library::decode(name, row)).transpose()
     }
 
@@ -66,6 +68,7 @@ impl Library {
     }
 
     pub fn save(&self, context: &mut Context) -> Result<()> {
+        context.note_write(LIBRARIES, &self.name, [None; 2])?;
         write(context, LIBRARY, &self.name, Some(self.row.clone()))
     }
 
@@ -74,6 +77,7 @@ impl Library {
         for function in Function::all(context)?.iter().filter(|it| it.library == self.name) {
             write(context, FUNCTION, &function.name.to_ascii_lowercase(), None)?;
         }
+        context.note_write(LIBRARIES, &self.name, [None; 2])?;
         write(context, LIBRARY, &self.name, None)
     }
 }

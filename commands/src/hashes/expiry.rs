@@ -2,17 +2,14 @@
 
 use super::{open, value};
 use crate::args::{integer, is, parse_integer, shown};
-use crate::context::Context;
+use crate::context::{Context, Writer};
 use crate::dictionary::{Dictionary, Entry, Id};
 use crate::error::{Error, Result};
 use crate::expiry::{Unit, has_passed, invalid_time};
 use crate::key_use::{CHANGES, TAKES};
-use crate::layout::Kind;
+use crate::layout::{Kind, LATEST_FIELD_DEADLINE};
 use crate::reply::Reply;
 use crate::spec::{Handler, Spec};
-
-/// The latest deadline that Redis takes for a field.
-const LATEST: i64 = (1 << 46) - 1;
 
 const NO_FIELD: Reply = Reply::Integer(-2);
 const NO_DEADLINE: Reply = Reply::Integer(-1);
@@ -120,7 +117,8 @@ fn deadline(context: &Context, unit: Unit, word: &[u8], command: &[u8]) -> Resul
         return Err(Error::fixed("ERR invalid expire time, must be >= 0"));
     }
     let at = unit.deadline(context, word, 0, command)?;
-    if at <= LATEST { Ok(at) } else { Err(invalid_time(command)) }
+    let is_taken = at <= LATEST_FIELD_DEADLINE || matches!(context.writer, Writer::Import(_));
+    if is_taken { Ok(at.min(LATEST_FIELD_DEADLINE)) } else { Err(invalid_time(command)) }
 }
 
 type Words<'a> = &'a [&'a [u8]];

@@ -6,6 +6,7 @@ use super::packed::Encoding::{self, Intset, Listpack, Ziplist, Zipmap};
 use super::packed::Packed;
 use super::stream;
 use crate::args::parse_float;
+use crate::layout::LATEST_FIELD_DEADLINE;
 use crate::reply::format_double;
 use std::io;
 
@@ -166,6 +167,7 @@ fn add_field(out: &mut Commands, field: &[u8], value: &[u8], deadline: i64) -> i
     if deadline < 1 {
         return Ok(());
     }
+    let deadline = deadline.min(LATEST_FIELD_DEADLINE);
     out.send(&[b"HPEXPIREAT", out.key, deadline.to_string().as_bytes(), b"FIELDS", b"1", field])
 }
 

@@ -41,12 +41,21 @@ pub(super) struct Member<'a> {
     pub hash: u64,
 }
 
+/// Returns the hash by which a sorted set indexes a member.
+pub fn member_hash(bytes: &[u8]) -> u64 {
+    if bytes.len() >= CHUNK { hash_of(&digest(bytes)) } else { hash_of(bytes) }
+}
+
+fn hash_of(name: &[u8]) -> u64 {
+    xxhash_rust::xxh3::xxh3_64(name) >> (64 - HASH_BITS)
+}
+
 impl<'a> Member<'a> {
     pub fn new(context: &mut Context, bytes: &'a [u8]) -> Result<Self> {
         context.spend(bytes.len() / 128)?;
         let digest = (bytes.len() >= CHUNK).then(|| digest(bytes));
         let name = digest.as_ref().map_or(bytes, |digest| digest);
-        Ok(Member { bytes, digest, hash: xxhash_rust::xxh3::xxh3_64(name) >> (64 - HASH_BITS) })
+        Ok(Member { bytes, digest, hash: hash_of(name) })
     }
 }
 

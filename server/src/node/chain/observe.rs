@@ -1,6 +1,7 @@
 //! Observes a chain's actors, and keeps their status.
 
 mod expired;
+mod import;
 mod monitor;
 #[cfg(feature = "otlp")]
 mod spans;
@@ -12,6 +13,7 @@ use crate::node::observe::suspicions::SuspicionLog;
 use crate::node::observe::{ActorStatus, Observe};
 use crate::node::protocol::{Protocol, Role};
 use crate::status::Learning;
+use chainring_commands::import_state::ImportState;
 use chainring_model::chain::{ChainState, Msg, Place as Progress, Report, Transfer, View};
 use chainring_runtime::driver::{Event, Step};
 pub(super) use monitor::ReplicaMonitor;
@@ -35,6 +37,8 @@ pub(crate) struct Status {
     pub keys: u64,
     /// The number of keys that have expired in the chain since the replica started.
     pub expired: u64,
+    /// The chain's import, as of the commit index.
+    pub import: Option<ImportState>,
     /// The first index of the committed entries that the replica retains.
     pub retained: u64,
     /// The size of the retained log.
@@ -211,6 +215,9 @@ impl Observe for ChainProtocol {
                 let expired = notes.expired.observe(replica, learning.is_none() && !has_diverged);
                 actor.update(|status| {
                     status.expired += expired;
+                    if status.committed != replica.committed || notes.learning != learning {
+                        status.import = import::read(replica);
+                    }
                     status.committed = replica.committed;
                     status.received = replica.last();
                     status.keys = replica.keys;

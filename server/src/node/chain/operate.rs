@@ -4,6 +4,7 @@ mod audit;
 mod backend;
 mod digests;
 mod handover;
+mod import;
 mod leave;
 mod reform;
 mod snapshot;
@@ -53,6 +54,7 @@ impl Operate for ChainProtocol {
 
     fn health(node: &Context<Self>, health: &mut NodeHealth) {
         audit::health(node, health);
+        import::health(node, health);
         leave::health(node, health);
     }
 

@@ -36,6 +36,7 @@ pub(super) fn lines(node: &Context<ChainProtocol>) -> Lines {
             line("returns_begun_anew", status.began_anew.to_string()),
             line("last_return_missed", status.missed.to_string()),
         ]);
+        lines.extend(super::import::lines(status.import.as_ref(), node.now()));
     }
     if let Some(actor) = node.coordinator() {
         let status = actor.status();

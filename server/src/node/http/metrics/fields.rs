@@ -72,6 +72,12 @@ pub(super) const FIELDS: &[Field] = &[
     field("keys", Number, "chainring_keys").help("Keys in this replica."),
     field("expired_keys", Number, "chainring_expired_keys_total")
         .help("Keys that expired in the node's chain."),
+    field("import_unfinished", Yes, "chainring_import_unfinished")
+        .help("Whether an import runs, is interrupted or has failed."),
+    field("import_running", Yes, "chainring_import_running")
+        .help("Whether an import has made progress in the last minute."),
+    field("import_expiry_delay_seconds", Number, "chainring_import_expiry_delay_seconds")
+        .help("How much later imported keys expire. Absent while a snapshot loads."),
     field("cluster_time_ms", Any, "chainring_clocks_agree")
         .help("Whether enough clocks agree for keys to expire."),
     field("retained_bytes", Number, "chainring_retained_log_bytes")
