@@ -109,7 +109,7 @@ fn protocols_reach_no_network_disk_or_clock_of_ours() {
 fn proofs_and_protocols_stand_below_the_process() {
     assert_eq!(
         ours(&tree("chainring-proofs", "normal", None)),
-        of(&["chainring-model", "chainring-spec", "chainring-store"])
+        of(&["chainring-commands", "chainring-model", "chainring-spec", "chainring-store"])
     );
     assert_eq!(ours(&tree("chainring-client", "normal", None)), of(&[]));
 }

@@ -1,10 +1,11 @@
 //! Models of the state machines that a node runs beside its replication protocol.
 //!
-//! Each runs code of `chainring-model` as a node does, and abstracts the rest of the cluster to what
+//! Each runs the same code as a node does, and abstracts the rest of the cluster to what
 //! the protocols' own models verify. They are plain stateright models and not systems of actors, so
 //! they are not in the catalogue.
 
 mod connection;
+mod import;
 
 use crate::checker::erased::{Searchable, search};
 use crate::checker::run::Report;
@@ -12,6 +13,7 @@ use crate::checker::run::Report;
 /// Returns all models. The first word of a model's name is its family.
 pub fn all() -> Vec<System> {
     let mut all = connection::systems();
+    all.extend(import::systems());
     all.sort_by_key(System::family);
     all
 }
