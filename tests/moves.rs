@@ -2,6 +2,7 @@
 //! makes them, and is what they are compared with.
 
 mod follow;
+mod large;
 
 use crate::harness::{
     Cluster, Protocol, answer, chainring, eventually, has_tool, output, run, start,

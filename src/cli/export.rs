@@ -10,7 +10,7 @@ mod stored;
 use crate::cli::common::plural::count;
 use crate::cli::common::source::{Source, SourceTls};
 use crate::cli::common::{Where, identity, output, pages, way};
-use chainring::config::Protocol;
+use chainring::config::{Cluster, Protocol};
 use chainring::files::Access;
 use chainring_tools::scan::{Export, Oversized, now, walk};
 use clap::Args;
@@ -65,14 +65,7 @@ pub fn run(args: &ExportArgs) -> Result<ExitCode, String> {
             identity::refuse_flags("--from takes --from-ca, --from-cert and --from-key")?;
             other_store(&mut export, &Source::parse(address, &args.source_tls)?, args.db)?;
         }
-        None => {
-            let cluster = args.cluster.read()?;
-            let mut connection = way::connect_to_any(&cluster, PATIENCE)?;
-            let explain = |error: &RedisError| explain(cluster.protocol, error);
-            export.oversized = (cluster.protocol == Protocol::Chain).then(Oversized::default);
-            export.cluster(&mut connection).map_err(|failure| failure.explain(explain))?;
-            oversized::copy(&cluster, &mut export)?;
-        }
+        None => own_cluster(&mut export, &args.cluster.read()?)?,
     }
     let left_out = finish(export, &args.file)?;
     left_out.iter().for_each(|what| show!("  {what}\n"));
@@ -85,13 +78,33 @@ pub fn run(args: &ExportArgs) -> Result<ExitCode, String> {
 
 /// Exports another server to a temporary file. Returns it, and a sentence for each thing it lacks.
 pub fn copy(source: &Source) -> Result<(File, Vec<String>), String> {
+    temporary(&|export| other_store(export, source, None))
+}
+
+/// Exports a cluster as [`copy`] does another server.
+pub fn copy_cluster(cluster: &Cluster) -> Result<(File, Vec<String>), String> {
+    temporary(&|export| own_cluster(export, cluster))
+}
+
+type Fill<'a> = &'a dyn Fn(&mut Export<BufWriter<File>>) -> Result<(), String>;
+
+fn temporary(fill: Fill) -> Result<(File, Vec<String>), String> {
     let failed = |error| format!("cannot keep the copy in $TMPDIR: {error}");
     let file = tempfile::tempfile().map_err(failed)?;
     let mut export = Export::new(BufWriter::new(file.try_clone().map_err(failed)?));
-    other_store(&mut export, source, None)?;
+    fill(&mut export)?;
     let left_out = export.take_left_out();
     export.to.finish().map_err(failed)?;
     Ok((file, left_out))
+}
+
+/// Writes the keys of a running cluster.
+fn own_cluster(export: &mut Export<impl Write>, cluster: &Cluster) -> Result<(), String> {
+    let mut connection = way::connect_to_any(cluster, PATIENCE)?;
+    let explain = |error: &RedisError| explain(cluster.protocol, error);
+    export.oversized = (cluster.protocol == Protocol::Chain).then(Oversized::default);
+    export.cluster(&mut connection).map_err(|failure| failure.explain(explain))?;
+    oversized::copy(cluster, export)
 }
 
 /// Explains an error of the cluster. A listing has to delete the expired keys that it finds, so it

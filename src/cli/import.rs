@@ -2,8 +2,10 @@
 
 mod backup;
 mod check;
+mod compare;
 mod fit;
 mod follow;
+mod handover;
 mod lag;
 mod logged;
 mod progress;
@@ -26,7 +28,9 @@ use backup::Backup;
 use chainring::config::{Cluster, Protocol, Tuning};
 use chainring_client::Connection;
 use chainring_commands::Placement;
+use chainring_commands::import_state::plan::Load;
 use chainring_commands::limits::Limits;
+use chainring_tools::{scan::now, sorter};
 use clap::Args;
 use fit::Contents;
 use follow::Follower;
@@ -44,7 +48,7 @@ use writes::{Name, Writes};
 pub struct ImportArgs {
     /// A file written by `chainring export`, or an RDB file, *.aof file or appendonlydir of Redis
     /// or Valkey. It may be gzipped; `-` is standard input.
-    #[arg(required_unless_present = "from")]
+    #[arg(required_unless_present_any = ["from", "abandon"])]
     file: Option<PathBuf>,
     /// Copy a running server instead: HOST:PORT, or a URL such as `rediss://user@host:6379`. The
     /// password is read from REDISCLI_AUTH.
@@ -56,6 +60,13 @@ pub struct ImportArgs {
     /// Write nothing, and report what would not come along.
     #[arg(long)]
     check: bool,
+    /// Write nothing, and compare every key, value and deadline of that server with the cluster's.
+    #[arg(long, requires = "from")]
+    #[arg(conflicts_with_all = ["file", "follow", "check", "replace", "partial"])]
+    compare: bool,
+    /// End an unfinished import for good, and keep the cluster's data as it is.
+    #[arg(long, conflicts_with_all = ["file", "from", "follow", "compare", "check"])]
+    abandon: bool,
     #[command(flatten)]
     source_tls: SourceTls,
     #[command(flatten)]
@@ -88,29 +99,36 @@ pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
         let chains = cluster.chains().count() as u32;
         (cluster.protocol, tuning.value_bytes(&cluster), chains, tuning.hash_tags() == Some(true))
     };
-    source.iter().try_for_each(check::show_notifications)?;
-    if let Some(source) = source.as_ref().filter(|_| args.follow) {
-        check_can_follow(source, protocol)?;
-        if !args.check {
-            let cluster = args.cluster.read()?;
-            let has_data = &|| {
-                let mut connection = way::connect_to_any(&cluster, PATIENCE)?;
-                let has_keys = has_keys(&mut connection, &(0..DATABASES).collect());
-                Ok(has_keys.map_err(|it| explain(&it))? || has_functions(&mut connection)?)
-            };
-            let (target, &ImportArgs { partial, replace, .. }) =
-                (Target::connect(cluster.clone(), hash_tags)?, args);
-            Follower { source, target, longest, partial, replace, has_data }.run()?;
-            return Ok(ExitCode::SUCCESS);
+    if args.abandon {
+        match protocol == Protocol::Chain
+            && Target::connect(args.cluster.read()?, hash_tags)?.abandon()?
+        {
+            true => say!("The import is abandoned. Its keys stay."),
+            false => say!("The cluster has no unfinished import."),
         }
+        return Ok(ExitCode::SUCCESS);
     }
-    let (mut contents, mut lacking) = (Contents::new(protocol), Vec::new());
+    let (asked, mut server) = (now(), source.clone().map(connect).transpose()?);
+    let skew = server.as_ref().and_then(|server| check::clock(server, asked..=now()));
+    if let Some(source) = source.as_ref().filter(|_| args.compare) {
+        return compare::run(source, &args.cluster.read()?).map(|()| ExitCode::SUCCESS);
+    }
+    source.iter().try_for_each(check::show_notifications)?;
+    if let Some(server) = server.as_mut().filter(|_| args.follow) {
+        check_can_follow(server, protocol)?;
+        if !args.check {
+            skew.iter().for_each(|why| show!("warning: {why}.\n"));
+            return follow(args, &server.source, longest, hash_tags).map(|()| ExitCode::SUCCESS);
+        }
+        replica::probe(server)?;
+    }
+    let (mut contents, mut lacking) = (Contents::new(protocol), Vec::from_iter(skew));
     contents.placement = (chains > 1).then_some(Placement { chains, hash_tags });
     let mut backup = match &source {
         None => Backup::check(&args.file.clone().unwrap_or_default(), longest, &mut contents)?,
         Some(source) => {
             if args.check {
-                lacking = check::usage(source, protocol)?;
+                lacking.extend(check::usage(source, protocol)?);
             }
             let (copy, left_out) = export::copy(source)?;
             lacking.extend(left_out);
@@ -128,13 +146,49 @@ pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
         return Err("nothing was imported: pass --partial to accept what is listed above".into());
     }
     contents.accept(args.partial)?;
-    import(args, (args.cluster.read()?, hash_tags), &mut backup, &contents)
+    let code = import(args, (args.cluster.read()?, hash_tags), &mut backup, &contents)?;
+    if let Some(before) = server
+        && Server::connect(before.source.clone()).is_ok_and(|it| it.is_written_since(&before))
+    {
+        let why = "the source was written to during the copy, so the cluster may lack writes";
+        if !args.partial {
+            return Err(format!("{why}: stop its writers and copy again, or use --follow"));
+        }
+        show!("warning: {why}.\n");
+    }
+    Ok(code)
 }
 
-fn check_can_follow(source: &Source, protocol: Protocol) -> Result<(), String> {
-    let mut server = Server::connect(source.clone())?;
+fn connect(source: Source) -> Result<Server, String> {
+    let server = Server::connect(source)?;
+    match server.field("sentinel_masters").filter(|_| !server.is_chainring()) {
+        None => Ok(server),
+        Some(_) => Err(format!(
+            "{} is a Sentinel: pass the address that SENTINEL GET-MASTER-ADDR-BY-NAME returns",
+            server.source.address
+        )),
+    }
+}
+
+fn follow(
+    args: &ImportArgs,
+    source: &Source,
+    longest: usize,
+    hash_tags: bool,
+) -> Result<(), String> {
+    let (cluster, &ImportArgs { partial, replace, .. }) = (args.cluster.read()?, args);
+    let has_data = &|| {
+        let mut connection = way::connect_to_any(&cluster, PATIENCE)?;
+        let has_keys = has_keys(&mut connection, &(0..DATABASES).collect());
+        Ok(has_keys.map_err(|it| explain(&it))? || has_functions(&mut connection)?)
+    };
+    let (target, seen) = (Target::connect(cluster.clone(), hash_tags)?, handover::Seen::default());
+    Follower { source, target, longest, partial, replace, has_data, seen, snapshots: 0 }.run()
+}
+
+fn check_can_follow(server: &mut Server, protocol: Protocol) -> Result<(), String> {
     let why = match redis::cmd("REPLCONF").arg("capa").arg("eof").exec(&mut server.connection) {
-        Err(error) => return Err(replica::forbidden(&source.address, &error.to_string())),
+        Err(error) => return Err(replica::forbidden(&server.source.address, &error.to_string())),
         _ if protocol == Protocol::Ring => "a cluster of chains",
         _ if server.field("cluster_enabled").as_deref() == Some("1") => {
             "a source that is no Redis Cluster"
@@ -198,7 +252,9 @@ fn import(
             .to_string());
     }
     if contents.logged > 0 {
+        let mut target = Target::connect(cluster, hash_tags)?;
         let keeps = meets_functions
+            || target.states().iter().any(|state| state.has_other_data)
             || has_keys(&mut connection, &(0..DATABASES).collect()).map_err(|it| explain(&it))?;
         if keeps && contents.empties {
             return Err(
@@ -208,13 +264,10 @@ fn import(
                     .into(),
             );
         }
-        let mut target = Target::connect(cluster, hash_tags)?;
-        target.begin(keeps)?;
-        if keeps {
-            delete_logged_keys(backup, &mut target)?;
-        }
-        target.load(backup, contents, &|| Ok(()))?;
-        target.end(true, args.partial)?;
+        target.begin("file", if keeps { Load::Beside } else { Load::IntoEmpty })?;
+        let deleted = if keeps { delete_logged_keys(backup, &mut target) } else { Ok(()) };
+        let loaded = deleted.and_then(|()| target.load(backup, contents, &|| Ok(())));
+        loaded.and_then(|()| target.finish(args.partial)).inspect_err(|_| target.interrupt())?;
         say!("{} of {} are in the cluster.", size(contents), backup.name);
         return Ok(ExitCode::SUCCESS);
     }
@@ -257,7 +310,8 @@ fn write(backup: &mut Backup, contents: &Contents, writes: &mut Writes) -> Resul
     let mut only: Option<BTreeSet<Name>> = None;
     for _ in 0..PASSES {
         let mut progress = Progress::new();
-        backup.read(&mut |item| {
+        let size = if only.is_none() { sorter::LARGE } else { sorter::SMALL };
+        backup.read_sorted(size, &mut |item| {
             let Item::Key(command) = item else { return Ok(()) };
             let done = command.number.min(contents.keys);
             progress.show(|| format!("{done} of {} keys written", contents.keys));

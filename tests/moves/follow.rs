@@ -1,7 +1,7 @@
 //! What `import --follow` must not lose or hide, and libraries that the cluster has already.
 
 use super::ask;
-use crate::harness::{Cluster, Process, chainring, eventually, has_tool, start};
+use crate::harness::{Cluster, Process, chainring, eventually, has_tool, run, start};
 use crate::limits::await_limits;
 use crate::monitoring::field;
 use crate::outputs::Redis;
@@ -27,7 +27,8 @@ struct Import(Process, PathBuf);
 
 impl Import {
     fn start(source: &Redis, cluster: &Cluster, options: &str) -> Self {
-        let (mut command, log) = (chainring(), cluster.dir.path().join("log-import"));
+        let (mut command, log) =
+            (chainring(), cluster.dir.path().join(format!("log-import-{}", source.address.port())));
         fs::write(&log, "").unwrap();
         command.args(["import", "--from", &source.address.to_string(), "--config"]);
         Import(start(command.arg(cluster.file()).args(options.split_whitespace()), &log), log)
@@ -71,24 +72,123 @@ fn an_empty_server_in_place_of_the_source_deletes_nothing() {
     ask::<()>(connection, "FLUSHALL");
     empty.ask::<()>("SET new 1").unwrap();
     assert!(Import::start(&empty, &cluster, "--follow").says("Caught up").stop().succeeds());
-    // The same log has all that was imported from it.
+    // A finished move is final.
     empty.ask::<()>("RENAME new newer").unwrap();
-    assert!(Import::start(&empty, &cluster, "--follow").says("Caught up").stop().succeeds());
-    assert_eq!(ask::<Vec<String>>(connection, "KEYS *"), ["newer"]);
+    assert!(!Import::start(&empty, &cluster, "--follow").says("the move is over").succeeds());
+    assert_eq!(ask::<Vec<String>>(connection, "KEYS *"), ["new"]);
 }
 
 #[test]
 fn a_flush_empties_all_chains_or_none() {
     let Some((mut redis, cluster)) = set_up("2") else { return };
     let import = Import::start(&redis, &cluster, "--follow").says("Caught up");
-    for left in [0, 7] {
-        for line in ["MSET a 1 b 1 c 1 d 1 e 1 f 1", "FLUSHALL", "WAIT 1 0"] {
-            redis.ask::<()>(line).unwrap();
-        }
-        assert_eq!(ask::<Vec<String>>(&mut cluster.connect(0), "KEYS *").len(), left);
-        redis::cmd("INCR").arg("own").exec(&mut cluster.connect(0)).unwrap();
+    let (connection, set) = (&mut cluster.connect(0), "MSET a 1 b 1 c 1 d 1 e 1 f 1");
+    write(&mut redis, &[set, "FLUSHALL", "WAIT 1 0"]);
+    assert_eq!(ask::<Vec<String>>(connection, "KEYS *").len(), 0);
+    redis::cmd("INCR").arg("own").exec(connection).unwrap();
+    write(&mut redis, &[set, "WAIT 1 0", "FLUSHALL"]);
+    assert!(!import.succeeds());
+    assert_eq!(ask::<Vec<String>>(connection, "KEYS *").len(), 7);
+}
+
+fn write(redis: &mut Redis, lines: &[&str]) {
+    lines.iter().for_each(|line| redis.ask::<()>(line).unwrap());
+}
+
+fn await_state(cluster: &Cluster, state: &str) {
+    eventually(state, || field(cluster, 0, "import_state").as_deref() == Some(state));
+}
+
+#[test]
+fn a_conflict_ends_the_import_and_is_shown_until_that_is_abandoned() {
+    let Some((mut redis, cluster)) = set_up("1") else { return };
+    write(&mut redis, &["SET session old"]);
+    let import = Import::start(&redis, &cluster, "--follow").says("Caught up");
+    assert!(!Import::start(&source(&cluster), &cluster, "--follow").succeeds());
+    await_state(&cluster, "following");
+    ask::<()>(&mut cluster.connect(0), "SET session renewed");
+    write(&mut redis, &["PEXPIRE session 1"]);
+    assert!(!import.says("a key that a client of the cluster wrote").succeeds());
+    assert_eq!(ask::<String>(&mut cluster.connect(0), "GET session"), "renewed");
+    await_state(&cluster, "failed");
+    assert!(field(&cluster, 0, "warnings").unwrap().contains("--abandon"));
+    let file = cluster.file().display().to_string();
+    assert!(run(&["import", "--abandon", "--config", &file]).status.success());
+    await_state(&cluster, "none");
+}
+
+#[test]
+fn a_move_finishes_only_at_a_quiet_primary_and_resumes_until_then() {
+    let Some((mut redis, cluster)) = set_up("2") else { return };
+    let (mut replica, mut orders) = (source(&cluster), 0);
+    write(&mut replica, &[&format!("REPLICAOF 127.0.0.1 {}", redis.address.port())]);
+    write(&mut redis, &["MSET a 1 b 1", "WAIT 1 0"]);
+    let mut import = Import::start(&redis, &cluster, "--follow").says("Caught up").stop();
+    eventually("the importer exits", || {
+        orders = redis.ask("INCR orders").unwrap();
+        import.0.0.try_wait().unwrap().is_some()
+    });
+    assert!(!import.says("still being written to").succeeds());
+
+    for line in ["DEL a", "SET own 1 EX 999"] {
+        ask::<()>(&mut cluster.connect(0), line);
     }
-    assert!(!import.stop().succeeds());
+    write(&mut redis, &["CONFIG SET repl-ping-replica-period 999"]);
+    let import = Import::start(&redis, &cluster, "--follow").says("Resuming").says("Caught up");
+    write(&mut redis, &["SET c 1", "WAIT 2 0"]);
+    write(&mut replica, &["REPLICAOF NO ONE", "INCR orders"]);
+    assert!(!import.stop().says("has left the source").succeeds());
+    assert!(Import::start(&replica, &cluster, "--follow").says("Resuming").stop().succeeds());
+    assert_eq!(ask::<u64>(&mut cluster.connect(0), "GET orders"), orders + 1_u64);
+    await_state(&cluster, "finished");
+}
+
+#[test]
+fn a_chain_that_is_ahead_skips_what_it_has_and_a_missing_key_is_noticed() {
+    let Some((mut redis, cluster)) = set_up("2") else { return };
+    let connection = &mut cluster.connect(0);
+    Import::start(&redis, &cluster, "--follow").says("Caught up");
+    write(&mut redis, &["MSET a 1 b 1 c 1 d 1 e 1 f 1"]);
+    // One chain claims to have that command, and lacks it.
+    let info: redis::InfoDict = redis.ask("INFO replication").unwrap();
+    let place = ["master_replid", "master_repl_offset"].map(|it| info.get::<String>(it).unwrap());
+    let (from, ..): (String, (), (), ()) = ask(connection, "IMPORT STATE a");
+    let to = format!("x {} 0", place.join(" "));
+    redis::cmd("IMPORT").arg(("APPLY", "a", from, to, 0)).exec(connection).unwrap();
+    write(&mut redis, &["INCR a"]);
+    let import = Import::start(&redis, &cluster, "--follow").says("Resuming").stop();
+    assert!(!import.says("database 0 has 6 keys at the source").succeeds());
+    assert_eq!(ask::<u8>(connection, "GET a"), 1);
+}
+
+#[test]
+fn a_comparison_names_each_kind_of_difference() {
+    let Some((mut redis, _dir)) = super::filled() else { return };
+    let cluster = Cluster::start(1);
+    assert!(Import::start(&redis, &cluster, "").succeeds());
+    assert!(Import::start(&redis, &cluster, "--compare").says("16 keys are equal").succeeds());
+    let changes = [
+        ("DEL plain", "`plain` is only in the cluster"),
+        ("SET new 1", "`new` is not in the cluster"),
+        ("PEXPIREAT session 4102444800001", "`session` has another deadline"),
+        ("RPOPLPUSH queue queue", "`queue` has another value"),
+        ("HSET hash field-7 8", "`hash` has another value"),
+        ("SREM set member-7", "`set` has another value"),
+        ("ZADD scores 0.2 tenth", "`scores` has another value"),
+        ("XACK events workers 5-7", "`events` has another value"),
+    ];
+    write(&mut redis, &changes.map(|(line, _)| line));
+    let import = Import::start(&redis, &cluster, "--compare").says("8 keys or libraries differ");
+    assert!(!changes.iter().fold(import, |import, (_, text)| import.says(text)).succeeds());
+}
+
+#[test]
+fn a_check_finds_out_without_a_snapshot_whether_the_source_can_be_followed() {
+    let Some((mut redis, cluster)) = set_up("1") else { return };
+    assert!(Import::start(&redis, &cluster, "--follow --check").succeeds());
+    assert!(redis.ask::<String>("INFO stats").unwrap().contains("sync_full:0"));
+    write(&mut redis, &["ACL SETUSER default -psync"]);
+    assert!(!Import::start(&redis, &cluster, "--follow --check").says("+psync").succeeds());
 }
 
 #[test]

@@ -7,6 +7,8 @@
 #[doc(hidden)]
 pub mod archive;
 #[doc(hidden)]
+pub mod digests;
+#[doc(hidden)]
 pub mod export;
 #[cfg(feature = "load")]
 #[doc(hidden)]
@@ -23,6 +25,8 @@ pub mod progress;
 pub mod scan;
 #[doc(hidden)]
 pub mod snapshot;
+#[doc(hidden)]
+pub mod sorter;
 #[doc(hidden)]
 pub mod subscriber;
 #[cfg(feature = "load")]

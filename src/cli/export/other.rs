@@ -26,20 +26,70 @@ pub struct Server {
 
 impl Server {
     pub fn connect(source: Source) -> Result<Self, String> {
-        let mut connection = source.connect()?;
-        let info = match redis::cmd("INFO").query::<String>(&mut connection) {
+        let connection = source.connect()?;
+        let mut server = Server { source, connection, info: None, databases: None };
+        server.refresh().map(|()| server)
+    }
+
+    /// Asks for `INFO` again.
+    pub fn refresh(&mut self) -> Result<(), String> {
+        let source = &self.source;
+        let info = match redis::cmd("INFO").query::<String>(&mut self.connection) {
             Ok(info) => Some(info),
             Err(error) if matches!(error.code(), Some("ERR" | "NOPERM")) => None,
             Err(error) if error.code().is_some() => return Err(source.explain(&error)),
             Err(error) => return Err(source.explain_silence(&error)),
         };
-        let databases = info.as_deref().map(listed_databases);
-        Ok(Server { source, connection, info: info.as_deref().map(InfoDict::new), databases })
+        self.databases = info.as_deref().map(listed_databases);
+        self.info = info.as_deref().map(InfoDict::new);
+        Ok(())
     }
 
     /// Returns a field of `INFO`.
     pub fn field(&self, name: &str) -> Option<String> {
         self.info.as_ref()?.get(name)
+    }
+
+    /// Returns a field of `INFO` that is a number.
+    pub fn number(&self, name: &str) -> Option<u64> {
+        self.field(name)?.parse().ok()
+    }
+
+    /// Returns a part of a field such as `keys=1,expires=0`.
+    fn part(&self, field: &str, name: &str) -> Option<String> {
+        let field = self.field(field)?;
+        field.split(',').find_map(|it| Some(it.strip_prefix(name)?.strip_prefix('=')?.into()))
+    }
+
+    /// Returns a database's number of `keys` or of `expires`.
+    pub fn count(&self, db: u32, name: &str) -> u64 {
+        self.part(&format!("db{db}"), name).and_then(|it| it.parse().ok()).unwrap_or(0)
+    }
+
+    /// Returns the address of its primary, if it is a replica.
+    pub fn primary(&self) -> Option<String> {
+        Some(format!("{}:{}", self.field("master_host")?, self.field("master_port")?))
+    }
+
+    /// Returns the addresses of its replicas. An importer has no port, and is not among them.
+    pub fn replicas(&self) -> Vec<String> {
+        let part = |number: u32, name| self.part(&format!("slave{number}"), name);
+        let all = (0..).map_while(|number| part(number, "ip").zip(part(number, "port")));
+        all.filter(|(_, port)| port != "0").map(|(ip, port)| format!("{ip}:{port}")).collect()
+    }
+
+    /// Says whether its counter of changes shows a write. That also counts the fields that expire,
+    /// and on a replica the keys.
+    pub fn is_written_since(&self, earlier: &Server) -> bool {
+        let has_grown = |name| self.number(name) > earlier.number(name);
+        has_grown("rdb_changes_since_last_save")
+            && self.primary().is_none()
+            && !(has_grown("expired_subkeys") || has_grown("expired_fields"))
+    }
+
+    /// Says whether it has at least the commands of Redis 7.
+    pub fn is_version_7(&self) -> bool {
+        self.field("redis_version").and_then(|it| it.split('.').next()?.parse().ok()) >= Some(7_u32)
     }
 
     /// Whether it is a node of Chainring.

@@ -4,8 +4,9 @@ use super::fit::Contents;
 use super::progress::Progress;
 use super::redis_files::{self, Item, Take};
 use crate::cli::common::keys;
-use chainring_commands::rdb;
-use flate2::read::MultiGzDecoder;
+use chainring_commands::{LATEST_FIELD_DEADLINE, rdb};
+use chainring_tools::sorter::Sorter;
+use flate2::bufread::GzDecoder;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, IsTerminal, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
@@ -104,6 +105,37 @@ impl Backup {
             read(name, file.take(part.end - part.start), self.longest, take)
         })
     }
+
+    /// Like [`Self::read`], with large collections in the order that is cheapest to write. `size`
+    /// is the most for a command of a sorted set.
+    pub fn read_sorted(&mut self, size: usize, take: Take) -> Result<(), String> {
+        let mut sorter = Sorter::new(size.min(self.longest / 8));
+        self.read(&mut |item| match item {
+            Item::Key(command) => sorter.add(command, &mut |it| take(Item::Key(it))),
+            other => sorter.flush(&mut |it| take(Item::Key(it))).and_then(|()| take(other)),
+        })?;
+        sorter.flush(&mut |it| take(Item::Key(it)))
+    }
+}
+
+/// Unpacks the members of a gzip file. As `gzip` does, it ignores zeros after them.
+struct Unpacked<R>(Option<GzDecoder<R>>);
+
+impl<R: BufRead> Read for Unpacked<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while let Some(member) = self.0.as_mut().filter(|_| !buffer.is_empty()) {
+            if let length @ 1.. = member.read(buffer)? {
+                return Ok(length);
+            }
+            let rest = member.get_mut();
+            while rest.fill_buf()?.first() == Some(&0) {
+                rest.consume(1);
+            }
+            let goes_on = !rest.fill_buf()?.is_empty();
+            self.0 = self.0.take().filter(|_| goes_on).map(|it| GzDecoder::new(it.into_inner()));
+        }
+        Ok(0)
+    }
 }
 
 /// Keeps a copy of what is read.
@@ -132,7 +164,8 @@ fn read(name: &str, from: impl Read, longest: usize, take: Take) -> Result<(), S
     let failed = |error| keys::unreadable(name, &error);
     let (mut head, mut rest) = split(Box::new(from)).map_err(failed)?;
     if head.starts_with(GZIP) {
-        let unpacked = MultiGzDecoder::new(Cursor::new(head).chain(rest));
+        let unpacked =
+            Unpacked(Some(GzDecoder::new(BufReader::new(Cursor::new(head).chain(rest)))));
         (head, rest) = split(Box::new(unpacked)).map_err(failed)?;
     }
     // A log without a snapshot begins as an export may, so only its name tells them apart.
@@ -160,8 +193,16 @@ fn read(name: &str, from: impl Read, longest: usize, take: Take) -> Result<(), S
     if let Some(what) = other_format(head) {
         return Err(format!("{name} {what}"));
     }
-    keys::read(name, &mut head.chain(rest), longest, &mut |command| take(Item::Key(command)))
-        .map(drop)
+    keys::read(name, &mut head.chain(rest), longest, &mut |mut command| {
+        if let [name, _, at, ..] = &mut command.words[..]
+            && name == b"HPEXPIREAT"
+            && String::from_utf8_lossy(at).parse().is_ok_and(|at: i64| at > LATEST_FIELD_DEADLINE)
+        {
+            *at = LATEST_FIELD_DEADLINE.to_string().into();
+        }
+        take(Item::Key(command))
+    })
+    .map(drop)
 }
 
 /// Returns whether the rest of a snapshot's file is at most the end mark of a transfer, which has
@@ -248,6 +289,8 @@ mod tests {
         assert_eq!(count(&[BYTE_ORDER_MARK, &plain, b"\n"].concat()), Ok(1));
         assert_eq!(count(&plain.repeat(2)), Ok(2));
         assert_eq!(count(&packed.repeat(2)), Ok(2));
+        assert_eq!(count(&[&packed[..], &[0; 600]].concat()), Ok(1));
+        assert!(count(&[&packed[..], b"\0other"].concat()).is_err());
         for length in 0..packed.len() {
             assert!(count(&packed[..length]).is_err(), "cut to {length}");
         }
@@ -288,6 +331,16 @@ mod tests {
             touch(&log.join("appendonly.aof.1.incr.aof"), seconds);
             assert_eq!(redis_files::newer_log(&dump).as_ref(), named);
         }
+    }
+
+    #[test]
+    fn a_manifest_may_escape_a_name_and_have_a_companion_of_macos() {
+        let dir = tempfile::tempdir().unwrap();
+        for name in ["é.aof.manifest", "._é.aof.manifest", "é.aof.1.incr.aof"] {
+            let line = r#"file "\xc3\xa9.aof.1.incr.aof" seq 1 type i"#;
+            std::fs::write(dir.path().join(name), line).unwrap();
+        }
+        assert_eq!(redis_files::listed(dir.path()), Ok(vec![dir.path().join("é.aof.1.incr.aof")]));
     }
 
     #[test]

@@ -1,9 +1,33 @@
 //! `import --check`: what a server's clients use that Chainring lacks.
 
 use crate::cli::common::source::Source;
+use crate::cli::export::other::Server;
 use chainring::config::Protocol;
 use chainring_commands::{Fact, Spec, left_out, register};
 use redis::InfoDict;
+use std::ops::RangeInclusive;
+
+/// By how many ms the source's clock may be wrong.
+const SKEW: i64 = 2000;
+
+/// Returns a sentence if the server has deadlines, and its clock was not within `times` when it
+/// was asked.
+pub fn clock(server: &Server, times: RangeInclusive<i64>) -> Option<String> {
+    let time = (server.number("server_time_usec")? / 1000) as i64;
+    let expires = server.databases()?.iter().any(|db| server.count(*db, "expires") > 0);
+    let (skew, how, when) = match (times.start() - time, time - times.end()) {
+        _ if !expires && !server.may_expire_fields() => return None,
+        (skew @ SKEW.., _) => (skew, "slow", "earlier"),
+        (_, skew @ SKEW..) => (skew, "fast", "later"),
+        _ => return None,
+    };
+    Some(format!(
+        "the clock of {} is {} s {how}, so its keys expire that much {when} in the cluster: set \
+         the clocks right",
+        server.source.address,
+        skew / 1000
+    ))
+}
 
 /// Returns a sentence for each such command or setting.
 pub fn usage(source: &Source, protocol: Protocol) -> Result<Vec<String>, String> {

@@ -2,7 +2,9 @@
 
 use super::backup::Backup;
 use super::fit::Contents;
+use super::handover::{Handover, Seen};
 use super::lag::Lag;
+use super::logged::may_be_expiry;
 use super::progress::Progress;
 use super::replica::{self, Place, Refusal, Replica};
 use super::spool::Spool;
@@ -12,6 +14,7 @@ use crate::cli::common::source::Source;
 use crate::cli::export::other::Server;
 use bytesize::ByteSize;
 use chainring::config::Protocol;
+use chainring_commands::import_state::plan::{self, History, Load, Obstacle};
 use std::fs::File;
 use std::io::{BufReader, ErrorKind};
 use std::sync::OnceLock;
@@ -30,8 +33,17 @@ const CAUGHT_UP: Duration = Duration::from_millis(500);
 /// The most batches that are sent as one to keep a transaction of the source atomic.
 const TRANSACTION_BATCHES: usize = 64;
 
-/// When the process was asked to stop.
-static STOPPED: OnceLock<Instant> = OnceLock::new();
+/// How many snapshots in a row the source is asked for while the importer does not catch up.
+const SNAPSHOTS: u32 = 4;
+
+const BUFFERS: &str = "A source drops a replica whose backlog exceeds its \
+    `client-output-buffer-limit replica`: see its log, and raise that and `repl-backlog-size`";
+
+/// The most replicas of the source that are remembered.
+const REPLICAS: usize = 100;
+
+/// Set when the process is asked to stop.
+static STOPPED: OnceLock<()> = OnceLock::new();
 
 pub struct Follower<'a> {
     pub source: &'a Source,
@@ -43,6 +55,9 @@ pub struct Follower<'a> {
     pub replace: bool,
     /// Asks whether the cluster has keys or functions.
     pub has_data: &'a dyn Fn() -> Result<bool, String>,
+    pub seen: Seen,
+    /// How many snapshots the source has made since the importer last caught up.
+    pub snapshots: u32,
 }
 
 impl From<String> for Refusal {
@@ -52,91 +67,134 @@ impl From<String> for Refusal {
 }
 
 impl Follower<'_> {
-    /// Follows the source until a signal comes. It succeeds if all earlier writes were applied.
+    /// Follows the source until a signal comes. It succeeds if the cluster then has its data.
     pub fn run(mut self) -> Result<(), String> {
         catch_signals().map_err(|error| format!("cannot wait for signals: {error}"))?;
         let mut said = String::new();
-        let incomplete = loop {
-            match self.attach_and_apply() {
-                Ok(()) => break None,
-                Err(Refusal::Passing(why)) if STOPPED.get().is_none() => {
-                    if std::mem::replace(&mut said, why) != said {
-                        show!("Trying again: {said}.\n");
-                    }
-                    std::thread::sleep(Duration::from_secs(1));
+        let ended = loop {
+            let why = match self.attach_and_apply() {
+                Ok(()) => break self.target.finish(self.partial),
+                Err(Refusal::Lasting(why)) => break Err(why),
+                // The lease runs on, so that no expiry keeps the next run from resuming.
+                Err(Refusal::Unconfirmed(why)) => {
+                    return Err(format!(
+                        "the move is not finished, because {why}. Run this command again within a \
+                         minute to resume it"
+                    ));
                 }
-                Err(Refusal::Lasting(why)) if STOPPED.get().is_none() => return Err(why),
-                Err(Refusal::Passing(why) | Refusal::Lasting(why)) => break Some(why),
+                Err(Refusal::Passing(why)) => why,
+                Err(Refusal::Dropped(why)) => {
+                    self.snapshots += 1;
+                    format!("{why}. {BUFFERS}")
+                }
+            };
+            if STOPPED.get().is_some() {
+                break Err(format!(
+                    "the cluster may lack writes of the source: {why}. To resume, run this command \
+                     again; after a failover, name the new primary"
+                ));
             }
+            if self.snapshots >= SNAPSHOTS {
+                break Err(format!(
+                    "{SNAPSHOTS} snapshots did not let the import catch up. {BUFFERS}"
+                ));
+            }
+            if std::mem::replace(&mut said, why) != said {
+                show!("Trying again: {said}.\n");
+            }
+            std::thread::sleep(Duration::from_secs(1 << self.snapshots));
         };
-        self.target.end(incomplete.is_none(), self.partial)?;
-        if let Some(why) = incomplete {
-            return Err(format!("the cluster may lack writes of the source: {why}"));
-        }
-        say!(
-            "All writes of {} until now are applied, and the import has ended.",
-            self.source.address
-        );
+        ended.inspect_err(|_| self.target.interrupt())?;
+        let which = if self.target.failures().is_some() { "The other" } else { "All" };
+        let address = &self.source.address;
+        say!("{which} writes of {address} until now are applied, and the import has ended.");
         Ok(())
     }
 
+    /// Nothing in the cluster changes before both sides have agreed to go on.
     fn attach_and_apply(&mut self) -> Result<(), Refusal> {
-        // Taking over delays expiry, which must end if the source is gone for good.
+        self.target.read_state()?;
         let server = Server::connect(self.source.clone()).map_err(Refusal::Passing)?;
-        self.target.log_id = server.field("master_replid");
-        let known = self.target.take_over()?.as_deref().and_then(Place::parse);
+        if server.number("loading") == Some(1)
+            || server.field("master_link_status").as_deref() == Some("down")
+        {
+            return Err(Refusal::Passing("the source is loading, or has lost its primary".into()));
+        }
+        let history = replica::history(&server);
+        let known = self.target.resumable(&history);
         if known.is_none() {
-            self.keeps_other_data()?; // before the source has the work of a snapshot
+            // This comes before the source has the work of a snapshot.
+            goes_on().and_then(|()| self.plan(&history))?;
         }
         let Replica { stream, mut place, snapshot } = replica::attach(self.source, known)?;
-        self.target.log_id = Some(place.id.clone());
+        // A server changes its ID for its first replica, and may have restarted meanwhile.
+        let previous = history.previous.filter(|_| history.id == place.id);
+        let history = History { id: place.id.clone(), previous };
         let spool = Spool::start(stream).map_err(|error| error.to_string())?;
-        match snapshot {
-            Some(file) => place.log.db = self.load(file)?,
-            None => say!("Resuming at byte {} of the source's log.", place.log.offset),
+        if let Some(file) = snapshot {
+            self.snapshots += 1;
+            place.log.db = self.load(file, &history)?;
+        } else {
+            self.target.take_over(&history, &place)?;
+            say!("Resuming at byte {} of the source's log.", place.log.offset);
         }
-        self.replace = false;
+        self.seen.last_write = 0;
         self.apply(BufReader::with_capacity(64 << 10, spool), place)
     }
 
-    /// Says whether a snapshot has to be loaded beside other keys, or refuses that.
-    fn keeps_other_data(&mut self) -> Result<bool, String> {
+    /// Decides how a snapshot is loaded, or refuses that.
+    fn plan(&mut self, source: &History) -> Result<Load, String> {
         self.target.read_state()?;
-        let keeps = !self.target.has_only_imported() && (self.has_data)()?;
-        if !keeps || self.replace {
-            return Ok(keeps);
-        }
-        let why = if self.target.is_untouched() {
-            "the source has another replication ID than the data that the cluster has imported. \
-             If the source has restarted and lost data, the cluster may have the only copy"
-        } else {
-            "the cluster has keys or functions that are not from this import. If your clients use \
-             the cluster already, the move is over"
+        let replace = ", or pass --replace to overwrite what has the same names and keep the rest";
+        let (why, or) = match plan::load(&self.target.states(), source, (self.has_data)()?) {
+            Ok(load) => return Ok(load),
+            Err(_) if self.replace && !self.target.is_owner => return Ok(Load::Beside),
+            Err(Obstacle::Finished) => ("an import has finished, so the move is over", replace),
+            Err(Obstacle::OtherData) => (
+                "the cluster has data that is not from this import. If your clients use the \
+                 cluster already, the move is over",
+                if self.target.states()[0].position.is_empty() { replace } else { "" },
+            ),
+            Err(Obstacle::OtherSource) => (
+                "the cluster has imported writes that this source lacks. If the source has \
+                 restarted or failed over and lost data, the cluster may have the only copy",
+                "",
+            ),
         };
         Err(format!(
-            "the import needs a new snapshot, but {why}. Otherwise run FLUSHALL and FUNCTION FLUSH \
-             on the cluster, or pass --replace to overwrite what has the same names"
+            "the import needs a new snapshot, but {why}. To start again, run FLUSHALL and FUNCTION \
+             FLUSH on the cluster{or}"
         ))
     }
 
     /// Checks and loads a snapshot. Returns the database in which the log begins.
-    fn load(&mut self, file: File) -> Result<u32, String> {
+    fn load(&mut self, file: File, source: &History) -> Result<u32, String> {
         let name = format!("the snapshot of {}", self.source.address);
         let mut contents = Contents::new(Protocol::Chain);
         let mut snapshot = Backup::of_file(name, file, self.longest, &mut contents)?;
         contents.accept(self.partial)?;
-        let keeps = self.keeps_other_data()?;
+        let load = self.plan(source)?;
         say!("Loading {} from {}.", count(contents.keys, "key", "keys"), snapshot.name);
-        if keeps {
+        if load == Load::Beside {
             say!("Other keys stay, and later commands of the source build on them.");
         }
-        let goes_on = || STOPPED.get().map_or(Ok(()), |_| Err("its snapshot is not loaded".into()));
-        goes_on().and_then(|()| self.target.begin(keeps))?;
+        goes_on().and_then(|()| self.target.begin(&source.id, load))?;
         self.target.load(&mut snapshot, &contents, &goes_on).map(|()| contents.log_database)
     }
 
-    /// Applies the log, until it includes a sample that was taken after the signal.
+    fn sample(&mut self, mut lag: Lag, log_id: &str) -> Result<Lag, Refusal> {
+        lag.sample(log_id).map_err(Refusal::Passing)?;
+        let replicas = &mut self.seen.replicas;
+        if replicas.len() > REPLICAS {
+            replicas.clear();
+        }
+        replicas.extend(lag.server.replicas().into_iter().map(|it| (it, Instant::now())));
+        Ok(lag)
+    }
+
+    /// Applies the log, until a signal has come and the last check has passed.
     fn apply(&mut self, mut log: BufReader<Spool>, mut place: Place) -> Result<(), Refusal> {
+        let mut handover = None;
         let (mut lag, mut progress) =
             (Lag::new(self.source).map_err(Refusal::Passing), Progress::new());
         let (mut sampled, mut written, mut has_caught_up) = (None, Instant::now(), false);
@@ -144,8 +202,7 @@ impl Follower<'_> {
         loop {
             if sampled.is_none_or(|at: Instant| at.elapsed() >= SAMPLING) {
                 sampled = Some(Instant::now());
-                lag = lag
-                    .and_then(|mut it| it.sample(&place.id).map(|()| it).map_err(Refusal::Passing));
+                lag = lag.and_then(|lag| self.sample(lag, &place.id));
             }
             let (commands, broken) = self.gather(&mut log, &mut place);
             if broken.is_err() && place.log.is_in_transaction {
@@ -155,9 +212,7 @@ impl Follower<'_> {
             let reached = lag.as_ref().ok().and_then(|lag| lag.reached);
             let offset = place.log.offset;
             let is_stored = sent.is_some_and(|(it, at)| it == offset && at.elapsed() < RENEWAL);
-            // The last batch finds out whether the cluster was flushed meanwhile.
-            let stopped = STOPPED.get();
-            if !is_stored || stopped.is_some() {
+            if !is_stored {
                 self.target.send(&place.text(), reached.map_or(0, |sample| sample.time))?;
                 sent = Some((offset, Instant::now()));
             }
@@ -178,11 +233,17 @@ impl Follower<'_> {
                 written = Instant::now();
             }
             let is_after = |moment| reached.is_some_and(|sample| sample.taken > moment);
-            if stopped.is_some_and(|stopped| is_after(*stopped)) {
-                return Ok(());
+            if let (Some(()), Ok(lag)) = (STOPPED.get(), &lag) {
+                let started = handover.take().map_or_else(|| Handover::start(self.source), Ok);
+                let check = handover.insert(started.map_err(Refusal::Unconfirmed)?);
+                let passes =
+                    check.passes(&mut self.target, (&place, lag, &self.seen), self.partial);
+                if passes.map_err(Refusal::Unconfirmed)? {
+                    return Ok(());
+                }
             }
             if !has_caught_up && reached.is_some_and(|sample| sample.taken.elapsed() < CAUGHT_UP) {
-                has_caught_up = true;
+                (has_caught_up, self.snapshots) = (true, 0);
                 progress.clear();
                 self.announce()?;
             }
@@ -218,7 +279,10 @@ impl Follower<'_> {
                 Ok(None) => {}
                 Ok(Some(command)) => {
                     commands += 1;
-                    self.target.add(command);
+                    if !may_be_expiry(&command) {
+                        self.seen.last_write = place.log.offset;
+                    }
+                    self.target.add_at(command, place.log.offset);
                 }
                 Err(error) => {
                     let why = format!("the log of {} has ended: {error}", self.source.address);
@@ -233,15 +297,21 @@ impl Follower<'_> {
     }
 
     fn announce(&mut self) -> Result<(), String> {
-        match self.target.failures()? {
+        self.target.read_state()?;
+        match self.target.failures() {
             Some(failures) if !self.partial => say!("Caught up, but {failures}."),
             _ => say!(
-                "Caught up: clients can be switched. Pause the writers and press Ctrl-C. When this \
-                 command has exited with 0, point them at the cluster."
+                "Caught up. Pause the writers and press Ctrl-C. When this command has exited with \
+                 0, clients can be switched to the cluster."
             ),
         }
         Ok(())
     }
+}
+
+/// Fails after a signal, for a snapshot that is still to be loaded.
+fn goes_on() -> Result<(), String> {
+    STOPPED.get().map_or(Ok(()), |()| Err("the source's snapshot is not loaded".into()))
 }
 
 /// Notes the first SIGINT or SIGTERM. A second one ends the process.
@@ -254,7 +324,7 @@ fn catch_signals() -> std::io::Result<()> {
             runtime.block_on(async {
                 tokio::select! { _ = signals.0.recv() => {}, _ = signals.1.recv() => {} }
             });
-            if STOPPED.set(Instant::now()).is_err() {
+            if STOPPED.set(()).is_err() {
                 show!("error: the import is incomplete. Run this command again to go on\n");
                 std::process::exit(1);
             }

@@ -1,8 +1,7 @@
 //! How far the cluster is behind its source, from samples of the end of the source's log.
 
 use crate::cli::common::source::Source;
-use chainring_client::Connection;
-use redis::InfoDict;
+use crate::cli::export::other::Server;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -22,7 +21,8 @@ pub struct Sample {
 }
 
 pub struct Lag {
-    connection: Connection,
+    /// The source at the newest sample.
+    pub server: Server,
     /// The samples that the cluster has not reached.
     ahead: VecDeque<Sample>,
     /// The newest sample that the cluster has reached.
@@ -34,7 +34,7 @@ pub struct Lag {
 impl Lag {
     pub fn new(source: &Source) -> Result<Lag, String> {
         Ok(Lag {
-            connection: source.connect()?,
+            server: Server::connect(source.clone())?,
             ahead: VecDeque::new(),
             reached: None,
             is_shutting_down: false,
@@ -44,15 +44,19 @@ impl Lag {
     /// Asks the source where the log `id` ends.
     pub fn sample(&mut self, id: &str) -> Result<(), String> {
         let taken = Instant::now();
-        let own = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |it| it.as_micros() as i64);
-        let info = redis::cmd("INFO").query::<InfoDict>(&mut self.connection);
-        let info = info.map_err(|error| format!("the source does not answer INFO: {error}"))?;
-        self.is_shutting_down = info.contains_key(&"shutdown_in_milliseconds");
-        let has = |name, value| info.get::<String>(name).as_deref() == Some(value);
+        let own = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |it| it.as_micros() as u64);
+        self.server.refresh()?;
+        let server = &self.server;
+        self.is_shutting_down = server.field("shutdown_in_milliseconds").is_some();
+        let has = |name, value| server.field(name).as_deref() == Some(value);
         let is_same = has("master_replid", id) && !has("master_link_status", "down");
-        let offset = info.get("master_repl_offset").filter(|_| is_same);
+        let offset = server.number("master_repl_offset").filter(|_| is_same);
         let offset = offset.ok_or("the source has failed over, or has lost its primary")?;
-        let time = info.get("server_time_usec").unwrap_or(own) / 1000 - MARGIN_MS;
+        // A replica's log ends when it has last heard its primary.
+        let silence = server.number("master_last_io_seconds_ago").unwrap_or(0).saturating_mul(1000);
+        let time =
+            (server.number("server_time_usec").unwrap_or(own) / 1000).saturating_sub(silence);
+        let time = time as i64 - MARGIN_MS;
         self.ahead.truncate(SAMPLES);
         self.ahead.push_back(Sample { taken, time, offset });
         Ok(())

@@ -10,6 +10,11 @@ pub fn empties(command: &Logged) -> bool {
     spec.is_some_and(|it| it.has(Fact::FlushesKeys) || it.has(Fact::FlushesFunctions))
 }
 
+/// Says whether a server logs such a command when a key or a field expires.
+pub fn may_be_expiry(command: &Logged) -> bool {
+    matches!(&command.words[0][..], b"DEL" | b"UNLINK" | b"HDEL")
+}
+
 /// Returns the keys that a command names.
 pub fn keys(command: &Logged) -> Vec<&[u8]> {
     let words: Vec<_> = command.words.iter().map(Vec::as_slice).collect();

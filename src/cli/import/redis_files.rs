@@ -110,8 +110,9 @@ pub fn listed(path: &Path) -> Result<Vec<PathBuf>, String> {
     for line in text.lines().map(str::trim).filter(|it| !it.is_empty() && !it.starts_with('#')) {
         let wrong = || format!("{name} is damaged: {line:?} is not `file NAME seq N type T`");
         let parts = line.strip_prefix("file ").and_then(|rest| rest.rsplit_once(" seq "));
+        let parts = parts.map(|(file, rest)| (unquoted(file), rest));
         let (file, rest) = parts.filter(|(file, _)| !file.contains('/')).ok_or_else(wrong)?;
-        let file = manifest.with_file_name(file.trim_matches('"'));
+        let file = manifest.with_file_name(file);
         match rest.split(' ').skip_while(|word| *word != "type").nth(1) {
             Some("b") => listed.insert(0, file),
             Some("i") => listed.push(file),
@@ -131,6 +132,15 @@ pub fn listed(path: &Path) -> Result<Vec<PathBuf>, String> {
     Ok(listed)
 }
 
+/// Decodes a name that Redis has quoted, with `\x` before the hex digits of each unusual byte.
+fn unquoted(name: &str) -> String {
+    let Some(name) = name.strip_prefix('"').and_then(|it| it.strip_suffix('"')) else {
+        return name.into();
+    };
+    let encoded = name.replace('%', "%25").replace("\\x", "%").replace("\\\"", "\"");
+    percent_encoding::percent_decode_str(&encoded).decode_utf8_lossy().into()
+}
+
 /// Returns the append-only file or directory beside a snapshot, if it was written later. Redis
 /// would load that instead.
 pub fn newer_log(snapshot: &Path) -> Option<PathBuf> {
@@ -145,11 +155,12 @@ pub fn is_manifest(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "manifest")
 }
 
-/// Lists a directory, without the files of a rewrite that is under way.
+/// Lists a directory, without the files of a rewrite that is under way, and macOS's own files.
 fn entries(directory: &Path) -> Vec<PathBuf> {
     let all = std::fs::read_dir(directory.join(".")).into_iter().flatten().flatten();
-    let names =
-        all.map(|it| it.file_name()).filter(|it| !it.to_string_lossy().starts_with("temp-"));
+    let names = all
+        .map(|it| it.file_name())
+        .filter(|it| !["temp-", "._"].iter().any(|start| it.to_string_lossy().starts_with(start)));
     names.map(|name| directory.join(name)).collect()
 }
 

@@ -2,8 +2,10 @@
 
 use super::progress::Progress;
 use crate::cli::common::source::Source;
+use crate::cli::export::other::Server;
 use bytesize::ByteSize;
 use chainring_client::Stream;
+use chainring_commands::import_state::plan::History;
 use chainring_tools::log::{Log, pack};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
@@ -41,7 +43,31 @@ pub struct Replica {
 pub enum Refusal {
     /// Another attempt may succeed.
     Passing(String),
+    /// The same, after the source has had the work of a snapshot.
+    Dropped(String),
     Lasting(String),
+    /// The last check of the move has failed.
+    Unconfirmed(String),
+}
+
+/// Returns the logs whose writes a server has.
+pub fn history(server: &Server) -> History {
+    let end = server.number("second_repl_offset").and_then(|next| next.checked_sub(1));
+    let id = server.field("master_replid").unwrap_or_default();
+    History { id, previous: server.field("master_replid2").zip(end) }
+}
+
+/// Finds out whether `PSYNC` is allowed, with a call that is too wrong to start a snapshot. Before
+/// Redis 7 only a call without arguments is, which does not show the user's rights.
+pub fn probe(server: &mut Server) -> Result<(), String> {
+    let arguments = server.is_version_7().then_some(("?", "none"));
+    let said = redis::cmd("PSYNC").arg(arguments).exec(&mut server.connection).err();
+    let is_refusal = |error: &redis::RedisError| {
+        let why = error.detail().unwrap_or_default();
+        !why.contains("not an integer") && !why.contains("number of arguments")
+    };
+    said.filter(is_refusal)
+        .map_or(Ok(()), |it| Err(forbidden(&server.source.address, &it.to_string())))
 }
 
 /// Attaches to a server, and asks it to resume after `known`.
@@ -66,9 +92,10 @@ pub fn attach(source: &Source, known: Option<Place>) -> Result<Replica, Refusal>
             let id = if rest.is_empty() { id } else { rest.into() };
             Ok(Replica { stream, place: Place { id, log }, snapshot: None })
         }
-        ("+FULLRESYNC", _, Some(place)) => {
-            Ok(Replica { snapshot: Some(download(&mut stream).map_err(broken)?), stream, place })
-        }
+        ("+FULLRESYNC", _, Some(place)) => match download(&mut stream).map_err(broken) {
+            Err(Refusal::Passing(why)) => Err(Refusal::Dropped(why)),
+            file => Ok(Replica { snapshot: Some(file?), stream, place }),
+        },
         ("-LOADING" | "-NOMASTERLINK" | "-BUSY", ..) => {
             Err(Refusal::Passing(format!("{address} is not ready: {rest:?}")))
         }

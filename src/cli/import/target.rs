@@ -1,7 +1,4 @@
 //! Applies the commands of a log to a cluster's chains exactly once, through `IMPORT`.
-//!
-//! A chain's position is a random number and the ID of the log from which it has its keys. Then
-//! follows the rest of a [`Place`] if the import can be resumed there, or `complete`.
 
 use super::backup::Backup;
 use super::fit::Contents;
@@ -16,7 +13,10 @@ use crate::cli::common::way;
 use chainring::config::Cluster;
 use chainring_client::Connection;
 use chainring_commands::Placement;
+use chainring_commands::import_state::plan::{self, History, Load};
+use chainring_commands::import_state::{COMPLETE, ImportState};
 use chainring_tools::log::{self, Logged};
+use chainring_tools::sorter;
 use redis::{ConnectionLike, FromRedisValue, RedisError, RedisResult};
 use std::time::Instant;
 
@@ -28,23 +28,31 @@ const WORD_BYTES: usize = 32;
 const NAMED: usize = 100;
 
 /// The error of an import that cannot go on, but may start again.
-pub const LAPSED: &str = "the cluster was flushed, or the import has paused for over a minute";
+pub const LAPSED: &str = "the cluster was flushed, or has expired a key during a pause";
+
+/// What to do when both the source's clients and the cluster's have written.
+const TWO_WRITERS: &str = "The import has ended, and the clients' writes stay. If they use the \
+    cluster now, run `import --abandon`; `import --compare` names what differs. To start again, \
+    run FLUSHALL and FUNCTION FLUSH on the cluster";
 
 #[derive(Default)]
 struct Chain {
     /// A key that the cluster sends to this chain.
     key: String,
-    position: String,
-    can_resume: bool,
-    has_other_data: bool,
+    /// As last read, with the position that this process has stored since.
+    state: ImportState,
     batch: Vec<Logged>,
 }
 
-impl Chain {
-    /// Returns the ID of the log from which the chain has imported, which is empty if it has not.
-    fn log_id(&self) -> &str {
-        self.position.split(' ').nth(1).unwrap_or_default()
-    }
+/// The sums of what the chains report.
+#[derive(Default)]
+pub struct Totals {
+    /// The cluster's time in ms since 1970.
+    pub time: i64,
+    /// How many keys have ever expired.
+    pub expired: i64,
+    /// Each database's keys without and with a deadline, as if no client had written.
+    pub keys: [[i64; 2]; DATABASES as usize],
 }
 
 pub struct Target {
@@ -54,8 +62,10 @@ pub struct Target {
     chains: Vec<Chain>,
     bytes: usize,
     named: usize,
-    /// The ID of the source's log, if it is a server.
-    pub log_id: Option<String>,
+    /// The highest offset of a chain when the import was resumed.
+    ahead: u64,
+    /// Whether this process has begun or resumed the import.
+    pub is_owner: bool,
 }
 
 impl Target {
@@ -67,63 +77,82 @@ impl Target {
             Some(Chain { key, ..Chain::default() })
         });
         let (chains, connection) = (chains.collect(), way::connect_to_any(&cluster, PATIENCE)?);
-        let mut target =
-            Target { cluster, connection, placement, chains, bytes: 0, named: 0, log_id: None };
-        target.read_state().map(|()| target)
+        let mut target = Target {
+            cluster,
+            connection,
+            placement,
+            chains,
+            bytes: 0,
+            named: 0,
+            ahead: 0,
+            is_owner: false,
+        };
+        target.read_state().map(|_| target)
     }
 
     /// Asks the chains how far they are, and drops what was not sent.
-    pub fn read_state(&mut self) -> Result<(), String> {
-        for at in 0..self.chains.len() {
-            let key = std::mem::take(&mut self.chains[at].key);
-            let (position, can_resume, has_other_data, ()) =
-                self.ask(&["IMPORT", "STATE", &key], &[]).map_err(explain)?;
-            self.chains[at] =
-                Chain { key, position, can_resume, has_other_data, batch: Vec::new() };
+    pub fn read_state(&mut self) -> Result<Totals, String> {
+        let (mut totals, mut states) = (Totals::default(), Vec::new());
+        for key in self.keys() {
+            let (row, time, expired, keys): (Vec<u8>, i64, i64, Vec<i64>) =
+                self.ask(&["IMPORT", "INSPECT", &key], &[]).map_err(explain)?;
+            states.push(ImportState::decode(&row).ok_or("use the program that the nodes run")?);
+            (totals.time, totals.expired) = (time, totals.expired + expired);
+            totals.keys.as_flattened_mut().iter_mut().zip(keys).for_each(|(sum, it)| *sum += it);
         }
-        Ok(())
+        let positions = Vec::from_iter(self.states().into_iter().map(|state| state.position));
+        if self.is_owner && !plan::still_owns(&states, &positions) {
+            return Err("the cluster was flushed, or the import was abandoned or taken over".into());
+        }
+        for (chain, state) in self.chains.iter_mut().zip(states) {
+            (chain.state, chain.batch, self.bytes) = (state, Vec::new(), 0);
+        }
+        Ok(totals)
     }
 
-    /// Takes over an import that can be resumed, and returns its place. A batch that an earlier
-    /// process has sent has no effect afterwards.
-    pub fn take_over(&mut self) -> Result<Option<String>, String> {
-        let place = |chain: &Chain| {
-            let (_, place) = chain.position.split_once(' ')?;
-            (chain.can_resume && Place::parse(place).is_some()).then(|| place.to_string())
-        };
+    fn keys(&self) -> Vec<String> {
+        self.chains.iter().map(|chain| chain.key.clone()).collect()
+    }
+
+    pub fn states(&self) -> Vec<ImportState> {
+        self.chains.iter().map(|chain| chain.state.clone()).collect()
+    }
+
+    /// Says whether the import began beside other data.
+    pub fn is_shared(&self) -> bool {
+        self.chains.iter().any(|chain| chain.state.guard.is_some_and(|guard| guard.is_shared))
+    }
+
+    /// Returns the place at which the import can be resumed from this source.
+    pub fn resumable(&self, source: &History) -> Option<Place> {
+        Place::parse(plan::resume(&self.states(), source)?.place())
+    }
+
+    /// Takes over the import, to resume it at `place`. A batch that an earlier process has sent has
+    /// no effect afterwards.
+    pub fn take_over(&mut self, source: &History, place: &Place) -> Result<(), String> {
         let mut attempts = 0..3;
         loop {
             self.read_state()?;
-            let is_common =
-                |it: &String| self.chains.iter().all(|at| place(at).as_ref() == Some(it));
-            let Some(place) = place(&self.chains[0]).filter(is_common) else { return Ok(None) };
-            match self.send(&place, 0) {
+            if self.resumable(source).is_none_or(|it| it.log.offset < place.log.offset) {
+                return Err(LAPSED.into());
+            }
+            self.ahead = self.states().iter().filter_map(ImportState::offset).max().unwrap_or(0);
+            match self.send(&place.text(), 0) {
                 Err(_) if attempts.next().is_some() => {}
-                sent => return sent.map(|()| Some(place)),
+                sent => return sent.map(|()| self.is_owner = true),
             }
         }
     }
 
-    /// Says whether all keys are from an earlier import of the same log.
-    pub fn has_only_imported(&self) -> bool {
-        let log_id = self.log_id.as_deref();
-        self.chains.iter().all(|chain| Some(chain.log_id()) == log_id) && self.is_untouched()
-    }
-
-    /// Says whether all keys are from an earlier import of any log.
-    pub fn is_untouched(&self) -> bool {
-        self.chains.iter().all(|chain| !chain.log_id().is_empty() && !chain.has_other_data)
-    }
-
-    /// Starts an import. Unless it `keeps` the cluster's keys, it deletes those of an earlier one.
-    pub fn begin(&mut self, keeps: bool) -> Result<(), String> {
-        let (clears, mode) =
-            (!keeps && self.has_only_imported(), if keeps { "SHARED" } else { "EXCLUSIVE" });
-        let log_id = self.log_id.clone().unwrap_or("file".into());
+    /// Starts an import of the log with this ID.
+    pub fn begin(&mut self, log_id: &str, load: Load) -> Result<(), String> {
+        let mode = if load == Load::Beside { "SHARED" } else { "EXCLUSIVE" };
         for at in 0..self.chains.len() {
-            self.advance::<()>(at, &["BEGIN", mode], &log_id, &[]).map_err(explain)?;
+            self.advance::<()>(at, &["BEGIN", mode], log_id, &[]).map_err(explain)?;
         }
-        if !clears {
+        self.is_owner = true;
+        if load != Load::Again {
             return Ok(());
         }
         if self.advance_all("LOCK", "")? > 0 {
@@ -145,7 +174,7 @@ impl Target {
         goes_on: &dyn Fn() -> Result<(), String>,
     ) -> Result<(), String> {
         let (mut progress, mut done, mut cut) = (Progress::new(), 0, None);
-        file.read(&mut |item| {
+        file.read_sorted(sorter::LARGE, &mut |item| {
             match item {
                 Item::Logged(mut command) => {
                     done += 1;
@@ -185,8 +214,18 @@ impl Target {
         self.add(Logged { db, words: vec!["DEL".into(), key.into()], is_cut: false });
     }
 
+    /// Adds a command that ends at `offset` of a server's log, for the chains that lack it. Some
+    /// are ahead if an earlier importer has stopped between two chains.
+    pub fn add_at(&mut self, command: Logged, offset: u64) {
+        self.add(command);
+        if offset <= self.ahead {
+            let ahead = self.chains.iter_mut().filter(|chain| chain.state.has_applied(offset));
+            ahead.for_each(|chain| chain.batch.clear());
+        }
+    }
+
     /// Adds a command to the batch of each chain that it concerns.
-    pub fn add(&mut self, command: Logged) {
+    fn add(&mut self, command: Logged) {
         if command.is_cut {
             self.name(&format!(
                 "{}: a value is longer than `value-size` in [limits]",
@@ -222,6 +261,7 @@ impl Target {
         // Flush all chains or none. Each knows only whether it has keys from elsewhere itself, so
         // ask all first.
         if self.advance_all("LOCK", "")? > 0 {
+            self.check_flush()?;
             self.name("a command on whole databases: the cluster has other data");
             let all = self.chains.iter_mut().flat_map(|chain| &mut chain.batch);
             all.for_each(|command| command.is_cut |= empties(command));
@@ -230,11 +270,30 @@ impl Target {
         self.advance_all("UNLOCK", place).map(drop)
     }
 
+    /// Ends the import instead of flushing several chains to which clients have written.
+    fn check_flush(&mut self) -> Result<(), String> {
+        let batches =
+            Vec::from_iter(self.chains.iter_mut().map(|it| std::mem::take(&mut it.batch)));
+        self.read_state()?;
+        self.chains.iter_mut().zip(batches).for_each(|(chain, batch)| chain.batch = batch);
+        if self.states().iter().any(|it| it.guard.is_some_and(|guard| guard.has_client_keys)) {
+            return Err(format!(
+                "the source has flushed or swapped a database after a client of the cluster \
+                 wrote. {TWO_WRITERS}"
+            ));
+        }
+        Ok(())
+    }
+
     fn apply_all(&mut self, place: &str, time: i64) -> Result<(), String> {
         self.bytes = 0;
         (0..self.chains.len()).try_for_each(|at| {
             let mut batch = std::mem::take(&mut self.chains[at].batch);
-            self.apply(at, &mut batch, place, time)
+            let state = &self.chains[at].state;
+            let is_ahead =
+                Place::parse(place).is_some_and(|it| state.offset() > Some(it.log.offset));
+            let place = String::from(if is_ahead { state.place() } else { place });
+            self.apply(at, &mut batch, &place, time)
         })
     }
 
@@ -249,6 +308,14 @@ impl Target {
         match (self.advance::<Vec<String>>(at, &["APPLY", &time.to_string()], place, batch), batch)
         {
             (Ok(errors), _) => errors.iter().for_each(|error| self.name(error)),
+            (Err(error), [command])
+                if matches!(error.code(), Some("ERR" | "OOM"))
+                    && sorter::is_large(&command.words) =>
+            {
+                let (start, members) = command.words.split_at(2);
+                let part = |members| Logged { words: [start, members].concat(), ..*command };
+                self.apply(at, &mut Vec::from_iter(members.chunks(1000).map(part)), place, time)?;
+            }
             (Err(error), _) if error.code() != Some("ERR") => return Err(explain(error)),
             (Err(error), [] | [Logged { is_cut: true, .. }]) => return Err(explain(error)),
             (Err(error), batch @ [_]) => {
@@ -280,47 +347,54 @@ impl Target {
         place: &str,
         batch: &[Logged],
     ) -> RedisResult<T> {
-        let (key, from) = (self.chains[at].key.clone(), self.chains[at].position.clone());
-        let place = if place.is_empty() { self.chains[at].log_id() } else { place };
+        let Chain { key, state, .. } = &self.chains[at];
+        let (key, from) = (key.clone(), String::from_utf8_lossy(&state.position).into_owned());
+        let place = if place.is_empty() { state.log_id() } else { place };
         let to = format!("{:x} {place}", fastrand::u64(..));
         let reply =
             self.ask(&[&["IMPORT", words[0], &key, &from, &to], &words[1..]].concat(), batch)?;
-        self.chains[at].position = to;
+        self.chains[at].state.position = to.into();
         Ok(reply)
     }
 
     /// Returns a sentence about the keys and commands that were not applied, if there are any.
-    pub fn failures(&mut self) -> Result<Option<String>, String> {
-        let mut failures = 0;
-        for key in Vec::from_iter(self.chains.iter().map(|chain| chain.key.clone())) {
-            let state: ((), (), (), u64) =
-                self.ask(&["IMPORT", "STATE", &key], &[]).map_err(explain)?;
-            failures += state.3;
-        }
+    pub fn failures(&self) -> Option<String> {
+        let failures: u64 = self.chains.iter().map(|chain| chain.state.failures).sum();
         let were = count(failures, "key or command was", "keys or commands were");
-        Ok((failures > 0).then(|| format!("{were} left out since this import first began")))
+        (failures > 0).then(|| format!("{were} left out since this import first began"))
     }
 
-    /// Ends the import, so that keys expire by the cluster's clock again. Returns an error if any
-    /// command failed, unless `partial` is set.
-    pub fn end(&mut self, is_complete: bool, partial: bool) -> Result<(), String> {
-        let failures = self.failures()?;
-        // Keep a `complete` position: if this import never began, it may be that of another source.
-        for at in 0..self.chains.len() {
-            if !self.chains[at].position.ends_with(" complete") {
-                let complete = format!("{} complete", self.chains[at].log_id());
-                let place = if is_complete { &complete } else { "" };
-                self.advance::<()>(at, &["END"], place, &[]).map_err(explain)?;
-            }
-        }
-        match failures {
+    /// Finishes the import for good. Refuses that if a command has failed, unless `partial` is set.
+    pub fn finish(&mut self, partial: bool) -> Result<(), String> {
+        self.read_state()?;
+        match self.failures() {
             Some(failures) if !partial => {
                 return Err(failures + ", so the cluster differs from the source");
             }
             Some(failures) => show!("Not all is imported: {failures}.\n"),
             None => {}
         }
-        Ok(())
+        (0..self.chains.len()).try_for_each(|at| {
+            let place = format!("{} {COMPLETE}", self.chains[at].state.log_id());
+            self.advance(at, &["END"], &place, &[]).map_err(explain)
+        })
+    }
+
+    /// Lets imported keys expire by the cluster's clock, and keeps the place for resuming.
+    pub fn interrupt(&mut self) {
+        for at in 0..if self.is_owner { self.chains.len() } else { 0 } {
+            let place = self.chains[at].state.place().to_string();
+            // If this fails, the lease ends by itself.
+            let _ = self.advance::<()>(at, &["END"], &place, &[]);
+        }
+    }
+
+    /// Makes the cluster forget an unfinished import, and says whether it had one.
+    pub fn abandon(&mut self) -> Result<bool, String> {
+        for key in self.keys() {
+            self.ask::<()>(&["IMPORT", "ABANDON", &key], &[]).map_err(explain)?;
+        }
+        Ok(self.states().iter().any(|state| !state.position.is_empty() && !state.is_finished()))
     }
 
     /// Sends a command until its outcome is known. Each of them is safe to repeat.
@@ -357,15 +431,14 @@ fn start(command: &Logged) -> String {
 fn explain(error: RedisError) -> String {
     match (error.code(), error.detail().unwrap_or_default()) {
         (Some("LAPSED"), _) => LAPSED.into(),
+        (Some("CONFLICT"), why) => format!("{why}. {TWO_WRITERS}"),
         (Some("BUSY"), why) => format!("{why}: run only one at a time"),
         (Some("NOPERM"), _) => {
             "--follow and append-only files need a user of the cluster with the \
             permissions `admin`, `read` and `write`, and no key patterns"
                 .into()
         }
-        (_, why) if why.starts_with("unknown command") => {
-            "upgrade all nodes to this version first".into()
-        }
+        (_, why) if why.starts_with("unknown ") => "upgrade all nodes to this version first".into(),
         _ => format!(
             "the cluster does not take the import: {error}. Remove the cause, and run this command again"
         ),

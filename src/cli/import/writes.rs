@@ -9,6 +9,7 @@ use crate::cli::common::pages::{PATIENCE, PAUSE};
 use crate::cli::common::way;
 use chainring::config::Cluster;
 use chainring_client::Connection;
+use chainring_tools::sorter;
 use redis::{ConnectionLike, RedisError, Value};
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -150,6 +151,8 @@ impl Writes {
             None => false,
             Some(error) => match error.code() {
                 Some("TRYAGAIN" | "UNKNOWN") if is_patient => false,
+                // The next pass has smaller commands.
+                Some("ERR" | "OOM") if sorter::is_large(&command.words) => false,
                 Some("ERR" | "WRONGTYPE" | "NOGROUP" | "BUSYGROUP") => true,
                 Some("NOPERM") if command.is_library() => true,
                 _ => return Err(way::explain_data(error).unwrap_or(error.to_string())),

@@ -1,0 +1,124 @@
+//! The last check of a live move: that the cluster has the source's data, and that this stays so.
+
+use super::check;
+use super::lag::Lag;
+use super::replica::Place;
+use super::target::Target;
+use crate::cli::common::keys::DATABASES;
+use crate::cli::common::source::Source;
+use crate::cli::export::other::Server;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// How long the source must go without a write.
+const QUIET: Duration = Duration::from_secs(1);
+
+/// How long a replica may stay behind its primary, and the numbers of keys may differ.
+const SETTLING: Duration = Duration::from_secs(5);
+
+/// A replica that has left the source this recently may have been promoted.
+const RECENT: Duration = Duration::from_secs(60);
+
+/// The most servers on the way from the source to its primary.
+const DEPTH: usize = 4;
+
+/// What the importer has seen of the source.
+#[derive(Default)]
+pub struct Seen {
+    /// When each of its replicas was last attached.
+    pub replicas: BTreeMap<String, Instant>,
+    /// The offset after its last command that cannot be an expiry.
+    pub last_write: u64,
+}
+
+/// A check under way.
+pub struct Handover {
+    /// The source or its primary, as it was at the start.
+    primary: Server,
+    began: Instant,
+    /// When the importer first had all that the source had sent.
+    caught_up: Option<Instant>,
+}
+
+impl Handover {
+    pub fn start(source: &Source) -> Result<Self, String> {
+        let mut primary = Server::connect(source.clone())?;
+        for _ in 0..DEPTH {
+            let Some(address) = primary.primary() else {
+                return Ok(Handover { primary, began: Instant::now(), caught_up: None });
+            };
+            primary = Server::connect(source.at(&address)).map_err(|why| {
+                format!("the source is a replica, which may be behind its primary: {why}")
+            })?;
+        }
+        Err("the source is a replica of replicas: name their primary with --from".into())
+    }
+
+    /// Says whether the move can be finished at `place`, or has to go on for now.
+    pub fn passes(
+        &mut self,
+        target: &mut Target,
+        (place, lag, seen): (&Place, &Lag, &Seen),
+        partial: bool,
+    ) -> Result<bool, String> {
+        if lag.reached.is_none_or(|sample| sample.taken < self.began + QUIET) {
+            return Ok(false);
+        }
+        let is_late = self.caught_up.get_or_insert_with(Instant::now).elapsed() > SETTLING;
+        let wait = |why| if is_late { Err(why) } else { Ok(false) };
+        let (address, before) = (&self.primary.source.address, target.read_state()?);
+        let (now, after) = (Server::connect(self.primary.source.clone())?, target.read_state()?);
+        let end = self.primary.number("master_repl_offset").unwrap_or(u64::MAX);
+        if now.primary().is_some() || now.field("master_replid").as_ref() != Some(&place.id) {
+            return Err(format!("{address} has failed over: name the new primary with --from"));
+        }
+        if seen.last_write > end || now.is_written_since(&self.primary) {
+            return Err(format!("{address} is still being written to: pause all of its writers"));
+        }
+        if place.log.offset < end {
+            return wait(format!("the source is a replica that is behind: use --from {address}"));
+        }
+        if lag.server.primary().is_none() {
+            check_replicas(&now, seen)?;
+        }
+        match check::clock(&now, before.time..=after.time) {
+            Some(why) if partial => show!("warning: {why}.\n"),
+            Some(why) => return Err(why + ", or pass --partial"),
+            None => {}
+        }
+        // The two sides delete a hash whose last field has expired at different times.
+        if target.failures().is_some() || now.may_expire_fields() {
+            return Ok(true);
+        }
+        for (db, [lasting, expiring]) in (0..DATABASES).zip(before.keys) {
+            let [all, due] = ["keys", "expires"].map(|name| now.count(db, name) as i64);
+            let has_more = lasting > all - due && !target.is_shared();
+            if has_more || lasting < all - due || expiring + before.expired < due {
+                return wait(format!(
+                    "database {db} has {all} keys at the source and {} imported ones in the \
+                     cluster: `import --compare` names those that differ",
+                    lasting + expiring
+                ));
+            }
+        }
+        Ok(true)
+    }
+}
+
+/// After a failover, the old primary calls itself one until it is told otherwise.
+fn check_replicas(primary: &Server, seen: &Seen) -> Result<(), String> {
+    let attached = primary.replicas();
+    for (address, left) in seen.replicas.iter().filter(|it| !attached.contains(it.0)) {
+        let may_be_promoted = match Server::connect(primary.source.at(address)) {
+            Ok(replica) => replica.field("master_replid2") == primary.field("master_replid"),
+            Err(_) => left.elapsed() < RECENT,
+        };
+        if may_be_promoted {
+            return Err(format!(
+                "the replica {address} has left the source: if that was a failover, name the new \
+                 primary with --from"
+            ));
+        }
+    }
+    Ok(())
+}
