@@ -161,6 +161,9 @@ fn begin(context: &mut Context, words: &[&[u8]]) -> Result {
     if is_in_use && !is_shared {
         return Err(OTHER_DATA);
     }
+    if old.has_client_writes() {
+        return Err(Error::fixed("CONFLICT clients have written during an unfinished import"));
+    }
     let object = context.cluster_level().guards_imports().then(|| new_object(context));
     let guard = |object| Guard { object, has_client_keys: false, is_shared, failure: None };
     let new = ImportState {
@@ -282,7 +285,7 @@ fn end(context: &mut Context, words: &[&[u8]]) -> Result {
     if new.is_finished() {
         advance(context, &old, words[4])?;
     }
-    if !old.position.is_empty() && !old.is_finished() {
+    if old.is_unfinished() {
         context.save_import(Some(&new))?;
     }
     Ok(Reply::OK)

@@ -174,6 +174,17 @@ impl ImportState {
         self.place().ends_with(COMPLETE)
     }
 
+    /// Says whether an import has begun, and is neither finished nor abandoned.
+    pub fn is_unfinished(&self) -> bool {
+        !self.position.is_empty() && !self.is_finished()
+    }
+
+    /// Says whether clients have written during an unfinished import. A new one could undo that.
+    pub fn has_client_writes(&self) -> bool {
+        let is_written = |it: Guard| it.has_client_keys || it.failure == Some(Failure::Flushed);
+        self.is_unfinished() && self.guard.is_some_and(is_written)
+    }
+
     /// Returns why the import cannot go on, if it has failed.
     pub fn failure(&self) -> Option<Failure> {
         self.guard?.failure

@@ -101,7 +101,7 @@ pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
     };
     if args.abandon {
         match protocol == Protocol::Chain
-            && Target::connect(args.cluster.read()?, hash_tags)?.abandon()?
+            && Target::open(args.cluster.read()?, hash_tags)?.abandon()?
         {
             true => say!("The import is abandoned. Its keys stay."),
             false => say!("The cluster has no unfinished import."),
@@ -111,6 +111,7 @@ pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
     let (asked, mut server) = (now(), source.clone().map(connect).transpose()?);
     let skew = server.as_ref().and_then(|server| check::clock(server, asked..=now()));
     if let Some(source) = source.as_ref().filter(|_| args.compare) {
+        skew.iter().for_each(|why| show!("warning: {why}.\n"));
         return compare::run(source, &args.cluster.read()?).map(|()| ExitCode::SUCCESS);
     }
     source.iter().try_for_each(check::show_notifications)?;
@@ -147,16 +148,21 @@ pub fn run(args: &ImportArgs) -> Result<ExitCode, String> {
     }
     contents.accept(args.partial)?;
     let code = import(args, (args.cluster.read()?, hash_tags), &mut backup, &contents)?;
-    if let Some(before) = server
-        && Server::connect(before.source.clone()).is_ok_and(|it| it.is_written_since(&before))
-    {
-        let why = "the source was written to during the copy, so the cluster may lack writes";
-        if !args.partial {
+    server.iter().try_for_each(|before| check_unwritten(before, args.partial)).map(|()| code)
+}
+
+/// Fails if the source of a plain copy shows a write since `before`.
+fn check_unwritten(before: &Server, partial: bool) -> Result<(), String> {
+    let why = "the source was written to during the copy, so the cluster may lack writes";
+    match Server::connect(before.source.clone()).ok().and_then(|it| it.is_written_since(before)) {
+        Some(true) if partial => show!("warning: {why}.\n"),
+        Some(true) => {
             return Err(format!("{why}: stop its writers and copy again, or use --follow"));
         }
-        show!("warning: {why}.\n");
+        Some(false) => {}
+        None => show!("warning: the source may have been written to: run `import --compare`.\n"),
     }
-    Ok(code)
+    Ok(())
 }
 
 fn connect(source: Source) -> Result<Server, String> {
@@ -236,6 +242,13 @@ fn import(
     contents: &Contents,
 ) -> Result<ExitCode, String> {
     let mut connection = way::connect_to_any(&cluster, PATIENCE)?;
+    if contents.logged == 0 && cluster.protocol == Protocol::Chain {
+        let mut target = Target::open(cluster.clone(), hash_tags)?;
+        // A plain import needs neither the permissions nor the feature level to read the state.
+        if target.read_state().is_ok() && target.states().iter().any(|it| it.is_unfinished()) {
+            return Err("the cluster has an unfinished import: run `import --abandon` first".into());
+        }
+    }
     if !args.replace
         && has_keys(&mut connection, &contents.databases).map_err(|error| explain(&error))?
     {

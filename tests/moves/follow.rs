@@ -109,6 +109,9 @@ fn a_conflict_ends_the_import_and_is_shown_until_that_is_abandoned() {
     ask::<()>(&mut cluster.connect(0), "SET session renewed");
     write(&mut redis, &["PEXPIRE session 1"]);
     assert!(!import.says("a key that a client of the cluster wrote").succeeds());
+    for options in ["--follow --replace", "--replace"] {
+        assert!(!Import::start(&redis, &cluster, options).says("--abandon` first").succeeds());
+    }
     assert_eq!(ask::<String>(&mut cluster.connect(0), "GET session"), "renewed");
     await_state(&cluster, "failed");
     assert!(field(&cluster, 0, "warnings").unwrap().contains("--abandon"));

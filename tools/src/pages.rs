@@ -81,6 +81,11 @@ pub fn exceeds_limit(error: &RedisError) -> bool {
     error.detail().is_some_and(|why| why.contains("` in [limits])"))
 }
 
+/// Says whether a node has failed while it executed the command, which has had no effect.
+pub fn is_node_failure(error: &RedisError) -> bool {
+    error.detail().is_some_and(|why| why.starts_with("a node failed while it executed"))
+}
+
 /// Ends a `WATCH`, and says whether its key has changed.
 pub fn has_changed(connection: &mut Connection) -> RedisResult<bool> {
     Ok(all(connection, ["MULTI", "EXEC"].map(redis::cmd))?.last() == Some(&Value::Nil))

@@ -84,6 +84,7 @@ fn the_writes_of_clients_are_never_flushed() {
         ("IMPORT APPLY k c d 0 1 1 FLUSHDB 0 3 SWAPDB 1 2", "[]"),
         ("IMPORT BEGIN k d e EXCLUSIVE", &format!("-{refusal}")),
         ("IMPORT CLEAR k d e", &format!("-{refusal}")),
+        ("IMPORT BEGIN k d e SHARED", "-CONFLICT clients have written during an unfinished import"),
         ("IMPORT ABANDON k", "OK"),
         ("IMPORT BEGIN k '' e EXCLUSIVE", &format!("-{refusal}")),
         ("IMPORT BEGIN k '' e SHARED", "OK"),
@@ -177,6 +178,8 @@ fn at_level_2_the_first_write_of_a_client_ends_the_import() {
         ("IMPORT APPLY k a b 0 0 3 SET s 1", "[]"),
         ("INCR s", "2"),
         ("IMPORT APPLY k b c 0 0 2 DEL s", ENDED),
+        ("IMPORT ABANDON k", "OK"),
+        ("IMPORT STATE k", r#"["", 0, 0, 0]"#),
     ]);
 }
 

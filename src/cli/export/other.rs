@@ -78,13 +78,21 @@ impl Server {
         all.filter(|(_, port)| port != "0").map(|(ip, port)| format!("{ip}:{port}")).collect()
     }
 
-    /// Says whether its counter of changes shows a write. That also counts the fields that expire,
-    /// and on a replica the keys.
-    pub fn is_written_since(&self, earlier: &Server) -> bool {
+    /// Says whether it was written to, if its counter of changes tells. That also counts the fields
+    /// that expire, and on a replica the keys. A save subtracts the changes before its start.
+    pub fn is_written_since(&self, earlier: &Server) -> Option<bool> {
         let has_grown = |name| self.number(name) > earlier.number(name);
-        has_grown("rdb_changes_since_last_save")
-            && self.primary().is_none()
-            && !(has_grown("expired_subkeys") || has_grown("expired_fields"))
+        let counter = "rdb_changes_since_last_save";
+        let (before, changes) = (earlier.number(counter)?, self.number(counter)?);
+        let is_saved = has_grown("rdb_last_save_time") || changes < before;
+        if !is_saved && changes == before {
+            return (!self.is_chainring()).then_some(false);
+        }
+        let was_saving = earlier.number("rdb_bgsave_in_progress") == Some(1);
+        let has_changed = changes > before || (changes > 0 && !was_saving);
+        let may_be_expiry =
+            self.primary().is_some() || has_grown("expired_subkeys") || has_grown("expired_fields");
+        (has_changed && !may_be_expiry).then_some(true)
     }
 
     /// Says whether it has at least the commands of Redis 7.

@@ -24,7 +24,10 @@ pub fn run(source: &Source, cluster: &Cluster) -> Result<(), String> {
     let (theirs, mut unread) = export::copy(source)?;
     let (ours, more) = export::copy_cluster(cluster)?;
     unread.extend(more);
-    let (read_at, theirs, ours) = (now(), digests(theirs)?, digests(ours)?);
+    // A key lives on at a source whose clock is slow. Estimated deadlines are by the local clock.
+    let time = Server::connect(source.clone())?.number("server_time_usec").filter(|_| margin == 0);
+    let read_at = now().min(time.map_or(i64::MAX, |time| (time / 1000) as i64));
+    let (theirs, ours) = (digests(theirs)?, digests(ours)?);
     let (mut equal, mut different) = (0, 0);
     for name in theirs.keys().chain(ours.keys().filter(|name| !theirs.contains_key(name))) {
         let deadline = |it: &Digest| it.deadline.unwrap_or(i64::MAX);

@@ -78,8 +78,7 @@ impl Follower<'_> {
                 // The lease runs on, so that no expiry keeps the next run from resuming.
                 Err(Refusal::Unconfirmed(why)) => {
                     return Err(format!(
-                        "the move is not finished, because {why}. Run this command again within a \
-                         minute to resume it"
+                        "the move is not finished, because {why}. It can be resumed for a minute"
                     ));
                 }
                 Err(Refusal::Passing(why)) => why,
@@ -146,14 +145,22 @@ impl Follower<'_> {
     fn plan(&mut self, source: &History) -> Result<Load, String> {
         self.target.read_state()?;
         let replace = ", or pass --replace to overwrite what has the same names and keep the rest";
-        let (why, or) = match plan::load(&self.target.states(), source, (self.has_data)()?) {
+        let states = self.target.states();
+        let (why, or) = match plan::load(&states, source, (self.has_data)()?) {
             Ok(load) => return Ok(load),
-            Err(_) if self.replace && !self.target.is_owner => return Ok(Load::Beside),
+            Err(_) if self.replace && !self.target.is_owner => {
+                return self.target.check_client_writes().map(|()| Load::Beside);
+            }
+            Err(Obstacle::Finished) if states.iter().any(|state| state.is_unfinished()) => {
+                return Err("an import has finished in only some of the chains: run `import \
+                            --abandon`, which keeps all data, and then `import --compare`"
+                    .into());
+            }
             Err(Obstacle::Finished) => ("an import has finished, so the move is over", replace),
             Err(Obstacle::OtherData) => (
                 "the cluster has data that is not from this import. If your clients use the \
                  cluster already, the move is over",
-                if self.target.states()[0].position.is_empty() { replace } else { "" },
+                if states[0].position.is_empty() { replace } else { "" },
             ),
             Err(Obstacle::OtherSource) => (
                 "the cluster has imported writes that this source lacks. If the source has \
@@ -234,7 +241,8 @@ impl Follower<'_> {
             }
             let is_after = |moment| reached.is_some_and(|sample| sample.taken > moment);
             if let (Some(()), Ok(lag)) = (STOPPED.get(), &lag) {
-                let started = handover.take().map_or_else(|| Handover::start(self.source), Ok);
+                let started =
+                    handover.take().map_or_else(|| Handover::start(self.source, self.partial), Ok);
                 let check = handover.insert(started.map_err(Refusal::Unconfirmed)?);
                 let passes =
                     check.passes(&mut self.target, (&place, lag, &self.seen), self.partial);

@@ -41,15 +41,20 @@ pub struct Handover {
 }
 
 impl Handover {
-    pub fn start(source: &Source) -> Result<Self, String> {
+    pub fn start(source: &Source, partial: bool) -> Result<Self, String> {
         let mut primary = Server::connect(source.clone())?;
         for _ in 0..DEPTH {
-            let Some(address) = primary.primary() else {
-                return Ok(Handover { primary, began: Instant::now(), caught_up: None });
-            };
-            primary = Server::connect(source.at(&address)).map_err(|why| {
-                format!("the source is a replica, which may be behind its primary: {why}")
-            })?;
+            let doubt = "the source is a replica, which may be behind its primary";
+            match primary.primary().map(|address| Server::connect(source.at(&address))) {
+                Some(Ok(next)) => {
+                    primary = next;
+                    continue;
+                }
+                Some(Err(why)) if partial => show!("warning: {doubt}: {why}.\n"),
+                Some(Err(why)) => return Err(format!("{doubt} (--partial accepts that): {why}")),
+                None => {}
+            }
+            return Ok(Handover { primary, began: Instant::now(), caught_up: None });
         }
         Err("the source is a replica of replicas: name their primary with --from".into())
     }
@@ -69,10 +74,12 @@ impl Handover {
         let (address, before) = (&self.primary.source.address, target.read_state()?);
         let (now, after) = (Server::connect(self.primary.source.clone())?, target.read_state()?);
         let end = self.primary.number("master_repl_offset").unwrap_or(u64::MAX);
-        if now.primary().is_some() || now.field("master_replid").as_ref() != Some(&place.id) {
+        if now.primary() != self.primary.primary()
+            || now.field("master_replid").as_ref() != Some(&place.id)
+        {
             return Err(format!("{address} has failed over: name the new primary with --from"));
         }
-        if seen.last_write > end || now.is_written_since(&self.primary) {
+        if seen.last_write > end || now.is_written_since(&self.primary) == Some(true) {
             return Err(format!("{address} is still being written to: pause all of its writers"));
         }
         if place.log.offset < end {
@@ -88,6 +95,8 @@ impl Handover {
         }
         // The two sides delete a hash whose last field has expired at different times.
         if target.failures().is_some() || now.may_expire_fields() {
+            let why = target.failures().unwrap_or("the source has expiring fields".into());
+            show!("The keys are not counted, because {why}. `import --compare` checks them.\n");
             return Ok(true);
         }
         for (db, [lasting, expiring]) in (0..DATABASES).zip(before.keys) {
@@ -116,7 +125,8 @@ fn check_replicas(primary: &Server, seen: &Seen) -> Result<(), String> {
         if may_be_promoted {
             return Err(format!(
                 "the replica {address} has left the source: if that was a failover, name the new \
-                 primary with --from"
+                 primary with --from. Another run with the old one would not notice the failover, \
+                 and would finish without the new primary's writes"
             ));
         }
     }

@@ -7,7 +7,7 @@ use super::progress::Progress;
 use super::redis_files::Item;
 use super::replica::Place;
 use crate::cli::common::keys::DATABASES;
-use crate::cli::common::pages::{PATIENCE, PAUSE};
+use crate::cli::common::pages::{PATIENCE, PAUSE, is_node_failure};
 use crate::cli::common::plural::count;
 use crate::cli::common::way;
 use chainring::config::Cluster;
@@ -30,6 +30,9 @@ const NAMED: usize = 100;
 /// The error of an import that cannot go on, but may start again.
 pub const LAPSED: &str = "the cluster was flushed, or has expired a key during a pause";
 
+const OLD_LEVEL: &str = "the cluster is below feature level 3: upgrade and start all nodes, or \
+    use the importer of 0.1.9";
+
 /// What to do when both the source's clients and the cluster's have written.
 const TWO_WRITERS: &str = "The import has ended, and the clients' writes stay. If they use the \
     cluster now, run `import --abandon`; `import --compare` names what differs. To start again, \
@@ -49,7 +52,7 @@ struct Chain {
 pub struct Totals {
     /// The cluster's time in ms since 1970.
     pub time: i64,
-    /// How many keys have ever expired.
+    /// How many keys have expired since this process began the import, or else ever.
     pub expired: i64,
     /// Each database's keys without and with a deadline, as if no client had written.
     pub keys: [[i64; 2]; DATABASES as usize],
@@ -64,12 +67,33 @@ pub struct Target {
     named: usize,
     /// The highest offset of a chain when the import was resumed.
     ahead: u64,
+    /// How many keys had ever expired when this process began the import.
+    expired_before: i64,
+    /// That number as last read.
+    expired: i64,
     /// Whether this process has begun or resumed the import.
     pub is_owner: bool,
 }
 
 impl Target {
+    /// Connects and reads the state. A new cluster takes a moment to reach its feature level.
     pub fn connect(cluster: Cluster, hash_tags: bool) -> Result<Self, String> {
+        let (mut target, began) = (Target::open(cluster, hash_tags)?, Instant::now());
+        let mut has_said = false;
+        while let Err(why) = target.read_state() {
+            if why != OLD_LEVEL || began.elapsed() > PATIENCE {
+                return Err(why);
+            }
+            if !std::mem::replace(&mut has_said, true) {
+                show!("Waiting, because {why}.\n");
+            }
+            std::thread::sleep(PAUSE);
+        }
+        Ok(target)
+    }
+
+    /// Connects without reading the state.
+    pub fn open(cluster: Cluster, hash_tags: bool) -> Result<Self, String> {
         let placement = Placement { chains: cluster.chains().count() as u32, hash_tags };
         let chains = (0..placement.chains).flat_map(|chain| {
             let mut keys = (0..u32::MAX).map(|number| number.to_string());
@@ -77,7 +101,7 @@ impl Target {
             Some(Chain { key, ..Chain::default() })
         });
         let (chains, connection) = (chains.collect(), way::connect_to_any(&cluster, PATIENCE)?);
-        let mut target = Target {
+        Ok(Target {
             cluster,
             connection,
             placement,
@@ -85,9 +109,10 @@ impl Target {
             bytes: 0,
             named: 0,
             ahead: 0,
+            expired_before: 0,
+            expired: 0,
             is_owner: false,
-        };
-        target.read_state().map(|_| target)
+        })
     }
 
     /// Asks the chains how far they are, and drops what was not sent.
@@ -107,7 +132,8 @@ impl Target {
         for (chain, state) in self.chains.iter_mut().zip(states) {
             (chain.state, chain.batch, self.bytes) = (state, Vec::new(), 0);
         }
-        Ok(totals)
+        self.expired = totals.expired;
+        Ok(Totals { expired: totals.expired - self.expired_before, ..totals })
     }
 
     fn keys(&self) -> Vec<String> {
@@ -145,8 +171,20 @@ impl Target {
         }
     }
 
+    /// Refuses a new import if it could undo what clients wrote during an unfinished one.
+    pub fn check_client_writes(&self) -> Result<(), String> {
+        if self.chains.iter().any(|chain| chain.state.has_client_writes()) {
+            return Err("clients have written during an unfinished import, and --replace could \
+                        undo their writes. To allow that, run `import --abandon` first"
+                .into());
+        }
+        Ok(())
+    }
+
     /// Starts an import of the log with this ID.
     pub fn begin(&mut self, log_id: &str, load: Load) -> Result<(), String> {
+        self.check_client_writes()?;
+        self.expired_before = self.expired;
         let mode = if load == Load::Beside { "SHARED" } else { "EXCLUSIVE" };
         for at in 0..self.chains.len() {
             self.advance::<()>(at, &["BEGIN", mode], log_id, &[]).map_err(explain)?;
@@ -305,18 +343,20 @@ impl Target {
         place: &str,
         time: i64,
     ) -> Result<(), String> {
+        let has_large = batch.iter().any(|command| sorter::is_large(&command.words));
+        let may_split = |error: &RedisError| match error.code() {
+            Some("ERR") => !is_node_failure(error),
+            code => code == Some("OOM") && has_large,
+        };
         match (self.advance::<Vec<String>>(at, &["APPLY", &time.to_string()], place, batch), batch)
         {
             (Ok(errors), _) => errors.iter().for_each(|error| self.name(error)),
-            (Err(error), [command])
-                if matches!(error.code(), Some("ERR" | "OOM"))
-                    && sorter::is_large(&command.words) =>
-            {
+            (Err(error), _) if !may_split(&error) => return Err(explain(error)),
+            (Err(_), [command]) if has_large => {
                 let (start, members) = command.words.split_at(2);
                 let part = |members| Logged { words: [start, members].concat(), ..*command };
                 self.apply(at, &mut Vec::from_iter(members.chunks(1000).map(part)), place, time)?;
             }
-            (Err(error), _) if error.code() != Some("ERR") => return Err(explain(error)),
             (Err(error), [] | [Logged { is_cut: true, .. }]) => return Err(explain(error)),
             (Err(error), batch @ [_]) => {
                 self.name(&format!("{}: {}", start(&batch[0]), error.detail().unwrap_or("")));
@@ -391,19 +431,28 @@ impl Target {
 
     /// Makes the cluster forget an unfinished import, and says whether it had one.
     pub fn abandon(&mut self) -> Result<bool, String> {
+        let mut had_one = false;
         for key in self.keys() {
+            // Unlike `INSPECT`, this works at feature level 2.
+            let (position, ..): (Vec<u8>, i64, i64, i64) =
+                self.ask(&["IMPORT", "STATE", &key], &[]).map_err(explain)?;
+            had_one |= ImportState { position, ..ImportState::default() }.is_unfinished();
             self.ask::<()>(&["IMPORT", "ABANDON", &key], &[]).map_err(explain)?;
         }
-        Ok(self.states().iter().any(|state| !state.position.is_empty() && !state.is_finished()))
+        Ok(had_one)
     }
 
     /// Sends a command until its outcome is known. Each of them is safe to repeat.
     fn ask<T: FromRedisValue>(&mut self, start: &[&str], batch: &[Logged]) -> RedisResult<T> {
         let (packed, began) = (log::pack(start, batch), Instant::now());
+        let mut is_repeated = false;
         loop {
             match self.connection.req_packed_command(&packed).and_then(|it| it.extract_error()) {
                 Ok(reply) => return Ok(redis::from_redis_value(reply)?),
                 Err(error) if began.elapsed() > 2 * PATIENCE => return Err(error),
+                Err(error) if lacks_level(&error) => return Err(error),
+                // Only once, since the command may be what makes nodes fail.
+                Err(error) if is_node_failure(&error) && !is_repeated => is_repeated = true,
                 Err(error) if matches!(error.code(), None | Some("TRYAGAIN" | "UNKNOWN")) => {}
                 Err(error) => return Err(error),
             }
@@ -428,6 +477,10 @@ fn start(command: &Logged) -> String {
     String::from_utf8_lossy(&words.collect::<Vec<_>>().join(&b' ')).into()
 }
 
+fn lacks_level(error: &RedisError) -> bool {
+    error.detail().is_some_and(|why| why.starts_with("this needs feature level"))
+}
+
 fn explain(error: RedisError) -> String {
     match (error.code(), error.detail().unwrap_or_default()) {
         (Some("LAPSED"), _) => LAPSED.into(),
@@ -438,6 +491,7 @@ fn explain(error: RedisError) -> String {
             permissions `admin`, `read` and `write`, and no key patterns"
                 .into()
         }
+        _ if lacks_level(&error) => OLD_LEVEL.into(),
         (_, why) if why.starts_with("unknown ") => "upgrade all nodes to this version first".into(),
         _ => format!(
             "the cluster does not take the import: {error}. Remove the cause, and run this command again"

@@ -5,7 +5,7 @@
 //! in a further pass over the file.
 
 use crate::cli::common::keys::{Command, Word};
-use crate::cli::common::pages::{PATIENCE, PAUSE};
+use crate::cli::common::pages::{PATIENCE, PAUSE, is_node_failure};
 use crate::cli::common::way;
 use chainring::config::Cluster;
 use chainring_client::Connection;
@@ -38,6 +38,8 @@ pub struct Writes {
     dropped: Option<u64>,
     /// The collections that need a further pass.
     again: BTreeSet<Name>,
+    /// The numbers of the keys during which a node has failed. Each is sent once more.
+    repeated: BTreeSet<u64>,
     /// The numbers of the keys that the cluster does not take.
     refused: BTreeSet<u64>,
     /// How many of those are libraries of functions.
@@ -56,6 +58,7 @@ impl Writes {
             bytes: 0,
             dropped,
             again,
+            repeated: BTreeSet::new(),
             refused,
             refused_libraries: 0,
         }
@@ -151,6 +154,10 @@ impl Writes {
             None => false,
             Some(error) => match error.code() {
                 Some("TRYAGAIN" | "UNKNOWN") if is_patient => false,
+                _ if is_node_failure(error) => match self.repeated.insert(command.number) {
+                    true => false,
+                    false => return Err(format!("{error}. Then import again, with --replace")),
+                },
                 // The next pass has smaller commands.
                 Some("ERR" | "OOM") if sorter::is_large(&command.words) => false,
                 Some("ERR" | "WRONGTYPE" | "NOGROUP" | "BUSYGROUP") => true,
