@@ -3,6 +3,9 @@
 //! Each runs code of `chainring-model` as a node does, and abstracts the rest of the cluster to
 //! what the protocols' own models verify. They are plain stateright models and not systems of
 //! actors, so they are not in the catalogue.
+//! Each runs the same code as a node does, and abstracts the rest of the cluster to what
+//! the protocols' own models verify. They are plain stateright models and not systems of actors, so
+//! they are not in the catalogue.
 
 mod busy;
 mod clocks;
@@ -10,6 +13,7 @@ mod connection;
 mod fatal;
 mod race;
 mod steps;
+mod import;
 
 use crate::checker::erased::{Searchable, search};
 use crate::checker::run::Report;
@@ -21,6 +25,7 @@ pub fn all() -> Vec<System> {
     all.extend(clocks::systems());
     all.extend(fatal::systems());
     all.push(race::system());
+    all.extend(import::systems());
     all.sort_by_key(System::family);
     all
 }

@@ -1,7 +1,4 @@
 //! Applies the commands of a log to a cluster's chains exactly once, through `IMPORT`.
-//!
-//! A chain's position is a random number and the ID of the log from which it has its keys. Then
-//! follows the rest of a [`Place`] if the import can be resumed there, or `complete`.
 
 use super::backup::Backup;
 use super::fit::Contents;
@@ -10,13 +7,16 @@ use super::progress::Progress;
 use super::redis_files::Item;
 use super::replica::Place;
 use crate::cli::common::keys::DATABASES;
-use crate::cli::common::pages::{PATIENCE, PAUSE};
+use crate::cli::common::pages::{PATIENCE, PAUSE, is_node_failure};
 use crate::cli::common::plural::count;
 use crate::cli::common::way;
 use chainring::config::Cluster;
 use chainring_client::Connection;
 use chainring_commands::Placement;
+use chainring_commands::import_state::plan::{self, History, Load};
+use chainring_commands::import_state::{COMPLETE, ImportState};
 use chainring_tools::log::{self, Logged};
+use chainring_tools::sorter;
 use redis::{ConnectionLike, FromRedisValue, RedisError, RedisResult};
 use std::time::Instant;
 
@@ -28,23 +28,34 @@ const WORD_BYTES: usize = 32;
 const NAMED: usize = 100;
 
 /// The error of an import that cannot go on, but may start again.
-pub const LAPSED: &str = "the cluster was flushed, or the import has paused for over a minute";
+pub const LAPSED: &str = "the cluster was flushed, or has expired a key during a pause";
+
+const OLD_LEVEL: &str = "the cluster is below feature level 3: upgrade and start all nodes, or \
+    use the importer of 0.1.9";
+
+/// What to do when both the source's clients and the cluster's have written.
+const TWO_WRITERS: &str = "The import has ended, and the clients' writes stay. If they use the \
+    cluster now, run `import --abandon`; `import --compare` names what differs. To start again, \
+    run FLUSHALL and FUNCTION FLUSH on the cluster";
 
 #[derive(Default)]
 struct Chain {
     /// A key that the cluster sends to this chain.
     key: String,
-    position: String,
-    can_resume: bool,
-    has_other_data: bool,
+    /// As last read, with the position that this process has stored since.
+    state: ImportState,
     batch: Vec<Logged>,
 }
 
-impl Chain {
-    /// Returns the ID of the log from which the chain has imported, which is empty if it has not.
-    fn log_id(&self) -> &str {
-        self.position.split(' ').nth(1).unwrap_or_default()
-    }
+/// The sums of what the chains report.
+#[derive(Default)]
+pub struct Totals {
+    /// The cluster's time in ms since 1970.
+    pub time: i64,
+    /// How many keys have expired since this process began the import, or else ever.
+    pub expired: i64,
+    /// Each database's keys without and with a deadline, as if no client had written.
+    pub keys: [[i64; 2]; DATABASES as usize],
 }
 
 pub struct Target {
@@ -54,12 +65,35 @@ pub struct Target {
     chains: Vec<Chain>,
     bytes: usize,
     named: usize,
-    /// The ID of the source's log, if it is a server.
-    pub log_id: Option<String>,
+    /// The highest offset of a chain when the import was resumed.
+    ahead: u64,
+    /// How many keys had ever expired when this process began the import.
+    expired_before: i64,
+    /// That number as last read.
+    expired: i64,
+    /// Whether this process has begun or resumed the import.
+    pub is_owner: bool,
 }
 
 impl Target {
+    /// Connects and reads the state. A new cluster takes a moment to reach its feature level.
     pub fn connect(cluster: Cluster, hash_tags: bool) -> Result<Self, String> {
+        let (mut target, began) = (Target::open(cluster, hash_tags)?, Instant::now());
+        let mut has_said = false;
+        while let Err(why) = target.read_state() {
+            if why != OLD_LEVEL || began.elapsed() > PATIENCE {
+                return Err(why);
+            }
+            if !std::mem::replace(&mut has_said, true) {
+                show!("Waiting, because {why}.\n");
+            }
+            std::thread::sleep(PAUSE);
+        }
+        Ok(target)
+    }
+
+    /// Connects without reading the state.
+    pub fn open(cluster: Cluster, hash_tags: bool) -> Result<Self, String> {
         let placement = Placement { chains: cluster.chains().count() as u32, hash_tags };
         let chains = (0..placement.chains).flat_map(|chain| {
             let mut keys = (0..u32::MAX).map(|number| number.to_string());
@@ -67,63 +101,96 @@ impl Target {
             Some(Chain { key, ..Chain::default() })
         });
         let (chains, connection) = (chains.collect(), way::connect_to_any(&cluster, PATIENCE)?);
-        let mut target =
-            Target { cluster, connection, placement, chains, bytes: 0, named: 0, log_id: None };
-        target.read_state().map(|()| target)
+        Ok(Target {
+            cluster,
+            connection,
+            placement,
+            chains,
+            bytes: 0,
+            named: 0,
+            ahead: 0,
+            expired_before: 0,
+            expired: 0,
+            is_owner: false,
+        })
     }
 
     /// Asks the chains how far they are, and drops what was not sent.
-    pub fn read_state(&mut self) -> Result<(), String> {
-        for at in 0..self.chains.len() {
-            let key = std::mem::take(&mut self.chains[at].key);
-            let (position, can_resume, has_other_data, ()) =
-                self.ask(&["IMPORT", "STATE", &key], &[]).map_err(explain)?;
-            self.chains[at] =
-                Chain { key, position, can_resume, has_other_data, batch: Vec::new() };
+    pub fn read_state(&mut self) -> Result<Totals, String> {
+        let (mut totals, mut states) = (Totals::default(), Vec::new());
+        for key in self.keys() {
+            let (row, time, expired, keys): (Vec<u8>, i64, i64, Vec<i64>) =
+                self.ask(&["IMPORT", "INSPECT", &key], &[]).map_err(explain)?;
+            states.push(ImportState::decode(&row).ok_or("use the program that the nodes run")?);
+            (totals.time, totals.expired) = (time, totals.expired + expired);
+            totals.keys.as_flattened_mut().iter_mut().zip(keys).for_each(|(sum, it)| *sum += it);
         }
-        Ok(())
+        let positions = Vec::from_iter(self.states().into_iter().map(|state| state.position));
+        if self.is_owner && !plan::still_owns(&states, &positions) {
+            return Err("the cluster was flushed, or the import was abandoned or taken over".into());
+        }
+        for (chain, state) in self.chains.iter_mut().zip(states) {
+            (chain.state, chain.batch, self.bytes) = (state, Vec::new(), 0);
+        }
+        self.expired = totals.expired;
+        Ok(Totals { expired: totals.expired - self.expired_before, ..totals })
     }
 
-    /// Takes over an import that can be resumed, and returns its place. A batch that an earlier
-    /// process has sent has no effect afterwards.
-    pub fn take_over(&mut self) -> Result<Option<String>, String> {
-        let place = |chain: &Chain| {
-            let (_, place) = chain.position.split_once(' ')?;
-            (chain.can_resume && Place::parse(place).is_some()).then(|| place.to_string())
-        };
+    fn keys(&self) -> Vec<String> {
+        self.chains.iter().map(|chain| chain.key.clone()).collect()
+    }
+
+    pub fn states(&self) -> Vec<ImportState> {
+        self.chains.iter().map(|chain| chain.state.clone()).collect()
+    }
+
+    /// Says whether the import began beside other data.
+    pub fn is_shared(&self) -> bool {
+        self.chains.iter().any(|chain| chain.state.guard.is_some_and(|guard| guard.is_shared))
+    }
+
+    /// Returns the place at which the import can be resumed from this source.
+    pub fn resumable(&self, source: &History) -> Option<Place> {
+        Place::parse(plan::resume(&self.states(), source)?.place())
+    }
+
+    /// Takes over the import, to resume it at `place`. A batch that an earlier process has sent has
+    /// no effect afterwards.
+    pub fn take_over(&mut self, source: &History, place: &Place) -> Result<(), String> {
         let mut attempts = 0..3;
         loop {
             self.read_state()?;
-            let is_common =
-                |it: &String| self.chains.iter().all(|at| place(at).as_ref() == Some(it));
-            let Some(place) = place(&self.chains[0]).filter(is_common) else { return Ok(None) };
-            match self.send(&place, 0) {
+            if self.resumable(source).is_none_or(|it| it.log.offset < place.log.offset) {
+                return Err(LAPSED.into());
+            }
+            self.ahead = self.states().iter().filter_map(ImportState::offset).max().unwrap_or(0);
+            match self.send(&place.text(), 0) {
                 Err(_) if attempts.next().is_some() => {}
-                sent => return sent.map(|()| Some(place)),
+                sent => return sent.map(|()| self.is_owner = true),
             }
         }
     }
 
-    /// Says whether all keys are from an earlier import of the same log.
-    pub fn has_only_imported(&self) -> bool {
-        let log_id = self.log_id.as_deref();
-        self.chains.iter().all(|chain| Some(chain.log_id()) == log_id) && self.is_untouched()
-    }
-
-    /// Says whether all keys are from an earlier import of any log.
-    pub fn is_untouched(&self) -> bool {
-        self.chains.iter().all(|chain| !chain.log_id().is_empty() && !chain.has_other_data)
-    }
-
-    /// Starts an import. Unless it `keeps` the cluster's keys, it deletes those of an earlier one.
-    pub fn begin(&mut self, keeps: bool) -> Result<(), String> {
-        let (clears, mode) =
-            (!keeps && self.has_only_imported(), if keeps { "SHARED" } else { "EXCLUSIVE" });
-        let log_id = self.log_id.clone().unwrap_or("file".into());
-        for at in 0..self.chains.len() {
-            self.advance::<()>(at, &["BEGIN", mode], &log_id, &[]).map_err(explain)?;
+    /// Refuses a new import if it could undo what clients wrote during an unfinished one.
+    pub fn check_client_writes(&self) -> Result<(), String> {
+        if self.chains.iter().any(|chain| chain.state.has_client_writes()) {
+            return Err("clients have written during an unfinished import, and --replace could \
+                        undo their writes. To allow that, run `import --abandon` first"
+                .into());
         }
-        if !clears {
+        Ok(())
+    }
+
+    /// Starts an import of the log with this ID.
+    pub fn begin(&mut self, log_id: &str, load: Load) -> Result<(), String> {
+        self.check_client_writes()?;
+        self.expired_before = self.expired;
+        let mode = if load == Load::Beside { "SHARED" } else { "EXCLUSIVE" };
+        for at in 0..self.chains.len() {
+            self.advance::<()>(at, &["BEGIN", mode], log_id, &[]).map_err(explain)?;
+        }
+        self.is_owner = true;
+        if load != Load::Again {
             return Ok(());
         }
         if self.advance_all("LOCK", "")? > 0 {
@@ -145,7 +212,7 @@ impl Target {
         goes_on: &dyn Fn() -> Result<(), String>,
     ) -> Result<(), String> {
         let (mut progress, mut done, mut cut) = (Progress::new(), 0, None);
-        file.read(&mut |item| {
+        file.read_sorted(sorter::LARGE, &mut |item| {
             match item {
                 Item::Logged(mut command) => {
                     done += 1;
@@ -185,8 +252,18 @@ impl Target {
         self.add(Logged { db, words: vec!["DEL".into(), key.into()], is_cut: false });
     }
 
+    /// Adds a command that ends at `offset` of a server's log, for the chains that lack it. Some
+    /// are ahead if an earlier importer has stopped between two chains.
+    pub fn add_at(&mut self, command: Logged, offset: u64) {
+        self.add(command);
+        if offset <= self.ahead {
+            let ahead = self.chains.iter_mut().filter(|chain| chain.state.has_applied(offset));
+            ahead.for_each(|chain| chain.batch.clear());
+        }
+    }
+
     /// Adds a command to the batch of each chain that it concerns.
-    pub fn add(&mut self, command: Logged) {
+    fn add(&mut self, command: Logged) {
         if command.is_cut {
             self.name(&format!(
                 "{}: a value is longer than `value-size` in [limits]",
@@ -222,6 +299,7 @@ impl Target {
         // Flush all chains or none. Each knows only whether it has keys from elsewhere itself, so
         // ask all first.
         if self.advance_all("LOCK", "")? > 0 {
+            self.check_flush()?;
             self.name("a command on whole databases: the cluster has other data");
             let all = self.chains.iter_mut().flat_map(|chain| &mut chain.batch);
             all.for_each(|command| command.is_cut |= empties(command));
@@ -230,11 +308,30 @@ impl Target {
         self.advance_all("UNLOCK", place).map(drop)
     }
 
+    /// Ends the import instead of flushing several chains to which clients have written.
+    fn check_flush(&mut self) -> Result<(), String> {
+        let batches =
+            Vec::from_iter(self.chains.iter_mut().map(|it| std::mem::take(&mut it.batch)));
+        self.read_state()?;
+        self.chains.iter_mut().zip(batches).for_each(|(chain, batch)| chain.batch = batch);
+        if self.states().iter().any(|it| it.guard.is_some_and(|guard| guard.has_client_keys)) {
+            return Err(format!(
+                "the source has flushed or swapped a database after a client of the cluster \
+                 wrote. {TWO_WRITERS}"
+            ));
+        }
+        Ok(())
+    }
+
     fn apply_all(&mut self, place: &str, time: i64) -> Result<(), String> {
         self.bytes = 0;
         (0..self.chains.len()).try_for_each(|at| {
             let mut batch = std::mem::take(&mut self.chains[at].batch);
-            self.apply(at, &mut batch, place, time)
+            let state = &self.chains[at].state;
+            let is_ahead =
+                Place::parse(place).is_some_and(|it| state.offset() > Some(it.log.offset));
+            let place = String::from(if is_ahead { state.place() } else { place });
+            self.apply(at, &mut batch, &place, time)
         })
     }
 
@@ -246,10 +343,20 @@ impl Target {
         place: &str,
         time: i64,
     ) -> Result<(), String> {
+        let has_large = batch.iter().any(|command| sorter::is_large(&command.words));
+        let may_split = |error: &RedisError| match error.code() {
+            Some("ERR") => !is_node_failure(error),
+            code => code == Some("OOM") && has_large,
+        };
         match (self.advance::<Vec<String>>(at, &["APPLY", &time.to_string()], place, batch), batch)
         {
             (Ok(errors), _) => errors.iter().for_each(|error| self.name(error)),
-            (Err(error), _) if error.code() != Some("ERR") => return Err(explain(error)),
+            (Err(error), _) if !may_split(&error) => return Err(explain(error)),
+            (Err(_), [command]) if has_large => {
+                let (start, members) = command.words.split_at(2);
+                let part = |members| Logged { words: [start, members].concat(), ..*command };
+                self.apply(at, &mut Vec::from_iter(members.chunks(1000).map(part)), place, time)?;
+            }
             (Err(error), [] | [Logged { is_cut: true, .. }]) => return Err(explain(error)),
             (Err(error), batch @ [_]) => {
                 self.name(&format!("{}: {}", start(&batch[0]), error.detail().unwrap_or("")));
@@ -280,56 +387,72 @@ impl Target {
         place: &str,
         batch: &[Logged],
     ) -> RedisResult<T> {
-        let (key, from) = (self.chains[at].key.clone(), self.chains[at].position.clone());
-        let place = if place.is_empty() { self.chains[at].log_id() } else { place };
+        let Chain { key, state, .. } = &self.chains[at];
+        let (key, from) = (key.clone(), String::from_utf8_lossy(&state.position).into_owned());
+        let place = if place.is_empty() { state.log_id() } else { place };
         let to = format!("{:x} {place}", fastrand::u64(..));
         let reply =
             self.ask(&[&["IMPORT", words[0], &key, &from, &to], &words[1..]].concat(), batch)?;
-        self.chains[at].position = to;
+        self.chains[at].state.position = to.into();
         Ok(reply)
     }
 
     /// Returns a sentence about the keys and commands that were not applied, if there are any.
-    pub fn failures(&mut self) -> Result<Option<String>, String> {
-        let mut failures = 0;
-        for key in Vec::from_iter(self.chains.iter().map(|chain| chain.key.clone())) {
-            let state: ((), (), (), u64) =
-                self.ask(&["IMPORT", "STATE", &key], &[]).map_err(explain)?;
-            failures += state.3;
-        }
+    pub fn failures(&self) -> Option<String> {
+        let failures: u64 = self.chains.iter().map(|chain| chain.state.failures).sum();
         let were = count(failures, "key or command was", "keys or commands were");
-        Ok((failures > 0).then(|| format!("{were} left out since this import first began")))
+        (failures > 0).then(|| format!("{were} left out since this import first began"))
     }
 
-    /// Ends the import, so that keys expire by the cluster's clock again. Returns an error if any
-    /// command failed, unless `partial` is set.
-    pub fn end(&mut self, is_complete: bool, partial: bool) -> Result<(), String> {
-        let failures = self.failures()?;
-        // Keep a `complete` position: if this import never began, it may be that of another source.
-        for at in 0..self.chains.len() {
-            if !self.chains[at].position.ends_with(" complete") {
-                let complete = format!("{} complete", self.chains[at].log_id());
-                let place = if is_complete { &complete } else { "" };
-                self.advance::<()>(at, &["END"], place, &[]).map_err(explain)?;
-            }
-        }
-        match failures {
+    /// Finishes the import for good. Refuses that if a command has failed, unless `partial` is set.
+    pub fn finish(&mut self, partial: bool) -> Result<(), String> {
+        self.read_state()?;
+        match self.failures() {
             Some(failures) if !partial => {
                 return Err(failures + ", so the cluster differs from the source");
             }
             Some(failures) => show!("Not all is imported: {failures}.\n"),
             None => {}
         }
-        Ok(())
+        (0..self.chains.len()).try_for_each(|at| {
+            let place = format!("{} {COMPLETE}", self.chains[at].state.log_id());
+            self.advance(at, &["END"], &place, &[]).map_err(explain)
+        })
+    }
+
+    /// Lets imported keys expire by the cluster's clock, and keeps the place for resuming.
+    pub fn interrupt(&mut self) {
+        for at in 0..if self.is_owner { self.chains.len() } else { 0 } {
+            let place = self.chains[at].state.place().to_string();
+            // If this fails, the lease ends by itself.
+            let _ = self.advance::<()>(at, &["END"], &place, &[]);
+        }
+    }
+
+    /// Makes the cluster forget an unfinished import, and says whether it had one.
+    pub fn abandon(&mut self) -> Result<bool, String> {
+        let mut had_one = false;
+        for key in self.keys() {
+            // Unlike `INSPECT`, this works at feature level 2.
+            let (position, ..): (Vec<u8>, i64, i64, i64) =
+                self.ask(&["IMPORT", "STATE", &key], &[]).map_err(explain)?;
+            had_one |= ImportState { position, ..ImportState::default() }.is_unfinished();
+            self.ask::<()>(&["IMPORT", "ABANDON", &key], &[]).map_err(explain)?;
+        }
+        Ok(had_one)
     }
 
     /// Sends a command until its outcome is known. Each of them is safe to repeat.
     fn ask<T: FromRedisValue>(&mut self, start: &[&str], batch: &[Logged]) -> RedisResult<T> {
         let (packed, began) = (log::pack(start, batch), Instant::now());
+        let mut is_repeated = false;
         loop {
             match self.connection.req_packed_command(&packed).and_then(|it| it.extract_error()) {
                 Ok(reply) => return Ok(redis::from_redis_value(reply)?),
                 Err(error) if began.elapsed() > 2 * PATIENCE => return Err(error),
+                Err(error) if lacks_level(&error) => return Err(error),
+                // Only once, since the command may be what makes nodes fail.
+                Err(error) if is_node_failure(&error) && !is_repeated => is_repeated = true,
                 Err(error) if matches!(error.code(), None | Some("TRYAGAIN" | "UNKNOWN")) => {}
                 Err(error) => return Err(error),
             }
@@ -354,18 +477,22 @@ fn start(command: &Logged) -> String {
     String::from_utf8_lossy(&words.collect::<Vec<_>>().join(&b' ')).into()
 }
 
+fn lacks_level(error: &RedisError) -> bool {
+    error.detail().is_some_and(|why| why.starts_with("this needs feature level"))
+}
+
 fn explain(error: RedisError) -> String {
     match (error.code(), error.detail().unwrap_or_default()) {
         (Some("LAPSED"), _) => LAPSED.into(),
+        (Some("CONFLICT"), why) => format!("{why}. {TWO_WRITERS}"),
         (Some("BUSY"), why) => format!("{why}: run only one at a time"),
         (Some("NOPERM"), _) => {
             "--follow and append-only files need a user of the cluster with the \
             permissions `admin`, `read` and `write`, and no key patterns"
                 .into()
         }
-        (_, why) if why.starts_with("unknown command") => {
-            "upgrade all nodes to this version first".into()
-        }
+        _ if lacks_level(&error) => OLD_LEVEL.into(),
+        (_, why) if why.starts_with("unknown ") => "upgrade all nodes to this version first".into(),
         _ => format!(
             "the cluster does not take the import: {error}. Remove the cause, and run this command again"
         ),
