@@ -1,7 +1,7 @@
 //! `chainring torture`, shortly: a cluster of each protocol lives through it, and what it says of
 //! that can be read by others.
 
-use crate::harness::run;
+use crate::harness::{chainring, output, run};
 
 /// Tortures a cluster for so many seconds, with more options, and returns what was said.
 fn torture(protocol: &str, seconds: u32, more: &[&str]) -> String {
@@ -61,11 +61,25 @@ fn transactions_queues_and_locks_live_through_torture() {
     }
 }
 
+/// A limit that no cluster can keep shows that a pause fails the run, and that nothing else does.
+#[test]
+fn caches_and_subscribers_of_two_chains_are_judged_beside_a_slow_disk() {
+    let line = "torture chain --nodes 2 --chains 2 --workload caches,messages,pauses --clients 2 \
+                --slow-disks only --minutes 0.06 --seed 1 --max-pause 0";
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let out = output(chainring().args(line.split(' ')).env("TMPDIR", dir.path()));
+    let said = String::from_utf8_lossy(&out.stdout);
+    for words in ["were stale by at most", "no gap and no repeat", "in the pauses workload"] {
+        assert!(!out.status.success() && said.contains(words), "{said}");
+    }
+}
+
 /// What is typed wrongly gets a sentence, before anything is started.
 #[test]
 fn mistakes_get_a_sentence() {
     for (options, what) in [
         (&["--minutes", "0"][..], "choose from 0.05"),
+        (&["--max-pause", "1"], "needs the workload `pauses`"),
         (&["--mutant", "no lease weight"], "no lease wait"),
         (&["--mutant", "no lease wait"], "--features mutants"),
         (&["--replay", "--mutant", "no lease wait"], "cannot be used with"),

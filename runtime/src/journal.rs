@@ -81,6 +81,8 @@ pub use crate::compat::Room;
 use crate::disk::{DiskError, Disks};
 use crate::store::{Identity, LmdbDisk, LmdbStore, NewestFile, Position, Published};
 use checkpoint::{Checkpointer, Save, Shared};
+#[doc(hidden)]
+pub use file::delay_syncs;
 use file::{BLOCK, JournalFile, RECORD_HEADER};
 pub use recovery::stores_of;
 

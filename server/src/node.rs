@@ -618,6 +618,7 @@ fn start_tasks<P: Operate>(
         executor.connect(Arc::clone(context) as _, calls, beside);
     }
     if !is_led {
+        beside.spawn(operate::watch_sync_delay(context.dir.clone()));
         beside.spawn(watch_contact(Arc::clone(context)));
         beside.spawn(watch_coordinators(Arc::clone(context)));
     }

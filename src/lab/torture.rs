@@ -29,7 +29,7 @@ use chainring_proofs::refinement::Tally;
 use chainring_proofs::simulate::dice::Dice;
 use clap::Args;
 use clients::{Clients, Seen};
-use nemesis::{Act, Nemesis};
+use nemesis::{Act, Nemesis, SlowDisks};
 use nodes::Nodes;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -47,6 +47,15 @@ pub struct TortureArgs {
     /// Number of nodes.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=15))]
     nodes: u32,
+    /// Number of chains, among which the nodes are divided.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=5))]
+    chains: u32,
+    /// Make disks slow: each sync takes up to 4 s, for up to 20 s.
+    #[arg(long, value_name = "WHEN")]
+    slow_disks: Option<SlowDisks>,
+    /// With the workload `pauses`: fail if a chain acknowledges no write for longer than this.
+    #[arg(long, value_name = "SECONDS")]
+    max_pause: Option<u32>,
     /// What the clients do. Several workloads run at the same time; a ring runs only `registers`.
     #[arg(long, value_delimiter = ',', default_value = "registers")]
     workload: Vec<Workload>,
@@ -107,7 +116,7 @@ struct Run {
     seen: Vec<Seen>,
     histories: Histories,
     acts: Vec<Act>,
-    views: std::collections::BTreeMap<u64, watch::Sight>,
+    views: Vec<(u64, watch::Sight)>,
     /// The time to become healthy, or the cluster's status if it did not.
     healed: Result<Duration, String>,
     /// The statistics of replaying the nodes' traces, if there are traces and the replay succeeded.
@@ -134,7 +143,7 @@ pub fn run(args: &TortureArgs) -> Result<ExitCode, String> {
     let (operations, views) =
         (grouped(run.seen.len() + run.histories.all().count()), run.views.len());
     say!("{operations} operations, {views} views, {}", nemesis::counted(&run.acts));
-    let verdict = Verdict::of(&run);
+    let verdict = Verdict::of(&run, args.max_pause);
     // Keep the directory of a failed run.
     let kept = (!verdict.is_right()).then(|| dir.keep());
     let beside = |name: &str| kept.as_ref().map(|dir| dir.join(name));
@@ -160,8 +169,11 @@ pub fn run(args: &TortureArgs) -> Result<ExitCode, String> {
     Ok(if verdict.is_right() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Refuses what a ring cannot do.
+/// Refuses options that do not go together.
 fn check(args: &TortureArgs) -> Result<(), String> {
+    if args.max_pause.is_some() && !args.workload.contains(&Workload::Pauses) {
+        return Err("--max-pause needs the workload `pauses`; add it to --workload".to_string());
+    }
     if Protocol::from(args.protocol) == Protocol::Chain {
         return Ok(());
     }
@@ -194,6 +206,9 @@ fn again(args: &TortureArgs, seed: u64) -> String {
         options = format!(" --workload {}", names.join(","));
     }
     options.extend(args.read_policy.iter().map(|policy| format!(" --read-policy {policy}")));
+    options.extend((args.chains > 1).then(|| format!(" --chains {}", args.chains)));
+    options.extend(args.slow_disks.map(|when| format!(" --slow-disks {when:?}").to_lowercase()));
+    options.extend(args.max_pause.map(|seconds| format!(" --max-pause {seconds}")));
     format!(
         "{} torture {protocol} --nodes {nodes} --clients {clients} --minutes {minutes} \
          --seed {seed}{options}{}{}{replay}",
@@ -214,7 +229,8 @@ fn how(args: &TortureArgs) -> Result<How, String> {
 
 fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
     let protocol = args.protocol.into();
-    let plan = Plan { protocol, nodes: Some(args.nodes), resp_port: Some(0), ..Plan::default() };
+    let (nodes, chains) = (Some(args.nodes), Some(args.chains).filter(|chains| *chains > 1));
+    let plan = Plan { protocol, nodes, chains, resp_port: Some(0), ..Plan::default() };
     // Nodes start up to 3 s apart for each minute of the run, so that a short run stays short.
     let (max_stagger, mut rng) = ((args.minutes.min(5.0) * 3000.0) as u64, Dice::new(seed));
     let pause = || Duration::from_millis(rng.below(max_stagger));
@@ -223,12 +239,13 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
     let mut workloads = args.workload.clone();
     workloads.sort_unstable();
     workloads.dedup();
-    let shared = Shared::new(seed, start, nodes.doors.clone(), args.read_policy.clone());
+    let mut shared = Shared::new(seed, start, nodes.doors.clone(), args.read_policy.clone());
+    shared.chains = args.chains;
     let clients = Clients::start(&workloads, args.clients, shared)?;
     let watch = Watch::start(&nodes.cluster, start)?;
-    let mut nemesis = Nemesis::new(seed, start, max_stagger);
+    let mut nemesis = Nemesis::new(seed, start, max_stagger, args.slow_disks);
     // It takes two right clocks to outvote a wrong one.
-    if args.nodes >= 3 {
+    if args.nodes / args.chains >= 3 && args.slow_disks != Some(SlowDisks::Only) {
         nemesis.shift_clocks();
     }
     nemesis.torture(&mut nodes, Duration::from_secs_f64(args.minutes * 60.0));

@@ -25,11 +25,21 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::direct::Direct;
 use crate::disk::{DiskError, check_not_moved};
+
+/// Milliseconds that are added to each sync.
+static SYNC_DELAY: AtomicU64 = AtomicU64::new(0);
+
+/// Simulates a slow disk for all journals of this process.
+pub fn delay_syncs(millis: u64) {
+    SYNC_DELAY.store(millis, Relaxed);
+}
 
 /// Alignment of records in the file.
 pub(super) const BLOCK: usize = 4096;
@@ -239,6 +249,9 @@ impl JournalFile {
     }
 
     fn sync(&self) -> Result<(), DiskError> {
+        if let millis @ 1.. = SYNC_DELAY.load(Relaxed) {
+            std::thread::sleep(Duration::from_millis(millis));
+        }
         self.file.sync_data().map_err(|why| DiskError::io("sync", &self.path, why))
     }
 

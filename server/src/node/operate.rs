@@ -15,6 +15,7 @@ mod links;
 mod network;
 mod removals;
 mod room;
+mod slow_disk;
 mod stopping;
 
 pub(crate) use access::{Access, Unapplied};
@@ -25,6 +26,7 @@ pub(crate) use coordinators::watch_coordinators;
 pub(crate) use greeting::watch_levels;
 pub(crate) use links::{LinkWarnings, greeting};
 pub(crate) use room::watch_disks;
+pub(crate) use slow_disk::watch_sync_delay;
 pub(crate) use stopping::Stopping;
 
 use crate::node::observe::Observe;

@@ -3,6 +3,7 @@
 use super::asks::{Ask, Habits, Key};
 use super::workloads::session::{Session, Shared};
 use super::workloads::{Histories, Workload, large, locks, queue, transactions};
+use super::workloads::{caches, messages, pauses, scripts};
 use chainring_client::Connection;
 use chainring_proofs::history::search::{Call, Told};
 use redis::ConnectionLike;
@@ -40,12 +41,19 @@ impl Clients {
     pub fn start(workloads: &[Workload], each: u64, shared: Shared) -> Result<Self, String> {
         let has_queue = workloads.contains(&Workload::Queue);
         let mut clients = Clients { shared: Arc::new(shared), threads: Vec::new(), has_queue };
-        let count = |it| if it == Workload::Large { each.min(large::CLIENTS) } else { each };
-        let all = workloads.iter().flat_map(|workload| (0..count(*workload)).map(|_| *workload));
-        for (number, workload) in (0..).zip(all) {
+        let chains = u64::from(clients.shared.chains);
+        let count = |workload| match workload {
+            Workload::Large => each.min(large::CLIENTS),
+            Workload::Caches | Workload::Messages => chains + each,
+            Workload::Scripts => chains,
+            Workload::Pauses => chains * pauses::CLIENTS,
+            _ => each,
+        };
+        let all = workloads.iter().flat_map(|it| (0..count(*it) as u32).map(|place| (*it, place)));
+        for (number, (workload, place)) in (0..).zip(all) {
             let shared = Arc::clone(&clients.shared);
             let thread = thread::Builder::new().name(format!("client-{number}"));
-            let thread = thread.spawn(move || run(workload, number, &shared));
+            let thread = thread.spawn(move || run(workload, number, place, &shared));
             clients.threads.push(
                 thread.map_err(|error| format!("cannot start a thread for a client: {error}"))?,
             );
@@ -81,8 +89,8 @@ impl Clients {
     }
 }
 
-/// Runs one client until the run ends.
-fn run(workload: Workload, number: u64, shared: &Shared) -> (Vec<Seen>, Histories) {
+/// Runs one client until the run ends. `place` counts the clients of its workload.
+fn run(workload: Workload, number: u64, place: u32, shared: &Shared) -> (Vec<Seen>, Histories) {
     let (mut seen, mut histories) = (Vec::new(), Histories::default());
     let session = || Session::new(shared, number);
     match workload {
@@ -91,6 +99,10 @@ fn run(workload: Workload, number: u64, shared: &Shared) -> (Vec<Seen>, Historie
         Workload::Queue => histories.queue = queue::run(session(), number.is_multiple_of(2)),
         Workload::Locks => histories.locks = locks::run(session()),
         Workload::Large => histories.large = large::run(session()),
+        Workload::Caches => histories.caches = caches::run(session(), place),
+        Workload::Messages => histories.messages = messages::run(session(), place),
+        Workload::Scripts => histories.scripts = scripts::run(session(), place),
+        Workload::Pauses => histories.pauses = pauses::run(session(), place),
     }
     (seen, histories)
 }
@@ -220,7 +232,7 @@ mod tests {
         let (_, histories, complaints) = clients.stop();
         redis.kill().and_then(|()| redis.wait()).unwrap();
         assert_eq!(complaints, [""; 0]);
-        for finding in workloads.map(|workload| histories.judge(workload).unwrap()) {
+        for finding in workloads.map(|workload| histories.judge(workload, None).unwrap()) {
             assert!(finding.violations.is_empty() && finding.gap.is_none(), "{finding:?}");
         }
     }

@@ -5,8 +5,10 @@
 //! quiet period.
 
 use super::nodes::{Nodes, State};
+use crate::cli::status;
 use chainring_proofs::simulate::dice::Dice;
 use chainring_runtime::transport::Faults;
+use clap::ValueEnum;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -31,6 +33,8 @@ pub enum Kind {
     Link,
     /// When a disk has no room.
     Disk,
+    /// When a disk is slow to sync.
+    SlowDisk,
     /// When nodes join, leave or are replaced, or coordinators change.
     Members,
     /// When a node's clock is wrong.
@@ -39,13 +43,14 @@ pub enum Kind {
 
 impl Kind {
     /// All kinds, with their names.
-    pub const ALL: [(Kind, &str); 6] = [
+    pub const ALL: [(Kind, &str); 7] = [
         (Kind::Kill, "killed"),
         (Kind::Sleep, "asleep"),
         (Kind::Link, "links cut or bad"),
         (Kind::Disk, "full disk"),
         (Kind::Members, "joining or leaving"),
         (Kind::Clock, "wrong clock"),
+        (Kind::SlowDisk, "slow disk"),
     ];
 }
 
@@ -56,8 +61,18 @@ pub fn counted(acts: &[Act]) -> String {
     format!("{} faults ({})", acts.len(), kinds.join(", "))
 }
 
+/// Whether disks become slow.
+#[derive(Clone, Copy, Debug, Eq, PartialEq, ValueEnum)]
+pub enum SlowDisks {
+    /// Beside the other faults.
+    Also,
+    /// Instead of them, one at a time and in a healthy cluster.
+    Only,
+}
+
 /// The fault injector.
 pub struct Nemesis {
+    slow_disks: Option<SlowDisks>,
     dice: Dice,
     /// Draws the jumps of clocks, if there are any.
     clocks: Option<Clocks>,
@@ -87,6 +102,7 @@ enum Undo {
     Mend(Vec<(u32, u32)>),
     Calm,
     MakeRoom(u32),
+    SpeedUp(u32),
     ComeBack(u32),
     /// When there is nothing to undo.
     Nothing,
@@ -101,10 +117,11 @@ const CLOCK_ERRORS: [(u64, u64); 4] =
 
 impl Nemesis {
     /// Creates the nemesis for a run that began at `start`.
-    pub fn new(seed: u64, start: Instant, max_stagger: u64) -> Self {
+    pub fn new(seed: u64, start: Instant, max_stagger: u64, slow_disks: Option<SlowDisks>) -> Self {
         let dice = Dice::new(seed);
         Nemesis {
             dice,
+            slow_disks,
             clocks: None,
             start,
             max_stagger: max_stagger.max(2000),
@@ -130,10 +147,19 @@ impl Nemesis {
             if left == 0 && self.under_way.is_empty() {
                 (next, left) = (Instant::now() + self.between(300, 1500), self.row());
             }
-            if left > 0 && Instant::now() >= next {
+            let is_due = left > 0 && Instant::now() >= next;
+            if is_due && self.slow_disks == Some(SlowDisks::Only) {
+                if status::is_healthy(&nodes.cluster).0 {
+                    self.slow_down(nodes);
+                }
+                left = 0;
+            } else if is_due {
                 if self.under_way.is_empty() {
                     let failed = self.operate(nodes).err();
                     self.complaints.extend(failed);
+                    if self.slow_disks.is_some() && self.dice.below(3) == 0 {
+                        self.slow_down(nodes);
+                    }
                 }
                 self.act(nodes);
                 left -= 1;
@@ -274,6 +300,14 @@ impl Nemesis {
         }
     }
 
+    fn slow_down(&mut self, nodes: &Nodes) {
+        let victim = self.dice.pick(&nodes.cluster.nodes).id;
+        let (millis, time) = (self.dice.pick(&[20, 200, 1000, 4000]), self.between(2000, 20_000));
+        self.complaints.extend(nodes.delay_syncs(victim, millis).err());
+        let what = format!("each sync of {victim} takes {millis} ms");
+        self.began(Kind::SlowDisk, 1, what, time, Undo::SpeedUp(victim));
+    }
+
     /// Sets the wrong clock right, or makes one wrong.
     fn jump(&mut self, nodes: &Nodes) {
         let Some(Clocks { dice, next, wrong }) = &mut self.clocks else { return };
@@ -367,6 +401,7 @@ impl Nemesis {
                 }
                 Undo::Calm => nodes.links.misbehave(&Faults::default()),
                 Undo::MakeRoom(victim) => self.complaints.extend(nodes.make_room(victim).err()),
+                Undo::SpeedUp(victim) => self.complaints.extend(nodes.delay_syncs(victim, 0).err()),
                 Undo::ComeBack(victim) if nodes.come_back(victim) => {}
                 Undo::ComeBack(victim) => {
                     // The node is down or paused, so retry later.

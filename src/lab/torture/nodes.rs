@@ -36,7 +36,7 @@ pub struct Nodes {
     were_full: BTreeSet<u32>,
     /// The nodes that lost their disks and were replaced.
     replaced: Vec<u32>,
-    /// The newest epoch for which other coordinators were asked for.
+    /// The first chain's newest epoch for which other coordinators were asked for.
     requested: u64,
     /// The initial number of nodes.
     first: usize,
@@ -132,6 +132,7 @@ impl Nodes {
             cluster,
         };
         nodes.connect()?;
+        nodes.cluster.nodes.iter().try_for_each(|node| nodes.delay_syncs(node.id, 0))?;
         let mut ids = nodes.which_are(State::Up);
         ids.rotate_left(seed as usize % nodes.first);
         let ids = ids.into_iter().inspect(|_| std::thread::sleep(pause()));
@@ -143,14 +144,20 @@ impl Nodes {
     /// cluster file.
     fn connect(&mut self) -> Result<(), String> {
         self.cluster.nodes.iter_mut().for_each(|node| node.resp.set_ip(self.home.into()));
-        write(&self.dir.join(CLUSTER_FILE), &self.cluster.to_text())?;
+        self.write_cluster_file(&self.dir.join(CLUSTER_FILE), &self.cluster.to_text())?;
         self.links.lay(&self.cluster)?;
         for node in &self.cluster.nodes {
             let text = self.links.file_of(node.id, &self.cluster)?;
-            write(&self.processes.own_file(node.id), &text)?;
+            self.write_cluster_file(&self.processes.own_file(node.id), &text)?;
         }
         self.doors.set(&self.cluster);
         Ok(())
+    }
+
+    /// Writes a cluster file. A node that joins several chains needs `hash-tags` in it.
+    fn write_cluster_file(&self, file: &Path, text: &str) -> Result<(), String> {
+        let tags = if self.cluster.chains().count() > 1 { "hash-tags = true\n" } else { "" };
+        write(file, &format!("{tags}{text}"))
     }
 
     /// Returns the nodes in this state, in order.
@@ -226,6 +233,13 @@ impl Nodes {
         write(&node.directory(&self.dir).join("clock-shift"), &millis.to_string())
     }
 
+    /// Makes each sync of a node take so many milliseconds longer. The first call must precede the
+    /// node's start.
+    pub fn delay_syncs(&self, id: u32, millis: u64) -> Result<(), String> {
+        let node = self.cluster.node(id).map_err(|error| error.to_string())?;
+        write(&node.directory(&self.dir).join("sync-delay"), &millis.to_string())
+    }
+
     /// Adds a node and returns its number, unless [`NEWCOMERS`] have joined already.
     pub fn join(&mut self) -> Result<Option<u32>, String> {
         if self.cluster.nodes.len() >= self.first + NEWCOMERS {
@@ -244,10 +258,11 @@ impl Nodes {
             return Err(format!("`{command}` was repeated, and has added the nodes {added:?}"));
         };
         self.connect()?;
+        self.delay_syncs(id, 0)?;
         self.restart(id).map(|()| id)
     }
 
-    /// Returns the coordinators' nodes, if the cluster is healthy and can bear to lose one.
+    /// Returns the first chain's coordinators, if the cluster is healthy and can bear to lose one.
     pub fn replaceable(&self) -> Option<Vec<u32>> {
         if !status::is_healthy(&self.cluster).0 {
             return None;
@@ -265,7 +280,7 @@ impl Nodes {
         if returns {
             // The simulated links do not carry requests for the member list, so give the node the
             // real addresses.
-            write(&self.processes.own_file(id), &self.cluster.to_text())?;
+            self.write_cluster_file(&self.processes.own_file(id), &self.cluster.to_text())?;
         } else {
             let removed = std::fs::remove_dir_all(lost.directory(&self.dir));
             removed.map_err(|error| format!("cannot remove the data of node {id}: {error}"))?;
@@ -305,7 +320,10 @@ impl Nodes {
         let status: serde_json::Value = status::probe(&self.cluster, asked).ok()?;
         let view = &status["replica"]["view"];
         let mut actors: Vec<usize> = serde_json::from_value(view["coordinators"].clone()).ok()?;
-        let all = self.cluster.nodes.iter().map(|it| (it.id, usize::from(it.coordinator_actor())));
+        let all = self
+            .cluster
+            .nodes_of(asked.chain)
+            .map(|it| (it.id, usize::from(it.coordinator_actor())));
         let (seated, standbys): (Vec<_>, Vec<_>) = all.partition(|(_, it)| actors.contains(it));
         // While a lost coordinator is not replaced, one more change could cost the majority.
         let (from, old) =
@@ -324,7 +342,9 @@ impl Nodes {
         if standbys.is_empty() || actors.len() > 3 {
             actors.retain(|actor| *actor != old);
         }
-        self.requested = self.requested.max(view["epoch"].as_u64()?);
+        if asked.chain == 1 {
+            self.requested = self.requested.max(view["epoch"].as_u64()?);
+        }
         let mut words = vec!["COORDINATORS".to_string(), view["epoch"].to_string()];
         words.extend(actors.iter().map(usize::to_string));
         let words: Vec<_> = words.iter().map(String::as_str).collect();

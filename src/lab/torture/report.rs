@@ -31,6 +31,7 @@ fn colour(kind: Kind) -> &'static str {
         Kind::Sleep => "#6d5bd0",
         Kind::Link => "#0f766e",
         Kind::Disk => "#9d174d",
+        Kind::SlowDisk => "#0369a1",
         Kind::Members => "#4d7c0f",
         Kind::Clock => "#a16207",
     }
@@ -154,7 +155,7 @@ fn acts(run: &Run, axis: &Axis, top: f64) -> (f64, String) {
 /// Marks when each view was first seen.
 fn views(run: &Run, axis: &Axis, top: f64) -> String {
     let mut drawn = text(0.0, top + 10.0, "name", "views");
-    let places: Vec<_> = run.views.values().map(|sight| axis.place(seconds(sight.at))).collect();
+    let places: Vec<_> = run.views.iter().map(|(_, sight)| axis.place(seconds(sight.at))).collect();
     for (number, (epoch, sight)) in run.views.iter().enumerate() {
         let (x, next) = (places[number], places.get(number + 1).unwrap_or(&axis.right));
         let _ = write!(

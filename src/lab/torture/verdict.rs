@@ -35,7 +35,7 @@ pub struct Verdict {
 
 impl Verdict {
     /// Judges a run: the history of each register by itself, and that of each other workload.
-    pub fn of(run: &Run) -> Self {
+    pub fn of(run: &Run, max_pause: Option<u32>) -> Self {
         let mut keys = BTreeMap::<Key, Vec<usize>>::new();
         for (place, seen) in run.seen.iter().enumerate().filter(|(_, seen)| !seen.is_refused) {
             keys.entry(seen.key).or_default().push(place);
@@ -55,7 +55,8 @@ impl Verdict {
         }
         wrong.sort_unstable();
         given_up.sort_unstable();
-        let judged = |workload: &Workload| Some((*workload, run.histories.judge(*workload)?));
+        let judged =
+            |workload: &Workload| Some((*workload, run.histories.judge(*workload, max_pause)?));
         Verdict {
             has_registers: run.workloads.contains(&Workload::Registers),
             findings: run.workloads.iter().filter_map(judged).collect(),

@@ -19,8 +19,8 @@ pub struct Sight {
     pub members: String,
 }
 
-/// By epoch, when each view was first seen, and its contents.
-type Seen = Arc<Mutex<BTreeMap<u64, (u64, Value)>>>;
+/// By chain and epoch, when each view was first seen, and its contents.
+type Seen = Arc<Mutex<BTreeMap<(u32, u64), (u64, Value)>>>;
 
 /// Polls the cluster's initial nodes for their views until it is stopped.
 pub struct Watch {
@@ -41,9 +41,9 @@ impl Watch {
         let mut watch = Watch { seen: Seen::default(), stop: Arc::default(), threads: Vec::new() };
         for node in &cluster.nodes {
             let (seen, stop) = (Arc::clone(&watch.seen), Arc::clone(&watch.stop));
-            let resp = node.resp;
+            let (resp, chain) = (node.resp, node.chain);
             let thread = thread::Builder::new().name(format!("watch-{}", node.id));
-            let thread = thread.spawn(move || follow(resp, start, &seen, &stop));
+            let thread = thread.spawn(move || follow(resp, chain, start, &seen, &stop));
             let thread = thread
                 .map_err(|error| format!("cannot start a thread to watch the cluster: {error}"))?;
             watch.threads.push(thread);
@@ -51,8 +51,8 @@ impl Watch {
         Ok(watch)
     }
 
-    /// The views that any node knew, by epoch, with the nodes of this cluster.
-    pub fn stop(mut self, cluster: &Cluster) -> BTreeMap<u64, Sight> {
+    /// The views that any node knew, with their epochs, in the order in which they were seen.
+    pub fn stop(mut self, cluster: &Cluster) -> Vec<(u64, Sight)> {
         self.stop.store(true, Ordering::Relaxed);
         for thread in self.threads.drain(..) {
             // A thread's panic is already on stderr, and the other threads see the same views.
@@ -60,12 +60,14 @@ impl Watch {
         }
         let seen = std::mem::take(&mut *self.seen.lock().unwrap_or_else(PoisonError::into_inner));
         let sight = |(at, view): (u64, Value)| Sight { at, members: members(&view, cluster) };
-        seen.into_iter().map(|(epoch, seen)| (epoch, sight(seen))).collect()
+        let mut views = Vec::from_iter(seen.into_iter().map(|((_, epoch), it)| (epoch, sight(it))));
+        views.sort_by_key(|(_, sight)| sight.at);
+        views
     }
 }
 
 /// Watches one node.
-fn follow(resp: SocketAddr, start: Instant, seen: &Seen, stop: &AtomicBool) {
+fn follow(resp: SocketAddr, chain: u32, start: Instant, seen: &Seen, stop: &AtomicBool) {
     let mut connection = None;
     while !stop.load(Ordering::Relaxed) {
         let open = connection.take().or_else(|| chainring_client::connect(resp, PATIENCE).ok());
@@ -78,7 +80,7 @@ fn follow(resp: SocketAddr, start: Instant, seen: &Seen, stop: &AtomicBool) {
             {
                 let at = start.elapsed().as_nanos() as u64;
                 let mut seen = seen.lock().unwrap_or_else(PoisonError::into_inner);
-                seen.entry(epoch).or_insert((at, view));
+                seen.entry((chain, epoch)).or_insert((at, view));
             }
             connection = Some(open).filter(|open| open.is_open());
         }

@@ -1,8 +1,14 @@
 //! The workloads that only chains can run. Each has its clients, its history and its judge.
 
+pub mod caches;
+mod counters;
 pub mod large;
+mod listener;
 pub mod locks;
+pub mod messages;
+pub mod pauses;
 pub mod queue;
+pub mod scripts;
 pub mod session;
 pub mod transactions;
 
@@ -22,6 +28,14 @@ pub enum Workload {
     Locks,
     /// Writes and reads of up to 72 MiB by at most three clients, checked for half-applied writes.
     Large,
+    /// Caches with CLIENT TRACKING, checked for stale values.
+    Caches,
+    /// Subscribers, checked for missing and repeated messages.
+    Messages,
+    /// Long scripts by one client for each chain, checked for lost and repeated effects.
+    Scripts,
+    /// Small writes to each chain, which measure its longest pause.
+    Pauses,
 }
 
 impl Display for Workload {
@@ -66,6 +80,10 @@ pub struct Histories {
     pub queue: Vec<(Sent, queue::Op)>,
     pub locks: Vec<(Sent, locks::Op)>,
     pub large: Vec<(Sent, large::Op)>,
+    pub caches: Vec<(Sent, counters::Op)>,
+    pub messages: Vec<(Sent, counters::Op)>,
+    pub scripts: Vec<(Sent, counters::Op)>,
+    pub pauses: Vec<(Sent, counters::Op)>,
 }
 
 /// The result of checking one workload's history.
@@ -86,6 +104,10 @@ impl Histories {
         self.queue.append(&mut other.queue);
         self.locks.append(&mut other.locks);
         self.large.append(&mut other.large);
+        self.caches.append(&mut other.caches);
+        self.messages.append(&mut other.messages);
+        self.scripts.append(&mut other.scripts);
+        self.pauses.append(&mut other.pauses);
     }
 
     /// The operations of all workloads.
@@ -97,16 +119,24 @@ impl Histories {
             .chain(each(&self.queue))
             .chain(each(&self.locks))
             .chain(each(&self.large))
+            .chain(each(&self.caches))
+            .chain(each(&self.messages))
+            .chain(each(&self.scripts))
+            .chain(each(&self.pauses))
     }
 
-    /// Judges a workload, unless it is the registers.
-    pub fn judge(&self, workload: Workload) -> Option<Finding> {
+    /// Judges a workload, unless it is the registers. `max_pause` is in seconds.
+    pub fn judge(&self, workload: Workload, max_pause: Option<u32>) -> Option<Finding> {
         match workload {
             Workload::Registers => None,
             Workload::Transactions => Some(transactions::judge(&self.transactions)),
             Workload::Queue => Some(queue::judge(&self.queue)),
             Workload::Locks => Some(locks::judge(&self.locks)),
             Workload::Large => Some(large::judge(&self.large)),
+            Workload::Caches => Some(caches::judge(&self.caches)),
+            Workload::Messages => Some(messages::judge(&self.messages)),
+            Workload::Scripts => Some(scripts::judge(&self.scripts)),
+            Workload::Pauses => Some(pauses::judge(&self.pauses, max_pause)),
         }
     }
 }

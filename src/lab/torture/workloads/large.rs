@@ -16,8 +16,8 @@ use std::sync::atomic::Ordering::Relaxed;
 /// Maximum number of clients, since each holds a whole write or reply in memory.
 pub const CLIENTS: u64 = 3;
 
-const VERSION: &str = "large:version";
-const HASH: &str = "large:hash";
+const VERSION: &str = "{large}:version";
+const HASH: &str = "{large}:hash";
 const STRINGS: usize = 8;
 const FIELDS: usize = 20_000;
 
@@ -76,7 +76,7 @@ fn bytes_of(number: u64) -> usize {
 }
 
 fn strings() -> Vec<String> {
-    (0..STRINGS).map(|at| format!("large:{at}")).collect()
+    (0..STRINGS).map(|at| format!("{{large}}:{at}")).collect()
 }
 
 /// Runs a client until the run ends.
@@ -96,7 +96,7 @@ pub fn run(mut session: Session<'_>) -> Vec<(Sent, Op)> {
 /// Returns whether the cluster has reached the feature level of large commands, which takes a new
 /// one a moment.
 fn takes_large_values(session: &mut Session<'_>) -> bool {
-    let probe = redis::cmd("SETRANGE").arg("large:probe").arg(2 << 20).arg("x").clone();
+    let probe = redis::cmd("SETRANGE").arg("{large}:probe").arg(2 << 20).arg("x").clone();
     session.send(&[probe]).is_some_and(|it| matches!(it.replies[..], [Value::Int(_)]))
 }
 

@@ -141,7 +141,7 @@ impl Client<'_> {
     }
 
     fn act(&mut self, lock: u64, action: Action) -> Option<State> {
-        let keys = [format!("lock:{lock}"), format!("lock:{lock}:token")];
+        let keys = [format!("lock:{{{lock}}}"), format!("lock:{{{lock}}}:token")];
         let script = |name: &str, token: u64, lifetime: i64| {
             let mut command = redis::cmd("EVAL");
             command.arg(SCRIPT).arg(2).arg(&keys).arg(name).arg(token).arg(lifetime).clone()

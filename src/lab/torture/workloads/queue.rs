@@ -15,7 +15,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 /// The list that jobs are moved to.
-const TAKEN: &str = "jobs:taken";
+const TAKEN: &str = "{jobs}:taken";
 
 /// How many of its jobs are read at a time.
 const PAGE: usize = 1000;
@@ -33,8 +33,8 @@ pub enum Queue {
 impl Queue {
     fn key(self) -> &'static str {
         match self {
-            Queue::Popped => "jobs:popped",
-            Queue::Moved => "jobs:moved",
+            Queue::Popped => "{jobs}:popped",
+            Queue::Moved => "{jobs}:moved",
         }
     }
 }
@@ -91,7 +91,7 @@ fn push(session: &mut Session<'_>, queue: Queue) -> Option<(Sent, Op)> {
 fn take(session: &mut Session<'_>, queue: Queue, timeout: &str) -> Option<(Sent, Op)> {
     let mut command = redis::Cmd::new();
     match queue {
-        Queue::Popped => command.arg(&["BLPOP", "jobs:none", queue.key(), timeout]),
+        Queue::Popped => command.arg(&["BLPOP", "{jobs}:none", queue.key(), timeout]),
         Queue::Moved => command.arg(&["BLMOVE", queue.key(), TAKEN, "LEFT", "RIGHT", timeout]),
     };
     let read = |reply: &Value| match (queue, reply) {

@@ -20,6 +20,8 @@ const STRANGE: usize = 20;
 pub struct Shared {
     start: Instant,
     pub seed: u64,
+    /// The number of chains; 1 unless it is set.
+    pub chains: u32,
     pub stop: AtomicBool,
     doors: Doors,
     /// What each connection sets `read-policy` to.
@@ -42,6 +44,7 @@ impl Shared {
         Shared {
             start,
             seed,
+            chains: 1,
             stop,
             doors,
             read_policy,

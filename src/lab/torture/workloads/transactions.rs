@@ -56,7 +56,7 @@ impl Step {
     }
 
     fn key(&self) -> String {
-        format!("list:{}", self.list())
+        format!("{{list}}:{}", self.list())
     }
 
     fn command(&self) -> Cmd {
