@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use std::path::Path;
 
 /// Sends commands on a new connection, again while they get `TRYAGAIN`.
-fn ask(cluster: &Cluster, node: usize, line: &str) -> String {
+pub fn ask(cluster: &Cluster, node: usize, line: &str) -> String {
     let mut reply = String::new();
     eventually(line, || {
         reply = Client::of(cluster, node).ask(line);
@@ -20,14 +20,14 @@ fn ask(cluster: &Cluster, node: usize, line: &str) -> String {
 /// Starts a cluster with a long deadline. A new cluster's first write waits for several syncs in a
 /// row. On a disk that other tests keep busy, those can outlast the usual deadline, and the write
 /// then rightly gets `UNKNOWN`.
-fn with_long_deadline(protocol: Protocol, options: &[&str]) -> Cluster {
+pub fn with_long_deadline(protocol: Protocol, options: &[&str]) -> Cluster {
     let before_start: Option<fn(&Path)> = Some(|file| extend(file, ""));
     let cluster = Cluster::set_up(Setup { protocol, options, before_start, ..Setup::default() });
     await_limits(&cluster);
     cluster
 }
 
-fn subscriber(cluster: &Cluster, node: usize, line: &str) -> Client {
+pub fn subscriber(cluster: &Cluster, node: usize, line: &str) -> Client {
     let mut client = Client::of(cluster, node);
     eventually(line, || client.ask(line) == format!("[{line} 1]"));
     client
@@ -160,7 +160,7 @@ fn a_message_waits_for_earlier_commands_for_other_chains() {
     }
 }
 
-fn key_of_chain(chain: usize, chains: usize) -> String {
+pub fn key_of_chain(chain: usize, chains: usize) -> String {
     let is_there =
         |key: &String| chainring::node::shard::place(&key.as_str().into(), chains) == chain;
     ('a'..='z').map(String::from).find(is_there).unwrap()

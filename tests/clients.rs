@@ -10,6 +10,7 @@
 mod caching;
 mod deadline;
 mod failover;
+mod other_chains;
 mod pressure;
 
 use self::failover::count_through_faults;

@@ -1,12 +1,13 @@
 //! The logic between a client's socket and a gateway, as state machines without I/O.
 //!
-//! A node runs these modules, and `chainring check connection` model-checks them:
+//! A node runs these modules, and `chainring check connection reader` model-checks them:
 //!
 //! | module | decides |
 //! |---|---|
 //! | `queue` | the order of a connection's commands, their route, and retries of blocking pops |
 //! | `resend` | which commands are resent in another batch, under a new operation id |
 //! | `delivery` | when subscribers are disconnected, and when a subscription may change |
+//! | `backlog`, `reader` | how messages and changes cross chains, and when caches are emptied |
 //!
 //! The items in this file are for servers that send single operations, whereas nodes send batches.
 //! `chainring check front` model-checks them.
@@ -34,9 +35,13 @@
 //! twice, and return its own value as the old value.
 
 #[doc(hidden)]
+pub mod backlog;
+#[doc(hidden)]
 pub mod delivery;
 #[doc(hidden)]
 pub mod queue;
+#[doc(hidden)]
+pub mod reader;
 #[doc(hidden)]
 pub mod resend;
 #[doc(hidden)]

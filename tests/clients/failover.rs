@@ -14,12 +14,16 @@ use std::process::{Command, Stdio};
 
 /// Three nodes whose links can be cut. `settings` go at the top of their files.
 pub(super) fn linked(protocol: Protocol, settings: &str) -> (Cluster, Links) {
-    let mut cluster = Cluster::of(protocol, 3);
+    link(Cluster::of(protocol, 3), settings)
+}
+
+/// Restarts a cluster with links that can be cut, and further settings.
+pub(super) fn link(mut cluster: Cluster, settings: &str) -> (Cluster, Links) {
     let file = File::read(&cluster.file()).expect("a file of ours");
     let links = Links::new(1).expect("a thread");
     links.lay(&file).expect("free ports");
     cluster.stop();
-    for node in 0..3 {
+    for node in 0..cluster.resp.len() {
         let own = links.file_of(node as u32 + 1, &file).expect("links to all");
         cluster.give_file(node, |_| format!("{settings}\n{own}"));
     }

@@ -76,6 +76,8 @@ pub(super) enum Finished {
     Woken,
     /// A published message has arrived for this connection.
     Mail,
+    /// Pushes have waited long enough for the write in this slot.
+    Hold(u64),
     /// Message delivery has reached the start of the oldest unconfirmed subscription (`true`), or
     /// the wait has timed out (`false`).
     Barrier(bool),
@@ -157,6 +159,7 @@ pub(super) struct Connection {
     is_delivered: bool,
     /// Whether a future watches for failed nodes, for `+switch-master`.
     awaits_switch: bool,
+    hold: pushes::Hold,
     backlog: Option<Backlog>,
     /// The reply slots of failed multi-key commands whose unsent per-key parts must be dropped.
     given_up: Vec<u64>,
@@ -217,6 +220,7 @@ impl Connection {
             deferred: None,
             is_delivered: false,
             awaits_switch: false,
+            hold: pushes::Hold::None,
             backlog: None,
             given_up: Vec::new(),
             window: ReadWindow::new(),
@@ -411,9 +415,12 @@ impl Connection {
         self.permit = Permit::None;
     }
 
-    /// Returns whether the client accepts stale reads, and so needs no majority.
+    /// Returns whether the client accepts stale reads and waits for no news, and so needs no
+    /// majority.
     pub(super) fn stays_when_cut_off(&self) -> bool {
-        self.settings.reads == Reads::Eventual && self.settings.tracking.is_none()
+        self.settings.reads == Reads::Eventual
+            && self.settings.tracking.is_none()
+            && self.settings.subscriptions.listener().is_none()
     }
 
     /// Closes the connection, and the one that gets its invalidations.
@@ -451,6 +458,7 @@ impl Connection {
                 self.timing.wake();
                 self.wake();
             }
+            Finished::Hold(slot) => self.hold = pushes::Hold::Over(slot),
             Finished::Mail => self.awaits_mail = false,
             Finished::Barrier(has_passed) => self.confirm(has_passed),
             Finished::Switched(switches, gone) => self.publish_switches(&switches, gone),

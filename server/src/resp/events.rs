@@ -8,19 +8,27 @@ mod subscribers;
 mod trackers;
 mod waiters;
 
-pub(super) use relay::{Progress, Relay};
+pub(super) use relay::{Feed, Relay, take_message};
 pub(super) use subscribers::{Listener, Start};
-pub(super) use trackers::overlap;
+pub(super) use trackers::{FULL_PAGE, overlap};
 pub(super) use waiters::{Moves, Purpose, Unblock, Waiter};
 
+use crate::mutex::lock;
 use chainring_commands::{CountReceivers, Message, decode_signal};
 use chainring_model::front::delivery::Member;
+use chainring_model::front::reader::Audience;
 use chainring_model::kv::{Effects, Table};
+use chainring_runtime::clock::{BootClock, Clock};
 use compat::Census;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
 use subscribers::Subscribers;
 use trackers::Trackers;
 use waiters::Waiters;
+
+/// The most that one poll adds to the subscribers' timeout, so that a node that was paused does not
+/// blame the other chains. A cache grows stale in a pause too.
+const LONGEST_TICK: Duration = Duration::from_millis(500);
 
 /// The blocked clients and subscribers that wait for the replica's commits.
 #[derive(Default)]
@@ -32,6 +40,8 @@ pub(crate) struct Events {
     /// Set in a cluster of several chains.
     pub(super) relay: OnceLock<Relay>,
     pub(super) is_backing_up: std::sync::atomic::AtomicBool,
+    /// The time of the last poll.
+    polled: Mutex<Option<Duration>>,
 }
 
 impl Events {
@@ -47,12 +57,36 @@ impl Events {
         signals.for_each(|signal| self.census.receive(signal));
     }
 
-    /// Disconnects all subscribers if the local replica has skipped log entries or is not a chain
-    /// member.
+    /// Disconnects all subscribers and trackers if the local replica has skipped log entries or is
+    /// not a chain member. Resets those that have had no news of a chain for too long.
     pub(crate) fn poll(&self, member: Option<Member>) {
-        self.trackers.poll(member);
+        let now = BootClock.now();
+        let elapsed = now.saturating_sub(lock(&self.polled).replace(now).unwrap_or(now));
         self.relay.get().inspect(|relay| relay.poll(member));
+        self.trackers.poll(member, elapsed);
         self.subscribers.poll(member);
+        for Feed { audience, reader, .. } in self.feeds() {
+            let elapsed = match audience {
+                Audience::Subscribers => elapsed.min(LONGEST_TICK),
+                Audience::Caches => elapsed,
+            };
+            reader.send_if_modified(|it| {
+                it.on_tick(elapsed).then(|| self.reset(*audience)).is_some()
+            });
+        }
+    }
+
+    /// Returns the readers of the other chains.
+    pub(super) fn feeds(&self) -> &[Feed] {
+        self.relay.get().map_or(&[], |relay| &relay.feeds)
+    }
+
+    /// Closes the subscribers, or empties the caches.
+    pub(super) fn reset(&self, audience: Audience) {
+        match audience {
+            Audience::Subscribers => self.subscribers.close_all(),
+            Audience::Caches => self.trackers.empty_caches(),
+        }
     }
 
     /// Returns the function that counts a message's receivers at all nodes.

@@ -9,6 +9,7 @@
 //! A ring accepts these runs of commands too, but each run addresses the register of one key: see
 //! [`ring`](super::ring).
 
+mod backlogs;
 mod backup;
 mod compat;
 mod delivery;
@@ -104,7 +105,7 @@ impl Executor {
         let (cursors, calls, sessions, memory, time_wait, limits) = Default::default();
         let scripts = Scripts::new(Arc::clone(&events.subscribers.updates));
         if node.count() > 1 {
-            events.relay.get_or_init(|| Relay::new(node.count()));
+            events.relay.get_or_init(|| Relay::new(node.own_chain(), node.count()));
         }
         Executor(Arc::new(Inner {
             node: Box::new(node),
@@ -252,8 +253,7 @@ impl Executor {
             loop {
                 let answers = pending.await.unwrap_or(Err(dropped))?;
                 if reads.is_none() && this.events().trackers.has_clients() {
-                    let (trackers, calls) = (&this.events().trackers, &this.0.calls);
-                    Box::pin(trackers.await_invalidations(this.node(), calls, request.chain)).await;
+                    Box::pin(this.await_invalidations(request.chain)).await;
                 }
                 let mut retries =
                     |now| this.0.time_wait.retries(*refused_at.get_or_insert(now), now);

@@ -29,6 +29,8 @@ pub(super) struct Tracking {
     client: Arc<Client>,
     /// Identifies the tracker in log entries, which all nodes see.
     id: u64,
+    /// Whether `NOLOOP` has ever been on.
+    had_no_loop: bool,
     /// The user at the last broadcast.
     user: Option<Arc<User>>,
     pub options: Options,
@@ -47,6 +49,7 @@ impl Tracking {
             executor: executor.clone(),
             client: Arc::clone(client),
             id: fastrand::u64(1..),
+            had_no_loop: false,
             user: client.user(),
             options: Options::default(),
             is_excepted: false,
@@ -59,8 +62,18 @@ impl Tracking {
     pub fn set(&mut self, options: Options) {
         let clients = (Arc::clone(&self.client), options.redirect.clone());
         self.executor.events().trackers.enter(self.id, clients, &options.prefixes);
+        self.had_no_loop |= options.no_loop;
         self.options = options;
         self.set_broken(false);
+    }
+
+    /// Handles a write with an unknown outcome, which `NOLOOP` must not hide. If it has happened,
+    /// emptying the cache covers it. If it happens later, its id is no longer this tracker's.
+    pub fn on_unknown_write(&mut self) {
+        if self.had_no_loop {
+            let old = std::mem::replace(&mut self.id, fastrand::u64(1..));
+            self.executor.events().trackers.rename(old, self.id, &self.options.prefixes);
+        }
     }
 
     /// Sets [`is_broken`](Self::is_broken), and updates the fields of `CLIENT LIST`.

@@ -3,7 +3,8 @@
 //! Twice a second, each gateway's client probes other nodes. An answer shows that datagrams pass
 //! both ways. The node is in contact with a chain or ring while a majority of its coordinators
 //! answers, or a majority of a ring's members, or while writes succeed. A node is *cut off* when it
-//! has been in contact with no chain or ring for several seconds.
+//! has had no contact with its own chain or ring for several seconds. It may then have been removed
+//! without knowing it, so contact with other chains does not help its subscribers.
 //!
 //! This only changes which nodes clients are directed to, and affects no operation: see
 //! [`Service::is_cut_off`](crate::resp::Service::is_cut_off).
@@ -70,7 +71,7 @@ struct Contact {
     round: u64,
     /// The probe round in which each node last responded.
     answered: BTreeMap<u32, u64>,
-    /// The last round in which a write succeeded or the coordinators changed.
+    /// The last round in which a write succeeded or the coordinators changed, in the own chain.
     written: u64,
     /// The coordinators of each chain in the last round.
     coordinators: BTreeMap<u32, Vec<Id>>,
@@ -78,16 +79,14 @@ struct Contact {
 
 impl Contact {
     /// Collects answers and sends new probes. If this node is cut off, returns the nodes that still
-    /// answer.
+    /// answer and seem cut off too.
     fn round<P: Operate>(&mut self, node: &Context<P>, rounds: u64) -> Option<BTreeSet<u32>> {
         self.round += 1;
         self.answered.insert(node.node.id, self.round);
-        let mut is_in_contact = false;
+        // The nodes of the chains with which this node is in contact.
+        let mut in_contact = BTreeSet::new();
         for (number, client) in node.clients.iter().enumerate() {
             let (heard, has_written) = client.take_contact();
-            if has_written {
-                self.written = self.round;
-            }
             let gateway = node.gateway(number);
             let view = gateway.and_then(ActorStatus::view);
             let epoch = view.as_ref().map_or(0, |view| view.epoch());
@@ -97,7 +96,8 @@ impl Contact {
             let before = self.coordinators.insert(chain, coordinators.to_vec());
             // Restart the grace period when the coordinators change, since the new coordinators
             // have not been probed yet.
-            if before.is_some_and(|before| before != coordinators) {
+            let has_changed = before.is_some_and(|before| before != coordinators);
+            if chain == node.node.chain && (has_written || has_changed) {
                 self.written = self.round;
             }
             let probes = node.with_roster(|cluster| {
@@ -108,7 +108,7 @@ impl Contact {
                 }
                 let is_member = |other: &NodeConfig| members.contains(&other.replica());
                 let groups = groups::<P>(cluster, chain, coordinators, is_member);
-                is_in_contact |= groups.is_empty();
+                let mut is_in_contact = groups.is_empty();
                 let mut asked = BTreeMap::new();
                 for group in groups {
                     is_in_contact |= self.reaches_majority(&group, rounds);
@@ -120,6 +120,10 @@ impl Contact {
                         break;
                     }
                 }
+                if is_in_contact {
+                    in_contact.extend(cluster.nodes_of(chain).map(|other| other.id));
+                    in_contact.extend((chain == node.node.chain).then_some(node.node.id));
+                }
                 asked
             });
             for (actor, probe) in probes {
@@ -127,10 +131,11 @@ impl Contact {
             }
         }
         // `written` starts at 0, so a newly started node also gets a grace period of `rounds`.
-        if is_in_contact || self.round - self.written <= rounds {
+        if in_contact.contains(&node.node.id) || self.round - self.written <= rounds {
             return None;
         }
-        Some(self.answered.keys().copied().filter(|other| self.reaches(*other, rounds)).collect())
+        let others = self.answered.keys().copied().filter(|other| !in_contact.contains(other));
+        Some(others.filter(|other| self.reaches(*other, rounds)).collect())
     }
 
     fn reaches(&self, node: u32, rounds: u64) -> bool {

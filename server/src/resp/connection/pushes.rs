@@ -1,12 +1,26 @@
 //! Writes invalidations and the lines of `MONITOR` between a connection's replies.
 
-use super::Connection;
+use super::{Connection, Finished};
 use crate::resp::command::Call;
 use crate::resp::monitors;
 use crate::resp::pushes::{Keys, Push};
 use crate::resp::secrets::Secrets;
 use crate::resp::wire::Protocol;
 use chainring_commands::Reply;
+use std::time::Duration;
+
+/// How long pushes wait for the reply to a write. Its deadline is no bound, since busy nodes
+/// postpone that.
+const HOLD: Duration = Duration::from_secs(1);
+
+/// The timer for pushes that wait for the reply to a write.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Hold {
+    None,
+    Running,
+    /// It has run out for the write in this slot.
+    Over(u64),
+}
 
 /// Shows a command to the monitors. Its reply has the number `reply`.
 #[cold]
@@ -20,9 +34,20 @@ impl Connection {
     /// Writes the pushes that are due until `out` has `max` bytes. Returns whether it wrote any.
     #[cold]
     pub(super) fn emit_pushes(&mut self, max: usize, has_replied: bool) -> bool {
-        // As in Redis, the reply to a write precedes its invalidations, unless it may never come.
+        // As in Redis, the reply to a write precedes its invalidations, unless it takes long.
         let is_writing = self.slots.front().is_some_and(|slot| slot.writes);
-        if is_writing && !has_replied && self.blocking.is_none() {
+        if is_writing
+            && !has_replied
+            && self.blocking.is_none()
+            && self.hold != Hold::Over(self.first)
+        {
+            if std::mem::replace(&mut self.hold, Hold::Running) != Hold::Running {
+                let slot = self.first;
+                self.running.push(Box::pin(async move {
+                    tokio::time::sleep(HOLD).await;
+                    Finished::Hold(slot)
+                }));
+            }
             return false;
         }
         let before = self.out.len();

@@ -406,6 +406,9 @@ impl Connection {
         if is_late && self.runs.queues[number].is_reading() && self.shared.mode.sends_by_key() {
             self.window.note_failure();
         }
+        if let (Failure::Unknown, Some(tracking)) = (failure, &mut self.settings.tracking) {
+            tracking.on_unknown_write();
+        }
         for (command, failure) in self.runs.queues[number].on_failure(failure) {
             self.answer(command, item::failed(failure, true));
         }

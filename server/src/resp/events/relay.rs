@@ -1,32 +1,56 @@
-//! A node's state for passing messages between chains: what it keeps of its own chain's messages,
-//! and how far it has read those of the others.
+//! A node's state for passing messages and changes between chains: what it keeps of its own chain's
+//! messages, and how far it has read the other chains.
 
 use crate::mutex::lock;
-use crate::resp::peers::backlog::Backlog;
+use chainring_model::front::backlog::{Backlog, Page, Place};
 use chainring_model::front::delivery::Member;
+use chainring_model::front::reader::{Audience, Reader};
 use chainring_model::kv::Value;
+use stateright::actor::Id;
 use std::sync::Mutex;
 use tokio::sync::{Notify, watch};
 
-/// The index up to which a chain's messages are delivered, or `None` before they are read.
-pub(in crate::resp) type Progress = Option<u64>;
+const KEPT_BYTES: usize = 32 << 20;
+
+const PAGE_BYTES: usize = 256 << 10;
 
 pub(in crate::resp) struct Relay {
-    pub backlog: Mutex<Backlog>,
+    /// The messages, each behind its length.
+    backlog: Mutex<Backlog<KEPT_BYTES>>,
     pub has_grown: Notify,
-    /// The progress of each chain.
-    pub progress: Vec<watch::Sender<Progress>>,
+    pub feeds: Vec<Feed>,
+}
+
+/// One other chain, as it is read for one audience.
+pub(in crate::resp) struct Feed {
+    pub chain: usize,
+    pub audience: Audience,
+    /// Clients are told or reset under its lock, so whoever sees its progress comes after that.
+    pub reader: watch::Sender<Reader>,
+    /// The member that gave the last useful answer.
+    pub source: Mutex<Option<Id>>,
 }
 
 impl Relay {
-    pub fn new(chains: usize) -> Self {
-        let progress = (0..chains).map(|_| watch::Sender::new(None)).collect();
-        Relay { backlog: Mutex::default(), has_grown: Notify::new(), progress }
+    /// Creates the state of a node in the chain `own`.
+    pub fn new(own: usize, chains: usize) -> Self {
+        let feeds = (0..chains).filter(|chain| *chain != own).flat_map(|chain| {
+            [Audience::Subscribers, Audience::Caches].map(|audience| {
+                let reader = watch::Sender::new(Reader::new(audience));
+                Feed { chain, audience, reader, source: Mutex::default() }
+            })
+        });
+        Relay { backlog: Mutex::default(), has_grown: Notify::new(), feeds: feeds.collect() }
     }
 
     /// Keeps the messages of an entry that the local replica has committed.
     pub fn committed(&self, index: u64, messages: &[Value]) {
-        lock(&self.backlog).push(index, messages);
+        let mut bytes = Vec::new();
+        for message in messages {
+            bytes.extend_from_slice(&(message.len() as u32).to_be_bytes());
+            bytes.extend_from_slice(message);
+        }
+        lock(&self.backlog).push(index, bytes);
         if !messages.is_empty() {
             self.has_grown.notify_waiters();
         }
@@ -35,4 +59,30 @@ impl Relay {
     pub fn poll(&self, member: Option<Member>) {
         lock(&self.backlog).poll(member);
     }
+
+    /// Does [`Backlog::end`].
+    pub fn end(&self) -> u64 {
+        lock(&self.backlog).end()
+    }
+
+    /// Does [`Backlog::read`].
+    pub fn read(&self, from: Place) -> Option<Page> {
+        lock(&self.backlog).read(from, PAGE_BYTES)
+    }
+}
+
+impl Feed {
+    /// Waits until the reader meets a condition.
+    pub async fn until(&self, holds: impl FnMut(&Reader) -> bool) {
+        // This fails only without a sender.
+        _ = self.reader.subscribe().wait_for(holds).await;
+    }
+}
+
+/// Takes the first message off a piece of the stream, if it is whole.
+pub(in crate::resp) fn take_message<'a>(stream: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let (length, rest) = stream.split_first_chunk()?;
+    let (message, rest) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
+    *stream = rest;
+    Some(message)
 }

@@ -1,23 +1,24 @@
 //! The connections of a node that have `CLIENT TRACKING` on, which are called *trackers*.
 //!
 //! The [`table`] decides on invalidations, from the entries that the local replica commits and
-//! those of [`other_chains`]. All trackers are closed when the node may have missed an entry.
+//! those of other chains. All trackers are closed when the replica has missed an entry, and their
+//! caches are emptied when the node [cannot follow](chainring_model::front::reader) a chain.
 
-mod other_chains;
 mod recent;
 mod table;
 
+pub(in crate::resp) use recent::FULL_PAGE;
 pub(in crate::resp) use table::overlap;
 
 use crate::mutex::lock;
 use crate::resp::backend::Backend;
 use crate::resp::client::Client;
-use crate::resp::peers::calls::Calls;
 use crate::resp::pushes::Push;
 use chainring_commands::tracking::Change;
 use chainring_commands::{Bytes, Table as Rows};
 use chainring_model::front::delivery::{Barrier, Delivery, Member};
-use chainring_model::kv::{self, Effects};
+use chainring_model::front::reader::Lag;
+use chainring_model::kv::{self, Effects, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -27,9 +28,6 @@ use tokio::sync::Notify;
 
 /// Maximum memory of the keys that a node remembers: about a million short ones.
 const TABLE_BYTES: usize = 128 << 20;
-
-/// Maximum time for which the reply to a write waits for its invalidations.
-const WRITE_WAIT: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(in crate::resp) struct Trackers {
@@ -46,8 +44,7 @@ struct State {
     clients: BTreeMap<u64, (Arc<Client>, Option<Arc<Client>>)>,
     delivery: Delivery,
     recent: recent::Recent,
-    /// The other chains for which a task runs, each with its source once that has answered.
-    sources: BTreeMap<usize, Option<other_chains::Source>>,
+    lag: Lag,
 }
 
 impl Trackers {
@@ -70,6 +67,26 @@ impl Trackers {
         state.table.leave(tracker);
         self.has_clients.store(!state.clients.is_empty(), Relaxed);
         self.progress.notify_waiters();
+    }
+
+    /// Gives a tracker a new id, and empties its cache.
+    pub fn rename(&self, old: u64, new: u64, prefixes: &BTreeSet<Bytes>) {
+        let mut state = self.state();
+        state.update(&|table, tell| table.empty_cache(old, tell));
+        if let Some(clients) = state.clients.remove(&old) {
+            state.clients.insert(new, clients);
+            state.table.leave(old);
+            state.table.enter(new, prefixes);
+        }
+    }
+
+    /// Handles the changes of another chain.
+    pub fn apply(&self, changes: &[Change]) {
+        self.state().update(&|table, tell| table.apply(changes, tell));
+    }
+
+    pub(super) fn empty_caches(&self) {
+        self.state().update(&Table::empty_caches);
     }
 
     /// Does [`Table::read`].
@@ -101,35 +118,46 @@ impl Trackers {
         self.progress.notify_waiters();
     }
 
-    pub(super) fn poll(&self, member: Option<Member>) {
+    pub(super) fn poll(&self, member: Option<Member>, elapsed: Duration) {
         let mut state = self.state();
         state.recent.poll();
         if state.delivery.on_poll(member) {
             state.recent.skip_to(member.map_or(0, |member| member.committed));
             state.close_all();
         }
+        let State { lag, delivery, .. } = &mut *state;
+        if lag.on_tick(elapsed, delivery, member) {
+            state.update(&Table::empty_caches);
+        }
         self.progress.notify_waiters();
     }
 
-    /// Waits until the invalidations of the acknowledged writes to `chain` are queued. The tail
-    /// answers before other nodes learn of a commit, so without this wait a client would find the
-    /// old value in its cache after its own write.
-    pub async fn await_invalidations(&self, node: &dyn Backend, calls: &Calls, chain: usize) {
+    /// Does [`Lag::is_current`].
+    pub fn is_current(&self, member: Member) -> bool {
+        self.state().lag.is_current(member)
+    }
+
+    /// Reads the [recent](recent::Recent::read) changes, and waits up to `hold` if there are none.
+    pub async fn changes_after(&self, after: Option<u64>, hold: Duration) -> Option<(u64, Value)> {
+        let progress = self.progress.notified();
+        let page = self.state().recent.read(after)?;
+        if Some(page.0) != after {
+            return Some(page);
+        }
+        _ = tokio::time::timeout(hold, progress).await;
+        self.state().recent.read(after)
+    }
+
+    /// Waits until the invalidations of the own chain's acknowledged writes are queued.
+    pub async fn await_own_chain(&self, node: &dyn Backend) {
         let mut barrier = Barrier::default();
-        let wait = async {
-            if chain != node.own_chain() {
-                self.await_changes(calls, chain).await;
+        while let Some(member) = node.member(node.own_chain()).filter(|_| self.has_clients()) {
+            let progress = self.progress.notified();
+            if self.state().delivery.has_passed(&mut barrier, member) {
+                return;
             }
-            while let Some(member) = node.member(chain).filter(|_| self.has_clients()) {
-                let progress = self.progress.notified();
-                if self.state().delivery.has_passed(&mut barrier, member) {
-                    return;
-                }
-                progress.await;
-            }
-        };
-        // The write has happened, so its reply must not wait for a failover.
-        let _ = tokio::time::timeout(WRITE_WAIT, wait).await;
+            progress.await;
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

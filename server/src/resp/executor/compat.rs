@@ -22,6 +22,6 @@ impl Executor {
     /// Returns whether some other chain has only nodes of release 0.1.8, which pass on no messages.
     pub(in crate::resp) fn has_old_chain(&self) -> bool {
         !self.level().relays_messages()
-            && self.other_chains().any(|(chain, _)| self.0.calls.others(Some(chain)).is_empty())
+            && self.events().feeds().iter().any(|it| self.0.calls.others(Some(it.chain)).is_empty())
     }
 }

@@ -1,169 +1,120 @@
-//! Brings the messages of other chains to this node's subscribers.
+//! Brings other chains' messages to this node's subscribers, and their changes to its trackers.
 //!
-//! From its first subscription on, a node reads each other chain's backlog at one member, and
-//! turns to the next if that one fails. If none has its place any more, it closes its subscribers.
+//! A [`Reader`] makes the decisions, and this module sends its requests. Messages are read from the
+//! node's first subscription on, and changes while it has trackers.
 
 use super::Executor;
 use crate::mutex::lock;
-use crate::resp::events::Progress;
-use crate::resp::peers::backlog::{Place, take_message};
+use crate::resp::events::{FULL_PAGE, Feed, take_message};
 use crate::resp::peers::calls::{FEW_TRIES, PAUSE, Request, Response, TRIES};
 use chainring_commands::Message;
-use futures_util::future::{join, join_all};
+use chainring_commands::tracking::Change;
+use chainring_model::front::backlog::{Page, Place};
+use chainring_model::front::reader::{Answer, Audience, Phase, Reader};
+use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use stateright::actor::Id;
-use std::time::Duration;
-use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
-
-/// How long a member waits for a message before it answers that there is none.
-const HOLD: Duration = Duration::from_millis(180);
+use tokio::time::sleep;
 
 impl Executor {
-    /// Waits until every message that was acknowledged before the call is in the mailboxes. Returns
-    /// `false` if the deadline passes first, or the node's replica is not a chain member.
-    pub(in crate::resp) async fn await_delivery(&self, deadline: Duration) -> bool {
-        self.within(deadline, self.await_chains(&|_| true)).await == Some(true)
-    }
-
-    /// Does the same, but waits for no chain whose nodes are all silent, and never beyond `limit`.
-    pub(in crate::resp) async fn await_live_chains(&self, limit: Duration) -> bool {
-        let live = self.updates().live();
-        let is_live = |chain| self.0.calls.others(Some(chain)).iter().any(|it| live.contains(it));
-        timeout(limit, self.await_chains(&is_live)).await == Ok(true)
-    }
-
-    /// Waits for the own chain and the chosen others. Returns whether every chain has delivered.
-    async fn await_chains(&self, is_chosen: &(dyn Fn(usize) -> bool + Sync)) -> bool {
-        let others = self.other_chains().map(|(chain, progress)| async move {
-            is_chosen(chain) && self.await_chain(chain, progress).await.is_some()
-        });
-        let (own, others) = join(self.await_own_chain(), join_all(others)).await;
-        own.is_some() && !others.contains(&false)
-    }
-
-    /// Returns whether the node has a place in each other chain's messages, and so notices a gap.
-    pub(in crate::resp) fn is_relaying(&self) -> bool {
-        self.other_chains().all(|(_, progress)| progress.borrow().is_some())
-    }
-
-    pub(super) fn other_chains(&self) -> impl Iterator<Item = (usize, &watch::Sender<Progress>)> {
-        let all = self.events().relay.get().map_or(&[][..], |relay| &relay.progress);
-        all.iter().enumerate().filter(|(chain, _)| *chain != self.node().own_chain())
-    }
-
-    /// Waits until the acknowledged messages of another chain are delivered.
-    async fn await_chain(&self, chain: usize, progress: &watch::Sender<Progress>) -> Option<()> {
-        let end = self.ask_end(chain).await?;
-        progress.send_if_modified(|index| index.is_none() && index.replace(end).is_none());
-        progress.subscribe().wait_for(|index| *index >= Some(end)).await.ok().map(drop)
-    }
-
-    /// Asks the members of another chain where its messages end, until one answers.
-    async fn ask_end(&self, chain: usize) -> Option<u64> {
-        let members = self.0.calls.others(Some(chain)).into_iter();
-        let asked = members.map(|member| self.0.calls.call(member, Request::End, u32::MAX));
-        let response = FuturesUnordered::from_iter(asked).next().await??;
-        if let Response::End(end) = response { Some(end) } else { None }
-    }
-
-    /// Answers [`Request::End`].
-    pub(super) async fn end_of_messages(&self) -> Option<Response> {
-        self.await_own_chain().await?;
-        Some(Response::End(lock(&self.events().relay.get()?.backlog).end()))
-    }
-
-    /// Answers [`Request::Read`].
-    pub(super) async fn read_messages(&self, from: Place) -> Option<Response> {
-        let relay = self.events().relay.get()?;
-        let has_grown = relay.has_grown.notified();
-        if lock(&relay.backlog).end() <= from.index {
-            _ = timeout(HOLD, has_grown).await;
-        }
-        let leased = self.node().member(self.node().own_chain()).filter(|it| it.has_lease);
-        // A member with a lease lacks a committed entry only if the chain was recovered without it.
-        let is_lost = leased.is_some_and(|member| member.received < from.index);
-        let page = lock(&relay.backlog).read(from).filter(|_| !is_lost);
-        Some(
-            page.map_or(Response::Gone, |page| Response::Page {
-                page,
-                has_lease: leased.is_some(),
-            }),
-        )
-    }
-
-    /// Delivers the messages of the other chains once they are wanted.
+    /// Reads each other chain whenever clients need it.
     pub(super) async fn relay(self) {
-        let this = &self;
-        let readers = self.other_chains().map(|(chain, progress)| async move {
-            let start = progress.subscribe().wait_for(Option::is_some).await.map(|it| *it);
-            let Ok(Some(index)) = start else { return };
-            let place = Place { index, offset: 0 };
-            Reader { executor: this, progress, place, stream: Vec::new() }.run(chain).await;
-        });
-        join_all(readers).await;
+        join_all(self.events().feeds().iter().map(|feed| self.follow(feed))).await;
     }
-}
 
-/// Reads the messages of one other chain.
-struct Reader<'a> {
-    executor: &'a Executor,
-    progress: &'a watch::Sender<Progress>,
-    place: Place,
-    /// The start of a message whose rest is in later pages.
-    stream: Vec<u8>,
-}
-
-impl Reader<'_> {
-    async fn run(&mut self, chain: usize) {
-        let (mut stuck_at, mut tries) = (None, FEW_TRIES);
+    /// Asks all nodes of a chain where its stream ends, and returns the first that tells.
+    pub(super) async fn ask_end(&self, feed: &Feed, tries: u32) -> Option<(Id, u64)> {
+        let ask = |node| async move { (node, self.read_at(node, feed, None, tries).await) };
+        let mut nodes = self.0.calls.others(Some(feed.chain));
+        fastrand::shuffle(&mut nodes);
+        let mut asked = FuturesUnordered::from_iter(nodes.into_iter().map(ask));
         loop {
-            let (mut members, mut is_gone) = (self.executor.0.calls.others(Some(chain)), false);
-            let live = self.executor.updates().live();
-            fastrand::shuffle(&mut members);
-            members.sort_by_key(|member| !live.contains(member));
-            let before = self.place;
-            for member in members {
-                is_gone |= self.read_at(member, tries).await;
+            if let (node, Answer::End(end)) = asked.next().await? {
+                return Some((node, end));
             }
-            // On a slow link, a full page may need longer.
-            tries = if self.place == before { TRIES } else { FEW_TRIES };
-            // The second round at the same place gives a slow member another chance.
-            if is_gone
-                && stuck_at == Some(self.place)
-                && let Ok(Some(index)) =
-                    timeout(PAUSE * FEW_TRIES, self.executor.ask_end(chain)).await
-            {
-                self.executor.events().subscribers.close_all();
-                (self.place, self.stream, is_gone) =
-                    (Place { index, offset: 0 }, Vec::new(), false);
-                self.progress.send_replace(Some(index));
-            }
-            stuck_at = is_gone.then_some(self.place);
-            sleep(PAUSE).await;
         }
     }
 
-    /// Reads at one member for as long as that works. Returns whether it lacks the place.
-    async fn read_at(&mut self, member: Id, tries: u32) -> bool {
+    /// Asks where a chain's acknowledged changes end.
+    pub(super) async fn ask_end_of_changes(&self, feed: &Feed) -> Option<u64> {
+        let node = (*lock(&feed.source))?;
+        // The member answers this once it has committed all that is acknowledged. The index in its
+        // answer covers only messages.
+        self.0.calls.call(node, Request::End, FEW_TRIES).await?;
+        let answer = self.read_at(node, feed, None, FEW_TRIES).await;
+        if let Answer::End(end) = answer { Some(end) } else { None }
+    }
+
+    async fn follow(&self, feed: &Feed) {
+        let (mut turn, mut failures, mut tries, mut stream) = (0, 0, FEW_TRIES, Vec::new());
         loop {
-            let response = self.executor.0.calls.call(member, Request::Read(self.place), tries);
-            let (page, has_lease) = match response.await {
-                Some(Response::Page { page, has_lease }) => (page, has_lease),
-                other => return other.is_some(),
-            };
-            self.stream.extend_from_slice(&page.bytes);
-            let mut rest = &self.stream[..];
-            let messages = std::iter::from_fn(|| take_message(&mut rest));
-            self.executor.events().subscribers.relay(messages.filter_map(Message::decode));
-            if rest.len() < self.stream.len() {
-                self.stream = rest.to_vec();
+            feed.until(|reader| reader.phase() != Phase::Idle).await;
+            let nodes = self.0.calls.others(Some(feed.chain));
+            turn %= nodes.len().max(1);
+            let request = feed.reader.borrow().request(nodes.len());
+            let mut answer = Answer::Missing;
+            if let (Some(_), Some(node)) = (request, nodes.get(turn)) {
+                answer = self.read_at(*node, feed, request, tries).await;
+            } else if let Some((node, end)) = self.ask_end(feed, TRIES).await {
+                turn = nodes.iter().position(|it| *it == node).unwrap_or(turn);
+                (answer, stream) = (Answer::End(end), Vec::new());
             }
-            self.place = page.next;
-            self.progress.send_replace(Some(page.next.index));
-            if page.bytes.is_empty() && !has_lease {
-                return false;
+            if answer.is_useful() {
+                *lock(&feed.source) = nodes.get(turn).copied();
+                failures = if request.is_some() { 0 } else { failures };
             }
+            feed.reader.send_modify(|reader| {
+                if reader.on_answer(&answer, nodes.len()) {
+                    self.events().reset(feed.audience);
+                }
+                if let Answer::Page(page, _) = &answer {
+                    self.deliver(feed.audience, &page.bytes, &mut stream);
+                }
+                if feed.audience == Audience::Caches && !self.events().trackers.has_clients() {
+                    *reader = Reader::new(feed.audience);
+                }
+            });
+            if !answer.is_useful() {
+                (turn, failures) = (turn + 1, failures + 1);
+                // On a slow link, a full page may need longer.
+                tries = if failures < nodes.len() { FEW_TRIES } else { TRIES };
+                sleep(PAUSE / 2).await;
+            }
+        }
+    }
+
+    /// Asks a node for the page at a place, or else for the end of its stream.
+    async fn read_at(&self, node: Id, feed: &Feed, from: Option<Place>, tries: u32) -> Answer {
+        let request = match feed.audience {
+            Audience::Subscribers => from.map_or(Request::End, Request::Read),
+            Audience::Caches => Request::Changes(from.map(|place| place.index)),
+        };
+        match (self.0.calls.call(node, request, tries).await, from) {
+            (Some(Response::End(last) | Response::Changes { last, .. }), None) => Answer::End(last),
+            (Some(Response::Page { page, is_current }), Some(_)) => {
+                // A chain cannot go on without its only node, which has no lease in a long step.
+                Answer::Page(page, is_current || self.0.calls.others(Some(feed.chain)) == [node])
+            }
+            (Some(Response::Changes { last, changes }), Some(_)) => {
+                let is_last = changes.len() < FULL_PAGE;
+                Answer::Page(Page { bytes: changes, next: Place::after(last) }, is_last)
+            }
+            (Some(Response::Gone), _) => Answer::Gone,
+            _ => Answer::Missing,
+        }
+    }
+
+    /// Passes a page on. `stream` keeps the start of a message whose rest is in later pages.
+    fn deliver(&self, audience: Audience, page: &[u8], stream: &mut Vec<u8>) {
+        if audience == Audience::Caches {
+            return self.events().trackers.apply(&Change::decode(page));
+        }
+        stream.extend_from_slice(page);
+        let mut rest = &stream[..];
+        let messages = std::iter::from_fn(|| take_message(&mut rest));
+        self.events().subscribers.relay(messages.filter_map(Message::decode));
+        if rest.len() < stream.len() {
+            *stream = rest.to_vec();
         }
     }
 }

@@ -224,9 +224,7 @@ impl Executor {
                 self.updates().reach(Some(src), self.updates().mark()).await;
                 Some(Response::Done)
             }
-            Request::Changes(after) => {
-                self.events().trackers.changes_after(self.node(), after).await
-            }
+            Request::Changes(after) => self.read_changes(after).await,
             Request::End => self.end_of_messages().await,
             Request::Read(from) => self.read_messages(from).await,
         }

@@ -1,9 +1,9 @@
 //! Requests from one node to another, outside the log. A request is repeated until it is answered,
 //! so it must do no harm if it arrives twice or late.
 
-use super::backlog::{Page, Place};
 use super::updates::Change;
 use crate::mutex::lock;
+use chainring_model::front::backlog::{Page, Place};
 use chainring_model::kv::Value;
 use chainring_runtime::codec::encode;
 use serde::{Deserialize, Serialize};
@@ -53,7 +53,8 @@ pub(in crate::resp) enum Request {
     End,
     /// Asks for the chain's messages. The response is `Page` or `Gone`.
     Read(Place),
-    /// Asks for the chain's changed keys after an index. The response is `Changes` or `Gone`.
+    /// Asks for the chain's changed keys after an index, or else for where the member's changes
+    /// end. The response is `Changes` or `Gone`.
     Changes(Option<u64>),
 }
 
@@ -63,7 +64,7 @@ pub(in crate::resp) enum Response {
     Done,
     BeginAt(u64),
     End(u64),
-    Page { page: Page, has_lease: bool },
+    Page { page: Page, is_current: bool },
     Gone,
     Changes { last: u64, changes: Value },
 }

@@ -7,7 +7,7 @@
 //!    so finds the key. A script's keys come with its own log entry, before all later writes.
 //! 2. An invalidation waits for the reply to the last read that it covers. Otherwise the client
 //!    would cache that reply when its key is already forgotten.
-//! 3. If a commit may have been missed, the connections are closed. The caller does that.
+//! 3. If a commit may have been missed, the caller closes the connections or empties the caches.
 
 use crate::resp::pushes::Keys;
 use chainring_commands::Bytes;
@@ -108,6 +108,20 @@ impl Table {
             let tell = |keys| tell(tracker, self.trackers[&tracker], keys);
             broadcast(changes, tracker, &self.prefixes[&tracker]).into_iter().for_each(tell);
         }
+    }
+
+    /// Invalidates all keys of a tracker at once, and again after the reads that are in flight.
+    pub fn empty_cache(&self, tracker: u64, tell: Tell) {
+        tell(tracker, 0, None);
+        if let Some(replies @ 1..) = self.trackers.get(&tracker) {
+            tell(tracker, *replies, None);
+        }
+    }
+
+    /// Does that for all trackers, and forgets their keys.
+    pub fn empty_caches(&mut self, tell: Tell) {
+        (self.keys, self.names, self.bytes) = Default::default();
+        self.trackers.keys().for_each(|tracker| self.empty_cache(*tracker, tell));
     }
 
     /// Counts the trackers, the different keys, the keys of all trackers, and the prefixes.

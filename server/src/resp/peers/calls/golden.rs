@@ -1,8 +1,8 @@
 //! Pins the bytes of requests and responses between nodes.
 
-use super::super::backlog::Backlog;
 use super::{Change, Packet, Page, Place, Request, Response};
 use crate::golden::{Lines, variants};
+use crate::resp::events::Relay;
 use crate::resp::topic::Topic;
 use chainring_runtime::codec::encode;
 use serde::Serialize;
@@ -32,7 +32,7 @@ fn bytes_are_what_they_were() {
         Done: Of::Done;
         BeginAt: Of::BeginAt(300);
         End: Of::End(300);
-        Page: Of::Page { page: Page { bytes: "page".into(), next: place }, has_lease: true };
+        Page: Of::Page { page: Page { bytes: "page".into(), next: place }, is_current: true };
         Gone: Of::Gone;
         Changes: Of::Changes { last: 300, changes: "changes".into() };
     }
@@ -47,8 +47,8 @@ fn bytes_are_what_they_were() {
         Pattern: Of::Pattern;
         Shard: Of::Shard;
     }
-    let mut backlog = Backlog::default();
-    backlog.push(1, &["one".into(), "other".into()]);
-    lines.add("Page", &bytes(&backlog.read(Place { index: 0, offset: 0 }).unwrap()));
+    let relay = Relay::new(0, 2);
+    relay.committed(1, &["one".into(), "other".into()]);
+    lines.add("Page", &bytes(&relay.read(Place { index: 0, offset: 0 }).unwrap()));
     lines.assert_pinned("calls");
 }
