@@ -8,7 +8,7 @@ mod subscribers;
 mod trackers;
 mod waiters;
 
-pub(super) use relay::{Feed, Relay, take_message};
+pub(super) use relay::{Feed, Relay};
 pub(super) use subscribers::{Listener, Start};
 pub(super) use trackers::{FULL_PAGE, overlap};
 pub(super) use waiters::{Moves, Purpose, Unblock, Waiter};

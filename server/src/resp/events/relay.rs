@@ -2,6 +2,7 @@
 //! messages, and how far it has read the other chains.
 
 use crate::mutex::lock;
+use crate::resp::peers::calls::join_messages;
 use chainring_model::front::backlog::{Backlog, Page, Place};
 use chainring_model::front::delivery::Member;
 use chainring_model::front::reader::{Audience, Reader};
@@ -15,7 +16,6 @@ const KEPT_BYTES: usize = 32 << 20;
 const PAGE_BYTES: usize = 256 << 10;
 
 pub(in crate::resp) struct Relay {
-    /// The messages, each behind its length.
     backlog: Mutex<Backlog<KEPT_BYTES>>,
     pub has_grown: Notify,
     pub feeds: Vec<Feed>,
@@ -45,12 +45,7 @@ impl Relay {
 
     /// Keeps the messages of an entry that the local replica has committed.
     pub fn committed(&self, index: u64, messages: &[Value]) {
-        let mut bytes = Vec::new();
-        for message in messages {
-            bytes.extend_from_slice(&(message.len() as u32).to_be_bytes());
-            bytes.extend_from_slice(message);
-        }
-        lock(&self.backlog).push(index, bytes);
+        lock(&self.backlog).push(index, join_messages(messages));
         if !messages.is_empty() {
             self.has_grown.notify_waiters();
         }
@@ -77,12 +72,4 @@ impl Feed {
         // This fails only without a sender.
         _ = self.reader.subscribe().wait_for(holds).await;
     }
-}
-
-/// Takes the first message off a piece of the stream, if it is whole.
-pub(in crate::resp) fn take_message<'a>(stream: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let (length, rest) = stream.split_first_chunk()?;
-    let (message, rest) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
-    *stream = rest;
-    Some(message)
 }

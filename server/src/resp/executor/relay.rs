@@ -5,8 +5,8 @@
 
 use super::Executor;
 use crate::mutex::lock;
-use crate::resp::events::{FULL_PAGE, Feed, take_message};
-use crate::resp::peers::calls::{FEW_TRIES, PAUSE, Request, Response, TRIES};
+use crate::resp::events::{FULL_PAGE, Feed};
+use crate::resp::peers::calls::{FEW_TRIES, PAUSE, Request, Response, TRIES, take_message};
 use chainring_commands::Message;
 use chainring_commands::tracking::Change;
 use chainring_model::front::backlog::{Page, Place};

@@ -121,5 +121,23 @@ impl Drop for Ticket<'_> {
     }
 }
 
+/// Encodes messages for the stream that `Read` asks for, each behind its length.
+pub(in crate::resp) fn join_messages(messages: &[Value]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    for message in messages {
+        bytes.extend_from_slice(&(message.len() as u32).to_be_bytes());
+        bytes.extend_from_slice(message);
+    }
+    bytes
+}
+
+/// Takes the first message off a piece of the stream, if it is whole.
+pub(in crate::resp) fn take_message<'a>(stream: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let (length, rest) = stream.split_first_chunk()?;
+    let (message, rest) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
+    *stream = rest;
+    Some(message)
+}
+
 #[cfg(test)]
 mod golden;

@@ -1,9 +1,9 @@
 //! Pins the bytes of requests and responses between nodes.
 
-use super::{Change, Packet, Page, Place, Request, Response};
+use super::{Change, Packet, Page, Place, Request, Response, join_messages};
 use crate::golden::{Lines, variants};
-use crate::resp::events::Relay;
 use crate::resp::topic::Topic;
+use chainring_model::front::backlog::Backlog;
 use chainring_runtime::codec::encode;
 use serde::Serialize;
 
@@ -47,8 +47,8 @@ fn bytes_are_what_they_were() {
         Pattern: Of::Pattern;
         Shard: Of::Shard;
     }
-    let relay = Relay::new(0, 2);
-    relay.committed(1, &["one".into(), "other".into()]);
-    lines.add("Page", &bytes(&relay.read(Place { index: 0, offset: 0 }).unwrap()));
+    let mut backlog = Backlog::<100>::default();
+    backlog.push(1, join_messages(&["one".into(), "other".into()]));
+    lines.add("Page", &bytes(&backlog.read(Place::after(0), 100).unwrap()));
     lines.assert_pinned("calls");
 }
