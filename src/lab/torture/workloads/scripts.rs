@@ -5,8 +5,9 @@ use super::session::Session;
 use super::{Finding, Outcome, Sent, described};
 use std::collections::HashSet;
 
-/// Its loop has 10 to 40 million rounds.
+/// Its loop has 10 to 40 million rounds. It first touches enough data to be allowed that long.
 const SCRIPT: &str = "local n = redis.call('INCRBY', KEYS[1], 0) \
+    redis.call('SET', KEYS[1], string.rep('x', 2e5)) redis.call('GET', KEYS[1]) \
     for i = 1, (n % 4 + 1) * 1e7 do end \
     redis.call('SET', KEYS[1], n + 1) return n + 1";
 

@@ -128,7 +128,12 @@ pub struct Exchange {
 pub fn is_refusal(reply: &Value) -> bool {
     let Value::ServerError(error) = reply else { return false };
     let lacks_room = error.details().is_some_and(|why| why.contains("because of: OOM"));
-    ["TRYAGAIN", "OOM"].contains(&error.code()) || error.code() == "EXECABORT" && lacks_room
+    // A new cluster has fixed limits on scripts until it has raised its feature level.
+    let is_fixed = |why: &str| why.contains("script exceeded its") && !why.contains("[limits]");
+    let is_early = error.details().is_some_and(is_fixed);
+    is_early
+        || ["TRYAGAIN", "OOM"].contains(&error.code())
+        || error.code() == "EXECABORT" && lacks_room
 }
 
 /// Parses an integer reply, or a string reply that holds a number.
