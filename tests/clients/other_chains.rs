@@ -7,7 +7,7 @@ use crate::harness::{Cluster, Protocol, eventually};
 use chainring::local::links::Links;
 use chainring_runtime::transport::Faults;
 use rustix::process::Signal;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const EMPTIED: &str = ">[invalidate nil]";
 
@@ -36,6 +36,7 @@ fn reply(client: &mut Client, line: &str) -> (String, bool) {
 #[test]
 fn a_busy_node_that_loses_another_chain_empties_caches_and_closes_subscribers() {
     let ((cluster, links), [far, near]) = (two_chains("2"), [0, 1].map(|it| key_of_chain(it, 2)));
+    let mut in_first_chain = subscriber(&cluster, 0, "subscribe c");
     let mut subscriber = subscriber(&cluster, 1, "subscribe c");
     let mut cache = tracker(&cluster, 1, "CLIENT TRACKING ON");
     assert_eq!(reply(&mut cache, &format!("GET {far}")).0, "nil");
@@ -46,6 +47,11 @@ fn a_busy_node_that_loses_another_chain_empties_caches_and_closes_subscribers() 
         reply(&mut cache, "PING").1
     });
     assert_eq!(subscriber.next(), None);
+    // Time passes until the second chain has been silent for longer than the first one was.
+    reply(&mut cache, "PING");
+    eventually("the cache is emptied again", || reply(&mut cache, "PING").1);
+    ask(&cluster, 0, "PUBLISH c m");
+    assert_eq!(in_first_chain.next().as_deref(), Some("[message c m]"));
     links.mend(1, 2);
     eventually("it tracks single keys again", || {
         reply(&mut cache, &format!("GET {far}"));
@@ -62,10 +68,8 @@ fn a_cache_lacks_no_own_write_to_another_chain() {
     links.misbehave(&Faults { delay: 0.3, delay_for, ..Faults::default() });
     eventually("enough writes are answered", || {
         reply(&mut cache, &format!("GET {key}"));
-        let sent = Instant::now();
         let (said, is_invalidated) = reply(&mut cache, &format!("SET {key} {writes}"));
-        // A node waits only that long for the invalidations.
-        if said == "OK" && sent.elapsed() < Duration::from_secs(1) {
+        if said == "OK" {
             assert!(is_invalidated || reply(&mut cache, "PING").1, "write {writes}");
             writes += 1;
         }

@@ -3,6 +3,7 @@
 //! To *reset* subscribers is to close them, and to reset caches is to invalidate all their keys.
 //! That happens when they may have missed an entry, and when the node has not been able to tell
 //! for too long. No busy message extends that time: the chain may be committing without the node.
+//! For subscribers, a node counts that time only for the first chain, which carries `PUBLISH`.
 //!
 //! A [`Reader`] reads another chain's [backlog](super::backlog) page by page, at any member. An
 //! empty page shows that nothing is missing only if that member is *current*: it has a lease, and

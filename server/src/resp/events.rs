@@ -59,14 +59,18 @@ impl Events {
 
     /// Disconnects all subscribers and trackers if the local replica has skipped log entries or is
     /// not a chain member. Resets those that have had no news of a chain for too long.
-    pub(crate) fn poll(&self, member: Option<Member>) {
+    /// `is_alone` says that the cluster has no other node.
+    pub(crate) fn poll(&self, member: Option<Member>, is_alone: bool) {
         let now = BootClock.now();
         let elapsed = now.saturating_sub(lock(&self.polled).replace(now).unwrap_or(now));
         self.relay.get().inspect(|relay| relay.poll(member));
-        self.trackers.poll(member, elapsed);
+        self.trackers.poll(member, elapsed, is_alone);
         self.subscribers.poll(member);
-        for Feed { audience, reader, .. } in self.feeds() {
+        for Feed { chain, audience, reader, .. } in self.feeds() {
             let elapsed = match audience {
+                // `PUBLISH` uses the first chain, and must reach its subscribers while another is
+                // down. The reader keeps its place there, so it still notices a gap.
+                Audience::Subscribers if *chain != 0 => continue,
                 Audience::Subscribers => elapsed.min(LONGEST_TICK),
                 Audience::Caches => elapsed,
             };

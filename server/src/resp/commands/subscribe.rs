@@ -124,6 +124,9 @@ const NO_MEMBER: Reply = Reply::error(
     "TRYAGAIN this node gets no messages while it is no member of the chain; nothing was changed",
 );
 
+const LOST_CHAIN: Reply =
+    Reply::error("TRYAGAIN this node gets no messages from another chain; nothing was changed");
+
 const OLD_CHAIN: Reply = Reply::error(
     "TRYAGAIN with several chains, subscribing needs upgraded nodes in each; nothing was changed",
 );
@@ -222,6 +225,10 @@ fn subscribe(call: &mut Call<'_>, topic: Topic, from: Option<&Start>) -> Result<
         if is_in_vain || !names.iter().all(|name| is_of_sentinels(name, topic)) {
             return Err(refusal);
         }
+    } else if can_get_messages(call, topic) && !call.executor()?.is_relaying() {
+        // A reader has timed out since the wait, and closed only those who were registered then.
+        call.settings.subscriptions.stop_if_empty();
+        return Err(LOST_CHAIN);
     }
     let mut confirmations = Vec::new();
     for name in names {

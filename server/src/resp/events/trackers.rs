@@ -118,7 +118,7 @@ impl Trackers {
         self.progress.notify_waiters();
     }
 
-    pub(super) fn poll(&self, member: Option<Member>, elapsed: Duration) {
+    pub(super) fn poll(&self, member: Option<Member>, elapsed: Duration, is_alone: bool) {
         let mut state = self.state();
         state.recent.poll();
         if state.delivery.on_poll(member) {
@@ -126,7 +126,8 @@ impl Trackers {
             state.close_all();
         }
         let State { lag, delivery, .. } = &mut *state;
-        if lag.on_tick(elapsed, delivery, member) {
+        // Nothing commits without a cluster's only node.
+        if lag.on_tick(elapsed, delivery, member) && !is_alone {
             state.update(&Table::empty_caches);
         }
         self.progress.notify_waiters();

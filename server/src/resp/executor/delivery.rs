@@ -104,7 +104,7 @@ impl Executor {
 
     /// Waits until the invalidations of the acknowledged writes to `chain` are queued. The tail
     /// answers before other nodes learn of a commit, so without this wait a client would find the
-    /// old value in its cache after its own write.
+    /// old value in its cache after its own write. Empties the caches if the wait fails.
     pub(super) async fn await_invalidations(&self, chain: usize) {
         let feed = self.feeds(Audience::Caches).find(|feed| feed.chain == chain);
         let wait = async {
@@ -120,6 +120,9 @@ impl Executor {
             }
         };
         // The write has happened, so its reply must not wait for a failover.
-        _ = timeout(WRITE_WAIT, wait).await;
+        let is_lost = feed.is_some_and(|feed| feed.reader.borrow().phase() == Phase::Lost);
+        if is_lost || timeout(WRITE_WAIT, wait).await.is_err() {
+            self.events().reset(Audience::Caches);
+        }
     }
 }

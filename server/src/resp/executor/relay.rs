@@ -14,7 +14,7 @@ use chainring_model::front::reader::{Answer, Audience, Phase, Reader};
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use stateright::actor::Id;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 impl Executor {
     /// Reads each other chain whenever clients need it.
@@ -54,7 +54,11 @@ impl Executor {
             let request = feed.reader.borrow().request(nodes.len());
             let mut answer = Answer::Missing;
             if let (Some(_), Some(node)) = (request, nodes.get(turn)) {
+                let asked = Instant::now();
                 answer = self.read_at(*node, feed, request, tries).await;
+                if asked.elapsed() < PAUSE * FEW_TRIES {
+                    tries = FEW_TRIES;
+                }
             } else if let Some((node, end)) = self.ask_end(feed, TRIES).await {
                 turn = nodes.iter().position(|it| *it == node).unwrap_or(turn);
                 (answer, stream) = (Answer::End(end), Vec::new());

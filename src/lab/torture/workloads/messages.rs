@@ -6,8 +6,8 @@ use super::session::{Session, number};
 use super::{Finding, Sent, described};
 use redis::Value;
 
-/// How late a message may be at a subscriber that stays open. A node takes 10 s to give up on
-/// another chain, not counting the time for which it is paused.
+/// How late a message of the first chain may be at a subscriber that stays open. A node takes 10 s
+/// to give up on that chain, not counting the time for which it is paused.
 const MAX_DELAY: u64 = 20 * SECOND;
 
 const SCRIPT: &str = "local n = redis.call('INCR', KEYS[1]) \
@@ -43,7 +43,9 @@ fn listen(session: &mut Session<'_>, chain: u32, channel: &str) -> Option<(Sent,
     Some((sent, Op::Listen { chain, values: listener.pushes.iter().map(value).collect(), until }))
 }
 
-/// Checks that a subscriber gets exactly the messages since its subscription, in order.
+/// Checks that a subscriber gets exactly the messages since its subscription, in order. Only those
+/// of the first chain have a deadline. One message at any subscriber makes the run conclusive, so a
+/// pass does not show that every chain has delivered.
 pub fn judge(history: &[(Sent, Op)]) -> Finding {
     let (writes, mut violations, mut heard) = (Writes::of(history), Vec::new(), 0);
     for this @ (sent, op) in history {
@@ -52,7 +54,8 @@ pub fn judge(history: &[(Sent, Op)]) -> Finding {
         let jump = values.windows(2).find(|pair| pair[1] != pair[0] + 1);
         let wrong = |(write, value): &(Sent, u64)| {
             let is_heard = values.binary_search(value).is_ok();
-            let is_due = values.last() > Some(value) || write.ended + MAX_DELAY < *until;
+            let is_due =
+                values.last() > Some(value) || *chain == 0 && write.ended + MAX_DELAY < *until;
             if is_heard {
                 (write.ended < sent.began).then(|| format!("got the earlier message {value}"))
             } else {

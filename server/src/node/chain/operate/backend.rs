@@ -76,7 +76,8 @@ pub(super) fn start(context: &Arc<Context<ChainProtocol>>, tasks: &mut JoinSet<(
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             look.tick().await;
-            events.poll(node.member(node.own()));
+            let is_alone = node.context.with_roster(|cluster| cluster.nodes.len() == 1);
+            events.poll(node.member(node.own()), is_alone);
         }
     });
     executor
