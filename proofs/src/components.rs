@@ -14,6 +14,7 @@ mod fatal;
 mod race;
 mod steps;
 mod import;
+mod reader;
 
 use crate::checker::erased::{Searchable, search};
 use crate::checker::run::Report;
@@ -26,6 +27,7 @@ pub fn all() -> Vec<System> {
     all.extend(fatal::systems());
     all.push(race::system());
     all.extend(import::systems());
+    all.extend(reader::systems());
     all.sort_by_key(System::family);
     all
 }

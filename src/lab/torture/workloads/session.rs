@@ -20,6 +20,8 @@ const STRANGE: usize = 20;
 pub struct Shared {
     start: Instant,
     pub seed: u64,
+    /// The number of chains; 1 unless it is set.
+    pub chains: u32,
     pub stop: AtomicBool,
     doors: Doors,
     /// What each connection sets `read-policy` to.
@@ -42,6 +44,7 @@ impl Shared {
         Shared {
             start,
             seed,
+            chains: 1,
             stop,
             doors,
             read_policy,
@@ -125,7 +128,12 @@ pub struct Exchange {
 pub fn is_refusal(reply: &Value) -> bool {
     let Value::ServerError(error) = reply else { return false };
     let lacks_room = error.details().is_some_and(|why| why.contains("because of: OOM"));
-    ["TRYAGAIN", "OOM"].contains(&error.code()) || error.code() == "EXECABORT" && lacks_room
+    // A new cluster has fixed limits on scripts until it has raised its feature level.
+    let is_fixed = |why: &str| why.contains("script exceeded its") && !why.contains("[limits]");
+    let is_early = error.details().is_some_and(is_fixed);
+    is_early
+        || ["TRYAGAIN", "OOM"].contains(&error.code())
+        || error.code() == "EXECABORT" && lacks_room
 }
 
 /// Parses an integer reply, or a string reply that holds a number.
