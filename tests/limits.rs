@@ -121,6 +121,23 @@ fn scripts_that_read_are_not_logged_and_many_keys_are_one_entry() {
 }
 
 #[test]
+fn calls_of_a_function_with_no_writes_are_not_logged() {
+    let cluster = start(Protocol::Chain, false);
+    let mut connection = cluster.connect(2);
+    let committed = || Client::of(&cluster, 2).info("committed");
+    let code = "#!lua name=l\nlocal function f(_, verb) return redis.call(verb[1], 'n') end \
+                redis.register_function('incr', f) \
+                redis.register_function{function_name = 'get', callback = f, flags = {'no-writes'}}";
+    let before = committed();
+    cmd("FUNCTION").arg(("LOAD", code)).exec(&mut connection).unwrap();
+    for (name, expected) in [("incr", 1), ("get", 1), ("get", 1), ("get", 1), ("incr", 2)] {
+        assert_eq!(cmd("FCALL").arg((name, 0, name)).query(&mut connection), Ok(expected));
+    }
+    eventually("the tail reports the writes", || committed() >= before + 3);
+    assert_eq!(committed(), before + 3);
+}
+
+#[test]
 fn any_node_kills_a_script_and_the_trace_replays() {
     for protocol in [Protocol::Chain, Protocol::Ring] {
         let mut cluster = start(protocol, true);

@@ -1,6 +1,6 @@
 //! Functions: libraries of Lua code that are stored in rows, and so replicated and durable.
 //!
-//! Each call runs its library's code again, and then the function. So no state outlives a call,
+//! Each call starts from the state that its library's top level makes. So no state outlives a call,
 //! and every replica gives the same answer.
 
 mod rows;
@@ -188,7 +188,7 @@ fn list(context: &mut Context, words: &[&[u8]]) -> Result {
         } else if pattern.is_none() && is(word, "libraryname") {
             let text = options.next();
             let text = text.ok_or(Error::fixed("ERR library name argument was not given"))?;
-            pattern = Some(Pattern::new(&text.to_ascii_lowercase()).map_err(|_| Error::SYNTAX)?);
+            pattern = Some(Pattern::new(&text.to_ascii_lowercase()).map_err(Error::new)?);
         } else {
             return Err(Error::new(format!("ERR Unknown argument {}", shown(word))));
         }

@@ -8,6 +8,7 @@
 //! | `sandbox`, `library` | what scripts can call |
 //! | `api`, `convert` | the table `redis`, and replies as Lua values and back |
 //! | `register` | how a library registers its functions |
+//! | `snapshot` | restores a library's variables before each call |
 //! | `caller` | runs the commands that a script calls |
 //! | `session`, `json_settings` | what lasts for one script |
 //! | `native`, `direct` | the frame for functions that are written in Rust |
@@ -26,6 +27,7 @@ mod native;
 mod register;
 mod sandbox;
 mod session;
+mod snapshot;
 mod source;
 #[cfg(test)]
 mod tests;
@@ -174,6 +176,9 @@ pub(crate) fn evaluate(
         _ => source::shebang(body).map_err(Error::new)?.0,
     };
     let mut caller = caller(context, flags, read_only)?;
+    if matches!(start, Start::Function { .. }) && !caller.read_only {
+        context.require_head()?;
+    }
     let budget = Budget::of(context.run_level(), context.limits());
     let job = Job { sha, body, start, inputs, seed: context.random(), budget, is_brief: false };
     match run(context, &mut caller, job) {

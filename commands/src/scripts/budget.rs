@@ -88,6 +88,12 @@ impl Budget {
         }
     }
 
+    /// Returns the budget of a library's top level, if its result is to serve many calls. Only the
+    /// times depend on the run.
+    pub fn for_snapshot(self) -> Budget {
+        Budget { steps: 1_000_000, memory: 2 << 20, string_bytes: usize::MAX, grows: false, ..self }
+    }
+
     /// Returns the budget of the first attempt, in the thread's long-lived state.
     pub fn small(self) -> Budget {
         Budget { steps: 250_000, memory: SMALL_MEMORY.min(self.memory), grows: false, ..self }

@@ -1,11 +1,12 @@
-//! The two places where `redis.call` goes around `mlua`, whose handles and scoped functions cost as
-//! much as the commands do.
+//! The places where `redis.call` and `pairs` go around `mlua`, whose handles and scoped functions
+//! cost as much as the work itself.
 #![allow(unsafe_code)]
 
 use super::meter::Stop;
 use super::session::{Request, Served};
-use mlua::{Lua, ffi};
+use mlua::{Function, Lua, ffi};
 use std::cell::Cell;
+use std::ffi::c_int;
 use std::ptr::NonNull;
 
 /// Answers a script's requests. An error ends the script.
@@ -84,4 +85,28 @@ pub(super) fn count_arguments(lua: &Lua) -> usize {
     // SAFETY: as in `copy_arguments`. Both calls only read.
     let (top, first) = unsafe { (ffi::lua_gettop(stack), ffi::lua_type(stack, 1)) };
     top as usize - usize::from(first == ffi::LUA_TUSERDATA)
+}
+
+/// Makes a function like Lua's `next`, which calls `refuse` at a key that is hashed by its address.
+pub(super) fn checking_next(lua: &Lua, refuse: Function) -> mlua::Result<Function> {
+    unsafe extern "C-unwind" fn next(stack: *mut ffi::lua_State) -> c_int {
+        // SAFETY: Lua calls this with 20 free slots, and with the upvalue that is given below. The
+        // first argument is checked to be a table. Nothing is owned that an error's jump would leak.
+        unsafe {
+            ffi::luaL_checktype(stack, 1, ffi::LUA_TTABLE);
+            ffi::lua_settop(stack, 2);
+            if ffi::lua_next(stack, 1) == 0 {
+                ffi::lua_pushnil(stack);
+                return 1;
+            }
+            let kind = ffi::lua_type(stack, -2);
+            if matches!(kind, ffi::LUA_TTABLE | ffi::LUA_TFUNCTION | ffi::LUA_TTHREAD) {
+                ffi::lua_pushvalue(stack, ffi::lua_upvalueindex(1));
+                ffi::lua_call(stack, 0, 0);
+            }
+        }
+        2
+    }
+    // SAFETY: in a protected call, the closure takes the place of the one argument.
+    unsafe { lua.exec_raw(refuse, |stack| ffi::lua_pushcclosure(stack, next, 1)) }
 }

@@ -9,38 +9,49 @@
 //! verdict depends on nothing else. The second attempt gets the recorded replies to the commands
 //! that the first one called, so that no command runs twice.
 //!
+//! Each library of functions has a state of its own, in which its top level is the first code to
+//! run. So its [`Snapshot`] depends on the library alone. A call pays no steps for taking it, and
+//! so has the same verdict whether or not the thread had kept the state.
+//!
 //! Lua's collector is always stopped, and garbage is collected only by explicit calls: between
 //! scripts, and by the meter. Neither happens while a chunk is compiled, when a collection could
 //! free the chunk's name (CVE-2025-49844).
 
 use super::budget::{Budget, HOOK_INTERVAL, SMALL_MEMORY, earned_by_words};
 use super::direct::Server;
+use super::json_settings::Settings;
 use super::meter::{Stop, Timer};
 use super::native::{Call, Outcome, SCRIPT, State};
 use super::sandbox::Sandbox;
-use super::session::{Journal, Registered};
+use super::session::{Functions, Journal, Registered};
+use super::snapshot::Snapshot;
 use super::{Arguments, convert, source};
 use crate::interrupts::Interrupt;
 use crate::limits::Limits;
 use crate::reply::Reply;
 use mlua::chunk::ChunkMode;
 use mlua::{Function, Lua, LuaOptions, MultiValue, RegistryKey, StdLib, Value};
-use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 /// The least garbage that [`collect_garbage`] collects, and the most that a script leaves behind.
 const LEAST_GARBAGE_BYTES: usize = 128 << 10;
 const GARBAGE_BYTES: usize = 1 << 20;
 
-/// The thread's state is dropped when it keeps more than this, with the bodies of its scripts.
+/// The thread's state is dropped when it keeps more than this, with the bodies of its scripts. The
+/// states of its libraries may keep as much together.
 const CACHE_BYTES: usize = 8 << 20;
 
 // All that a first attempt can take over from earlier scripts fits into the full budget.
 const _: () = assert!(CACHE_BYTES + GARBAGE_BYTES + SMALL_MEMORY < Limits::FIXED.script_bytes / 2);
 
+const UNREGISTERED: Reply = Reply::error("ERR the library no longer registers this function");
+
 thread_local! {
     static KEPT: Cell<Option<Box<Engine>>> = const { Cell::new(None) };
+    /// The states of libraries, the most recently used first.
+    static LIBRARIES: RefCell<VecDeque<Box<Engine>>> = const { RefCell::new(VecDeque::new()) };
 }
 
 /// What to run of some code.
@@ -49,7 +60,7 @@ pub(crate) enum Start<'a> {
     Script,
     /// The reply has the name, the description and the flags of each function that it registers.
     Library,
-    /// The library, and then one of its functions.
+    /// One function of the library.
     Function {
         name: &'a [u8],
         flags: u8,
@@ -74,10 +85,17 @@ pub(super) type Verdict = Result<(Reply, usize), Stop>;
 
 pub(super) fn run(job: &Job, timer: &mut Option<Timer>, server: &mut Server) -> Verdict {
     let mut journal = Journal::default();
-    let mut engine = KEPT.take().unwrap_or_else(Engine::new);
+    let is_function = matches!(job.start, Start::Function { .. });
+    let mut engine = match is_function {
+        true => take_library(job).map_or_else(|| Engine::of_library(job, timer), Ok)?,
+        false => KEPT.take().unwrap_or_else(Engine::new),
+    };
+    let has_snapshot = engine.snapshot.is_some();
     let verdict = engine.attempt(job, job.budget.small(), (timer, &mut journal), server);
-    if !matches!(verdict, Err(Stop::Panic(_))) {
-        KEPT.set(engine.tidied(GARBAGE_BYTES));
+    match verdict {
+        Err(Stop::Panic(_)) => {}
+        _ if is_function => keep_library(engine),
+        _ => KEPT.set(engine.tidied(GARBAGE_BYTES)),
     }
     if !matches!(verdict, Err(Stop::Steps | Stop::Memory | Stop::Values)) {
         return verdict;
@@ -86,8 +104,24 @@ pub(super) fn run(job: &Job, timer: &mut Option<Timer>, server: &mut Server) -> 
         return Err(Stop::Interrupt(Interrupt::NotBrief));
     }
     journal.is_closed = true;
-    let verdict = Engine::new().attempt(job, job.budget, (timer, &mut journal), server)?;
+    let mut engine = if has_snapshot { Engine::of_library(job, timer)? } else { Engine::new() };
+    let verdict = engine.attempt(job, job.budget, (timer, &mut journal), server)?;
     if journal.requests.is_empty() { Ok(verdict) } else { Err(Stop::Diverged) }
+}
+
+fn take_library(job: &Job) -> Option<Box<Engine>> {
+    LIBRARIES.with_borrow_mut(|all| all.remove(all.iter().position(|it| it.find(job).is_some())?))
+}
+
+fn keep_library(engine: Box<Engine>) {
+    let garbage = engine.live_bytes.min(GARBAGE_BYTES);
+    let Some(engine) = engine.tidied(garbage) else { return };
+    LIBRARIES.with_borrow_mut(|all| {
+        all.push_front(engine);
+        while all.iter().map(|it| it.live_bytes + it.body_bytes).sum::<usize>() > CACHE_BYTES {
+            all.pop_back();
+        }
+    });
 }
 
 /// Collects the garbage of this thread's scripts early, while the caller has to wait anyway.
@@ -127,6 +161,8 @@ struct Engine {
     /// Compiled scripts and their bodies. Two bodies can have one SHA-1.
     scripts: BTreeMap<[u8; 40], (RegistryKey, Box<[u8]>)>,
     body_bytes: usize,
+    /// Without one, each call of a function runs the top level of its library.
+    snapshot: Option<Snapshot>,
     /// The state's memory after the last collection.
     live_bytes: usize,
     state: Rc<State>,
@@ -143,10 +179,45 @@ impl Engine {
             sandbox,
             scripts: BTreeMap::new(),
             body_bytes: 0,
+            snapshot: None,
             live_bytes,
             state,
             lua,
         })
+    }
+
+    /// Makes the state of a library, with a snapshot if there can be one.
+    fn of_library(job: &Job, timer: &mut Option<Timer>) -> Result<Box<Engine>, Stop> {
+        /// No use of `math.random` leaves its generator in this state.
+        const UNUSED: u64 = u64::MAX;
+        let mut engine = Engine::new();
+        let Ok(Ok(code)) = engine.compiled(job) else { return Ok(engine) };
+        let (lua, state) = (&engine.lua, &engine.state);
+        state.meter.start(lua, job.budget.for_snapshot(), timer.take());
+        state.random.set(UNUSED);
+        let call = Call { lua, state, args: MultiValue::new() };
+        let functions = engine.begin(&call, (&[], &[])).and_then(|()| engine.load(&call, code));
+        let has_only_lua_state = !state.session.take().resp3
+            && state.random.get() == UNUSED
+            && state.json.get() == Settings::default()
+            && state.shown.borrow().is_none();
+        state.forget_script();
+        let stop;
+        (stop, *timer) = state.meter.finish();
+        engine.snapshot = match (stop, functions) {
+            (Some(stop @ (Stop::Interrupt(_) | Stop::Panic(_))), _) => return Err(stop),
+            (None, Ok(Ok(functions))) if has_only_lua_state => {
+                Snapshot::take(lua, &engine.sandbox, functions).map_err(|_| Stop::Values)?
+            }
+            _ => None,
+        };
+        // The top level may have grown the call stack beyond what a first attempt can. Each
+        // collection halves it.
+        for _ in 0..3 {
+            super::garbage::collect(&engine.lua).map_err(|_| Stop::Memory)?;
+        }
+        engine.live_bytes = engine.lua.used_memory();
+        Ok(engine)
     }
 
     /// Collects more than `garbage` bytes of garbage, and drops a state that has grown too large.
@@ -158,8 +229,12 @@ impl Engine {
         (self.live_bytes + self.body_bytes <= CACHE_BYTES).then_some(self)
     }
 
+    fn find(&self, job: &Job) -> Option<&RegistryKey> {
+        self.scripts.get(&job.sha).filter(|(_, body)| **body == *job.body).map(|(key, _)| key)
+    }
+
     fn compiled(&mut self, job: &Job) -> mlua::Result<Result<Function, String>> {
-        if let Some((key, _)) = self.scripts.get(&job.sha).filter(|(_, body)| **body == *job.body) {
+        if let Some(key) = self.find(job) {
             return self.lua.registry_value(key).map(Ok);
         }
         let compiled = compile(&self.lua, job.body);
@@ -179,9 +254,17 @@ impl Engine {
         (timer, journal): (&mut Option<Timer>, &mut Journal),
         server: &mut Server,
     ) -> Verdict {
-        let function = match self.compiled(job).map_err(|_| Stop::Values)? {
-            Ok(function) => function,
-            Err(text) => return Ok((Reply::Error(text.into()), job.body.len())),
+        let (function, steps) = match (&self.snapshot, job.start) {
+            (Some(snapshot), Start::Function { name, .. }) => {
+                match snapshot.restore(&self.lua, name).map_err(|_| Stop::Values)? {
+                    (Some(function), steps) => (function, steps),
+                    (None, steps) => return Ok((UNREGISTERED, steps)),
+                }
+            }
+            _ => match self.compiled(job).map_err(|_| Stop::Values)? {
+                Ok(function) => (function, 0),
+                Err(text) => return Ok((Reply::Error(text.into()), job.body.len())),
+            },
         };
         let (lua, state) = (&self.lua, &self.state);
         state.meter.start(lua, budget, timer.take());
@@ -196,39 +279,56 @@ impl Engine {
         let stop;
         (stop, *timer) = state.meter.finish();
         match (stop, reply) {
-            (None, Ok(reply)) => Ok((reply, state.meter.steps_taken())),
+            (None, Ok(reply)) => Ok((reply, steps + state.meter.steps_taken())),
             (stop, _) => Err(stop.unwrap_or(Stop::Values)),
         }
     }
 
-    fn execute(&self, call: &Call, job: &Job, function: Function) -> Outcome<Reply> {
+    /// Runs the job's code or, with a snapshot, the function that was restored from it.
+    fn execute(&self, call: &Call, job: &Job, mut function: Function) -> Outcome<Reply> {
+        self.begin(call, job.inputs)?;
+        let name = match job.start {
+            Start::Script => &job.sha[..],
+            Start::Library => return Ok(self.load(call, function)?.map_or_else(|it| it, describe)),
+            Start::Function { name, .. } => {
+                if self.snapshot.is_none() {
+                    let all = self.load(call, function)?;
+                    function = match all.map(|mut all| all.remove(&name.to_ascii_lowercase())) {
+                        Ok(Some(found)) => found.callback,
+                        Ok(None) => return Ok(UNREGISTERED),
+                        Err(reply) => return Ok(reply),
+                    };
+                }
+                let input = |name| self.sandbox.globals.raw_get::<Value>(name);
+                function = self.sandbox.bind.call((function, input("KEYS")?, input("ARGV")?))?;
+                name
+            }
+        };
+        let (is_ok, value) = self.protected(function)?;
+        if is_ok { convert::to_reply(call, &value) } else { convert::failure(call, &value, name) }
+    }
+
+    /// Starts to count instructions, and sets `KEYS` and `ARGV`.
+    fn begin(&self, call: &Call, (keys, arguments): Arguments) -> Outcome<()> {
         self.state.meter.check_time()?;
         self.state.count_instructions(&self.lua, HOOK_INTERVAL)?;
-        for (name, words) in self.sandbox.inputs.iter().zip([job.inputs.0, job.inputs.1]) {
+        for (name, words) in self.sandbox.inputs.iter().zip([keys, arguments]) {
             let list = call.new_list(words.len())?;
             for (place, word) in (1..).zip(words) {
                 call.set_text(&list, place, word)?;
             }
             self.sandbox.globals.raw_set(name, list)?;
         }
-        let (name, (is_ok, value)) = match job.start {
-            Start::Script => (&job.sha[..], self.protected(function)?),
-            Start::Library | Start::Function { .. } => {
-                self.state.session.borrow_mut().registered = Some(Vec::new());
-                if let (false, error) = self.protected(function)? {
-                    return convert::failure(call, &error, b"library");
-                }
-                let all = self.state.session.borrow_mut().registered.take().unwrap_or_default();
-                let Start::Function { name, .. } = job.start else { return Ok(describe(all)) };
-                let Some(found) = all.into_iter().find(|it| it.name == name) else {
-                    return Ok(Reply::error("ERR the library no longer registers this function"));
-                };
-                let input = |name| self.sandbox.globals.raw_get::<Value>(name);
-                let bound = (found.callback, input("KEYS")?, input("ARGV")?);
-                (name, self.protected(self.sandbox.bind.call(bound)?)?)
-            }
-        };
-        if is_ok { convert::to_reply(call, &value) } else { convert::failure(call, &value, name) }
+        Ok(())
+    }
+
+    /// Runs a library's top level. Returns its functions, or the reply to its error.
+    fn load(&self, call: &Call, code: Function) -> Outcome<Result<Functions, Reply>> {
+        self.state.session.borrow_mut().registered = Some(Functions::new());
+        if let (false, error) = self.protected(code)? {
+            return convert::failure(call, &error, b"library").map(Err);
+        }
+        Ok(Ok(self.state.session.borrow_mut().registered.take().unwrap_or_default()))
     }
 
     /// Calls a function within the limit on memory, and catches its error.
@@ -239,9 +339,9 @@ impl Engine {
     }
 }
 
-fn describe(functions: Vec<Registered>) -> Reply {
+fn describe(functions: Functions) -> Reply {
     let fields = |it: Registered| {
         [Reply::bulk(it.name), Reply::bulk_or_nil(it.description), Reply::count(it.flags)]
     };
-    Reply::Array(functions.into_iter().flat_map(fields).collect())
+    Reply::Array(functions.into_values().flat_map(fields).collect())
 }

@@ -1,7 +1,7 @@
 //! The settings of `cjson`.
 
 /// What the functions of that name in `cjson` set. Each script starts with the defaults.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 pub struct Settings {
     /// Whether an array that is too sparse becomes an object, or an error.
     pub sparse_convert: i64,

@@ -81,6 +81,8 @@ pub(super) struct State {
     /// The objects that `tostring` has shown, each with the number that stands for its address, and
     /// their count.
     pub shown: RefCell<Option<(Table, usize)>>,
+    /// The large tables whose keys `pairs` has checked, as weak keys.
+    pub checked: RefCell<Option<Table>>,
 }
 
 impl State {
@@ -96,6 +98,7 @@ impl State {
             random: Cell::new(0),
             json: Cell::default(),
             shown: RefCell::default(),
+            checked: RefCell::default(),
         })
     }
 
@@ -115,6 +118,7 @@ impl State {
         self.raised.take();
         self.json.take();
         self.shown.take();
+        self.checked.take();
     }
 }
 

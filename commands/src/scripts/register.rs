@@ -15,14 +15,13 @@ pub(super) fn register_function(call: &Call) -> Outcome<()> {
     call.spend(100)?;
     let function = arguments(call)?;
     let mut session = call.state.session.borrow_mut();
-    let is_taken =
-        |all: &[Registered]| all.iter().any(|it| it.name.eq_ignore_ascii_case(&function.name));
+    let name = function.name.to_ascii_lowercase();
     Err(Fail::message(match &mut session.registered {
         None => "redis.register_function can only be called on FUNCTION LOAD command",
-        Some(all) if is_taken(all) => "Function already exists in the library",
+        Some(all) if all.contains_key(&name) => "Function already exists in the library",
         Some(all) if all.len() == FUNCTIONS => "a library may have at most 1,000 functions",
         Some(all) => {
-            all.push(function);
+            all.insert(name, function);
             return Ok(());
         }
     }))

@@ -57,6 +57,10 @@ pub(super) struct Sandbox {
     pub globals: Table,
     /// These two names.
     pub inputs: [mlua::LuaString; 2],
+    /// Each read-only proxy, with the table behind it.
+    pub hidden: Table,
+    /// Lua's own `next`.
+    pub next: Function,
     /// Lua's own `xpcall`.
     pub xpcall: Function,
     /// The handler for errors that a script does not catch.
@@ -85,7 +89,7 @@ impl Sandbox {
         }
         let source = lua.load(include_str!("sandbox.lua"));
         source.set_name(SANDBOX).set_mode(ChunkMode::Text).call::<()>((&native.table, &own))?;
-        base::open_pairs(&library(own.clone()), next)?;
+        base::open_pairs(&library(own.clone()), native.table.raw_get("object_key")?)?;
         table::open_sort(&library(own.raw_get("table")?), native.table.raw_get("comparison")?)?;
 
         let globals = lua.create_table()?;
@@ -119,6 +123,8 @@ impl Sandbox {
             environment,
             globals,
             inputs,
+            hidden: native.table.raw_get("hidden")?,
+            next,
             xpcall,
             handler,
             bind: native.table.raw_get("bind")?,

@@ -3,7 +3,7 @@
 use crate::codec::{Reader, put_bytes};
 use crate::reply::Reply;
 use mlua::{Function, Value};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The most words of a request that need no allocation.
@@ -87,8 +87,11 @@ pub(super) struct Session {
     /// The error that the script did not catch.
     pub failure: Option<Failure>,
     /// While a library is loaded: its functions so far.
-    pub registered: Option<Vec<Registered>>,
+    pub registered: Option<Functions>,
 }
+
+/// The functions of a library, by their names in lower case.
+pub(super) type Functions = BTreeMap<Vec<u8>, Registered>;
 
 /// The arguments of `redis.register_function`.
 pub(super) struct Registered {

@@ -28,6 +28,8 @@ pub(super) struct Item {
     pub(super) may_publish: bool,
     /// Whether the command runs a stored function.
     pub(super) calls_function: bool,
+    /// The hash of the name of that function, or of the consumer group that the command reads in.
+    pub(super) name_hash: u64,
     /// The known size of the values that the command reads, if they are large.
     pub(super) stored: usize,
     /// Whether the command has turned out to be too long or too large for a brief read.
@@ -106,6 +108,7 @@ impl Item {
             is_blocking_pop: false,
             may_publish: false,
             calls_function: false,
+            name_hash: 0,
             stored: 0,
             is_large: false,
             shares_scripts: false,

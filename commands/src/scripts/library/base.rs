@@ -1,8 +1,9 @@
 //! Lua's global functions, and the helpers of `sandbox.lua`.
 
 use crate::scripts::budget::HOOK_INTERVAL;
+use crate::scripts::direct::checking_next;
 use crate::scripts::meter::Stop;
-use crate::scripts::native::{Call, Fail, Library, MAX_VALUES, Outcome, type_name};
+use crate::scripts::native::{Call, Fail, Library, MAX_VALUES, Outcome, VALUE, type_name};
 use mlua::{Function, MultiValue, Table, Value};
 
 pub fn open(globals: &Library) -> mlua::Result<()> {
@@ -15,16 +16,40 @@ pub fn open(globals: &Library) -> mlua::Result<()> {
     globals.guard("setmetatable", |call| call.writable(1).map(|_| 0))
 }
 
-/// `pairs` checks all keys at once, and then iterates with Lua's `own` function `next`. Only a
-/// proxy needs the one of `sandbox.lua`.
-pub fn open_pairs(globals: &Library, own: Function) -> mlua::Result<()> {
+/// `object_key` is the helper of that name. Only a proxy needs the `next` of `sandbox.lua`.
+pub fn open_pairs(globals: &Library, object_key: Function) -> mlua::Result<()> {
     let for_proxies: Function = globals.table.raw_get("next")?;
+    let for_tables = checking_next(globals.lua, object_key)?;
     globals.add("pairs", move |call| {
         let table = call.table(1)?;
-        call.check_order(table)?;
-        let next = if call.behind(table) == *table { &own } else { &for_proxies };
+        check_order_once(call, table)?;
+        let next = if call.behind(table) == *table { &for_tables } else { &for_proxies };
         Ok((next.clone(), table.clone(), Value::Nil))
     })
+}
+
+/// Checks all keys of a table, but those of a large one only once in a script. Keys that it gets
+/// later are checked when a loop reaches them.
+fn check_order_once(call: &Call, table: &Table) -> Outcome<()> {
+    const FEW_KEYS: usize = 32;
+    let mut checked = call.state.checked.borrow_mut();
+    if checked.as_ref().map_or(Ok(false), |all| all.raw_get(table))? {
+        return Ok(());
+    }
+    let before = call.state.meter.steps_taken();
+    call.check_order(table)?;
+    if call.state.meter.steps_taken() - before <= FEW_KEYS * VALUE {
+        return Ok(());
+    }
+    let all = match &mut *checked {
+        Some(all) => all,
+        None => {
+            let all = call.new_table()?;
+            all.set_metatable(Some(call.lua.create_table_from([("__mode", "k")])?))?;
+            checked.insert(all)
+        }
+    };
+    Ok(all.raw_set(table, true)?)
 }
 
 pub fn open_coroutine(coroutine: &Library) -> mlua::Result<()> {

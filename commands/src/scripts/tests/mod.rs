@@ -2,6 +2,7 @@
 
 mod bounds;
 mod commands;
+mod functions;
 mod fuzz;
 mod libraries;
 mod sandbox;

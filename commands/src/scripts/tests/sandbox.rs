@@ -82,6 +82,9 @@ fn an_order_that_depends_on_addresses_ends_the_script() {
     {
         check_errors(&[(&format!("local t = {{[{{}}] = 1}} {visit}"), "depends on the order")]);
     }
+    let later = "local t = {} for n = 1, 99 do t[n] = n end pairs(t) t[{}] = 1 \
+                 pcall(function() for _ in pairs(t) do end end)";
+    check_errors(&[(later, "depends on the order")]);
     check(&[("local key = {} local t = {[key] = 1} return t[key]", "1")]);
 }
 

@@ -16,6 +16,7 @@ use chainring_commands::limits::{KEY_BYTES, VALUE_BYTES};
 use chainring_commands::{Fact, MessageKind, Reply, Spec, main_row, register};
 use chainring_model::chain::Reads;
 use chainring_model::kv::Key;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::iter::once;
 
 /// The error for a command whose keys must be in one chain but span several.
@@ -125,7 +126,11 @@ fn route(call: &mut Call<'_>) -> CommandResult {
     let keys = || keys().map(Key::from).collect();
     if spec.may_block() {
         item.then = Then::Block(spec, db, keys());
-        item.is_blocking_pop = item.writes && (!spec.has(Fact::ReadsInGroup) || has_block(words));
+        item.is_blocking_pop = item.writes;
+        if spec.has(Fact::ReadsInGroup) {
+            item.is_blocking_pop &= option(words, b"block").is_some();
+            item.name_hash = option(words, b"group").map_or(0, hash);
+        }
     } else if splits_large && kind.is_some_and(|kind| kind != Kind::Set) {
         item.then = Then::Split(spec, db, keys());
     } else if executor.events().waiters.blocked() > 0
@@ -142,18 +147,20 @@ pub(super) fn may_publish(spec: &Spec) -> bool {
     matches!(spec.group(), "pubsub" | "scripting")
 }
 
-/// Returns whether an `XREADGROUP` has the option `BLOCK`.
-fn has_block(words: &[&[u8]]) -> bool {
-    let mut index = 1;
-    while let Some(option) = words.get(index) {
-        index += match &option.to_ascii_lowercase()[..] {
-            b"block" => return true,
-            b"streams" => break,
-            b"group" => 3,
-            _ => 1,
-        };
+/// Returns the word after an option of `XREADGROUP`. The last one counts.
+fn option<'a>(words: &[&'a [u8]], wanted: &[u8]) -> Option<&'a [u8]> {
+    let (mut index, mut found) = (1, None);
+    while let Some(name) = words.get(index).filter(|it| !it.eq_ignore_ascii_case(b"streams")) {
+        if name.eq_ignore_ascii_case(wanted) {
+            found = words.get(index + 1).copied();
+        }
+        index += if name.eq_ignore_ascii_case(b"group") { 3 } else { 1 };
     }
-    false
+    found
+}
+
+fn hash(name: &[u8]) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(name)
 }
 
 fn item(
@@ -172,10 +179,15 @@ fn item(
         return Ok(Item { inner, writes: !spec.has(Fact::ReadOnlyScript), ..item });
     }
     let writes = writes && !spec.has(Fact::ReadOnlyScript);
+    let calls_function = spec.has(Fact::CallsFunction);
+    let name_hash = if calls_function { hash(words[1]) } else { 0 };
     let reads = match (spec.may_block(), writes) {
         (true, _) => Some(Reads::Any),
         (false, false) => Some(call.settings.reads),
-        (false, true) => None,
+        (false, true) => (calls_function
+            && executor.level().reads_scripts()
+            && executor.scripts().tries_function_as_read(name_hash))
+        .then_some(Reads::Any),
     };
     let receivers = receivers(executor, spec, words);
     let item = Item::new(chain, reads, |run| run.command(db, words, spec.may_block(), receivers));
@@ -183,7 +195,7 @@ fn item(
     // the user's key patterns. So it does for the keys that a function or a sort finds by itself.
     let filters = !writes && spec.key_range().0 == 0 || spec.has(Fact::FindsKeys);
     let inner = filters.then(|| Box::new((call.client.user(), Vec::new())));
-    Ok(Item { writes, inner, calls_function: spec.has(Fact::CallsFunction), ..item })
+    Ok(Item { writes, inner, calls_function, name_hash, ..item })
 }
 
 /// Refuses a command that is too large, needs a single chain in a cluster with several, or would
@@ -238,8 +250,9 @@ pub(super) fn receivers(executor: &Executor, spec: &Spec, words: &[&[u8]]) -> u3
 mod tests {
     #[test]
     fn a_name_is_not_taken_for_the_option_block() {
-        let blocks =
-            |line: &str| super::has_block(&Vec::from_iter(line.split(' ').map(str::as_bytes)));
+        let blocks = |line: &str| {
+            super::option(&Vec::from_iter(line.split(' ').map(str::as_bytes)), b"block").is_some()
+        };
         assert!(blocks("XREADGROUP GROUP streams c COUNT 1 Block 0 STREAMS s >"));
         assert!(!blocks("XREADGROUP GROUP block block STREAMS block >"));
     }

@@ -75,7 +75,7 @@ impl Connection {
         };
         let is_move = spec.has(Fact::BlockingMove);
         let purpose = if spec.has(Fact::ReadsInGroup) {
-            Purpose::ReadInGroup
+            Purpose::ReadInGroup(item.name_hash)
         } else if spec.has(Fact::ReadsStreams) {
             Purpose::Read
         } else {
@@ -91,7 +91,7 @@ impl Connection {
             chain: item.chain,
             db: *db,
             outlasts_types: !is_move
-                && purpose != Purpose::ReadInGroup
+                && !spec.has(Fact::ReadsInGroup)
                 && keys.iter().all(|key| *key == keys[0]),
             end: None,
             has_ended: watch::Sender::new(self.ended),

@@ -395,6 +395,9 @@ impl Connection {
         };
         if *answer == Answer::NeedsWrite {
             item.scripts().iter().for_each(|script| executor.scripts().note_write(script));
+            if item.calls_function {
+                executor.scripts().note_function_write(item.name_hash);
+            }
         }
         // Another client has taken the large element.
         item.is_large &= !matches!(answer, Answer::Blocked(_));

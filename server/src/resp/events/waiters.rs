@@ -4,11 +4,14 @@
 //! has waited longest. That client's pop is itself a write, so it wakes the next client if elements
 //! remain. A missed wake-up only causes a delay, since waiters also retry periodically.
 //!
+//! A write to a stream wakes one worker of each consumer group. Reading in a group does not write
+//! the key, so a worker that was served wakes the next ones itself.
+//!
 //! The order in which clients are served does not depend on wake-ups: before a client pops, the
 //! clients that have waited longer for one of its keys retry first. See [`Waiter::turn`].
 
 use crate::mutex::lock;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use tokio::sync::{Notify, watch};
@@ -35,8 +38,8 @@ pub(in crate::resp) enum Purpose {
     Pop,
     /// Reads a stream. Every write wakes all such waiters.
     Read,
-    /// Reads a stream in a consumer group, so a delete of the key ends the command.
-    ReadInGroup,
+    /// Reads a stream in the consumer group with this hash. A delete of the key ends the command.
+    ReadInGroup(u64),
 }
 
 /// The reply with which `CLIENT UNBLOCK` ends a command.
@@ -89,6 +92,10 @@ pub(in crate::resp) struct Moves(Vec<Arc<WaiterState>>);
 /// for.
 const MAX_MOVES: usize = 4;
 
+/// How many workers of its group a served worker wakes. With two, a burst of entries reaches all
+/// workers in a logarithmic number of rounds.
+const NEXT_WORKERS: usize = 2;
+
 impl Moves {
     /// Waits until all the blocked moves have completed, or one of them finds its source list
     /// empty.
@@ -102,6 +109,12 @@ impl Moves {
 }
 
 impl WaiterState {
+    /// Wakes the waiter, so that the next wake-up goes to another one.
+    fn wake(&self) {
+        self.is_idle.store(false, Relaxed);
+        self.woken.notify_one();
+    }
+
     /// Wakes the waiter. Returns `true` once its command ends, or `false` once a new attempt finds
     /// no data.
     async fn leaves(&self) -> bool {
@@ -140,16 +153,20 @@ impl Waiters {
             return;
         }
         for (row, is_there) in rows {
-            let mut is_offered = is_there;
+            let (mut is_offered, mut groups) = (is_there, BTreeSet::new());
             for state in by_row.get(row).into_iter().flat_map(BTreeMap::values) {
-                // An attempt that is in flight may have read the key before this write, so wake its
-                // waiter too.
-                if state.purpose != Purpose::Pop || is_there && !state.is_idle.load(Relaxed) {
-                    state.woken.notify_one();
-                } else if std::mem::take(&mut is_offered) {
-                    state.is_idle.store(false, Relaxed);
-                    state.is_offered.store(true, Relaxed);
-                    state.woken.notify_one();
+                match state.purpose {
+                    // An attempt that is in flight may have read the key before this write.
+                    _ if is_there && !state.is_idle.load(Relaxed) => state.woken.notify_one(),
+                    Purpose::Read => state.woken.notify_one(),
+                    Purpose::ReadInGroup(group) if !is_there || groups.insert(group) => {
+                        state.wake()
+                    }
+                    Purpose::Pop if std::mem::take(&mut is_offered) => {
+                        state.is_offered.store(true, Relaxed);
+                        state.wake();
+                    }
+                    Purpose::ReadInGroup(_) | Purpose::Pop => {}
                 }
             }
         }
@@ -168,7 +185,7 @@ impl Waiters {
             let is_meant = |state: &Arc<WaiterState>| state.is_blocked.load(Relaxed) && test(state);
             by_row.values().filter(|states| states.values().any(is_meant)).count()
         };
-        (count(|_| true), count(|state| state.purpose == Purpose::ReadInGroup))
+        (count(|_| true), count(|state| matches!(state.purpose, Purpose::ReadInGroup(_))))
     }
 
     /// Ends a client's blocked command, unless an attempt in flight completes it first. Returns
@@ -274,10 +291,17 @@ impl Waiter {
 impl Drop for Waiter {
     fn drop(&mut self) {
         self.all.0.blocked.fetch_sub(self.state.is_blocked.load(Relaxed).into(), Relaxed);
+        let WaiterState { purpose, is_blocked, is_idle, .. } = &*self.state;
+        let was_woken = is_blocked.load(Relaxed) && !is_idle.load(Relaxed);
         let mut by_row = self.all.by_row();
         for row in &self.rows {
             let Some(waiters) = by_row.get_mut(row) else { continue };
             waiters.remove(&self.ticket);
+            if was_woken && matches!(purpose, Purpose::ReadInGroup(_)) {
+                let group = waiters.values().filter(|it| it.purpose == *purpose);
+                let idle = group.filter(|it| it.is_idle.load(Relaxed));
+                idle.take(NEXT_WORKERS).for_each(|it| it.wake());
+            }
             if waiters.is_empty() {
                 by_row.remove(row);
             }
@@ -305,6 +329,25 @@ mod tests {
         assert!(second.now_or_never().is_some(), "the wake-up is passed on");
         drop(others);
         assert!(all.by_row().is_empty() && all.blocked() == 0);
+    }
+
+    #[test]
+    fn a_write_wakes_one_worker_of_each_group_and_a_served_worker_the_next_two() {
+        let all = Waiters::default();
+        let enter = |group| all.enter(1, vec![b"k".to_vec()], Purpose::ReadInGroup(group), None);
+        let mut workers = Vec::from([7, 7, 8, 8, 7, 7, 7].map(enter));
+        let woken = |workers: &[Waiter]| {
+            Vec::from_iter(workers.iter().map(|it| u8::from(it.rest().now_or_never().is_some())))
+        };
+        assert_eq!(woken(&workers), [0; 7]);
+        all.wake([(&b"k"[..], true)].into_iter());
+        assert_eq!(woken(&workers), [1, 0, 1, 0, 0, 0, 0]);
+        workers.remove(0).begin_try();
+        assert_eq!(woken(&workers), [1, 0, 0, 1, 0, 0]);
+        workers.remove(0).give_up();
+        assert_eq!(woken(&workers), [0; 5], "an idle worker has nothing to pass on");
+        all.wake([(&b"k"[..], false)].into_iter());
+        assert_eq!(woken(&workers), [1; 5]);
     }
 
     #[test]

@@ -15,6 +15,9 @@ const MAX_BYTES: usize = 32 << 20;
 /// Bytes charged per script in addition to its text.
 const OVERHEAD: usize = 128;
 
+/// The most functions that are remembered as writing.
+const MAX_FUNCTIONS: usize = 10_000;
+
 /// The SHA-1 of a script, in lowercase hex.
 type Sha = [u8; 40];
 
@@ -25,6 +28,8 @@ const MISSING: &[u8] = b"?";
 #[derive(Default)]
 pub(in crate::resp) struct Scripts {
     cache: Mutex<Cache>,
+    /// The functions that could not be served as reads, by the hashes of their names.
+    writing_functions: Mutex<HashMap<u64, Backoff>>,
     updates: Arc<Updates>,
 }
 
@@ -68,7 +73,7 @@ impl Backoff {
 
 impl Scripts {
     pub fn new(updates: Arc<Updates>) -> Self {
-        Scripts { cache: Mutex::default(), updates }
+        Scripts { cache: Mutex::default(), writing_functions: Mutex::default(), updates }
     }
 
     /// Returns a placeholder for a script that this node lacks, unless `sha` is no SHA-1. The other
@@ -95,6 +100,21 @@ impl Scripts {
     /// Records that a script was tried as a read, and has to write.
     pub fn note_write(&self, script: &Value) {
         self.cache().backoff(script).into_iter().for_each(Backoff::note_write);
+    }
+
+    /// Counts a call of a function, and returns whether to try it as a read. Only replicas know
+    /// whether it has the flag `no-writes`.
+    pub fn tries_function_as_read(&self, name_hash: u64) -> bool {
+        lock(&self.writing_functions).get_mut(&name_hash).is_none_or(Backoff::tries_read)
+    }
+
+    /// Records that a function was tried as a read, and has to go to the log.
+    pub fn note_function_write(&self, name_hash: u64) {
+        let mut functions = lock(&self.writing_functions);
+        if functions.len() == MAX_FUNCTIONS {
+            functions.clear();
+        }
+        functions.entry(name_hash).or_default().note_write();
     }
 
     /// Looks a script up by its SHA-1, in upper or lower case.
