@@ -15,7 +15,7 @@ const MAX_EXPONENT: i64 = 16_384;
 const MIN_EXPONENT: i64 = -16_446;
 
 /// The longest text of a number.
-const LONGEST: usize = 5 * 1024 - 1;
+pub(crate) const LONGEST: usize = 5 * 1024 - 1;
 
 const PLACES: usize = 17;
 

@@ -60,7 +60,10 @@ struct Counter {
 
 impl Counter {
     fn open(context: &mut Context, key: &[u8]) -> Result<Option<Counter>> {
-        let Some(bytes) = context.string(key)? else { return Ok(None) };
+        /// More than any counter has: its header, and two bytes for each register.
+        const TOO_LONG: usize = 33 << 10;
+        let Some(value) = context.find_kind(key, Kind::String)? else { return Ok(None) };
+        let bytes = context.part_of(&value, 0..TOO_LONG)?;
         let (header, rest) = bytes.split_first_chunk::<8>().ok_or(NOT_ONE)?;
         let (cached, body) = rest.split_first_chunk().ok_or(NOT_ONE)?;
         context.spend(body.len() / 128)?;

@@ -2,6 +2,7 @@
 
 use crate::args::{integer, is, parse_float};
 use crate::context::Context;
+use crate::dictionary::Dictionary;
 use crate::error::{Error, Result};
 use crate::fact::Fact;
 use crate::key_use::{Place, READS, REPLACES};
@@ -15,6 +16,9 @@ use crate::spec::Spec;
 
 const DIFFERS: &str = "ALPHA compares bytes, whatever the locale. The keys of BY and GET must be \
     in the chain of the sorted key.";
+
+/// A set with up to so many members is sorted even if no order is asked for.
+const SMALL_SET: u64 = 128;
 
 pub(crate) static COMMANDS: &[Spec] = &[
     Spec::new("generic", "sort", -2, "write denyoom", |it, words| sort(it, words, true))
@@ -125,8 +129,12 @@ fn ordered(context: &mut Context, key: &[u8], options: &mut Options) -> Result<V
         Some(Kind::List) => nested::strings(context, &[b"LRANGE", key, b"0", b"-1"])?,
         Some(Kind::SortedSet) => nested::strings(context, &[b"ZRANGE", key, b"0", b"-1"])?,
         Some(Kind::Set) => {
-            // A set has no order to keep. This is the one that Redis stores, and gives to scripts.
             if options.keeps_order {
+                let set = Dictionary::open(context, key, Kind::Set)?.ok_or(Error::CORRUPT)?;
+                if set.len() > SMALL_SET && options.destination.is_none() && !context.in_script {
+                    return set.names(context, options.offset, options.count.unwrap_or(usize::MAX));
+                }
+                // A set has no order to keep. Redis stores this one, and gives it to scripts.
                 (options.keeps_order, options.is_alphabetic, options.by) = (false, true, None);
             }
             nested::strings(context, &[b"SMEMBERS", key])?
@@ -221,6 +229,23 @@ mod tests {
                 let line = format!("SORT {start} LIMIT {offset} {count}");
                 assert_eq!(store.run(&format!("{line} BY nosort")), store.run(&line), "{line}");
             }
+        }
+    }
+
+    #[test]
+    fn the_pages_of_an_unsorted_set_have_each_member_once() {
+        for level in crate::Level::all() {
+            let mut store = Store::at(level);
+            store.fill("SADD s", 0..600, |n| format!("m{n}"));
+            store.upgrade();
+            store.run("SADD s more");
+            let pages = [0, 250, 500].map(|at| store.run(&format!("SORT s BY x LIMIT {at} 250")));
+            assert_eq!(pages.concat().replace("][", ", "), store.run("SMEMBERS s"));
+            store.check(&[
+                ("SORT s BY x LIMIT 9223372036854775807 1", "[]"),
+                ("SORT s BY x LIMIT 1 2 STORE l", "2"),
+                ("LRANGE l 0 -1", r#"["m1", "m10"]"#),
+            ]);
         }
     }
 

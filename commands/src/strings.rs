@@ -14,6 +14,7 @@ use crate::notify::Class;
 use crate::reply::Reply;
 use crate::rows::Bytes;
 use crate::spec::{Handler, Spec};
+use std::borrow::Cow;
 
 const READ: &str = "readonly fast";
 const GROW: &str = "write denyoom fast";
@@ -228,7 +229,8 @@ fn set(context: &mut Context, words: &[&[u8]]) -> Result {
     let needs_string = get || matches!(condition, Condition::Equal(_));
     let old =
         if needs_string { context.find_kind(key, Kind::String)? } else { context.find(key)? };
-    let previous = if needs_string { bytes(context, &old)? } else { None };
+    let may_equal = matches!(condition, Condition::Equal(it) if it.len() == length(&old));
+    let previous = if get || may_equal { bytes(context, &old)? } else { None };
     let holds = match condition {
         Condition::Always => true,
         Condition::Absent => old.is_none(),
@@ -280,6 +282,11 @@ pub(crate) fn update(
 /// Reads the bytes of a string, if there is one.
 fn bytes(context: &mut Context, value: &Option<Value>) -> Result<Option<Bytes>> {
     value.as_ref().map(|value| context.bytes_of(value)).transpose()
+}
+
+/// Reads a string that should be a number. Of a longer one, it reads enough to be no number.
+fn digits<'a>(context: &mut Context, value: &'a Option<Value>) -> Result<Cow<'a, [u8]>> {
+    value.as_ref().map_or(Ok(b"0".into()), |it| context.part_of(it, 0..decimal::LONGEST + 1))
 }
 
 /// The length of a string. An absent key has none.
@@ -337,9 +344,12 @@ fn getex(context: &mut Context, words: &[&[u8]]) -> Result {
         return Err(Error::SYNTAX);
     }
     let Some(old) = context.find_kind(key, Kind::String)? else { return Ok(Reply::Nil) };
+    let deadline = match expiry {
+        Expiry::At(unit, word) => Some(unit.deadline(context, word, 1, words[0])?),
+        _ => None,
+    };
     let bytes = context.bytes_of(&old)?;
-    if let Expiry::At(unit, word) = expiry {
-        let deadline = unit.deadline(context, word, 1, words[0])?;
+    if let Some(deadline) = deadline {
         set_deadline(context, key, &old, deadline)?;
     } else if expiry == Expiry::Persist {
         clear_deadline(context, key, &old)?;
@@ -414,7 +424,7 @@ fn setrange(context: &mut Context, words: &[&[u8]]) -> Result {
 
 fn add(context: &mut Context, key: &[u8], increment: i64) -> Result {
     let old = context.find_kind(key, Kind::String)?;
-    let number = bytes(context, &old)?.map_or(Ok(0), |old| integer(&old))?;
+    let number = integer(&digits(context, &old)?)?;
     let sum = number.checked_add(increment).ok_or(Error::OVERFLOW)?;
     update(context, key, old.as_ref(), itoa::Buffer::new().format(sum).as_bytes(), "incrby")?;
     Ok(Reply::Integer(sum))
@@ -427,7 +437,7 @@ fn decrby(context: &mut Context, words: &[&[u8]]) -> Result {
 
 fn incrbyfloat(context: &mut Context, words: &[&[u8]]) -> Result {
     let old = context.find_kind(words[1], Kind::String)?;
-    let number = decimal::parse(bytes(context, &old)?.as_deref().unwrap_or(b"0"));
+    let number = decimal::parse(&digits(context, &old)?);
     let (number, increment) = number.zip(decimal::parse(words[2])).ok_or(Error::NOT_FLOAT)?;
     context.spend(number.work() + increment.work())?;
     let sum = decimal::add(&number, &increment)

@@ -201,13 +201,18 @@ impl Store {
     /// Counts the rows that such an entry would read, the bytes of their values, the rows that it
     /// would write or delete, and their bytes.
     pub fn cost(&self, lines: &[&str]) -> [usize; 4] {
+        self.answer_and_cost(lines).1
+    }
+
+    /// The same, with the answers as [`show`] prints them.
+    pub fn answer_and_cost(&self, lines: &[&str]) -> (String, [usize; 4]) {
         let mut run = RunWriter::new(&self.header);
         lines.iter().for_each(|line| run.command(self.db, split(line), self.may_block, 0));
         let rows = Counting(&self.rows, Cell::new(0), Cell::new(0));
-        let writes = self.effects_on(&[run.as_bytes()], &rows).writes;
+        let Executed { writes, replies, .. } = self.effects_on(&[run.as_bytes()], &rows);
         let bytes =
             writes.iter().map(|(_, key, row)| key.len() + row.as_ref().map_or(0, |it| it.len()));
-        [rows.1.get(), rows.2.get(), writes.len(), bytes.sum()]
+        (show(&replies[0]), [rows.1.get(), rows.2.get(), writes.len(), bytes.sum()])
     }
 }
 

@@ -1,4 +1,4 @@
-//! Replies that list a whole hash or set.
+//! Replies that list a hash or a set.
 
 use super::Dictionary;
 use super::packed::Record;
@@ -6,7 +6,7 @@ use crate::bulks::{Bulks, Form};
 use crate::context::Context;
 use crate::error::Result;
 use crate::layout::Kind;
-use crate::rows::Order;
+use crate::rows::{Bytes, Order};
 
 /// What a reply has of each entry.
 #[derive(Clone, Copy, PartialEq)]
@@ -34,6 +34,25 @@ impl Dictionary {
             None => {}
         }
         Ok(reply.finish())
+    }
+
+    /// Returns up to `count` names after the first `offset`, in the order of their hashes.
+    pub fn names(&self, context: &mut Context, offset: usize, count: usize) -> Result<Vec<Bytes>> {
+        let count = count.min((self.len() as usize).saturating_sub(offset));
+        let (mut walk, mut names) = (self.walk(context, 0, count + 1)?, Vec::new());
+        let mut to_skip = offset;
+        if walk.rows.is_none() {
+            (walk.rank, to_skip) = (offset as u64, 0);
+        }
+        while names.len() < count
+            && let Some(entry) = walk.next(context)?
+        {
+            match to_skip.checked_sub(1) {
+                Some(fewer) => to_skip = fewer,
+                None => names.push(self.name(context, &entry)?),
+            }
+        }
+        Ok(names)
     }
 
     fn list_entries(&self, context: &mut Context, listed: Listed, reply: &mut Bulks) -> Result<()> {

@@ -2,6 +2,7 @@
 
 mod conversion;
 mod costs;
+mod growth;
 
 use super::*;
 use crate::testing::Store;

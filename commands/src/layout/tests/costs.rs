@@ -200,25 +200,3 @@ fn single_additions_leave_small_leaves() {
     (100..700).for_each(|n| drop(store.run(&line(n))));
     assert!(bytes(&store) < before / 2, "{} bytes after {before}", bytes(&store));
 }
-
-#[test]
-fn a_few_elements_cost_the_same_in_a_collection_of_ten_times_the_size() {
-    let [mut small, mut large] = [2000, 20_000].map(|size| {
-        let mut store = Store::newest();
-        store.fill("RPUSH l", 0..size, |n| format!("job:{n}"));
-        store.fill("GEOADD g", 0..size, |n| format!("13.{:03} 52.{:03} {n}", n % 250, n / 250));
-        store
-    });
-    for line in [
-        "SORT l BY nosort LIMIT 1000 5",
-        "SORT_RO g BY nosort DESC LIMIT 0 5",
-        "GEOSEARCH g FROMLONLAT 13.1 52 BYRADIUS 50 km COUNT 5 ANY",
-        "GEORADIUS g 13.1 52 50 km COUNT 5 ANY",
-    ] {
-        let [few, many] = [&mut small, &mut large].map(|store| {
-            assert_eq!(store.run(line).split(' ').count(), 5, "{line}");
-            store.rows_read(line)
-        });
-        assert!(many <= 2 * few, "{line}: {few} rows, then {many}");
-    }
-}
