@@ -185,6 +185,24 @@ fn an_interrupted_join_or_init_leaves_nothing_behind() {
 }
 
 #[test]
+fn an_interrupted_first_start_can_be_repeated_and_other_stores_are_kept() {
+    let temporary = tempfile::tempdir().unwrap();
+    let (dir, path) = (temporary.path(), temporary.path().to_str().unwrap());
+    let args =
+        |n| ["cluster", "chain", "--only-init", "--resp-port=0", "--dir", path, "--nodes", n];
+    let mut first = start(crate::harness::chainring().args(args("100")), &dir.join("log"));
+    eventually("a store exists", || {
+        fs::read_dir(dir.join("node-1")).is_ok_and(|it| it.count() > 2)
+    });
+    first.kill();
+    assert!(run(&args("3")).status.success() && !dir.join("node-4").exists());
+    fs::remove_file(dir.join("cluster.toml")).unwrap();
+    for _ in 0..2 {
+        assert!(String::from_utf8_lossy(&run(&args("3")).stderr).contains("there is a store"));
+    }
+}
+
+#[test]
 fn nodes_with_empty_volumes_wait_for_the_node_that_knows_better() {
     let mut cluster = Cluster::start(3);
     let without_stores = text(&cluster).replace("\nstore = ", "\n# ");

@@ -11,6 +11,9 @@ use std::path::{Path, PathBuf};
 /// cluster's number and the command.
 const CREATED_BY: &str = "created-by";
 
+/// Marks a directory of a new cluster on this machine, until the cluster file is written.
+const UNFINISHED: &str = "unfinished";
+
 /// Returns the data directories of a cluster's nodes, and all called `node-N` beside them.
 pub fn all(cluster: &Cluster, base: &Path) -> BTreeSet<PathBuf> {
     let mut all: BTreeSet<_> = cluster.nodes.iter().map(|node| node.directory(base)).collect();
@@ -86,4 +89,28 @@ pub fn unused_list(cluster: &Cluster, dir: &Path) -> Option<Members> {
 /// Removes a directory that an interrupted command has left.
 pub fn remove(dir: &Path) -> Result<(), String> {
     fs::remove_dir_all(dir).map_err(|error| format!("cannot remove {}: {error}", dir.display()))
+}
+
+/// Prepares the directories of a new cluster, and removes those that an interrupted attempt has
+/// left. A directory that has anything else in it is not marked, and so never removed.
+pub fn begin_cluster(cluster: &Cluster, base: &Path) -> Result<(), String> {
+    let entries = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten();
+    for dir in all(cluster, base) {
+        if dir.join(UNFINISHED).exists() && !stores::were_opened(&dir) {
+            // The stores go before the marker, since this may be interrupted too.
+            let mut stores = entries(&dir).map(|it| it.path()).filter(|it| it.is_dir());
+            stores.try_for_each(|store| remove(&store))?;
+            remove(&dir)?;
+        }
+    }
+    let dirs = cluster.nodes.iter().map(|node| node.directory(base));
+    dirs.filter(|dir| entries(dir).next().is_none()).try_for_each(|dir| mark(&dir, UNFINISHED, ""))
+}
+
+/// Records that a new cluster has its file.
+pub fn finish_cluster(cluster: &Cluster, base: &Path) {
+    for node in &cluster.nodes {
+        // If the marker stays, the node's journal shows that it is out of date.
+        let _ = fs::remove_file(node.directory(base).join(UNFINISHED));
+    }
 }

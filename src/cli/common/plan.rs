@@ -1,6 +1,7 @@
 //! The cluster file of `chainring cluster`: made once, with free ports and its nodes' stores, and
 //! from then on only read.
 
+use crate::cli::common::directories;
 use crate::cli::common::file::{CLUSTER_FILE, read};
 use chainring::config::{
     Cluster, DoorConfig, GivenOut, KEY_FILE, NodeConfig, PerChain, Protocol, RingConfig,
@@ -253,6 +254,7 @@ impl Draft {
         std::fs::create_dir_all(dir)
             .map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
         make_key()?;
+        directories::begin_cluster(&cluster, dir)?;
         let tuning = tuning_of_new(&cluster);
         // The file is written last, so that a directory with a file has all its stores.
         for number in 0..cluster.nodes.len() {
@@ -263,6 +265,7 @@ impl Draft {
         }
         write(&file, &cluster.to_text_with(&tuning))
             .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+        directories::finish_cluster(&cluster, dir);
         Ok(cluster)
     }
 }
