@@ -102,8 +102,8 @@ enum Command {
     Keygen(Connecting<keygen::KeygenArgs>),
     /// Take a running node out of its chain or ring.
     ///
-    /// If it is a coordinator, another member takes that role first.
-    Leave(Connecting<join::LeaveArgs>),
+    /// If it is a coordinator, another member takes that role.
+    Leave(Connecting<cli::leave::LeaveArgs>),
     /// Delete a stopped former member from the cluster file.
     Forget(Connecting<forget::ForgetArgs>),
     /// Put a new node in place of one whose disk is lost.
@@ -214,7 +214,7 @@ fn main() -> ExitCode {
         Command::Join(args) => join::run(&args.apply()),
         Command::Move(args) => relocate::run(&args),
         Command::Keygen(args) => keygen::run(&args.apply()),
-        Command::Leave(args) => join::leave(&args.apply()),
+        Command::Leave(args) => cli::leave::run(&args.apply()),
         Command::Forget(args) => forget::run(&args.apply()),
         Command::Replace(args) => cli::replace::run(&args.apply()),
         Command::Coordinators(args) => cli::coordinators::run(&args.apply()),

@@ -220,6 +220,20 @@ fn a_node_that_leaves_a_ring_hands_its_role_on() {
 }
 
 #[test]
+fn coordinators_that_leave_a_ring_at_once_keep_no_role_and_one_stays() {
+    let cluster = &Cluster::of(Protocol::Ring, 5);
+    let results = std::thread::scope(|scope| {
+        let leave = |id| scope.spawn(move || command(cluster, &format!("leave {id} --wait")));
+        [1, 2, 3].map(leave).map(|it| it.join().unwrap())
+    });
+    let refused = Vec::from_iter((1..).zip(&results).filter(|(_, it)| !it.0));
+    let [(id, (_, said))] = refused[..] else { panic!("{results:?}") };
+    assert!(said.contains(&format!("node {id} stays")), "{said}");
+    succeeds(cluster, "coordinators", &format!(": node {id}, node 4, node 5"));
+    eventually("its request is withdrawn", || !cluster.words().contains("wants to leave"));
+}
+
+#[test]
 fn a_chain_is_recovered_from_one_member() {
     let mut cluster = Cluster::start(3);
     fill(&cluster);

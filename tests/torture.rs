@@ -61,6 +61,15 @@ fn transactions_queues_and_locks_live_through_torture() {
     }
 }
 
+/// The chain can spare only one of the two nodes.
+#[test]
+fn of_two_leaves_at_once_the_refused_one_has_no_effect() {
+    let options = "torture chain --clients 1 --minutes 0.05 --pairs leave";
+    let out = run(&Vec::from_iter(options.split(' ')));
+    let said = String::from_utf8_lossy(&out.stdout);
+    assert!(out.status.success() && said.contains("` beside `leave "), "{said}");
+}
+
 /// What is typed wrongly gets a sentence, before anything is started.
 #[test]
 fn mistakes_get_a_sentence() {

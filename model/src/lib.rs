@@ -22,6 +22,8 @@ pub mod encoding;
 pub mod extension;
 pub mod front;
 pub mod kv;
+#[doc(hidden)]
+pub mod leave;
 pub mod machine;
 pub mod mechanism;
 pub mod membership;

@@ -8,7 +8,7 @@ use crate::cli::common::{Where, arguments};
 use crate::cli::me;
 use chainring::config::Cluster;
 use clap::Args;
-use group::{Group, odd};
+use group::Group;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -51,8 +51,15 @@ pub fn run(args: &CoordinatorsArgs) -> Result<ExitCode, String> {
         let mut group = Group::look(&cluster, chain)?;
         if let Some(number) = number {
             group.needs_majority()?;
-            let wanted = group.actors(&choose(&group, &named, number)?);
-            group = group.change_to(&wanted, Duration::from_secs(args.timeout.into()))?;
+            let members = group.members.clone();
+            let wanted = |now: &Group<'_>| {
+                let mut gone = members.difference(&now.members);
+                match gone.find(|id| named.contains(id) && !now.is_coordinator(**id)) {
+                    Some(id) => Err(format!("node {id} is no longer a member: name another node")),
+                    None => Ok(now.actors(&choose(now, &named, number)?)),
+                }
+            };
+            group = group.change(wanted, Duration::from_secs(args.timeout.into()))?;
         }
         say!("coordinators of {}: {}", cluster.name_of(chain), group.names());
     }
@@ -97,36 +104,6 @@ fn choose(group: &Group<'_>, named: &[u32], number: usize) -> Result<Vec<u32>, S
     Ok(nodes)
 }
 
-/// Takes the role of a coordinator from a node that is to leave. Another member gets it; without
-/// one, the coordinators become fewer.
-pub fn hand_over(cluster: &Cluster, chain: u32, id: u32, patience: Duration) -> Result<(), String> {
-    let group = Group::look(cluster, chain)?;
-    if !group.is_coordinator(id) {
-        return Ok(());
-    }
-    group.needs_majority()?;
-    let before = group.coordinators.len();
-    let mut nodes = group.candidates();
-    nodes.retain(|node| *node != id);
-    let mut wanted = group.actors(&nodes[..odd(nodes.len().min(before))]);
-    if wanted.is_empty() {
-        return Err(format!("node {id} is a coordinator, and no other member can take its role"));
-    }
-    // A coordinator that is only down keeps its role, if the others are a majority without it.
-    let down = group.coordinators.iter().filter(|one| !group.live.contains(&one.node));
-    let down: Vec<_> = down.filter(|one| one.node != 0).map(|one| one.actor).collect();
-    if nodes.len() + down.len() >= before && nodes.len() * 2 > before {
-        wanted = group.actors(&nodes[..before - down.len()]);
-        wanted.extend(down);
-    }
-    let group = group.change_to(&wanted, patience)?;
-    say!("node {id} has handed its role on; the coordinators are {}.", group.names());
-    if wanted.len() < before {
-        say!("When more nodes have joined, run `{} coordinators --count {before}`.", me());
-    }
-    Ok(())
-}
-
 /// How long a command that removes a stopped node waits for a member to take its role.
 const SUCCESSION: Duration = Duration::from_secs(10);
 
@@ -136,16 +113,28 @@ pub fn succeed(group: Group<'_>, id: u32) {
     if !group.is_coordinator(id) {
         return;
     }
-    let Some(free) = group.candidates().into_iter().find(|it| !group.is_coordinator(*it)) else {
+    let free = |now: &Group<'_>| now.candidates().into_iter().find(|it| !now.is_coordinator(*it));
+    if free(&group).is_none() {
         return say!(
             "node {id} is a coordinator, and no member is free to take its role: the next node \
              that joins takes it."
         );
+    }
+    let before = group.current();
+    let wanted = |now: &Group<'_>| {
+        if !now.is_coordinator(id) {
+            return Ok(now.current());
+        }
+        let mut wanted = now.actors(&[free(now).ok_or("no member is free")?]);
+        wanted.extend(now.coordinators.iter().filter(|one| one.node != id).map(|one| one.actor));
+        Ok(wanted)
     };
-    let mut wanted = group.actors(&[free]);
-    wanted.extend(group.coordinators.iter().filter(|one| one.node != id).map(|one| one.actor));
-    match group.change_to(&wanted, SUCCESSION) {
-        Ok(_) => say!("node {free} has taken the role of node {id} as a coordinator."),
+    match group.change(wanted, SUCCESSION) {
+        Ok(group) => {
+            if let Some(new) = group.coordinators.iter().find(|it| !before.contains(&it.actor)) {
+                say!("node {} has taken the role of node {id} as a coordinator.", new.node);
+            }
+        }
         Err(_) => say!(
             "node {id} is still a coordinator: a member takes its role when the data has been \
              moved. `{} status` shows it.",

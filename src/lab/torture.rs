@@ -12,6 +12,7 @@ mod edn;
 mod nemesis;
 pub(super) mod nodes;
 mod operator;
+mod pairs;
 mod report;
 mod verdict;
 mod watch;
@@ -59,6 +60,10 @@ pub struct TortureArgs {
     /// Duration in minutes; fractions are allowed.
     #[arg(long, default_value_t = 1.0, value_parser = minutes)]
     minutes: f64,
+    /// Instead of injecting faults, run every pair of these operators' commands at once, however
+    /// long that takes. [default: all commands]
+    #[arg(long, value_name = "COMMAND", value_delimiter = ',', num_args = 0..=1)]
+    pairs: Option<Vec<pairs::Command>>,
     /// Random seed for the clients' operations and the faults. [default: a new one each time]
     #[arg(long)]
     seed: Option<u64>,
@@ -160,8 +165,11 @@ pub fn run(args: &TortureArgs) -> Result<ExitCode, String> {
     Ok(if verdict.is_right() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Refuses what a ring cannot do.
+/// Refuses what the cluster cannot do.
 fn check(args: &TortureArgs) -> Result<(), String> {
+    if args.pairs.is_some() && args.nodes < 3 {
+        return Err("--pairs needs three coordinators; give at least 3 --nodes".to_string());
+    }
     if Protocol::from(args.protocol) == Protocol::Chain {
         return Ok(());
     }
@@ -192,6 +200,10 @@ fn again(args: &TortureArgs, seed: u64) -> String {
     if args.workload != [Workload::Registers] {
         let names: Vec<_> = args.workload.iter().map(Workload::to_string).collect();
         options = format!(" --workload {}", names.join(","));
+    }
+    if let Some(commands) = &args.pairs {
+        let names: Vec<_> = commands.iter().map(pairs::Command::to_string).collect();
+        options += format!(" --pairs {}", names.join(",")).trim_end();
     }
     options.extend(args.read_policy.iter().map(|policy| format!(" --read-policy {policy}")));
     format!(
@@ -231,7 +243,11 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
     if args.nodes >= 3 {
         nemesis.shift_clocks();
     }
-    nemesis.torture(&mut nodes, Duration::from_secs_f64(args.minutes * 60.0));
+    if let Some(commands) = &args.pairs {
+        nemesis.complaints.extend(pairs::run(&mut nodes, commands, start, &mut nemesis.acts).err());
+    } else {
+        nemesis.torture(&mut nodes, Duration::from_secs_f64(args.minutes * 60.0));
+    }
     let healed = heal(&mut nodes, &clients);
     let mut complaints = std::mem::take(&mut nemesis.complaints);
     complaints.extend(nodes.ended());
@@ -244,16 +260,7 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
         complaints.push(why);
         None
     });
-    Ok(Run {
-        workloads,
-        seen,
-        histories,
-        acts: nemesis.acts(),
-        views,
-        healed,
-        replayed,
-        complaints,
-    })
+    Ok(Run { workloads, seen, histories, acts: nemesis.acts, views, healed, replayed, complaints })
 }
 
 /// Waits until `status` says HEALTHY and clients are answered. Returns how long that took.

@@ -2,7 +2,7 @@
 
 use crate::cli::common::failure::Cause;
 use crate::cli::me;
-use crate::cli::status::{self, Coordinator, Report, RingReport};
+use crate::cli::status::{self, Chain, Coordinator, Report, RingReport};
 use chainring::config::{Cluster, NodeConfig, Protocol};
 use chainring_model::roster::may_recover;
 use serde_json::Value;
@@ -25,6 +25,8 @@ pub struct Group<'a> {
     pub live: BTreeSet<u32>,
     /// The nodes that hold data in that view, and are not about to leave.
     pub members: BTreeSet<u32>,
+    /// The nodes that hold data in that view of a ring, and have asked to leave.
+    pub leaving: BTreeSet<u32>,
 }
 
 impl<'a> Group<'a> {
@@ -34,35 +36,56 @@ impl<'a> Group<'a> {
             let chains = cluster.chains().count();
             return Err(format!("there is no chain {chain}; the cluster has {chains}"));
         }
-        if !cluster.has_coordinators(chain) {
-            let name = cluster.name_of(chain);
-            return Err(format!("{name} has no coordinators, so its members are fixed"));
-        }
-        let (epoch, coordinators, nodes): (_, _, Vec<_>) = match cluster.protocol {
+        needs_coordinators(cluster, chain)?;
+        match cluster.protocol {
             Protocol::Chain => {
-                let mut report = Report::of(cluster, &status::ask_each(cluster)?);
-                let chain = report.chains.swap_remove(chain as usize - 1);
-                let nodes = chain.nodes.iter();
-                let nodes =
-                    nodes.map(|it| (it.node, it.unreachable.is_none(), it.role.is_member()));
-                (chain.epoch, chain.coordinators, nodes.collect())
+                let report = Report::of(cluster, &status::ask_each(cluster)?);
+                Self::of_chain(cluster, &report.chains[chain as usize - 1])
             }
             Protocol::Ring => {
-                let ring = RingReport::of(cluster, &status::ask_each(cluster)?);
-                let nodes = ring.nodes.iter().map(|it| {
-                    let stays = it.is_holder() && !it.is_leaving() && !it.wants_to_leave;
-                    (it.node, it.unreachable.is_none(), stays)
-                });
-                (ring.epoch, ring.coordinators, nodes.collect())
+                Self::of_ring(cluster, &RingReport::of(cluster, &status::ask_each(cluster)?))
             }
+        }
+    }
+
+    /// Reads the report of a chain.
+    pub fn of_chain(cluster: &'a Cluster, chain: &Chain) -> Result<Self, String> {
+        let live = chain.nodes.iter().filter(|it| it.unreachable.is_none());
+        let group = Group {
+            cluster,
+            chain: chain.chain,
+            epoch: chain.epoch,
+            coordinators: chain.coordinators.clone(),
+            live: live.filter_map(|it| it.node).collect(),
+            members: chain.members().filter_map(|it| it.node).collect(),
+            leaving: BTreeSet::new(),
         };
-        let live: BTreeSet<_> = nodes.iter().filter(|it| it.1).filter_map(|it| it.0).collect();
-        let members = nodes.iter().filter(|it| it.2).filter_map(|it| it.0).collect();
-        if live.is_empty() {
-            let name = cluster.name_of(chain);
+        group.if_any_answers()
+    }
+
+    /// Reads the report of the ring.
+    pub fn of_ring(cluster: &'a Cluster, ring: &RingReport) -> Result<Self, String> {
+        let ids = |test: fn(&&status::NodeOfRing) -> bool| {
+            ring.nodes.iter().filter(test).filter_map(|it| it.node).collect()
+        };
+        let group = Group {
+            cluster,
+            chain: 1,
+            epoch: ring.epoch,
+            coordinators: ring.coordinators.clone(),
+            live: ids(|it| it.unreachable.is_none()),
+            members: ids(|it| it.is_holder() && !it.is_leaving() && !it.wants_to_leave),
+            leaving: ids(|it| it.is_holder() && (it.is_leaving() || it.wants_to_leave)),
+        };
+        group.if_any_answers()
+    }
+
+    fn if_any_answers(self) -> Result<Self, String> {
+        if self.live.is_empty() {
+            let name = self.cluster.name_of(self.chain);
             return Err(format!("no node of {name} answers: `{} status` shows why", me()));
         }
-        Ok(Group { cluster, chain, epoch, coordinators, live, members })
+        Ok(self)
     }
 
     /// Whether most coordinators answer.
@@ -142,43 +165,71 @@ impl<'a> Group<'a> {
         self.current() == *wanted && self.coordinators.iter().all(knows) && self.has_majority()
     }
 
-    fn current(&self) -> BTreeSet<u32> {
+    /// Returns the actors of the coordinators as numbers.
+    pub fn current(&self) -> BTreeSet<u32> {
         self.coordinators.iter().map(|one| one.actor).collect()
     }
 
-    /// The set after one change towards `wanted`. Coordinators that do not answer go first.
-    fn step(&self, wanted: &BTreeSet<u32>) -> BTreeSet<u32> {
+    /// Asks for one change towards `wanted`, which takes effect only in this epoch. Coordinators
+    /// that do not answer go first, and that of the node `last` goes last.
+    pub fn step(&self, wanted: &BTreeSet<u32>, last: Option<u32>) -> Result<(), String> {
         let mut next = self.current();
+        // The next change waits until the last one is known to those that decide it.
+        if next == *wanted || !self.has(&next) {
+            return Ok(());
+        }
         next.extend(wanted.difference(&self.current()).next());
         let surplus = self.coordinators.iter().filter(|one| !wanted.contains(&one.actor));
-        if let Some(one) = surplus.min_by_key(|one| one.reachable) {
+        if let Some(one) = surplus.min_by_key(|one| (Some(one.node) == last, one.reachable)) {
             next.remove(&one.actor);
         }
-        next
+        self.order("COORDINATORS", &next)
     }
 
-    /// Changes the coordinators to these actors, one at a time, and waits until they know it.
-    pub fn change_to(mut self, wanted: &BTreeSet<u32>, patience: Duration) -> Result<Self, String> {
-        let (start, mut refused) = (Instant::now(), None);
-        while !self.has(wanted) {
-            if start.elapsed() >= patience {
+    /// Changes the coordinators one at a time, and waits until they know it. Other commands may
+    /// change the view too, so `choose` names the wanted actors for each view anew.
+    pub fn change(
+        mut self,
+        choose: impl Fn(&Self) -> Result<BTreeSet<u32>, String>,
+        patience: Duration,
+    ) -> Result<Self, String> {
+        let start = Instant::now();
+        loop {
+            let wanted = choose(&self)?;
+            if self.has(&wanted) {
+                return Ok(self);
+            }
+            let refused = self.step(&wanted, None).err();
+            std::thread::sleep(AGAIN);
+            let next = Group::look(self.cluster, self.chain)?;
+            let distance = |it: &Self, to| it.current().symmetric_difference(to).count();
+            let is_undone =
+                |to| next.epoch > self.epoch && distance(&next, to) > distance(&self, to);
+            let wanted_next = choose(&next)?;
+            if is_undone(&wanted) && is_undone(&wanted_next) {
                 return Err(format!(
-                    "the coordinators are {} after {} s, and have not finished the change{}. Check \
-                     `{} status`, and run this command again",
-                    self.names(),
-                    patience.as_secs(),
-                    refused.map(|why| format!(" ({why})")).unwrap_or_default(),
-                    me()
+                    "another command is changing the coordinators, which are now {}. Run this one \
+                     again when that has finished",
+                    next.names()
                 ));
             }
-            // The next change waits until the last one is known to those that decide it.
-            if self.current() != *wanted && self.has(&self.current()) {
-                refused = self.order("COORDINATORS", &self.step(wanted)).err();
+            if start.elapsed() >= patience && !next.has(&wanted_next) {
+                return Err(next.unfinished(patience, refused));
             }
-            std::thread::sleep(AGAIN);
-            self = Group::look(self.cluster, self.chain)?;
+            self = next;
         }
-        Ok(self)
+    }
+
+    /// Explains that a change has taken too long. `refused` is why its last step was refused.
+    pub fn unfinished(&self, patience: Duration, refused: Option<String>) -> String {
+        format!(
+            "the coordinators are {} after {} s, and have not finished the change{}. Check `{} \
+             status`, and run this command again",
+            self.names(),
+            patience.as_secs(),
+            refused.map(|why| format!(" ({why})")).unwrap_or_default(),
+            me()
+        )
     }
 
     /// Lists the coordinators for a message.
@@ -191,6 +242,14 @@ impl<'a> Group<'a> {
         };
         all.iter().map(name).collect::<Vec<_>>().join(", ")
     }
+}
+
+/// An error if the members of a chain or the ring cannot change.
+pub fn needs_coordinators(cluster: &Cluster, chain: u32) -> Result<(), String> {
+    if cluster.has_coordinators(chain) {
+        return Ok(());
+    }
+    Err(format!("{} has no coordinators, so its members are fixed", cluster.name_of(chain)))
 }
 
 /// Whether a process of a node is there, even if it does not answer.

@@ -64,7 +64,8 @@ pub struct Nemesis {
     start: Instant,
     /// The longest delay of a node in a staggered restart, in milliseconds.
     max_stagger: u64,
-    acts: Vec<Act>,
+    /// The injected faults.
+    pub acts: Vec<Act>,
     /// The active faults: when and how to undo each, and the index of its [`Act`].
     under_way: Vec<(Instant, Undo, usize)>,
     /// Unexpected exits of nodes, and errors in injecting or undoing faults.
@@ -151,11 +152,6 @@ impl Nemesis {
         while !self.under_way.is_empty() {
             self.undo(nodes, all);
         }
-    }
-
-    /// Returns the injected faults.
-    pub fn acts(self) -> Vec<Act> {
-        self.acts
     }
 
     /// Draws the number of faults in a burst.

@@ -5,7 +5,7 @@ use super::operator::Operator;
 use crate::cli::common::file::{self, CLUSTER_FILE};
 use crate::cli::common::plan::Plan;
 use crate::cli::coordinators::group::Group;
-use crate::cli::{join, status};
+use crate::cli::{leave, status};
 use crate::lab::replay;
 use chainring::config::{self, Cluster, NodeConfig, Protocol, TimeoutsConfig};
 use chainring::local::links::Links;
@@ -34,7 +34,7 @@ pub struct Nodes {
     full: BTreeSet<u32>,
     /// The nodes whose current process has had a full disk, and may still exit because of it.
     were_full: BTreeSet<u32>,
-    /// The nodes that lost their disks and were replaced.
+    /// The nodes that were replaced or forgotten.
     replaced: Vec<u32>,
     /// The newest epoch for which other coordinators were asked for.
     requested: u64,
@@ -42,7 +42,7 @@ pub struct Nodes {
     first: usize,
     /// The IP address for clients, unique to this run. On a shared address, another cluster could
     /// take the port of a node that is down.
-    home: Ipv4Addr,
+    pub home: Ipv4Addr,
 }
 
 /// The state of a node's process.
@@ -237,14 +237,24 @@ impl Nodes {
     /// Lets the operator add a node by this command, and starts that node.
     fn add_node(&mut self, command: &str) -> Result<u32, String> {
         self.operator.add_node(command, self.home)?;
+        match self.start_added()?[..] {
+            [id] => Ok(id),
+            ref added => {
+                Err(format!("`{command}` was repeated, and has added the nodes {added:?}"))
+            }
+        }
+    }
+
+    /// Reads the cluster file after the operator has changed it. Starts the new nodes, and returns
+    /// them.
+    pub fn start_added(&mut self) -> Result<Vec<u32>, String> {
         self.cluster = file::read(&self.dir.join(CLUSTER_FILE))?;
         let ids = self.cluster.nodes.iter().map(|node| node.id);
         let added: Vec<_> = ids.filter(|id| !self.states.contains_key(id)).collect();
-        let [id] = added[..] else {
-            return Err(format!("`{command}` was repeated, and has added the nodes {added:?}"));
-        };
+        self.replaced.extend(self.states.keys().filter(|id| self.cluster.node(**id).is_err()));
+        self.states.retain(|id, _| self.cluster.node(*id).is_ok());
         self.connect()?;
-        self.restart(id).map(|()| id)
+        added.iter().try_for_each(|id| self.restart(*id)).map(|()| added)
     }
 
     /// Returns the coordinators' nodes, if the cluster is healthy and can bear to lose one.
@@ -271,8 +281,6 @@ impl Nodes {
             removed.map_err(|error| format!("cannot remove the data of node {id}: {error}"))?;
         }
         let new = self.add_node(&format!("replace {id}"))?;
-        self.states.remove(&id);
-        self.replaced.push(id);
         if returns {
             self.start_replaced(lost)?;
         }
@@ -335,12 +343,12 @@ impl Nodes {
     pub fn leave(&self, id: u32) -> bool {
         self.cluster.protocol == Protocol::Ring
             && self.cluster.nodes.len() > usize::from(self.cluster.ring.replicas)
-            && join::belong(&self.cluster, id, "LEAVE").is_ok()
+            && leave::belong(&self.cluster, id, "LEAVE").is_ok()
     }
 
     /// Tells a node to rejoin the ring. Returns whether it accepted.
     pub fn come_back(&self, id: u32) -> bool {
-        join::belong(&self.cluster, id, "JOIN").is_ok()
+        leave::belong(&self.cluster, id, "JOIN").is_ok()
     }
 
     /// Returns the nodes that have exited unexpectedly since the last call, each with the end of

@@ -1,11 +1,11 @@
-//! An operator whose commands are killed halfway, or name the wrong node.
+//! An operator whose commands are killed halfway, name the wrong node, or run at the same time.
 
 use crate::cli::common::{directories, file};
 use chainring::local::ports::somewhere;
 use chainring_proofs::simulate::dice::Dice;
 use std::fs::File;
 use std::io::{self, Write};
-use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
@@ -36,13 +36,29 @@ impl Operator {
     /// Runs `join` or `replace`, kills it at a random moment, and repeats it until it succeeds.
     pub fn add_node(&mut self, command: &str, host: Ipv4Addr) -> Result<(), String> {
         let failed = |error| format!("cannot run `{command}`: {error}");
-        let udp = somewhere(|port| UdpSocket::bind((Ipv4Addr::LOCALHOST, port))?.local_addr());
-        let resp = somewhere(|port| TcpListener::bind((host, port))?.local_addr());
-        let (udp, resp) = (udp.map_err(failed)?, resp.map_err(failed)?);
+        let (udp, resp) = free_addresses(host)?;
         let command = format!("{command} --udp {udp} --resp {resp}");
         self.interrupt(&command).map_err(failed)?;
+        self.insist(&command)
+    }
+
+    /// Runs two commands at once. Returns whether each succeeded, and what both printed.
+    pub fn run_both(&self, commands: &[String; 2]) -> io::Result<([bool; 2], String)> {
+        let log = || std::fs::read_to_string(self.dir.join("log-operator"));
+        let earlier = log().map_or(0, |text| text.len());
+        let children = commands.each_ref().map(|command| self.spawn(command));
+        let [first, second] = children.map(|child| match child?.wait()? {
+            status if matches!(status.code(), Some(0 | 1)) => Ok(status.success()),
+            status => Err(io::Error::other(format!("a command has ended with {status}"))),
+        });
+        Ok(([first?, second?], log()?.split_off(earlier)))
+    }
+
+    /// Repeats a command until it succeeds.
+    pub fn insist(&self, command: &str) -> Result<(), String> {
+        let failed = |error| format!("cannot run `{command}`: {error}");
         let start = Instant::now();
-        while self.run(&command).map_err(failed)? != Some(0) {
+        while self.run(command).map_err(failed)? != Some(0) {
             if start.elapsed() >= RETRY_TIMEOUT {
                 return Err(format!("`{command}` keeps failing: see log-operator"));
             }
@@ -77,4 +93,12 @@ impl Operator {
         program.args(command.split(' ')).arg("--config").arg(self.dir.join(file::CLUSTER_FILE));
         program.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()
     }
+}
+
+/// Finds addresses for a node: one for its peers, and one on `host` for its clients.
+pub fn free_addresses(host: Ipv4Addr) -> Result<(SocketAddr, SocketAddr), String> {
+    let failed = |error| format!("there is no free port: {error}");
+    let udp = somewhere(|port| UdpSocket::bind((Ipv4Addr::LOCALHOST, port))?.local_addr());
+    let resp = somewhere(|port| TcpListener::bind((host, port))?.local_addr());
+    Ok((udp.map_err(failed)?, resp.map_err(failed)?))
 }

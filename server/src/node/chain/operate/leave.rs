@@ -9,7 +9,8 @@ use chainring_model::chain;
 /// Tells the node's replica to join its chain if `wanted` is true, and to leave it otherwise.
 ///
 /// # Errors
-/// When the chain's members are fixed, or too few would remain.
+/// When the chain's members are fixed, or too few would remain. That also withdraws an earlier
+/// request, for which the member would stay without a lease.
 pub(super) fn order(node: &Context<ChainProtocol>, wanted: bool) -> Result<(), String> {
     let client = node.clients.first().ok_or("the node has no gateway")?; // never fails
     let view = node.registry.with_role(Role::Replica).next().and_then(|actor| actor.view());
@@ -19,6 +20,7 @@ pub(super) fn order(node: &Context<ChainProtocol>, wanted: bool) -> Result<(), S
     }
     let least = view.enough(node.with_roster(|cluster| cluster.copies(node.node.chain))).max(1);
     if !wanted && view.chain.contains(&replica) && view.chain.len() <= least {
+        client.send(replica, chain::belong(true));
         return Err(format!(
             "the chain would have fewer members than min-copies ({least}): add another node first"
         ));
@@ -32,9 +34,18 @@ pub(super) fn health(node: &Context<ChainProtocol>, health: &mut NodeHealth) {
     health.is_leaving = node.registry.with_role(Role::Replica).any(|it| it.status().is_leaving);
     if health.is_leaving {
         let (me, id) = (me(), node.node.id);
+        let view = node.registry.with_role(Role::Replica).next().and_then(|actor| actor.view());
+        let advice = match view {
+            Some(view) if view.chain.contains(&node.node.replica()) => {
+                format!(", and is still a member: keep it running until `{me} leave {id}` succeeds")
+            }
+            Some(view) if view.coordinators.contains(&node.node.coordinator_actor()) => {
+                format!(", and is still a coordinator: run `{me} leave {id}` to hand that role on")
+            }
+            _ => format!(": stop it and run `{me} forget {id}`"),
+        };
         health.warnings.push(format!(
-            "it was told to leave its chain: stop it and run `{me} forget {id}`, or bring it back \
-             with `{me} join --id {id}`"
+            "it was told to leave its chain{advice}, or bring it back with `{me} join --id {id}`"
         ));
     }
 }
