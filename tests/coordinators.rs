@@ -3,7 +3,7 @@
 
 mod mistakes;
 
-use crate::harness::{Cluster, Protocol, Stop, answer, connect, eventually, run};
+use crate::harness::{Cluster, Protocol, Setup, Stop, answer, connect, eventually, run};
 use chainring::config::Cluster as File;
 use chainring_model::kv::{Op, Outcome, Refusal};
 use chainring_proofs::history::search::{Call, Told, Verdict, judge};
@@ -221,7 +221,8 @@ fn a_node_that_leaves_a_ring_hands_its_role_on() {
 
 #[test]
 fn coordinators_that_leave_a_ring_at_once_keep_no_role_and_one_stays() {
-    let cluster = &Cluster::of(Protocol::Ring, 5);
+    let options = &["--nodes", "5", "--tokens", "4"];
+    let cluster = &Cluster::set_up(Setup { protocol: Protocol::Ring, options, ..Setup::default() });
     let results = std::thread::scope(|scope| {
         let leave = |id| scope.spawn(move || command(cluster, &format!("leave {id} --wait")));
         [1, 2, 3].map(leave).map(|it| it.join().unwrap())

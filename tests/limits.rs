@@ -127,7 +127,7 @@ fn calls_of_a_function_with_no_writes_are_not_logged() {
     let committed = || Client::of(&cluster, 2).info("committed");
     let code = "#!lua name=l\nlocal function f(_, verb) return redis.call(verb[1], 'n') end \
                 redis.register_function('incr', f) \
-                redis.register_function{function_name = 'get', callback = f, flags = {'no-writes'}}";
+                redis.register_function{function_name='get', callback=f, flags={'no-writes'}}";
     let before = committed();
     cmd("FUNCTION").arg(("LOAD", code)).exec(&mut connection).unwrap();
     for (name, expected) in [("incr", 1), ("get", 1), ("get", 1), ("get", 1), ("incr", 2)] {

@@ -51,12 +51,14 @@ pub fn run(args: &CoordinatorsArgs) -> Result<ExitCode, String> {
         let mut group = Group::look(&cluster, chain)?;
         if let Some(number) = number {
             group.needs_majority()?;
-            let members = group.members.clone();
+            let (members, chosen) = (group.members.clone(), choose(&group, &named, number)?);
+            // A node that has left meanwhile gets no role.
             let wanted = |now: &Group<'_>| {
                 let mut gone = members.difference(&now.members);
-                match gone.find(|id| named.contains(id) && !now.is_coordinator(**id)) {
+                match gone.find(|id| chosen.contains(id) && !now.is_coordinator(**id)) {
+                    None => Ok(now.actors(&chosen)),
+                    Some(_) if named.is_empty() => Ok(now.actors(&choose(now, &[], number)?)),
                     Some(id) => Err(format!("node {id} is no longer a member: name another node")),
-                    None => Ok(now.actors(&choose(now, &named, number)?)),
                 }
             };
             group = group.change(wanted, Duration::from_secs(args.timeout.into()))?;

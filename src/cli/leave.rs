@@ -129,7 +129,7 @@ fn withdraw(cluster: &Cluster, id: u32, refusal: String) -> String {
     match belong(cluster, id, "JOIN") {
         Ok(()) => refusal,
         Err(why) => format!(
-            "{refusal}. It was told to leave already: run `{} join --id {id}` to cancel that ({why})",
+            "{refusal}. It was told to leave already: run `{} join --id {id}` to undo it ({why})",
             me()
         ),
     }

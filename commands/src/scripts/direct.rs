@@ -91,7 +91,7 @@ pub(super) fn count_arguments(lua: &Lua) -> usize {
 pub(super) fn checking_next(lua: &Lua, refuse: Function) -> mlua::Result<Function> {
     unsafe extern "C-unwind" fn next(stack: *mut ffi::lua_State) -> c_int {
         // SAFETY: Lua calls this with 20 free slots, and with the upvalue that is given below. The
-        // first argument is checked to be a table. Nothing is owned that an error's jump would leak.
+        // first argument is checked to be a table. An error's jump would leak nothing.
         unsafe {
             ffi::luaL_checktype(stack, 1, ffi::LUA_TTABLE);
             ffi::lua_settop(stack, 2);

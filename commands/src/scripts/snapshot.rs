@@ -1,7 +1,7 @@
 //! Gives each call of a function the state that its library's top level has made.
 //!
 //! The globals are read-only, so that state is what the function reaches through its upvalues.
-//! Before a call, each closure that it can reach gets its recorded upvalues back, with new copies of
+//! Before a call, each closure that it can reach gets its recorded upvalues back, with copies of
 //! all tables. No call gets a recorded table itself: even a key that was added and removed again
 //! would show in the order of its keys.
 //!

@@ -18,7 +18,7 @@ const BOUNDED: &str = "
     RENAME b l; RENAME e n; RENAMENX x n; COPY k1 l REPLACE; COPY l h; MOVE z 1; MOVE e 1
     OBJECT ENCODING b; OBJECT ENCODING z; OBJECT ENCODING l; OBJECT ENCODING s; OBJECT REFCOUNT b
     OBJECT IDLETIME b; !OBJECT FREQ b; DUMP k1; !RESTORE b 0 x; TIME; PUBLISH c m; SPUBLISH c m
-    MEMORY USAGE b; DEL b; SET b a
+    MEMORY USAGE b
     EXPIRE b 9; PEXPIRE l 9; EXPIREAT h 1; PEXPIREAT z 9999999; TTL b; PTTL b; EXPIRETIME b
     PEXPIRETIME b; PERSIST b
     SORT l BY nosort LIMIT 1000 5; SORT s BY nosort LIMIT 1000 5; SORT s BY nosort LIMIT 99999 5
@@ -64,11 +64,12 @@ const BOUNDED: &str = "
     DBSIZE; ECHO a; PING; SELECT 1; WAIT 0 0; WAITAOF 0 0 0; SCAN 0; KEYS le*";
 
 /// Requests that touch all of something. They show that the sizes are far enough apart.
-/// `MEMORY USAGE` takes samples only of a collection of more than 2 MiB.
+/// The last three stop growing at larger sizes: `MEMORY USAGE` reads up to 2 MiB, and a string of
+/// more than 5 MB is left to sweeps.
 const GROWING: &str = "
     GET b; LRANGE l 0 -1; HKEYS h; HVALS h; HGETALL h; SMEMBERS s; ZRANGE z 0 -1; XRANGE x - +
     SWAPDB 0 1; FUNCTION LIST; FUNCTION STATS; FUNCTION FLUSH; FUNCTION DELETE all
-    KEYS *; FLUSHDB; FLUSHALL; MEMORY USAGE l";
+    KEYS *; FLUSHDB; FLUSHALL; MEMORY USAGE l; DEL b; SET b a";
 
 /// Commands that take or return whole libraries, or that only an importer sends.
 const UNMEASURED: [&str; 4] = ["function|load", "function|dump", "function|restore", "import|"];

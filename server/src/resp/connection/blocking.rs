@@ -23,6 +23,9 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 /// The retry interval of a blocking command when the local replica reports writes to its keys.
 const INTERVAL: Duration = Duration::from_secs(1);
 
+/// The same for a worker of a consumer group that an earlier worker will wake.
+const LATER_INTERVAL: Duration = Duration::from_secs(10);
+
 /// The retry interval of a blocking command when the local replica belongs to another chain or has
 /// no lease.
 const POLL: Duration = Duration::from_millis(100);
@@ -141,7 +144,11 @@ impl Connection {
             _ => return false,
         }
         blocking.turns = 0;
-        let interval = if executor.node().follows(chain).is_some() { INTERVAL } else { POLL };
+        let interval = match executor.node().follows(chain) {
+            Some(_) if blocking.waiter.is_later_worker() => LATER_INTERVAL,
+            Some(_) => INTERVAL,
+            None => POLL,
+        };
         let woken = blocking.waiter.rest();
         self.wake_after(interval, woken);
         true

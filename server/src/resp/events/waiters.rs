@@ -257,6 +257,18 @@ impl Waiter {
             && self.rows.iter().any(|row| self.all.first_before(row, self.ticket).is_some())
     }
 
+    /// Returns whether this reads in a group, and for each of its streams an earlier worker of that
+    /// group waits, whose retries would find any new entry.
+    pub fn is_later_worker(&self) -> bool {
+        let is_later = |row| self.all.by_row().get(row).is_some_and(|it| self.has_earlier_peer(it));
+        matches!(self.state.purpose, Purpose::ReadInGroup(_)) && self.rows.iter().all(is_later)
+    }
+
+    fn has_earlier_peer(&self, waiters: &BTreeMap<u64, Arc<WaiterState>>) -> bool {
+        let mut earlier = waiters.range(..self.ticket);
+        earlier.any(|(_, it)| it.purpose == self.state.purpose && it.is_blocked.load(Relaxed))
+    }
+
     /// Lets the clients that have waited longer retry first. The future completes when, for each of
     /// this waiter's keys, all earlier waiters have finished or the oldest has found no data. A
     /// waiter never waits for a later waiter.
@@ -292,12 +304,15 @@ impl Drop for Waiter {
     fn drop(&mut self) {
         self.all.0.blocked.fetch_sub(self.state.is_blocked.load(Relaxed).into(), Relaxed);
         let WaiterState { purpose, is_blocked, is_idle, .. } = &*self.state;
-        let was_woken = is_blocked.load(Relaxed) && !is_idle.load(Relaxed);
         let mut by_row = self.all.by_row();
         for row in &self.rows {
             let Some(waiters) = by_row.get_mut(row) else { continue };
             waiters.remove(&self.ticket);
-            if was_woken && matches!(purpose, Purpose::ReadInGroup(_)) {
+            // The first worker of a group also passes on the duty to retry often.
+            if matches!(purpose, Purpose::ReadInGroup(_))
+                && is_blocked.load(Relaxed)
+                && !(is_idle.load(Relaxed) && self.has_earlier_peer(waiters))
+            {
                 let group = waiters.values().filter(|it| it.purpose == *purpose);
                 let idle = group.filter(|it| it.is_idle.load(Relaxed));
                 idle.take(NEXT_WORKERS).for_each(|it| it.wake());
@@ -344,10 +359,13 @@ mod tests {
         assert_eq!(woken(&workers), [1, 0, 1, 0, 0, 0, 0]);
         workers.remove(0).begin_try();
         assert_eq!(woken(&workers), [1, 0, 0, 1, 0, 0]);
-        workers.remove(0).give_up();
-        assert_eq!(woken(&workers), [0; 5], "an idle worker has nothing to pass on");
+        workers.remove(5).give_up();
+        assert_eq!(woken(&workers), [0; 5], "a later worker has nothing to pass on");
+        assert!(!workers[1].is_later_worker() && workers[2].is_later_worker());
+        workers.remove(1).give_up();
+        assert_eq!(woken(&workers), [0, 1, 0, 0], "the next one has to retry often");
         all.wake([(&b"k"[..], false)].into_iter());
-        assert_eq!(woken(&workers), [1; 5]);
+        assert_eq!(woken(&workers), [1; 4]);
     }
 
     #[test]
