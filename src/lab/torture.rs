@@ -230,7 +230,8 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
     // Nodes start up to 3 s apart for each minute of the run, so that a short run stays short.
     let (max_stagger, mut rng) = ((args.minutes.min(5.0) * 3000.0) as u64, Dice::new(seed));
     let pause = || Duration::from_millis(rng.below(max_stagger));
-    let mut nodes = Nodes::start_staggered(&plan, dir, how(args)?, seed, pause)?;
+    let mut nodes =
+        Nodes::start_staggered(&plan, dir, how(args)?, seed, args.pairs.is_none(), pause)?;
     let start = Instant::now();
     let mut workloads = args.workload.clone();
     workloads.sort_unstable();

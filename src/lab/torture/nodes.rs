@@ -25,6 +25,8 @@ use std::time::{Duration, Instant};
 pub struct Nodes {
     pub cluster: Cluster,
     pub links: Links,
+    /// Whether datagrams pass through those. `move` would tell nodes each other's real addresses.
+    uses_links: bool,
     pub doors: Doors,
     pub operator: Operator,
     dir: PathBuf,
@@ -100,7 +102,7 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 impl Nodes {
     /// Makes a cluster in a directory, and starts all of its nodes.
     pub fn start(plan: &Plan, dir: &Path, how: How, seed: u64) -> Result<Self, String> {
-        Self::start_staggered(plan, dir, how, seed, || Duration::ZERO)
+        Self::start_staggered(plan, dir, how, seed, true, || Duration::ZERO)
     }
 
     /// Makes a cluster, and starts each node after a `pause`. The seed picks the first node.
@@ -109,6 +111,7 @@ impl Nodes {
         dir: &Path,
         how: How,
         seed: u64,
+        uses_links: bool,
         mut pause: impl FnMut() -> Duration,
     ) -> Result<Self, String> {
         let mut cluster = plan.prepare(dir)?;
@@ -119,6 +122,7 @@ impl Nodes {
         let mut nodes = Nodes {
             first: cluster.nodes.len(),
             links: Links::new(seed)?,
+            uses_links,
             doors: Doors::default(),
             operator: Operator::new(dir, seed),
             dir: dir.to_path_buf(),
@@ -131,6 +135,8 @@ impl Nodes {
             home: Ipv4Addr::new(127, two, three, four.clamp(1, 254)),
             cluster,
         };
+        nodes.cluster.nodes.iter_mut().for_each(|node| node.resp.set_ip(nodes.home.into()));
+        write(&dir.join(CLUSTER_FILE), &nodes.cluster.to_text())?;
         nodes.connect()?;
         let mut ids = nodes.which_are(State::Up);
         ids.rotate_left(seed as usize % nodes.first);
@@ -139,14 +145,14 @@ impl Nodes {
         Ok(nodes)
     }
 
-    /// Moves all client addresses to `home`, creates the missing links, and writes each node's
-    /// cluster file.
+    /// Creates the missing links, and writes each node's cluster file.
     fn connect(&mut self) -> Result<(), String> {
-        self.cluster.nodes.iter_mut().for_each(|node| node.resp.set_ip(self.home.into()));
-        write(&self.dir.join(CLUSTER_FILE), &self.cluster.to_text())?;
         self.links.lay(&self.cluster)?;
         for node in &self.cluster.nodes {
-            let text = self.links.file_of(node.id, &self.cluster)?;
+            let text = match self.uses_links {
+                true => self.links.file_of(node.id, &self.cluster)?,
+                false => file::read_text(&self.dir.join(CLUSTER_FILE))?.0,
+            };
             write(&self.processes.own_file(node.id), &text)?;
         }
         self.doors.set(&self.cluster);
