@@ -33,7 +33,7 @@ pub enum Place {
 /// What the command does next.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub enum Step {
-    /// Fail.
+    /// Fail. This command has not told the node to leave, though an earlier one may have.
     Refuse,
     /// Tell the node to stay, and fail.
     Withdraw,

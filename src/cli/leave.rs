@@ -59,8 +59,10 @@ pub fn run(args: &LeaveArgs) -> Result<ExitCode, String> {
         let seen = see(&now, &mut role, id);
         match next_step(seen, has_told) {
             Step::Finish => break,
-            Step::Refuse => return Err(now.refusal.unwrap_or_default()),
-            Step::Withdraw => return Err(withdraw(cluster, id, now.refusal.unwrap_or_default())),
+            // An earlier command may have told the node, and been interrupted.
+            Step::Refuse | Step::Withdraw => {
+                return Err(withdraw(cluster, id, now.refusal.unwrap_or_default()));
+            }
             Step::HandOver if start.elapsed() >= patience => {
                 return Err(now.group.unfinished(patience, role.refused));
             }
@@ -71,6 +73,15 @@ pub fn run(args: &LeaveArgs) -> Result<ExitCode, String> {
                 belong(cluster, id, "LEAVE").map_err(refusal)?;
                 (has_told, start) = (true, Instant::now());
             }
+            Step::Tell if now.may_be_needed && start.elapsed() >= patience => {
+                let refusal = format!(
+                    "the ring cannot spare node {id} once its other changes have finished, so the \
+                     node stays. Add another node first (`{} join`)",
+                    me()
+                );
+                return Err(withdraw(cluster, id, refusal));
+            }
+            Step::Tell if now.may_be_needed => {}
             Step::Tell if start.elapsed() >= patience => {
                 return Err(format!(
                     "node {id} is still in {} after {} s: check `{me} status`, and run this \
@@ -129,7 +140,7 @@ fn withdraw(cluster: &Cluster, id: u32, refusal: String) -> String {
     match belong(cluster, id, "JOIN") {
         Ok(()) => refusal,
         Err(why) => format!(
-            "{refusal}. It was told to leave already: run `{} join --id {id}` to undo it ({why})",
+            "{refusal}. If it was told to leave, run `{} join --id {id}` to undo that ({why})",
             me()
         ),
     }

@@ -118,7 +118,8 @@ fn keep_library(engine: Box<Engine>) {
     let Some(engine) = engine.tidied(garbage) else { return };
     LIBRARIES.with_borrow_mut(|all| {
         all.push_front(engine);
-        while all.iter().map(|it| it.live_bytes + it.body_bytes).sum::<usize>() > CACHE_BYTES {
+        while all.iter().map(|it| it.lua.used_memory() + it.body_bytes).sum::<usize>() > CACHE_BYTES
+        {
             all.pop_back();
         }
     });

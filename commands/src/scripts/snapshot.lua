@@ -18,6 +18,15 @@ end
 -- `true` for each table of the library, and for each closure its upvalues, with their number at 0.
 local recorded = {}
 
+local function has_same_order(object, copy)
+  local place
+  for key in next, object do
+    place = next(copy, place)
+    if place ~= key then return false end
+  end
+  return true
+end
+
 local function record()
   local stack, top = { callbacks }, 1
   local function visit(value)
@@ -38,6 +47,8 @@ local function record()
       end
       -- The length of a list with gaps depends on how it was made.
       if #copy ~= #object then return false end
+      -- So does the order of keys. `restore` makes its copies in the same way as this one.
+      if object ~= callbacks and not has_same_order(object, copy) then return false end
       visit(getmetatable(object))
     elseif type(object) == "function" and getfenv(object) == environment then
       local upvalues, count = {}, 0

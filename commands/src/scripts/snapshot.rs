@@ -6,7 +6,7 @@
 //! would show in the order of its keys.
 //!
 //! There is no snapshot of a library that keeps what cannot be copied, such as a coroutine, an
-//! iterator or the result of `cjson.new`.
+//! iterator, the result of `cjson.new`, or a table whose copy has its keys in another order.
 
 use super::native::{SANDBOX, VALUE};
 use super::sandbox::Sandbox;

@@ -13,6 +13,8 @@ pub struct Look<'a> {
     pub is_in_view: bool,
     /// Why the node cannot be spared.
     pub refusal: Option<String>,
+    /// Whether a ring cannot spare the node if the other changes and requests come first.
+    pub may_be_needed: bool,
     /// What a ring's node waits for.
     pub waits: Option<String>,
 }
@@ -42,7 +44,8 @@ pub fn chain<'a>(
         )
     });
     let is_in_view = own.is_some_and(|it| it.role.is_in_view());
-    Ok(Look { group: Group::of_chain(cluster, chain)?, is_in_view, refusal, waits: None })
+    let group = Group::of_chain(cluster, chain)?;
+    Ok(Look { group, is_in_view, refusal, may_be_needed: false, waits: None })
 }
 
 /// Asks the ring.
@@ -62,12 +65,20 @@ pub fn ring<'a>(
             me()
         ));
     }
-    Ok(Look { group, is_in_view: waits.is_some(), refusal: smallest(&ring, id, has_told), waits })
+    let (refusal, may_be_needed) = (smallest(&ring, id), may_be_needed(&ring, id));
+    Ok(Look { group, is_in_view: waits.is_some(), refusal, may_be_needed, waits })
 }
 
-/// Returns an error message if the ring is too small for this member to leave. Only a request of
-/// an earlier command stays in force.
-fn smallest(ring: &RingReport, id: u32, has_told: bool) -> Option<String> {
+fn may_be_needed(ring: &RingReport, id: u32) -> bool {
+    let remains = |it: &&NodeOfRing| it.is_in_view() && !it.is_leaving() && !it.is_given_up();
+    let next: Vec<_> = ring.nodes.iter().filter(remains).collect();
+    let least = if next.len() >= ring.copies { ring.copies } else { 1 };
+    let others = next.iter().filter(|it| it.node != Some(id) && !it.wants_to_leave);
+    others.count() < least && next.iter().any(|it| it.node == Some(id))
+}
+
+/// Returns an error message if the ring is too small for this member to leave.
+fn smallest(ring: &RingReport, id: u32) -> Option<String> {
     let members = ring.nodes.iter().filter(|place| place.is_holder());
     let stays = |place: &NodeOfRing| place.node == Some(id) && !place.is_leaving();
     if ring.can_spare_one || !members.clone().any(stays) {
@@ -81,12 +92,6 @@ fn smallest(ring: &RingReport, id: u32, has_told: bool) -> Option<String> {
         ),
     };
     let me = me();
-    let is_told = |place: &NodeOfRing| place.node == Some(id) && place.wants_to_leave;
-    if !has_told && ring.nodes.iter().any(is_told) {
-        return Some(format!(
-            "{why}: node {id} will leave when another node has joined (`{me} join`)"
-        ));
-    }
     Some(format!("{why}: node {id} stays. Add another node first (`{me} join`)"))
 }
 

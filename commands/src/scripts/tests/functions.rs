@@ -44,15 +44,16 @@ const RESTORED: &[(&str, &str)] = &[
     ("local n = 0 local function add() n = n + 1 end", "add() return n"),
     ("local function h() return 1 end", "local n = h() h = nil return n"),
     ("local t, add = {{}}, table.insert", "add(t[1], 7) return #t[1]"),
-    ("local t = {n = 0} t.t = t local u = t", "u.t.n = u.n + 1 return t.n"),
+    ("local t = {n = 0} t.s = t local u = t", "u.s.n = u.n + 1 return t.n"),
     ("local t = {} do local n = 0 function t.h() n = n + 1 return n end end", "return t.h()"),
     ("local t = {}", "local n = t.n or 1 setmetatable(t, {__index = {n = 2}}) return n"),
     ("local t = {}", "local n = pcall(next, t, 'x') and 2 or 1 t.x = 1 t.x = nil return n"),
+    ("local u = {n = 0} local t = setmetatable({}, {__index = u})", "u.n = t.n + 1 return t.n"),
     (
-        "local u = {n = 0} \
-         local t = setmetatable({1}, {__index = u, __newindex = u, __metatable = false})",
-        "t.n = t.n + t[1] return t.n",
+        "local u = {n = 0} local t = setmetatable({1}, {__newindex = u})",
+        "t.n = u.n + t[1] return u.n",
     ),
+    ("local t = setmetatable({}, {__metatable = false})", "return getmetatable(t) == false and 1"),
     ("local u = {0} local t = setmetatable({u}, {__mode = 'v'})", "u[1] = t[1][1] + 1 return u[1]"),
     ("local r = redis", "return r == redis and 1"),
 ];
@@ -103,9 +104,22 @@ fn steps_depend_neither_on_earlier_calls_nor_on_other_functions() {
 }
 
 #[test]
+fn a_call_sees_keys_in_the_same_order_as_the_top_level() {
+    for size in 1..20 {
+        let top = format!(
+            "local t = {{n = 0, t = 0}} for n = 2, {size} do t['k' .. n] = n end \
+             local function keys() local s = '' for k in pairs(t) do s = s .. k end return s end \
+             local first = keys()"
+        );
+        let mut store = store_with(&library(&top, "return keys() == first and 1"));
+        assert_eq!(store.run("FCALL f 0"), "1", "{size}");
+    }
+}
+
+#[test]
 fn a_loop_that_ends_early_does_not_pay_for_its_table_again() {
     let [small, large] = [100, 1000].map(|size| {
-        let top = format!("local t = {{}} for n = 1, {size} do t['k' .. n] = n end");
+        let top = format!("local t = {{}} for n = 1, {size} do t[n] = n end");
         let [once, often] = [1, 101].map(|loops| {
             let body = format!("for _ = 1, {loops} do for _ in pairs(t) do break end end return 1");
             steps(&library(&top, &body))

@@ -144,12 +144,13 @@ impl Connection {
             _ => return false,
         }
         blocking.turns = 0;
+        // This comes first: an earlier worker that leaves passes its duty only to one that rests.
+        let woken = blocking.waiter.rest();
         let interval = match executor.node().follows(chain) {
             Some(_) if blocking.waiter.is_later_worker() => LATER_INTERVAL,
             Some(_) => INTERVAL,
             None => POLL,
         };
-        let woken = blocking.waiter.rest();
         self.wake_after(interval, woken);
         true
     }

@@ -315,7 +315,8 @@ impl Drop for Waiter {
             {
                 let group = waiters.values().filter(|it| it.purpose == *purpose);
                 let idle = group.filter(|it| it.is_idle.load(Relaxed));
-                idle.take(NEXT_WORKERS).for_each(|it| it.wake());
+                let count = if is_idle.load(Relaxed) { 1 } else { NEXT_WORKERS };
+                idle.take(count).for_each(|it| it.wake());
             }
             if waiters.is_empty() {
                 by_row.remove(row);
@@ -366,6 +367,8 @@ mod tests {
         assert_eq!(woken(&workers), [0, 1, 0, 0], "the next one has to retry often");
         all.wake([(&b"k"[..], false)].into_iter());
         assert_eq!(woken(&workers), [1; 4]);
+        workers.remove(0).give_up();
+        assert_eq!(woken(&workers), [0, 1, 0], "a timeout wakes only one");
     }
 
     #[test]
