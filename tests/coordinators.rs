@@ -3,7 +3,7 @@
 
 mod mistakes;
 
-use crate::harness::{Cluster, Protocol, Stop, answer, connect, eventually, run};
+use crate::harness::{Cluster, Protocol, Setup, Stop, answer, connect, eventually, run};
 use chainring::config::Cluster as File;
 use chainring_model::kv::{Op, Outcome, Refusal};
 use chainring_proofs::history::search::{Call, Told, Verdict, judge};
@@ -217,6 +217,21 @@ fn a_node_that_leaves_a_ring_hands_its_role_on() {
     let cluster = Cluster::of(Protocol::Ring, 4);
     succeeds(&cluster, "leave 2 --wait", "the coordinators are node 1, node 3, node 4");
     until_healthy(&cluster, "3 of 3 nodes, 3 of 3 coordinators");
+}
+
+#[test]
+fn coordinators_that_leave_a_ring_at_once_keep_no_role_and_one_stays() {
+    let options = &["--nodes", "5", "--tokens", "4"];
+    let cluster = &Cluster::set_up(Setup { protocol: Protocol::Ring, options, ..Setup::default() });
+    let results = std::thread::scope(|scope| {
+        let leave = |id| scope.spawn(move || command(cluster, &format!("leave {id} --wait")));
+        [1, 2, 3].map(leave).map(|it| it.join().unwrap())
+    });
+    let refused = Vec::from_iter((1..).zip(&results).filter(|(_, it)| !it.0));
+    let [(id, (_, said))] = refused[..] else { panic!("{results:?}") };
+    assert!(said.contains(&format!("node {id} stays")), "{said}");
+    succeeds(cluster, "coordinators", &format!(": node {id}, node 4, node 5"));
+    eventually("its request is withdrawn", || !cluster.words().contains("wants to leave"));
 }
 
 #[test]

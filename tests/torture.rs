@@ -74,6 +74,15 @@ fn caches_and_subscribers_of_two_chains_are_judged_beside_a_slow_disk() {
     }
 }
 
+/// The chain can spare only one of the two nodes.
+#[test]
+fn of_two_leaves_at_once_the_refused_one_has_no_effect() {
+    let options = "torture chain --clients 1 --minutes 0.05 --pairs leave";
+    let out = run(&Vec::from_iter(options.split(' ')));
+    let said = String::from_utf8_lossy(&out.stdout);
+    assert!(out.status.success() && said.contains("` beside `leave "), "{said}");
+}
+
 /// What is typed wrongly gets a sentence, before anything is started.
 #[test]
 fn mistakes_get_a_sentence() {

@@ -24,6 +24,8 @@ pub mod extension;
 pub mod fatal;
 pub mod front;
 pub mod kv;
+#[doc(hidden)]
+pub mod leave;
 pub mod machine;
 pub mod mechanism;
 pub mod membership;

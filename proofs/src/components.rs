@@ -15,6 +15,7 @@ mod race;
 mod steps;
 mod import;
 mod reader;
+mod leaving;
 
 use crate::checker::erased::{Searchable, search};
 use crate::checker::run::Report;
@@ -28,6 +29,7 @@ pub fn all() -> Vec<System> {
     all.push(race::system());
     all.extend(import::systems());
     all.extend(reader::systems());
+    all.extend(leaving::systems());
     all.sort_by_key(System::family);
     all
 }

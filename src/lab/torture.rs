@@ -12,6 +12,7 @@ mod edn;
 mod nemesis;
 pub(super) mod nodes;
 mod operator;
+mod pairs;
 mod report;
 mod verdict;
 mod watch;
@@ -68,6 +69,10 @@ pub struct TortureArgs {
     /// Duration in minutes; fractions are allowed.
     #[arg(long, default_value_t = 1.0, value_parser = minutes)]
     minutes: f64,
+    /// Instead of injecting faults, run every pair of these operators' commands at once, however
+    /// long that takes. [default: all commands]
+    #[arg(long, value_name = "COMMAND", value_delimiter = ',', num_args = 0..=1)]
+    pairs: Option<Vec<pairs::Command>>,
     /// Random seed for the clients' operations and the faults. [default: a new one each time]
     #[arg(long)]
     seed: Option<u64>,
@@ -174,6 +179,9 @@ fn check(args: &TortureArgs) -> Result<(), String> {
     if args.max_pause.is_some() && !args.workload.contains(&Workload::Pauses) {
         return Err("--max-pause needs the workload `pauses`; add it to --workload".to_string());
     }
+    if args.pairs.is_some() && args.nodes < 3 {
+        return Err("--pairs needs three coordinators; give at least 3 --nodes".to_string());
+    }
     if Protocol::from(args.protocol) == Protocol::Chain {
         return Ok(());
     }
@@ -205,6 +213,10 @@ fn again(args: &TortureArgs, seed: u64) -> String {
         let names: Vec<_> = args.workload.iter().map(Workload::to_string).collect();
         options = format!(" --workload {}", names.join(","));
     }
+    if let Some(commands) = &args.pairs {
+        let names: Vec<_> = commands.iter().map(pairs::Command::to_string).collect();
+        options += format!(" --pairs {}", names.join(",")).trim_end();
+    }
     options.extend(args.read_policy.iter().map(|policy| format!(" --read-policy {policy}")));
     options.extend((args.chains > 1).then(|| format!(" --chains {}", args.chains)));
     options.extend(args.slow_disks.map(|when| format!(" --slow-disks {when:?}").to_lowercase()));
@@ -234,7 +246,8 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
     // Nodes start up to 3 s apart for each minute of the run, so that a short run stays short.
     let (max_stagger, mut rng) = ((args.minutes.min(5.0) * 3000.0) as u64, Dice::new(seed));
     let pause = || Duration::from_millis(rng.below(max_stagger));
-    let mut nodes = Nodes::start_staggered(&plan, dir, how(args)?, seed, pause)?;
+    let mut nodes =
+        Nodes::start_staggered(&plan, dir, how(args)?, seed, args.pairs.is_none(), pause)?;
     let start = Instant::now();
     let mut workloads = args.workload.clone();
     workloads.sort_unstable();
@@ -248,7 +261,11 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
     if args.nodes / args.chains >= 3 && args.slow_disks != Some(SlowDisks::Only) {
         nemesis.shift_clocks();
     }
-    nemesis.torture(&mut nodes, Duration::from_secs_f64(args.minutes * 60.0));
+    if let Some(commands) = &args.pairs {
+        nemesis.complaints.extend(pairs::run(&mut nodes, commands, start, &mut nemesis.acts).err());
+    } else {
+        nemesis.torture(&mut nodes, Duration::from_secs_f64(args.minutes * 60.0));
+    }
     let healed = heal(&mut nodes, &clients);
     let mut complaints = std::mem::take(&mut nemesis.complaints);
     complaints.extend(nodes.ended());
@@ -261,16 +278,7 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
         complaints.push(why);
         None
     });
-    Ok(Run {
-        workloads,
-        seen,
-        histories,
-        acts: nemesis.acts(),
-        views,
-        healed,
-        replayed,
-        complaints,
-    })
+    Ok(Run { workloads, seen, histories, acts: nemesis.acts, views, healed, replayed, complaints })
 }
 
 /// Waits until `status` says HEALTHY and clients are answered. Returns how long that took.

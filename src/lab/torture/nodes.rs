@@ -5,7 +5,7 @@ use super::operator::Operator;
 use crate::cli::common::file::{self, CLUSTER_FILE};
 use crate::cli::common::plan::Plan;
 use crate::cli::coordinators::group::Group;
-use crate::cli::{join, status};
+use crate::cli::{leave, status};
 use crate::lab::replay;
 use chainring::config::{self, Cluster, NodeConfig, Protocol, TimeoutsConfig};
 use chainring::local::links::Links;
@@ -25,6 +25,8 @@ use std::time::{Duration, Instant};
 pub struct Nodes {
     pub cluster: Cluster,
     pub links: Links,
+    /// Whether datagrams pass through those. `move` would tell nodes each other's real addresses.
+    uses_links: bool,
     pub doors: Doors,
     pub operator: Operator,
     dir: PathBuf,
@@ -34,7 +36,7 @@ pub struct Nodes {
     full: BTreeSet<u32>,
     /// The nodes whose current process has had a full disk, and may still exit because of it.
     were_full: BTreeSet<u32>,
-    /// The nodes that lost their disks and were replaced.
+    /// The nodes that were replaced or forgotten.
     replaced: Vec<u32>,
     /// The first chain's newest epoch for which other coordinators were asked for.
     requested: u64,
@@ -42,7 +44,7 @@ pub struct Nodes {
     first: usize,
     /// The IP address for clients, unique to this run. On a shared address, another cluster could
     /// take the port of a node that is down.
-    home: Ipv4Addr,
+    pub home: Ipv4Addr,
 }
 
 /// The state of a node's process.
@@ -100,7 +102,7 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 impl Nodes {
     /// Makes a cluster in a directory, and starts all of its nodes.
     pub fn start(plan: &Plan, dir: &Path, how: How, seed: u64) -> Result<Self, String> {
-        Self::start_staggered(plan, dir, how, seed, || Duration::ZERO)
+        Self::start_staggered(plan, dir, how, seed, true, || Duration::ZERO)
     }
 
     /// Makes a cluster, and starts each node after a `pause`. The seed picks the first node.
@@ -109,6 +111,7 @@ impl Nodes {
         dir: &Path,
         how: How,
         seed: u64,
+        uses_links: bool,
         mut pause: impl FnMut() -> Duration,
     ) -> Result<Self, String> {
         let mut cluster = plan.prepare(dir)?;
@@ -119,6 +122,7 @@ impl Nodes {
         let mut nodes = Nodes {
             first: cluster.nodes.len(),
             links: Links::new(seed)?,
+            uses_links,
             doors: Doors::default(),
             operator: Operator::new(dir, seed),
             dir: dir.to_path_buf(),
@@ -131,6 +135,8 @@ impl Nodes {
             home: Ipv4Addr::new(127, two, three, four.clamp(1, 254)),
             cluster,
         };
+        nodes.cluster.nodes.iter_mut().for_each(|node| node.resp.set_ip(nodes.home.into()));
+        nodes.write_cluster_file(&dir.join(CLUSTER_FILE), &nodes.cluster.to_text())?;
         nodes.connect()?;
         nodes.cluster.nodes.iter().try_for_each(|node| nodes.delay_syncs(node.id, 0))?;
         let mut ids = nodes.which_are(State::Up);
@@ -140,15 +146,15 @@ impl Nodes {
         Ok(nodes)
     }
 
-    /// Moves all client addresses to `home`, creates the missing links, and writes each node's
-    /// cluster file.
+    /// Creates the missing links, and writes each node's cluster file.
     fn connect(&mut self) -> Result<(), String> {
-        self.cluster.nodes.iter_mut().for_each(|node| node.resp.set_ip(self.home.into()));
-        self.write_cluster_file(&self.dir.join(CLUSTER_FILE), &self.cluster.to_text())?;
         self.links.lay(&self.cluster)?;
         for node in &self.cluster.nodes {
-            let text = self.links.file_of(node.id, &self.cluster)?;
-            self.write_cluster_file(&self.processes.own_file(node.id), &text)?;
+            let own = &self.processes.own_file(node.id);
+            match self.uses_links {
+                true => self.write_cluster_file(own, &self.links.file_of(node.id, &self.cluster)?)?,
+                false => write(own, &file::read_text(&self.dir.join(CLUSTER_FILE))?.0)?,
+            }
         }
         self.doors.set(&self.cluster);
         Ok(())
@@ -251,15 +257,25 @@ impl Nodes {
     /// Lets the operator add a node by this command, and starts that node.
     fn add_node(&mut self, command: &str) -> Result<u32, String> {
         self.operator.add_node(command, self.home)?;
+        match self.start_added()?[..] {
+            [id] => Ok(id),
+            ref added => {
+                Err(format!("`{command}` was repeated, and has added the nodes {added:?}"))
+            }
+        }
+    }
+
+    /// Reads the cluster file after the operator has changed it. Starts the new nodes, and returns
+    /// them.
+    pub fn start_added(&mut self) -> Result<Vec<u32>, String> {
         self.cluster = file::read(&self.dir.join(CLUSTER_FILE))?;
         let ids = self.cluster.nodes.iter().map(|node| node.id);
         let added: Vec<_> = ids.filter(|id| !self.states.contains_key(id)).collect();
-        let [id] = added[..] else {
-            return Err(format!("`{command}` was repeated, and has added the nodes {added:?}"));
-        };
+        self.replaced.extend(self.states.keys().filter(|id| self.cluster.node(**id).is_err()));
+        self.states.retain(|id, _| self.cluster.node(*id).is_ok());
         self.connect()?;
-        self.delay_syncs(id, 0)?;
-        self.restart(id).map(|()| id)
+        added.iter().try_for_each(|id| self.delay_syncs(*id, 0))?;
+        added.iter().try_for_each(|id| self.restart(*id)).map(|()| added)
     }
 
     /// Returns the first chain's coordinators, if the cluster is healthy and can bear to lose one.
@@ -286,8 +302,6 @@ impl Nodes {
             removed.map_err(|error| format!("cannot remove the data of node {id}: {error}"))?;
         }
         let new = self.add_node(&format!("replace {id}"))?;
-        self.states.remove(&id);
-        self.replaced.push(id);
         if returns {
             self.start_replaced(lost)?;
         }
@@ -355,12 +369,12 @@ impl Nodes {
     pub fn leave(&self, id: u32) -> bool {
         self.cluster.protocol == Protocol::Ring
             && self.cluster.nodes.len() > usize::from(self.cluster.ring.replicas)
-            && join::belong(&self.cluster, id, "LEAVE").is_ok()
+            && leave::belong(&self.cluster, id, "LEAVE").is_ok()
     }
 
     /// Tells a node to rejoin the ring. Returns whether it accepted.
     pub fn come_back(&self, id: u32) -> bool {
-        join::belong(&self.cluster, id, "JOIN").is_ok()
+        leave::belong(&self.cluster, id, "JOIN").is_ok()
     }
 
     /// Returns the nodes that have exited unexpectedly since the last call, each with the end of

@@ -23,6 +23,9 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 /// The retry interval of a blocking command when the local replica reports writes to its keys.
 const INTERVAL: Duration = Duration::from_secs(1);
 
+/// The same for a worker of a consumer group that an earlier worker will wake.
+const LATER_INTERVAL: Duration = Duration::from_secs(10);
+
 /// The retry interval of a blocking command when the local replica belongs to another chain or has
 /// no lease.
 const POLL: Duration = Duration::from_millis(100);
@@ -75,7 +78,7 @@ impl Connection {
         };
         let is_move = spec.has(Fact::BlockingMove);
         let purpose = if spec.has(Fact::ReadsInGroup) {
-            Purpose::ReadInGroup
+            Purpose::ReadInGroup(item.name_hash)
         } else if spec.has(Fact::ReadsStreams) {
             Purpose::Read
         } else {
@@ -91,7 +94,7 @@ impl Connection {
             chain: item.chain,
             db: *db,
             outlasts_types: !is_move
-                && purpose != Purpose::ReadInGroup
+                && !spec.has(Fact::ReadsInGroup)
                 && keys.iter().all(|key| *key == keys[0]),
             end: None,
             has_ended: watch::Sender::new(self.ended),
@@ -141,8 +144,13 @@ impl Connection {
             _ => return false,
         }
         blocking.turns = 0;
-        let interval = if executor.node().follows(chain).is_some() { INTERVAL } else { POLL };
+        // This comes first: an earlier worker that leaves passes its duty only to one that rests.
         let woken = blocking.waiter.rest();
+        let interval = match executor.node().follows(chain) {
+            Some(_) if blocking.waiter.is_later_worker() => LATER_INTERVAL,
+            Some(_) => INTERVAL,
+            None => POLL,
+        };
         self.wake_after(interval, woken);
         true
     }
