@@ -1,6 +1,8 @@
 //! The limits of `[limits]`, large reads and long scripts, on real clusters.
 
 mod defaults;
+#[cfg(target_os = "linux")]
+mod memory;
 
 use crate::batches::client::Client;
 use crate::harness::{Cluster, Protocol, Setup, answer, eventually, run};
@@ -30,6 +32,12 @@ pub fn await_limits(cluster: &Cluster) {
 pub fn extend(file: &Path, tables: &str) {
     let text = fs::read_to_string(file).unwrap().replace("deadline = 5000", "deadline = 60000");
     fs::write(file, format!("{text}\n{tables}\n")).unwrap();
+}
+
+/// Gives the nodes of a cluster file this much memory.
+pub fn set_memory(file: &Path, memory: &str) {
+    let text = fs::read_to_string(file).unwrap();
+    fs::write(file, format!("{text}\n[limits]\nmemory = '{memory}'\n")).unwrap();
 }
 
 fn one_node(protocol: Protocol, change: fn(&Path)) -> Cluster {

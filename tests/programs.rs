@@ -7,11 +7,11 @@
 //! for it.
 //!
 //! The scripts `large_NAME` do the frameworks' housekeeping. `CHAINRING_SIZE=1` gives them the
-//! sizes of a busy site.
+//! sizes of a busy site. `CHAINRING_MEMORY` gives the nodes that setting of `memory`.
 
 use crate::clients::installs;
 use crate::harness::{Cluster, PATIENT, Protocol, Setup, answer, chainring, has_tool, output};
-use crate::limits::await_limits;
+use crate::limits::{await_limits, set_memory};
 use chainring::local::links::Links;
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -68,6 +68,12 @@ fn script(name: &str, packages: &Path) -> Command {
     command
 }
 
+fn limit_memory(file: &Path) {
+    if let Ok(memory) = std::env::var("CHAINRING_MEMORY") {
+        set_memory(file, &memory);
+    }
+}
+
 /// A cluster on which no command answers `UNKNOWN` because the machine is busy. A ring remembers
 /// more writes of a key than any script makes.
 fn patient(protocol: Protocol) -> Cluster {
@@ -75,6 +81,7 @@ fn patient(protocol: Protocol) -> Cluster {
         let text = fs::read_to_string(file).expect("a file of ours");
         let text = text.replace("deadline = 5000", "deadline = 30000");
         fs::write(file, text.replace("recent = 16", "recent = 256")).expect("a file of ours");
+        limit_memory(file);
     };
     Cluster::set_up(Setup { protocol, before_start: Some(wait_longer), ..Setup::default() })
 }
@@ -100,6 +107,7 @@ fn all_pass_at_size(scripts: &[&str], packages: &Path) {
         let text = fs::read_to_string(file).expect("a file of ours");
         assert!(text.contains(PATIENT));
         fs::write(file, text.replace(PATIENT, "")).expect("a file of ours");
+        limit_memory(file);
     };
     let cluster = match std::env::var_os("CHAINRING_SIZE") {
         Some(_) => Cluster::set_up(Setup { before_start: Some(by_default), ..Setup::default() }),
@@ -141,6 +149,7 @@ fn loses_no_job(queue: &str, packages: &Path) {
         // `Links` writes only the layout, so the deadline is set again.
         let own = links.file_of(node as u32 + 1, &layout).expect("links to all");
         cluster.give_file(node, |_| own.replace("[timeouts]\n", "[timeouts]\ndeadline = 30000\n"));
+        limit_memory(&cluster.file_of(node));
     }
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let port = listener.local_addr().expect("it listens").port().to_string();

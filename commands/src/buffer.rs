@@ -11,7 +11,7 @@ use crate::error::{Error, Result};
 use crate::interrupts::Interrupts;
 use crate::layout::ROW_KEY_BYTES;
 use crate::level::Level;
-use crate::limits::{Limits, ROW_BYTES, exceeded};
+use crate::limits::{Limits, ROW_BYTES, VALUE_BYTES, exceeded};
 use crate::rows::{Bytes, Order, Row, Rows, Table};
 use crate::stopwatch::Stopwatch;
 use gaps::Gaps;
@@ -92,6 +92,8 @@ pub(crate) struct Buffer<'a> {
     pub limits: Limits,
     /// The longest value of a row.
     pub row_limit: usize,
+    /// How far [`allow_stored`](Self::allow_stored) may raise the item's limit on bytes.
+    pub ceiling: usize,
     byte_limit: usize,
     work_limit: usize,
     /// The work beyond which the limits on work and on time are checked next.
@@ -136,6 +138,7 @@ impl<'a> Buffer<'a> {
             level,
             limits,
             row_limit: ROW_BYTES,
+            ceiling: 0,
             byte_limit: 0,
             work_limit: 0,
             next_check: 0,
@@ -168,6 +171,16 @@ impl<'a> Buffer<'a> {
         (self.draws, self.held, self.exceeded) = (0, 0, None);
     }
 
+    /// Makes room for a stored value, which may be older than a lowered `memory`.
+    pub fn allow_stored(&mut self, bytes: usize) {
+        let needed = bytes.saturating_add(VALUE_BYTES).min(self.ceiling);
+        if needed > self.limits.command_bytes {
+            self.byte_limit += needed - self.limits.command_bytes;
+            self.limits.command_bytes = needed;
+            self.raise_held_limit((needed / 2).saturating_mul(5));
+        }
+    }
+
     pub fn raise_work_limit(&mut self, work: usize) {
         self.work_limit = self.work_limit.saturating_add(work);
     }
@@ -197,7 +210,7 @@ impl<'a> Buffer<'a> {
         } else if self.held > self.held_limit {
             limits.size_error("data read")
         } else if self.work > self.work_limit {
-            exceeded(&format!("{} units of work", limits.work), "command-work")
+            exceeded(&format!("{} units of work", limits.work), "`command-work` in [limits]")
         } else if self.is_overdue() {
             limits.time_error()
         } else {
@@ -236,7 +249,10 @@ impl<'a> Buffer<'a> {
         };
         self.has_touched_data |= row.is_some();
         let bytes = row.as_ref().map_or(0, |row| row.value.len());
-        self.held += if bytes < LARGE_ROW { 0 } else { bytes };
+        if bytes >= LARGE_ROW {
+            self.allow_stored(bytes);
+            self.held += bytes;
+        }
         self.spend(2 + bytes / BYTES_PER_WORK)?;
         Ok(row)
     }
@@ -358,6 +374,11 @@ impl<'a> Buffer<'a> {
         }
         if before.as_ref().is_none_or(|before| before.marks < self.innermost) {
             self.undo.push((table, key, before));
+        }
+        if let Some(memory) = self.limits.memory.filter(|it| self.undo.len() > it.rows()) {
+            let limit = format!("{} written rows", memory.rows());
+            self.exceeded = Some(exceeded(&limit, &memory.setting()));
+            return Err(Error::TooLarge);
         }
         self.spend(2)
     }

@@ -158,6 +158,7 @@ impl<'a> Cell<'a> {
 
     /// Reads the bytes for a caller that keeps them.
     pub fn shared(self, context: &mut Context, object: &Object) -> Result<Bytes> {
+        context.buffer.allow_stored(self.len());
         context.hold(self.len())?;
         self.bytes(context, object).map(Bytes::from)
     }

@@ -1,5 +1,6 @@
 //! What a command runs in. Other modules add methods for keys, collections and notifications.
 
+use crate::answer::FRAME_BYTES;
 use crate::buffer::Buffer;
 use crate::changes::Notes;
 use crate::error::{Error, Result, Wait};
@@ -101,7 +102,11 @@ impl<'a> Context<'a> {
     pub fn start_item(&mut self, is_read: bool) {
         self.is_brief = is_read && self.header.is_brief;
         let limits = self.header.item_limits();
-        self.buffer.limits = if self.is_brief { limits.brief() } else { *limits };
+        let limits = if self.is_brief { limits.brief() } else { *limits };
+        (self.buffer.limits, self.buffer.ceiling) = (limits.lowered(), limits.command_bytes);
+        if let Some(memory) = self.register.and(limits.memory) {
+            self.buffer.limits.value_bytes = limits.value_bytes.min(memory.register_bytes());
+        }
         self.buffer.start_item();
         if self.register.is_some() && !self.is_brief {
             // Even `GETRANGE` reads a whole register, which may be older than a lowered limit.
@@ -112,6 +117,13 @@ impl<'a> Context<'a> {
     /// The limits of the running item.
     pub fn limits(&self) -> Limits {
         self.buffer.limits
+    }
+
+    /// Lowers `limit`, the furthest end of an answer that begins at `start`, to what the memory
+    /// allows. That depends on the values that the item has read so far.
+    pub fn reply_limit(&self, start: usize, limit: usize) -> usize {
+        let Limits { memory, command_bytes, .. } = self.buffer.limits;
+        memory.map_or(limit, |_| limit.min(start + command_bytes + FRAME_BYTES))
     }
 
     /// The feature level of the node that sent the run. It decides the limits and the answers.
@@ -134,7 +146,7 @@ impl<'a> Context<'a> {
     /// Refuses a string, element, field or member of this many bytes if it is too long.
     #[inline]
     pub fn check_value(&self, bytes: usize) -> Result<()> {
-        let limit = self.header.item_limits().value_bytes;
+        let limit = self.buffer.limits.value_bytes;
         if bytes <= limit { Ok(()) } else { Err(self.value_error(bytes, limit)) }
     }
 

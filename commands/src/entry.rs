@@ -10,7 +10,7 @@ use crate::inputs::Inputs;
 use crate::invoke::undoing;
 use crate::layout::TIME_ROW;
 use crate::limits::{
-    BRIEF_BYTES, ENTRY_BYTES, ENTRY_TARGET_BYTES, ENTRY_TARGET_WORK, READ_REPLY_BYTES,
+    BRIEF_BYTES, BRIEF_GROWTH, ENTRY_BYTES, ENTRY_TARGET_BYTES, ENTRY_TARGET_WORK, READ_REPLY_BYTES,
 };
 use crate::message::encode_signal;
 use crate::reply::Reply;
@@ -71,6 +71,11 @@ pub(crate) fn execute_in(
     rows: &dyn Rows,
     register: Option<Option<&[u8]>>,
 ) -> Executed {
+    // A ring's node has reserved memory for the batch and the stored value.
+    let reserved = register.map(|_| {
+        let stored = rows.get(Table::Strings, &[]).map_or(0, |row| row.value.len());
+        stored + runs.iter().map(|run| run.len()).sum::<usize>() + BRIEF_GROWTH
+    });
     let runs: Vec<_> = runs.iter().map(|run| Run::decode(run)).collect();
     let header = Header::default();
     let mut context = Context::new(rows, Some(index), &header, scripts);
@@ -96,13 +101,16 @@ pub(crate) fn execute_in(
             }
             // A read that begins its run is here because it has to delete a due key.
             context.start_item(start > 0 && run.header.is_brief && only_reads(run, item));
-            let mark = context.buffer.mark();
+            let (mark, written) = (context.buffer.mark(), context.buffer.bytes);
             let usual = answer_bytes(&context, ENTRY_BYTES);
             let is_brief = run.header.is_brief && register.is_none();
             let most = if is_brief { usual.min(BRIEF_BYTES + FRAME_BYTES) } else { usual };
             let outcome = answer(&mut context, run, item, out, start + most);
             let after = replied + out.len() + context.buffer.bytes;
-            let fits = carries_limits || after <= most;
+            let outgrows = reserved.is_some_and(|it| context.buffer.bytes > it.max(written))
+                && run.header.is_brief
+                && context.limits().memory.is_some();
+            let fits = !outgrows && (carries_limits || after <= most);
             if let (Ok(goes_on), true) = (&outcome, fits) {
                 // A later write of this entry would not change the version of a watched key.
                 if matches!(item, Item::Watch { .. }) {
@@ -123,8 +131,8 @@ pub(crate) fn execute_in(
             if before > 0 && may_fit_alone {
                 break 'entry;
             }
-            // The sender of a write with a large reply sends it again when it has the memory.
-            context.is_brief |= most < usual && context.buffer.exceeded.is_none();
+            // The sender of a write with a large result sends it again when it has the memory.
+            context.is_brief |= (outgrows || most < usual) && context.buffer.exceeded.is_none();
             refuse(&mut context, out);
             break;
         }
@@ -193,11 +201,7 @@ fn only_reads(run: &Run, item: &Item) -> bool {
 
 /// Returns the most bytes of the item's answer, which are `fixed` in a run without limits.
 fn answer_bytes(context: &Context, fixed: usize) -> usize {
-    if context.run_level().carries_limits() {
-        context.limits().command_bytes + FRAME_BYTES
-    } else {
-        fixed
-    }
+    if context.run_level().carries_limits() { context.buffer.ceiling + FRAME_BYTES } else { fixed }
 }
 
 /// Appends the answer to an item that has exceeded a limit.
@@ -205,7 +209,7 @@ fn refuse(context: &mut Context, out: &mut Vec<u8>) {
     if context.is_brief || !context.run_level().carries_limits() {
         return put_too_large(out);
     }
-    let limits = context.header.item_limits();
+    let limits = context.limits();
     let text = context.buffer.exceeded.take().unwrap_or_else(|| limits.size_error("reply"));
     put_reply(out, |out| Reply::Error(text.into()).encode(false, out, usize::MAX));
 }
@@ -248,6 +252,7 @@ fn answer(
         }
         Err(error) => return Err(error),
     }
+    let limit = context.reply_limit(start, limit);
     if out.len() > limit { Err(Error::TooLarge) } else { Ok(goes_on) }
 }
 
@@ -298,6 +303,7 @@ fn perform(
             Reply::OK
         }
     };
+    let limit = context.reply_limit(out.len(), limit);
     put_reply(out, |out| reply.encode(context.resp3, out, limit));
     Ok(())
 }

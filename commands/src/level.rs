@@ -83,4 +83,6 @@ features! {
     relays_messages: TWO,
     /// Whether nodes tell each other of their subscribers. Otherwise they ask through the log.
     shares_subscribers: TWO,
+    /// Whether runs carry the memory of the smallest node, which lowers their limits.
+    carries_memory: THREE,
 }

@@ -3,6 +3,10 @@
 //! A run may carry its own [`Limits`]. The constants for values, rows, entries, replies and an
 //! item's work hold for a run that has none, and are what release 0.1.8 can store and send.
 
+mod shares;
+
+pub use shares::Memory;
+
 use std::time::Duration;
 
 /// The number of databases.
@@ -36,6 +40,9 @@ pub const ENTRY_TARGET_WORK: usize = 50_000;
 /// The longest reply in a [brief](crate::Header::is_brief) run, in bytes.
 pub(crate) const BRIEF_BYTES: usize = 4 << 20;
 
+/// How much a brief run may add to a ring's value, beyond the bytes that its batch brings.
+pub(crate) const BRIEF_GROWTH: usize = 32 << 10;
+
 /// The limits of one command, transaction or script. Beyond any of them it changes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -52,6 +59,9 @@ pub struct Limits {
     pub script_bytes: usize,
     /// The longest time for which a node executes it, in whole milliseconds.
     pub time: Duration,
+    /// The memory of the smallest node, which may [lower](Self::lowered) the limits on sizes.
+    #[doc(hidden)]
+    pub memory: Option<Memory>,
 }
 
 impl Limits {
@@ -63,6 +73,7 @@ impl Limits {
         script_time: Duration::from_millis(150),
         script_bytes: 32 << 20,
         time: Duration::from_secs(20),
+        memory: None,
     };
 
     /// A chain's default limits.
@@ -73,10 +84,31 @@ impl Limits {
         script_time: Duration::from_secs(10),
         script_bytes: 512 << 20,
         time: Duration::from_secs(20),
+        memory: None,
     };
 
     /// A ring's default limits.
     pub const RING: Limits = Limits { value_bytes: 16 << 20, ..Limits::CHAIN };
+
+    /// Returns the limits that fit into the memory.
+    #[doc(hidden)]
+    #[inline]
+    pub fn lowered(self) -> Limits {
+        self.memory.map_or(self, |memory| Limits {
+            value_bytes: self.value_bytes.min(memory.value_bytes()),
+            command_bytes: self.command_bytes.min(memory.command_bytes()),
+            script_bytes: self.script_bytes.min(memory.script_bytes()),
+            ..self
+        })
+    }
+
+    /// Names the setting behind a limit in an error: `key`, or the memory if that has lowered it.
+    pub(crate) fn setting(&self, key: &str, is_lowered: impl Fn(Memory) -> bool) -> String {
+        match self.memory.filter(|memory| is_lowered(*memory)) {
+            Some(memory) => format!("{}, which lowers `{key}`", memory.setting()),
+            None => format!("`{key}` in [limits]"),
+        }
+    }
 
     /// Returns the lower limits of a [brief](crate::Header::is_brief) read.
     pub(crate) fn brief(self) -> Limits {
@@ -90,10 +122,12 @@ impl Limits {
     /// Returns the text of the error reply to a value of this many bytes, which is too long.
     #[doc(hidden)]
     pub fn value_error(&self, bytes: usize) -> String {
+        let limit = self.value_bytes;
+        let is_lowered = |it: Memory| [it.value_bytes(), it.register_bytes()].contains(&limit);
         format!(
-            "ERR value of {bytes} bytes is longer than the limit of {} bytes (`value-size` in \
-             [limits]); nothing was stored",
-            self.value_bytes
+            "ERR value of {bytes} bytes is longer than the limit of {limit} bytes ({}); nothing \
+             was stored",
+            self.setting("value-size", is_lowered)
         )
     }
 
@@ -109,16 +143,14 @@ impl Limits {
     /// Returns the text of the error reply to a command with too many bytes of `what`.
     #[doc(hidden)]
     pub fn size_error(&self, what: &str) -> String {
-        exceeded(&format!("{} bytes of {what}", self.command_bytes), "command-size")
+        let setting = self.setting("command-size", |it| it.command_bytes() <= self.command_bytes);
+        exceeded(&format!("{} bytes of {what}", self.command_bytes), &setting)
     }
 }
 
 /// Returns the text of the error reply to a command that exceeds the limit of a setting.
 pub(crate) fn exceeded(limit: &str, setting: &str) -> String {
-    format!(
-        "ERR the command exceeds the limit of {limit} (`{setting}` in [limits]); nothing was \
-         changed"
-    )
+    format!("ERR the command exceeds the limit of {limit} ({setting}); nothing was changed")
 }
 
 #[cfg(test)]

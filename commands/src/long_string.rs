@@ -63,6 +63,7 @@ impl Context<'_> {
         let len = value.string_len();
         let range = range.start.min(len)..range.end.min(len);
         let Some(object) = value.object() else { return Ok(value.body[range].into()) };
+        self.buffer.allow_stored(range.len());
         self.hold(range.len())?;
         let mut bytes = Vec::with_capacity(range.len());
         for (number, part) in pieces(range) {

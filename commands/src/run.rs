@@ -2,14 +2,15 @@
 //!
 //! The top bit of the header's first byte is clear at feature level 1. From level 2 on, the header
 //! ends with the limits and a byte whose upper seven bits are the level minus 2. A run of a level
-//! that this release does not support cannot be decoded.
+//! that this release does not support cannot be decoded. From level 3 on, a tag and the memory of
+//! the smallest node may follow.
 
 use crate::changes::Tag;
 use crate::channel;
 use crate::codec::{Reader, put_bytes, put_counted, put_list, put_optional};
 use crate::glob::Pattern;
 use crate::level::Level;
-use crate::limits::{DATABASES, Limits};
+use crate::limits::{DATABASES, Limits, Memory};
 use crate::placement::Placement;
 use std::ops::Range;
 use std::time::Duration;
@@ -27,6 +28,7 @@ const SIGNAL: u8 = 9;
 const SCRIPT: u8 = 10;
 const INDEX: u8 = 11;
 const TAG: u8 = 20;
+const MEMORY: u8 = 30;
 
 /// Stands for the database in a flush of all of them.
 const ALL_DATABASES: u8 = 255;
@@ -57,7 +59,8 @@ pub struct Header<'a> {
     /// Release 0.1.8 can decode neither such a run nor the rows that it writes.
     pub limits: Option<Limits>,
     /// With `limits`: whether a read that is long or large gets `TooLarge` well below them, so that
-    /// its sender can run it where it delays nobody. So does a chain's write with a large reply.
+    /// its sender can run it where it delays nobody. So does a chain's write with a large reply,
+    /// and from level 3 on a ring's write that makes a value much longer.
     pub is_brief: bool,
     /// The feature level if it is above 2. Levels 1 and 2 differ in whether there are `limits`.
     pub(crate) later_level: Option<Level>,
@@ -188,9 +191,16 @@ impl RunWriter {
             out.extend([placement.chains, *chain].iter().flat_map(|number| number.to_be_bytes()));
             out.push(placement.hash_tags.into());
         }
-        if let Some(Limits { value_bytes, command_bytes, work, script_time, script_bytes, time }) =
-            *limits
-        {
+        if let Some(limits) = *limits {
+            let Limits {
+                value_bytes,
+                command_bytes,
+                work,
+                script_time,
+                script_bytes,
+                time,
+                memory,
+            } = limits;
             let millis = |time: Duration| time.as_millis().try_into().unwrap_or(usize::MAX);
             let figures =
                 [value_bytes, command_bytes, work, millis(script_time), script_bytes, millis(time)];
@@ -198,6 +208,10 @@ impl RunWriter {
             out.extend_from_slice(figures.as_flattened());
             let above_two = (header.level().number() - Level::TWO.number()) as u8;
             out.push(above_two << 1 | u8::from(*is_brief));
+            if let Some(Memory(mib)) = memory.filter(|_| header.level().carries_memory()) {
+                out.push(MEMORY);
+                out.extend_from_slice(&mib.to_be_bytes());
+            }
         }
         RunWriter(out)
     }
@@ -485,11 +499,16 @@ fn header<'a>(reader: &mut Reader<'a>) -> Option<Header<'a>> {
         let (chains, chain) = (reader.u32()?, reader.u32()?);
         home = Some((Placement { chains, hash_tags: reader.bool()? }, chain));
     }
-    let (limits, last) = if flag(7) { (Some(limits(reader)?), reader.u8()?) } else { (None, 0) };
+    let (mut limits, last) =
+        if flag(7) { (Some(limits(reader)?), reader.u8()?) } else { (None, 0) };
     let later_level = match u32::from(last >> 1) {
         0 => None,
         above_two => Some(Level::new(Level::TWO.number() + above_two)?),
     };
+    if later_level.is_some_and(Level::carries_memory) && reader.0.first() == Some(&MEMORY) {
+        reader.u8()?;
+        limits.as_mut()?.memory = Some(Memory(reader.u32()?));
+    }
     Some(Header {
         now,
         resp3: flag(1),
@@ -513,6 +532,7 @@ fn limits(reader: &mut Reader) -> Option<Limits> {
         script_time: Duration::from_millis(reader.u32()?.into()),
         script_bytes: reader.u32()? as usize,
         time: Duration::from_millis(reader.u32()?.into()),
+        memory: None,
     })
 }
 

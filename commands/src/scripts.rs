@@ -42,7 +42,7 @@ use crate::fact::Fact;
 use crate::families;
 use crate::interrupts::{Interrupt, Interrupts};
 use crate::key_use::CHANGES;
-use crate::limits::ENTRY_TARGET_WORK;
+use crate::limits::{ENTRY_TARGET_WORK, Memory};
 use crate::reply::Reply;
 use crate::spec::{Handler, Spec, counted_keys};
 use crate::stopwatch::Stopwatch;
@@ -282,28 +282,31 @@ fn answer(context: &mut Context, caller: &mut Caller, action: Action, words: &[&
 
 /// Returns the error of a stopped script. In a run with limits, a limit ends the whole item.
 fn error(context: &mut Context, budget: Budget, stop: Stop) -> Error {
+    const TIME: &str = "`script-time` in [limits]";
     let text = |why: &str| format!("ERR the script {why}; it was stopped and changed nothing");
     let over = |limit: String, setting: &str| match budget.grows {
-        true => format!("exceeded its limit of {limit} (`{setting}` in [limits])"),
+        true => format!("exceeded its limit of {limit} ({setting})"),
         false => format!("exceeded its limit of {limit}"),
     };
     let more = if budget.grows { " beyond what its data allows" } else { "" };
     let why = match stop {
         Stop::Panic(panic) => std::panic::resume_unwind(panic),
         Stop::Entry(error) => return error,
-        Stop::Steps => over(format!("{} steps{more}", budget.steps), "script-time"),
-        Stop::Memory => over(format!("{} MiB of memory", budget.memory >> 20), "script-memory"),
+        Stop::Steps => over(format!("{} steps{more}", budget.steps), TIME),
+        Stop::Memory => {
+            let is_lowered = |it: Memory| it.script_bytes() == budget.memory;
+            let setting = context.limits().setting("script-memory", is_lowered);
+            over(format!("{} MiB of memory", budget.memory >> 20), &setting)
+        }
         Stop::Interrupt(Interrupt::Killed) => "was killed by SCRIPT KILL".into(),
         Stop::Interrupt(Interrupt::Idle) => {
-            over(format!("{} ms of CPU time{more}", budget.idle_time.as_millis()), "script-time")
+            over(format!("{} ms of CPU time{more}", budget.idle_time.as_millis()), TIME)
         }
         Stop::Interrupt(Interrupt::ScriptOverdue) => {
             context.buffer.exceeded = Some(context.limits().time_error());
             return Error::TooLarge;
         }
-        Stop::Interrupt(_) => {
-            over(format!("{} ms of CPU time", budget.time.as_millis()), "script-time")
-        }
+        Stop::Interrupt(_) => over(format!("{} ms of CPU time", budget.time.as_millis()), TIME),
         Stop::Values => {
             let why = "passed too many values to a function, or nested calls too deeply";
             return Error::new(text(why));

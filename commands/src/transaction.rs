@@ -59,13 +59,14 @@ fn run_steps(
     replies: &mut Vec<u8>,
     limit: usize,
 ) -> Result<()> {
-    let resp3 = context.resp3;
+    let (start, resp3) = (replies.len(), context.resp3);
     put_number(replies, b'*', steps.len() as i64);
     for step in steps {
         context.spend(1)?;
         if let Item::Command { words, receivers, .. } = step {
             context.receivers = *receivers;
-            dispatch(context, &all_words[words.clone()])?.encode(resp3, replies, limit);
+            let reply = dispatch(context, &all_words[words.clone()])?;
+            reply.encode(resp3, replies, context.reply_limit(start, limit));
         } else if let Item::Literal(reply) = step {
             replies.extend_from_slice(reply);
         }
@@ -73,7 +74,7 @@ fn run_steps(
         if let Some(why) = context.lacked_space.take() {
             return Err(Error::new(format!("EXECABORT Transaction discarded because of: {why}")));
         }
-        if replies.len() > limit {
+        if replies.len() > context.reply_limit(start, limit) {
             return Err(Error::TooLarge);
         }
     }

@@ -25,6 +25,8 @@ x-node: &node
   restart: unless-stopped
   stop_signal: SIGTERM
   ulimits: { nofile: 65536 }
+  # A node takes three quarters of this. It needs 512 MiB, or 5 GiB for the largest commands.
+  mem_limit: 1g
 x-init: &init
   image: chainring:local
   pull_policy: never

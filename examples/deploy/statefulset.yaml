@@ -91,6 +91,8 @@ spec:
           # A starting point. Set no CPU limit: a throttled node looks failed to its peers.
           resources: &resources
             requests: { cpu: "1", memory: 1Gi }
+            # A node takes three quarters of this. It needs 512Mi, or 5Gi for the largest commands.
+            limits: { memory: 1Gi }
           volumeMounts: &mounts
             - { name: cluster, mountPath: /etc/chainring, readOnly: true }
             - { name: data, mountPath: /var/lib/chainring }

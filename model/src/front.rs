@@ -8,6 +8,8 @@
 //! | `resend` | which commands are resent in another batch, under a new operation id |
 //! | `delivery` | when subscribers are disconnected, and when a subscription may change |
 //!
+//! `admission` decides when a large command has the memory to run: see `chainring check memory`.
+//!
 //! The items in this file are for servers that send single operations, whereas nodes send batches.
 //! `chainring check front` model-checks them.
 //!
@@ -33,6 +35,8 @@
 //! and its outcome is unknown, too. Another attempt could follow a write that did happen, write
 //! twice, and return its own value as the old value.
 
+#[doc(hidden)]
+pub mod admission;
 #[doc(hidden)]
 pub mod delivery;
 #[doc(hidden)]

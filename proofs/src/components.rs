@@ -5,6 +5,7 @@
 //! they are not in the catalogue.
 
 mod connection;
+mod memory;
 
 use crate::checker::erased::{Searchable, search};
 use crate::checker::run::Report;
@@ -12,6 +13,7 @@ use crate::checker::run::Report;
 /// Returns all models. The first word of a model's name is its family.
 pub fn all() -> Vec<System> {
     let mut all = connection::systems();
+    all.extend(memory::systems());
     all.sort_by_key(System::family);
     all
 }

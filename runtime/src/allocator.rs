@@ -9,13 +9,16 @@
 #![allow(unsafe_code)]
 
 mod coloring;
+mod mapped;
 
 use coloring::{Colored, relocate};
+use mapped::Mapped;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::marker::PhantomData;
 use std::mem::ManuallyDrop;
 use std::ptr::dangling_mut;
+use std::sync::OnceLock;
 
 /// The alignment of cached blocks, and the size of the smallest.
 const ALIGN: usize = 16;
@@ -44,7 +47,7 @@ struct FreeList {
 const CLOSED: FreeList = FreeList { blocks: dangling_mut(), len: 0, capacity: 0 };
 
 /// Wraps a program's global allocator.
-pub struct Caching<A>(Colored<A>);
+pub struct Caching<A>(Colored<Mapped<A>>);
 
 /// Makes the current thread cache blocks until it is dropped. It has no effect unless the global
 /// allocator is [`Caching`].
@@ -54,7 +57,7 @@ impl<A> Caching<A> {
     /// # Safety
     /// The result must be used only as the global allocator.
     pub const unsafe fn new(inner: A) -> Self {
-        Caching(Colored(inner))
+        Caching(Colored(Mapped(inner)))
     }
 }
 
@@ -87,6 +90,24 @@ fn replace(class: usize, list: FreeList) {
         for block in Vec::from_raw_parts(blocks, len, capacity) {
             std::alloc::dealloc(block, layout_of(class));
         }
+    }
+}
+
+/// The function with which the program's allocator returns a thread's freed memory to the system.
+pub static RELEASE: OnceLock<fn()> = OnceLock::new();
+
+/// Returns this thread's freed memory to the system. An allocator does that by itself only while
+/// the thread goes on allocating.
+pub fn release() {
+    RELEASE.get().inspect(|release| release());
+}
+
+/// Returns the memory that LMDB has freed to the system.
+pub(crate) fn release_malloc_memory() {
+    // SAFETY: the call has no preconditions.
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    unsafe {
+        libc::malloc_trim(0);
     }
 }
 

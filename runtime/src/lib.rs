@@ -83,6 +83,8 @@ mod filesystem;
 #[path = "../../tests/golden/lines.rs"]
 mod golden;
 pub mod journal;
+#[doc(hidden)]
+pub mod memory;
 mod spawn;
 pub mod store;
 pub mod trace;

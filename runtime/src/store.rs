@@ -173,6 +173,7 @@ pub use identity::Identity;
 pub(crate) use integrity::{JournalPosition, NewestFile};
 use keys::KeyBytes;
 use layers::{Layers, Origin};
+pub(crate) use memtable::free_spare_buffers;
 use memtable::{Span, Writer};
 use rows::{Direction, EachRow, Row, ScanMode, half_open};
 

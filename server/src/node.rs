@@ -71,6 +71,7 @@ use crate::status::me;
 use activity::Activity;
 use chain::ChainProtocol;
 use chainring_commands::Level;
+use chainring_commands::limits::Memory;
 use chainring_model::extension::Extension;
 use chainring_model::release::Release;
 #[cfg(feature = "mutants")]
@@ -383,8 +384,8 @@ impl<P: Operate> Running<P> {
     ) -> Result<Self, NodeError> {
         let (cluster, tuning, node) = (&members.cluster(), &members.tuning, &members.own);
         let level = NodeLevel::open(&node.directory(base)).map_err(StoresError::Disk)?;
-        let deadline = tuning.deadline(cluster);
-        let configs = actors_with::<P>(cluster, node, deadline);
+        let (deadline, memory) = (tuning.deadline(cluster), members.memory);
+        let configs = actors_with::<P>(cluster, node, deadline, Some(memory));
         let mut server_options = server_options::of(cluster, tuning, node, base, configs.len())?;
         server_options.limits.exchange_time = deadline;
         let hash_tags = placement::hash_tags(cluster, tuning, node, base)?;
@@ -393,7 +394,7 @@ impl<P: Operate> Running<P> {
         let (journal, room, upgrade) = (disks.activity(), disks.room(), disks.upgrade());
         let witness = witness::Prepared::new(cluster, node, base, disks.length())?;
         let trace = options.trace.map(|path| open_trace(path, &members, deadline)).transpose()?;
-        let config = transport_config(cluster, tuning, hash_tags, cluster.keys(base)?);
+        let config = transport_config(cluster, tuning, memory, hash_tags, cluster.keys(base)?);
         let endpoint = Endpoint::bind(node.udp, config)?;
 
         let registry = StatusRegistry::of(&configs, &members.roster);
@@ -616,6 +617,7 @@ fn start_tasks<P: Operate>(
     let executor = if is_led { None } else { P::executor(context, beside) };
     if let Some(executor) = &executor {
         executor.connect(Arc::clone(context) as _, calls, beside);
+        beside.spawn(operate::watch_memory(Arc::clone(context), executor.clone()));
     }
     if !is_led {
         beside.spawn(watch_contact(Arc::clone(context)));
@@ -671,6 +673,7 @@ fn open_trace(
     for node in &cluster.nodes {
         tuning = tuning.with_addresses(node.id, members.tuning.addresses(node));
     }
+    tuning.limits.get_or_insert_default().memory = Some(members.memory.0);
     TraceFile::append(&path, members.own.id, &cluster.without_secrets().to_text_with(&tuning))
         .map_err(|source| NodeError::Trace { path, source })
 }
@@ -678,6 +681,7 @@ fn open_trace(
 fn transport_config(
     cluster: &Cluster,
     tuning: &Tuning,
+    memory: Memory,
     hash_tags: bool,
     keys: Vec<Key>,
 ) -> TransportConfig {
@@ -685,7 +689,8 @@ fn transport_config(
     let greeting = greeting(&cluster.settings_with(hash_tags));
     let usual = TransportConfig::default();
     let socket_buffer = tuning.socket_buffer().map_or(usual.socket_buffer, |bytes| bytes as usize);
-    TransportConfig { cluster: number, keys, mtu, greeting, socket_buffer, ..usual }
+    let [kept, held] = [memory.transfer_bytes(); 2];
+    TransportConfig { cluster: number, keys, mtu, greeting, socket_buffer, kept, held, ..usual }
 }
 
 type DriverOf<P> = Driver<<P as Protocol>::Actor, Timed<DisksOf<P>>>;

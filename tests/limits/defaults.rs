@@ -1,15 +1,18 @@
 //! The default limits on sizes, just below and just above their figures, on nodes with 4 GiB.
 
-use super::{MIB, await_limits, refusal};
+use super::{MIB, await_limits, refusal, set_memory};
 use crate::batches::client::Client;
-use crate::harness::{Cluster, Protocol};
+use crate::harness::{Cluster, Protocol, Setup};
 use chainring_client::Connection;
 use redis::{Commands, RedisResult, cmd};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
+use std::path::Path;
 
 /// Runs `test` on three nodes whose memory is capped. None may end, and the view has to stay.
 fn with_capped_memory(protocol: Protocol, test: impl FnOnce(&mut Connection)) {
-    let cluster = Cluster::of(protocol, 3);
+    let enough = |file: &Path| set_memory(file, "4GiB");
+    let cluster =
+        Cluster::set_up(Setup { protocol, before_start: Some(enough), ..Setup::default() });
     await_limits(&cluster);
     for node in 0..3 {
         let cap = Rlimit { current: Some(4 << 30), maximum: Some(4 << 30) };

@@ -29,7 +29,7 @@ pub mod subscriber;
 #[doc(hidden)]
 pub mod wire;
 
-use chainring_runtime::allocator::Caching;
+use chainring_runtime::allocator::{Caching, RELEASE};
 use std::pin::Pin;
 use std::process::ExitCode;
 use tokio::runtime::Runtime;
@@ -40,6 +40,12 @@ use tokio::runtime::Runtime;
 // SAFETY: it is the global allocator.
 static ALLOCATOR: Caching<mimalloc::MiMalloc> = unsafe { Caching::new(mimalloc::MiMalloc) };
 
+// SAFETY: this is its signature in the mimalloc that `ALLOCATOR` links. Any thread may call it.
+#[allow(unsafe_code)]
+unsafe extern "C" {
+    safe fn mi_collect(force: bool);
+}
+
 /// Runs a command on a runtime. Tokio's scheduler loop is generic over the future, and all tasks
 /// of a node pass through it.
 #[doc(hidden)]
@@ -47,5 +53,6 @@ pub fn block_on(
     runtime: &Runtime,
     command: Pin<&mut dyn Future<Output = Result<ExitCode, String>>>,
 ) -> Result<ExitCode, String> {
+    RELEASE.get_or_init(|| || mi_collect(true));
     runtime.block_on(command)
 }

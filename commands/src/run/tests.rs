@@ -41,3 +41,13 @@ fn a_run_of_an_unknown_level_is_not_executed_and_the_others_are() {
         assert_eq!(store.read(&unknown, 99), []);
     }
 }
+
+#[test]
+fn the_memory_follows_the_header_from_level_three_on() {
+    let limits = Limits { memory: Some(Memory(512)), ..Limits::CHAIN };
+    let bytes = |level, limits| RunWriter::new(&Header::at(level, limits)).into_bytes();
+    assert_eq!(bytes(Level::TWO, limits), bytes(Level::TWO, Limits::CHAIN));
+    let third = bytes(Level::THREE, limits);
+    assert_eq!(third, [bytes(Level::THREE, Limits::CHAIN), vec![30, 0, 0, 2, 0]].concat());
+    assert_eq!(Run::decode(&third).unwrap().header.limits, Some(limits));
+}

@@ -204,6 +204,7 @@ impl Stream {
     ) -> Result<Vec<&'a [u8]>> {
         if entry.is_packed {
             let cell = Cell::decode(&entry.head)?;
+            context.buffer.allow_stored(cell.len());
             context.hold(cell.len())?;
             let mut reader = Reader(if let Cell::Inline(bytes) = cell {
                 bytes

@@ -12,8 +12,9 @@ use serde::de::DeserializeOwned;
 
 use super::file::{Header, JournalFile};
 use super::{FreeSpace, JournalOptions};
-use crate::allocator::keep_malloc_memory;
+use crate::allocator::{keep_malloc_memory, release, release_malloc_memory};
 use crate::disk::{Disk, DiskError};
+use crate::store::free_spare_buffers;
 use crate::store::{JournalPosition, LmdbDisk, LmdbStore, UNSLICED};
 
 /// A journal file that fills within this time is enlarged.
@@ -289,11 +290,17 @@ where
         keep_malloc_memory(self.options.most / 4);
         loop {
             let work = self.wait();
-            let ends = work.ends;
+            let (ends, is_under_load) = (work.ends, work.left.is_some());
             match self.checkpoint(work) {
                 Err(error) => return fails.error = Some(error),
                 Ok(()) if ends => return,
-                Ok(()) => {}
+                // The next checkpoint will soon need as much memory.
+                Ok(()) if is_under_load => {}
+                Ok(()) => {
+                    free_spare_buffers();
+                    release_malloc_memory();
+                    release();
+                }
             }
         }
     }

@@ -306,6 +306,12 @@ impl Memtable {
     }
 }
 
+/// Frees the buffers that are kept for reuse.
+pub(crate) fn free_spare_buffers() {
+    let buffers = std::mem::take(&mut *lock(&SPARE));
+    drop(buffers);
+}
+
 impl Drop for Writes {
     fn drop(&mut self) {
         let mut spare = (self.bytes.capacity() == CAPACITY).then(|| lock(&SPARE));

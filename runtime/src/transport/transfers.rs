@@ -45,7 +45,7 @@ pub(super) struct Transfers {
     pub progressed: Mutex<Option<Instant>>,
     /// How long an unused copy of a message is kept at least.
     pub retention: Duration,
-    /// Bytes that may wait for one peer, or be kept as copies, besides one message of any size.
+    /// Bytes that may wait for one peer, besides one message of any size.
     pub allowance: usize,
 }
 

@@ -1,7 +1,8 @@
-//! The limits of one command, transaction or script: the table `[limits]`.
+//! The limits of a node and of one command, transaction or script: the table `[limits]`.
 
 use super::{Cluster, DoorConfig, Protocol, units};
-use chainring_commands::limits::{Limits, READ_REPLY_BYTES};
+use chainring_commands::limits::{Limits, Memory, READ_REPLY_BYTES};
+use chainring_runtime::memory::{of_cgroup, of_machine};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -19,6 +20,9 @@ pub(crate) struct LimitsTable {
     script_time: Option<u32>,
     #[serde(deserialize_with = "units::size", skip_serializing_if = "Option::is_none")]
     script_memory: Option<u32>,
+    /// In MiB.
+    #[serde(deserialize_with = "units::optional_mib", skip_serializing_if = "Option::is_none")]
+    pub memory: Option<u32>,
 }
 
 impl LimitsTable {
@@ -41,6 +45,25 @@ impl LimitsTable {
         limits
     }
 
+    /// Returns the memory of node `id`, which runs in this process.
+    pub(crate) fn memory_of(&self, cluster: &Cluster, id: u32) -> Memory {
+        let own = cluster.node(id).ok().map(|it| it.udp.ip()).filter(|it| !it.is_unspecified());
+        let hosts = cluster.nodes.iter().filter_map(|node| Some((node.udp.ip(), own?)));
+        let here = hosts.filter(|(it, own)| it == own || it.is_loopback() && own.is_loopback());
+        self.memory_within(of_machine().unwrap_or(u64::MAX), of_cgroup(), here.count().max(1))
+    }
+
+    /// Returns the setting or its default, which lowers no limit that the file sets.
+    fn memory_within(&self, machine: u64, cgroup: Option<u64>, nodes: usize) -> Memory {
+        let all = cgroup.filter(|it| *it < machine).map_or(machine / 2, |it| it / 4 * 3);
+        let offered = Memory(u32::try_from((all / nodes as u64) >> 20).unwrap_or(u32::MAX));
+        // A ring's value takes twice as much as a chain's.
+        let value = 2 * self.value_size.unwrap_or(0);
+        let [command, script] = [self.command_size, self.script_memory].map(|it| it.unwrap_or(0));
+        let needed = Memory::fitting(value, command, script).max(Memory::LEAST);
+        self.memory.map_or(offered.max(needed), Memory)
+    }
+
     /// Returns an error message if these settings are invalid.
     pub(super) fn mistake(&self, protocol: Protocol) -> Option<String> {
         let half = self.command_size.unwrap_or(Limits::CHAIN.command_bytes as u32) / 2;
@@ -55,6 +78,7 @@ impl LimitsTable {
             ("command-work", self.command_work, 140_000, (4_000_000_000, "")),
             ("script-time", self.script_time, 100, (600_000, " milliseconds")),
             ("script-memory", self.script_memory, 32 << 20, (2 << 30, " bytes")),
+            ("memory", self.memory, Memory::LEAST.0, (16 << 20, " MiB")),
         ];
         ranges.into_iter().find_map(|(key, set, least, (most, unit))| {
             let set = set.filter(|set| !(least..=most).contains(set))?;
@@ -79,6 +103,22 @@ mod tests {
     }
 
     #[test]
+    fn the_default_memory_follows_the_machine_and_the_limits_that_are_set() {
+        for (table, cgroup, nodes, mib) in [
+            ("", None, 4, 1024),
+            ("", Some(u64::MAX), 1, 4096),
+            ("", Some(1 << 30), 1, 768),
+            ("", Some(1 << 30), 3, 384),
+            ("command-size = '100MiB'", Some(1 << 30), 1, 1657),
+            ("command-size = '100MiB'\nmemory = '512MiB'", None, 3, 512),
+            ("memory = '64GiB'", None, 1, 65_536),
+        ] {
+            let table: LimitsTable = toml::from_str(table).unwrap();
+            assert_eq!(table.memory_within(8 << 30, cgroup, nodes), Memory(mib));
+        }
+    }
+
+    #[test]
     fn limits_have_defaults_and_ranges() {
         assert_eq!(
             [limits("chain", ""), limits("ring", "")],
@@ -90,6 +130,7 @@ mod tests {
         assert_eq!(limits("chain", "value-size = '128 MiB'").unwrap().value_bytes, 128 << 20);
         for (protocol, table, why) in [
             ("chain", "value-size = '129 MiB'", "half of command-size"),
+            ("chain", "memory = '100MiB'", "memory = 100 is not between 384 and"),
             ("ring", "value-size = '65 MiB'", "bytes on a ring"),
             ("chain", "script-time = 10", "script-time = 10 is not between 100 and"),
         ] {

@@ -24,6 +24,11 @@ pub(super) fn mib<'de, D: Deserializer<'de>>(from: D) -> Result<u32, D::Error> {
     Unit::Mib.read(from)
 }
 
+/// Like [`mib`], for a key that may be left out.
+pub(super) fn optional_mib<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u32>, D::Error> {
+    mib(from).map(Some)
+}
+
 /// A size in bytes, with its place in the file.
 pub(super) fn bytes<'de, D: Deserializer<'de>>(from: D) -> Result<Spanned<usize>, D::Error> {
     let bytes = Spanned::<Bytes>::deserialize(from)?;

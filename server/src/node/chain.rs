@@ -56,7 +56,10 @@ impl Protocol for ChainProtocol {
             // ring's failure detector.
             Role::Replica | Role::Member => {
                 let client = node.doors().zip(cluster.chains()).find(|(_, its)| *its == chain);
-                let replica = actors.executing(&Redis).replica();
+                let mut replica = actors.executing(&Redis).replica();
+                if let Some(memory) = of.memory {
+                    replica = replica.window_bytes(memory.window_bytes());
+                }
                 ChainActor::Replica(
                     client.into_iter().fold(replica, |it, (client, _)| it.telling(client)),
                 )

@@ -5,6 +5,7 @@
 //! every batch for replay.
 
 use super::level::NodeLevel;
+use super::session::sizes::Sizes;
 use super::time::Time;
 use chainring_commands::inputs::{Clock, Inputs};
 use chainring_commands::{CountReceivers, Interrupts, KillSwitch, Level, Receivers};
@@ -30,12 +31,20 @@ pub(crate) struct InputSource {
     pub scripts: Arc<KillSwitch>,
     /// Counts the cluster's subscribers for `PUBLISH`.
     pub receivers: OnceLock<CountReceivers>,
+    /// Learns the sizes of a ring's values.
+    pub sizes: OnceLock<Arc<Sizes>>,
 }
 
 impl InputSource {
     pub fn new(level: NodeLevel) -> Arc<Self> {
-        let (scripts, receivers) = Default::default();
-        Arc::new(InputSource { level: Arc::new(level), time: Time::new(), scripts, receivers })
+        let (scripts, receivers, sizes) = Default::default();
+        Arc::new(InputSource {
+            level: Arc::new(level),
+            time: Time::new(),
+            scripts,
+            receivers,
+            sizes,
+        })
     }
 
     /// Calls `execute` with the inputs of commands that start now, on any thread. `is_traced` says
@@ -90,4 +99,13 @@ pub(super) fn with_inputs<T>(execute: impl FnOnce(Option<&Inputs>) -> T) -> T {
             execute(None)
         }
     })
+}
+
+/// Notes the size of a ring's value, for which later commands on its key reserve memory.
+pub(super) fn note_size(key: &[u8], bytes: usize) {
+    SOURCE.with_borrow(|own| {
+        if let Some(sizes) = own.as_ref().and_then(|(source, _)| source.sizes.get()) {
+            sizes.note(key, bytes);
+        }
+    });
 }

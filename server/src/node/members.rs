@@ -15,6 +15,7 @@ use crate::config::{Addresses, Changes, Cluster, NodeConfig, Tuning, UNRESOLVED}
 use crate::members::{Members, UNCONFIRMED};
 use crate::node::observe::Roster;
 use crate::status::NodeHealth;
+use chainring_commands::limits::Memory;
 use chainring_model::roster::Record;
 use chainring_runtime::transport::{AddressBook, Transport};
 use std::collections::BTreeMap;
@@ -33,6 +34,8 @@ pub(crate) struct Membership {
     pub own: NodeConfig,
     /// The tuning with which the node started.
     pub tuning: Tuning,
+    /// This node's memory. Its default depends on the nodes that were listed at the start.
+    pub memory: Memory,
     announced: Addresses,
     dir: PathBuf,
     pub roster: Roster,
@@ -112,6 +115,7 @@ impl Membership {
         resolver::check_ip_version(&cluster, &tuning, node).await?;
         let this = Membership {
             own,
+            memory: tuning.limits.unwrap_or_default().memory_of(&cluster, node.id),
             tuning,
             announced,
             dir,

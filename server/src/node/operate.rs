@@ -12,6 +12,7 @@ mod coordinators;
 mod greeting;
 mod health;
 mod links;
+mod memory;
 mod network;
 mod removals;
 mod room;
@@ -24,6 +25,7 @@ pub(crate) use context::{Context, yes_or_no};
 pub(crate) use coordinators::watch_coordinators;
 pub(crate) use greeting::watch_levels;
 pub(crate) use links::{LinkWarnings, greeting};
+pub(crate) use memory::watch_memory;
 pub(crate) use room::watch_disks;
 pub(crate) use stopping::Stopping;
 

@@ -31,6 +31,9 @@ pub(super) const BULK: usize = 1 << 20;
 /// one [`Grant`] at a time may be unlimited.
 const INTAKE: usize = 64 << 10;
 
+/// A smaller budget allows a quarter of its limit for that, but at least this many KiB.
+const LEAST_INTAKE: usize = 16 << 10;
+
 /// Maximum time that a large read waits for slow clients to free memory by reading their replies.
 /// After this time reads proceed, and the connections that use the most memory are closed if the
 /// limit is reached.
@@ -120,7 +123,7 @@ impl Budget {
             permits_issued: AtomicUsize::new(0),
             reads: Window::new(),
             has_timed_out: tokio::sync::Mutex::new(false),
-            intake: Arc::new(Semaphore::new(INTAKE)),
+            intake: Arc::new(Semaphore::new((limit / 4 / 1024).clamp(LEAST_INTAKE, INTAKE))),
             unlimited: Arc::new(Semaphore::new(1)),
             stalled: Mutex::new(None),
         }
@@ -243,7 +246,8 @@ impl Budget {
                 bytes,
                 limit,
                 "closing a connection: clients exceed `memory-mib` together, or with large \
-                 commands four times `command-size`, and this one is among the largest"
+                 commands four times `command-size`, or their share of `memory`, and this one is \
+                 among the largest"
             );
         }
     }

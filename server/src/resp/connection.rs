@@ -47,7 +47,7 @@ use super::item::UNAVAILABLE;
 use super::large::LARGE_BYTES;
 use super::mode::Mode;
 use super::service::DynService;
-use super::settings::{Replies, Settings};
+use super::settings::Settings;
 use super::shared::Shared;
 use super::split::Tally;
 use super::users::Rights;
@@ -338,7 +338,7 @@ impl Connection {
 
     /// Returns whether the connection waits for the rest of a partly received command.
     pub(super) fn is_unfinished(&self) -> bool {
-        !self.full && self.wants_input() && self.reader.waiting() > 0
+        !self.full && self.wants_input() && self.reader.has_begun()
     }
 
     /// Returns whether the client has filled the input buffer and is not reading its replies.
@@ -519,6 +519,10 @@ impl Connection {
                     self.pass_intake_on();
                     self.admit();
                 }
+                Err(WireError::Skipped) => {
+                    any = true;
+                    self.refuse_skipped();
+                }
                 Err(WireError::Http) => {
                     warn!(peer = %self.client.peer, "received an HTTP request on the Redis port");
                     self.closing = true;
@@ -538,8 +542,12 @@ impl Connection {
     }
 
     /// Returns the size limits for the next request.
-    fn bounds(&self) -> Bounds {
-        if self.needs_login() { Bounds::BEFORE_LOGIN } else { self.shared.bounds() }
+    fn bounds(&self) -> (Bounds, Bounds) {
+        if self.needs_login() {
+            (Bounds::BEFORE_LOGIN, Bounds::BEFORE_LOGIN)
+        } else {
+            self.shared.bounds()
+        }
     }
 
     fn has_room(&self, waiting: usize) -> bool {
@@ -659,10 +667,7 @@ impl Connection {
         if self.needs_login() && !self.table.find(words[0]).is_some_and(is_open) {
             return self.push(NO_AUTH);
         }
-        self.settings.is_silent = self.settings.replies != Replies::On;
-        if self.settings.replies == Replies::SkipNext {
-            self.settings.replies = Replies::On;
-        }
+        self.settings.begin_command();
         if let Some(tracking) = &mut self.settings.tracking {
             let keeps_caching = self.table.find(words[0]).is_some_and(|it| it.keeps_caching);
             tracking.begin(keeps_caching, self.settings.transaction.steps.is_some());

@@ -30,7 +30,7 @@ use super::peers::calls::Calls;
 use super::peers::scripts::Scripts;
 use super::peers::updates::{Session, Updates};
 use super::users::User;
-use chainring_commands::limits::{ENTRY_BYTES, Limits};
+use chainring_commands::limits::{ENTRY_BYTES, Limits, Memory};
 use chainring_commands::{Answer, Answers, Header, Level, RunWriter};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Value};
@@ -39,7 +39,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::iter::once;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
 use time_wait::{TimeWait, lacks_time};
 use tokio::sync::{mpsc, oneshot};
@@ -64,6 +64,8 @@ struct Inner {
     memory: MemoryLimit,
     time_wait: TimeWait,
     limits: OnceLock<Limits>,
+    /// The smallest memory among the nodes, in MiB.
+    smallest_memory: AtomicU32,
     /// Whether the node has reached the newest level, and so need not be asked again.
     is_newest: AtomicBool,
 }
@@ -72,7 +74,7 @@ struct Inner {
 #[derive(Clone)]
 pub(super) struct Request {
     chain: usize,
-    bytes: Value,
+    pub bytes: Value,
     key: Option<Key>,
     scripts: Vec<Value>,
     reads: Option<Reads>,
@@ -117,6 +119,7 @@ impl Executor {
             memory,
             time_wait,
             limits,
+            smallest_memory: AtomicU32::new(u32::MAX),
             is_newest: AtomicBool::new(false),
         }))
     }
@@ -160,12 +163,25 @@ impl Executor {
 
     /// Returns the limits on commands that are in force.
     #[inline]
-    pub(super) fn limits(&self) -> &Limits {
-        if self.level().carries_limits() {
-            self.0.limits.get_or_init(|| self.node().limits())
-        } else {
-            &Limits::FIXED
+    pub(super) fn limits(&self) -> Limits {
+        self.carried_limits().lowered()
+    }
+
+    /// Returns the limits for a run's header, which the memory has not lowered yet.
+    #[inline]
+    pub(super) fn carried_limits(&self) -> Limits {
+        let level = self.level();
+        if !level.carries_limits() {
+            return Limits::FIXED;
         }
+        let mut limits = *self.0.limits.get_or_init(|| self.node().limits());
+        let smallest = Memory(self.0.smallest_memory.load(Relaxed));
+        limits.memory = limits.memory.filter(|_| level.carries_memory()).min(Some(smallest));
+        limits
+    }
+
+    pub(crate) fn set_smallest_memory(&self, memory: Memory) {
+        self.0.smallest_memory.store(memory.0, Relaxed);
     }
 
     /// Returns the size of a write for which the disk has room: it takes about four times that.
@@ -194,7 +210,7 @@ impl Executor {
         // A ring always reads from a quorum, whatever the read policy.
         let reads = if key.is_some() { reads.and(Some(Reads::Any)) } else { reads };
         let full = if reads.is_none() { self.node().full(chain) } else { None };
-        let (level, mut limits) = (self.level(), *self.limits());
+        let (level, mut limits) = (self.level(), self.carried_limits());
         if reads.is_none() {
             limits.command_bytes = limits.command_bytes.min(self.largest_write());
         }
@@ -210,8 +226,10 @@ impl Executor {
         header.rights = user.map(User::inside_scripts).unwrap_or_default();
         let placement = self.node().placement();
         header.home = (placement.chains > 1).then_some((placement, chain as u32));
-        // A ring has no snapshot to read from, but its long scripts take turns too.
-        header.is_brief = is_brief && (key.is_none() || !scripts.is_empty());
+        // A ring has no snapshot to read from, but its long scripts take turns too, and so do
+        // writes that make a value much longer.
+        let may_grow = reads.is_none() && level.carries_memory();
+        header.is_brief = is_brief && (key.is_none() || !scripts.is_empty() || may_grow);
         let mut run = RunWriter::new(&header);
         items.for_each(|item| run.append(item));
         // A batch of reads has no scripts of its own.

@@ -8,6 +8,7 @@ use chainring_commands::{Reply, RunWriter, Spec};
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Value};
 use futures_util::future::BoxFuture;
+use std::ops::Deref;
 use std::sync::Arc;
 
 /// A command or transaction, encoded for execution by the replicas.
@@ -16,7 +17,7 @@ pub(super) struct Item {
     pub(super) chain: usize,
     /// On a ring, the key that the command operates on, if any.
     pub(super) key: Option<Key>,
-    pub(super) bytes: Vec<u8>,
+    pub(super) bytes: Encoded,
     /// The command's read policy, or `None` if the command must go through the replicated log.
     pub(super) reads: Option<Reads>,
     /// Whether the command may change client-visible data. True for a blocking pop, even though it
@@ -39,6 +40,34 @@ pub(super) struct Item {
     /// The operation to execute instead of `bytes`, if the service does not support batches of
     /// commands.
     pub(super) operation: Option<Box<dyn Operation>>,
+}
+
+/// The encoding of an [`Item`].
+pub(super) enum Encoded {
+    Own(Vec<u8>),
+    /// The end of the run in which it was sent, from this offset on.
+    Sent(Value, usize),
+}
+
+impl Encoded {
+    /// Frees a large encoding that `run` ends with.
+    pub(super) fn share(&mut self, run: &Value) {
+        if self.len() > 1 << 20 && run.ends_with(self) {
+            *self = Encoded::Sent(run.clone(), run.len() - self.len());
+        }
+    }
+}
+
+impl Deref for Encoded {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        match self {
+            Encoded::Own(bytes) => bytes,
+            Encoded::Sent(run, start) => &run[*start..],
+        }
+    }
 }
 
 /// A single-key command for a custom `Service`. See [`compat`](super::compat).
@@ -96,7 +125,7 @@ impl Item {
         reads: Option<Reads>,
         write: impl FnOnce(&mut RunWriter),
     ) -> Self {
-        let (bytes, writes) = (encoded(write), reads.is_none());
+        let (bytes, writes) = (Encoded::Own(encoded(write)), reads.is_none());
         Item {
             chain,
             key: None,

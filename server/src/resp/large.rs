@@ -5,23 +5,29 @@
 //! [`Grant`](super::budget::Grant), and a command with a large reply waits for its turn. Its first
 //! attempt has found that out, and has changed nothing.
 
+mod turns;
+
 use super::backend::{Failure, RunResult};
 use super::budget::Budget;
 use super::executor::{Executor, Request};
+use chainring_commands::limits::Limits;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep};
+use turns::{Turn, Turns};
 
 /// The size above which a command, a transaction or a reply counts against the second budget.
 pub(super) const LARGE_BYTES: usize = 16 << 20;
 
 /// The number of large reads, and of writes with large replies, that run at once.
 const READS: usize = 2;
+
+/// How many times the size of its reply a command may use: for rows, values and their encoding.
+const COPIES: usize = 3;
 
 /// How long a large read waits for other clients to take their replies. If it then overruns a
 /// budget, the largest connection is closed.
@@ -35,66 +41,79 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 pub(super) struct Large {
     pub budget: Arc<Budget>,
     command_bytes: usize,
-    turns: Arc<Semaphore>,
+    turns: Turns,
     /// Whether the last read has waited in vain. The next ones then do not wait.
     has_timed_out: AtomicBool,
 }
 
-/// The futures that end the waits of a large request. By default they never do.
-pub(super) struct Timeouts {
-    /// Ends the wait for its turn. Nothing was changed then.
-    pub turn: BoxFuture<'static, ()>,
-    /// Ends the wait for its result, which is then unknown.
-    pub result: BoxFuture<'static, ()>,
-}
-
-impl Default for Timeouts {
-    fn default() -> Self {
-        Timeouts { turn: pending().boxed(), result: pending().boxed() }
-    }
+/// What ends the waits of a large request.
+pub(super) enum Patience {
+    /// Nothing does.
+    Read,
+    /// It is refused if the queue makes no progress for this long.
+    Write(Duration),
+    /// The first future ends the wait for its turn, and the second that for its result.
+    Blocking { turn: BoxFuture<'static, ()>, result: BoxFuture<'static, ()> },
 }
 
 impl Large {
-    /// Makes room for one command of this size and the replies to [`READS`] reads, with slack.
-    pub fn new(command_bytes: usize) -> Self {
-        let budget = Arc::new(Budget::new(4 * command_bytes.max(4 * LARGE_BYTES), command_bytes));
+    /// Makes room for one command and the replies to [`READS`] reads, with slack.
+    pub fn new(limits: Limits) -> Self {
+        let command_bytes = limits.lowered().command_bytes;
+        // A value that was stored with more memory has to fit as well.
+        let bytes = (4 * command_bytes).max(2 * limits.value_bytes + command_bytes);
+        let is_lowered = command_bytes < limits.command_bytes;
+        let least = if is_lowered { 0 } else { 16 * LARGE_BYTES };
         Large {
-            budget,
+            budget: Arc::new(Budget::new(bytes.max(least), command_bytes)),
             command_bytes,
-            turns: Arc::new(Semaphore::new(READS)),
+            turns: Turns::new(READS * COPIES * command_bytes),
             has_timed_out: false.into(),
         }
     }
 
-    /// Executes a request that was too large to be brief, when it is its turn.
+    /// Executes a request that was too large to be brief, when it is its turn. It is known to read
+    /// `stored` bytes.
     pub async fn run(
         &self,
         ordinary: &Budget,
         executor: &Executor,
         request: Request,
+        stored: usize,
         began: std::time::Instant,
-        timeouts: Timeouts,
+        patience: Patience,
     ) -> RunResult {
-        let turn = tokio::select! {
-            biased;
-            () = timeouts.turn => return Err(Failure::Unavailable),
-            turn = self.turn(ordinary) => turn,
+        let (refused, abandoned) = match patience {
+            Patience::Read => (pending().boxed(), None),
+            Patience::Write(deadline) => (self.turns.stuck(deadline).boxed(), None),
+            Patience::Blocking { turn, result } => (turn, Some(result)),
         };
+        let turn = Arc::new(self.turns.ask(self.command_bytes.max(stored).saturating_mul(COPIES)));
+        tokio::select! {
+            biased;
+            () = refused => return Err(Failure::Unavailable),
+            () = self.wait(&turn, ordinary) => {}
+        }
         if ordinary.has_stalled(began) {
             return Err(Failure::Unavailable);
         }
+        let result = executor.run_large(request, Arc::clone(&turn));
+        let Some(abandoned) = abandoned else {
+            turn.execute();
+            return result.await;
+        };
         tokio::select! {
             biased;
-            result = executor.run_large(request, turn) => result,
-            () = timeouts.result => Err(Failure::Unknown),
+            // A blocking pop has no deadline, so it counts as progress only when it has ended.
+            result = result => result.inspect(|_| turn.execute()),
+            () = abandoned => Err(Failure::Unknown),
         }
     }
 
-    /// Waits until a large read may run, which it may until the result is dropped. Its reply may
-    /// also be small enough for the `ordinary` budget.
-    async fn turn(&self, ordinary: &Budget) -> Option<OwnedSemaphorePermit> {
-        // The semaphore is never closed.
-        let turn = Arc::clone(&self.turns).acquire_owned().await.ok();
+    /// Waits until a large command may run. Its reply may also be small enough for the `ordinary`
+    /// budget.
+    async fn wait(&self, turn: &Turn, ordinary: &Budget) {
+        turn.admitted().await;
         // Let the last read's connection count its reply.
         tokio::task::yield_now().await;
         let end = Instant::now() + SLOW_CLIENTS;
@@ -103,6 +122,5 @@ impl Large {
             sleep(POLL_INTERVAL).await;
         }
         self.has_timed_out.store(is_tight(), Relaxed);
-        turn
     }
 }

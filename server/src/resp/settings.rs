@@ -120,6 +120,15 @@ impl Needs {
 }
 
 impl Settings {
+    /// Decides whether the command that has just arrived gets a reply.
+    #[inline]
+    pub(super) fn begin_command(&mut self) {
+        self.is_silent = self.replies != Replies::On;
+        if self.replies == Replies::SkipNext {
+            self.replies = Replies::On;
+        }
+    }
+
     /// Switches the connection to another database.
     pub(super) fn select(&mut self, client: &Client, db: u8) {
         self.db = db;
@@ -198,6 +207,13 @@ impl Drop for Subscriptions {
 }
 
 impl Transaction {
+    /// Drops the queued commands of an open transaction, and makes its `EXEC` fail.
+    pub(super) fn refuse(&mut self) {
+        if self.steps.is_some() {
+            *self = Transaction { steps: Some(Vec::new()), is_refused: true, ..Self::default() };
+        }
+    }
+
     /// Records the versions of watched keys. A key that is already watched keeps its first version.
     pub(super) fn watch(&mut self, db: u8, keys: &[Key], versions: Vec<Version>) {
         for (key, version) in keys.iter().zip(versions) {

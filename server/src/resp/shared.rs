@@ -13,6 +13,7 @@ use super::stats::Stats;
 use super::tls::Tls;
 use super::wire::Bounds;
 use crate::mutex::lock;
+use chainring_commands::limits::Limits as CommandLimits;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
@@ -160,8 +161,15 @@ impl Shared {
         limits.waiting_bytes = limits.waiting_bytes.max(limits.command_bytes);
         limits.scan_page = limits.scan_page.max(1);
         limits.connections = limits.connections.clamp(1, Semaphore::MAX_PERMITS);
+        let of_commands = executor.as_ref().map_or(CommandLimits::FIXED, |it| it.node().limits());
+        // An operator who has raised `memory-mib` keeps it.
+        if let Some(memory) = of_commands.memory
+            && limits.memory_bytes <= Limits::default().memory_bytes
+        {
+            limits.memory_bytes = limits.memory_bytes.min(memory.client_bytes());
+        }
         Shared {
-            large: Large::new(executor.as_ref().map_or(0, |it| it.node().limits().command_bytes)),
+            large: Large::new(of_commands),
             mode: Mode::of(executor),
             started: Instant::now(),
             connections: AtomicU64::new(0),
@@ -190,19 +198,26 @@ impl Shared {
     }
 
     /// Returns the limits of the table `[limits]`, if they apply.
-    pub(super) fn command_limits(&self) -> Option<&chainring_commands::limits::Limits> {
+    pub(super) fn command_limits(&self) -> Option<CommandLimits> {
         self.mode.executor().filter(|it| it.level().carries_limits()).map(Executor::limits)
     }
 
-    /// Returns the parser's limits for the request of a client that has logged in.
-    pub(super) fn bounds(&self) -> Bounds {
+    /// Returns the parser's limits for the request of a client that has logged in, and those within
+    /// which the node has the memory to buffer it.
+    pub(super) fn bounds(&self) -> (Bounds, Bounds) {
         let own = self.limits.bounds();
-        let is_lowered = own.bytes < Limits::default().command_bytes;
+        let Some(executor) = self.mode.executor().filter(|it| it.level().carries_limits()) else {
+            return (own, own);
+        };
         // The slack is for framing, and lets a command just above the limit keep its connection.
-        self.command_limits().filter(|_| !is_lowered).map_or(own, |limits| Bounds {
-            bytes: own.bytes.max(limits.command_bytes / 4 * 5),
-            arguments: own.arguments.max(limits.command_bytes / 32),
-        })
+        let of = |bytes: usize, least: usize| Bounds {
+            bytes: least.max(bytes / 4 * 5),
+            arguments: own.arguments.max(bytes / 32),
+        };
+        let limits = executor.carried_limits();
+        let is_lowered = own.bytes < Limits::default().command_bytes;
+        let bounds = if is_lowered { own } else { of(limits.command_bytes, own.bytes) };
+        (bounds, limits.memory.map_or(bounds, |memory| of(memory.command_bytes(), 0)))
     }
 
     /// Returns the version of Redis that the server claims to be, if it does.

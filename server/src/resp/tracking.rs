@@ -3,7 +3,7 @@
 use super::backend::encoded;
 use super::client::Client;
 use super::executor::Executor;
-use super::item::Item;
+use super::item::{Encoded, Item};
 use super::pushes::{Keys, Push};
 use super::users::{Rights, User};
 use chainring_commands::Bytes;
@@ -105,7 +105,10 @@ impl Tracking {
         }
         if has_notes && (needs_notes || no_loop && item.writes) {
             let tag = Tag { tracker: self.id, reply: needs_notes.then_some(reply), no_loop };
-            item.bytes.splice(..0, encoded(|run| run.tag(tag)));
+            item.bytes = Encoded::Own(encoded(|run| {
+                run.tag(tag);
+                run.append(&item.bytes);
+            }));
         }
     }
 

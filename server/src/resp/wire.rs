@@ -61,6 +61,9 @@ pub(super) enum WireError {
     /// An HTTP request, which a web page may have made a browser send. It gets no answer.
     #[error("ERR Possible cross protocol scripting attack")]
     Http,
+    /// A command was read and dropped, for lack of memory. Parsing can resume after this one.
+    #[error("ERR the command is too large")]
+    Skipped,
 }
 
 /// A command's name followed by its arguments, or a subslice of them.
@@ -70,6 +73,10 @@ pub(super) type Words<'a> = [&'a [u8]];
 #[derive(Debug)]
 pub(super) struct Reader {
     bounds: Bounds,
+    /// A command beyond these limits is skipped as it arrives.
+    buffered: Bounds,
+    /// While a command is skipped: the bytes of its current bulk string that are yet to come.
+    skipping: Option<usize>,
     /// Received bytes. The unconsumed part begins at `start`.
     buffer: Vec<u8>,
     start: usize,
@@ -107,13 +114,27 @@ impl Protocol {
 
 impl Reader {
     pub(super) fn new(bounds: Bounds) -> Self {
-        Reader { bounds, buffer: Vec::new(), start: 0, checked: 0, missing: None, announced: 0 }
+        Reader {
+            bounds,
+            buffered: bounds,
+            skipping: None,
+            buffer: Vec::new(),
+            start: 0,
+            checked: 0,
+            missing: None,
+            announced: 0,
+        }
     }
 
-    /// Sets the limits for the next command.
+    /// Sets the limits for the next command, and those within which it is buffered.
     #[inline]
-    pub(super) fn within(&mut self, bounds: Bounds) {
-        self.bounds = bounds;
+    pub(super) fn within(&mut self, bounds: (Bounds, Bounds)) {
+        (self.bounds, self.buffered) = bounds;
+    }
+
+    /// Returns whether a part of a command has arrived.
+    pub(super) fn has_begun(&self) -> bool {
+        self.waiting() > 0 || self.skipping.is_some()
     }
 
     /// Takes the [`SPARE`] buffer for the next read, unless the reader has a buffer.
@@ -183,6 +204,9 @@ impl Reader {
 
     /// Parses the next command, or returns `None` until it is complete.
     pub(super) fn next(&mut self) -> Result<Option<Vec<&[u8]>>, WireError> {
+        if self.skipping.is_some() {
+            return self.skip();
+        }
         loop {
             let Some(first) = self.buffer.get(self.start) else {
                 return Ok(None);
@@ -242,6 +266,9 @@ impl Reader {
                 };
             }
             (self.missing, self.checked) = (Some(count), after);
+            if count > self.buffered.arguments {
+                return self.skip();
+            }
         }
         while let Some(missing @ 1..) = self.missing {
             match rest.get(self.checked) {
@@ -271,6 +298,9 @@ impl Reader {
                 return Err(WireError::TooLong(self.bounds.bytes));
             }
             let end = body + length;
+            if end > self.buffered.bytes {
+                return self.skip();
+            }
             let Some(close) = rest.get(end..end + 2) else {
                 self.announced = end + 2;
                 return Ok(None);
@@ -281,6 +311,33 @@ impl Reader {
             (self.missing, self.checked) = (Some(missing - 1), end + 2);
         }
         Ok(Some(self.start..self.start + self.checked))
+    }
+
+    /// Drops what has arrived of the current array. Returns `Ok(None)` until it has ended.
+    #[cold]
+    fn skip<T>(&mut self) -> Result<Option<T>, WireError> {
+        let left = self.skipping.get_or_insert(std::mem::take(&mut self.checked));
+        self.announced = 0;
+        loop {
+            let dropped = (self.buffer.len() - self.start).min(*left);
+            (self.start, *left) = (self.start + dropped, *left - dropped);
+            let (rest, missing) = (&self.buffer[self.start..], self.missing.unwrap_or(0));
+            if *left == 0 && missing == 0 {
+                (self.skipping, self.missing) = (None, None);
+                return Err(WireError::Skipped);
+            }
+            let found = match rest.first() {
+                None => None,
+                Some(b'$') => header(rest, 0, "too big bulk count string")?,
+                Some(_) => return malformed("expected '$'"),
+            };
+            let Some((length, body)) = found else { return Ok(None) };
+            let length = length.and_then(|length| usize::try_from(length).ok());
+            let Some(length) = length.filter(|length| *length <= self.bounds.bytes) else {
+                return malformed("invalid bulk length");
+            };
+            (*left, self.missing) = (body + length + 2, Some(missing - 1));
+        }
     }
 }
 
@@ -448,6 +505,25 @@ mod tests {
         let commands = read(bytes).expect("well formed");
         let words = commands.into_iter().flatten();
         words.map(|word| word.escape_ascii().to_string()).collect()
+    }
+
+    #[test]
+    fn a_skipped_command_is_not_buffered_and_none_of_it_is_executed() {
+        let long = format!("*3\r\n$1\r\na\r\n$600\r\n{}\r\n$0\r\n\r\n", "QUIT\r\n".repeat(100));
+        let input = format!("{long}*50\r\n{}PING\r\n", "$1\r\na\r\n".repeat(50));
+        for size in 1..=input.len() {
+            let (mut reader, mut seen) = (Reader::new(BOUNDS), Vec::new());
+            reader.within((BOUNDS, Bounds { bytes: 500, arguments: 3 }));
+            for piece in input.as_bytes().chunks(size) {
+                reader.space().extend_from_slice(piece);
+                while let Some(next) = reader.next().transpose() {
+                    seen.push(next.map(|words| words.concat()));
+                }
+                reader.rest();
+                assert!(reader.announced() < 20);
+            }
+            assert_eq!(seen, [Err(WireError::Skipped), Err(WireError::Skipped), Ok("PING".into())]);
+        }
     }
 
     #[test]

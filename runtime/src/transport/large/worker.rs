@@ -1,6 +1,6 @@
 //! The thread that encodes and decodes large messages, and keeps them for a protocol's retries.
 
-use std::collections::HashMap;
+use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
@@ -13,7 +13,6 @@ use serde::de::DeserializeOwned;
 use stateright::actor::Id;
 
 use super::{Event, INBOX_WEIGHT};
-use crate::codec;
 use crate::driver::Routes;
 use crate::transport::PeerErrorKind;
 use crate::transport::counters::add;
@@ -21,6 +20,7 @@ use crate::transport::fragmenter::Fingerprint;
 use crate::transport::outbox::SharedSocket;
 use crate::transport::transfers::{BUFFERED_BYTES, Purpose, Transfers};
 use crate::transport::wire::{self, Kind};
+use crate::{allocator, codec};
 
 /// Interval at which kept messages are checked for expiry.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(250);
@@ -62,8 +62,8 @@ impl<Msg: Clone + PartialEq + Serialize + DeserializeOwned> Worker<Msg> {
 
     pub fn run(mut self, jobs: &Receiver<Job<Msg>>, shared: &Weak<SharedSocket>) {
         loop {
-            let is_idle = self.sent.is_empty() && self.received.is_empty();
-            let job = jobs.recv_timeout(if is_idle { Duration::MAX } else { EXPIRY_INTERVAL });
+            // Also when nothing is kept, since other threads free what this one has decoded.
+            let job = jobs.recv_timeout(EXPIRY_INTERVAL);
             let Some(shared) = shared.upgrade() else { return };
             match job {
                 Ok(Job::Send(to, ids, msg, _token)) => self.send(&shared, to, ids, msg),
@@ -73,6 +73,7 @@ impl<Msg: Clone + PartialEq + Serialize + DeserializeOwned> Worker<Msg> {
             }
             expire(&mut self.sent, &shared.transfers);
             expire(&mut self.received, &shared.transfers);
+            allocator::release();
         }
     }
 
@@ -166,16 +167,16 @@ impl<Msg> Kept<Msg> {
     }
 }
 
-/// Drops the messages that were not used lately, and the oldest ones beyond the allowance. That
-/// counts for each pair of actors, since a node may send a request and forward its entry too. A
+/// Drops the messages that were not used lately, and the oldest ones beyond half the allowance. Each
+/// pair of actors keeps its newest, since a node may send a request and forward its entry too. A
 /// message that is being sent stays.
 fn expire<Msg>(kept: &mut Vec<Kept<Msg>>, transfers: &Transfers) {
-    let (now, mut total, mut by_pair) = (Instant::now(), 0, HashMap::new());
+    let (now, mut total, mut pairs) = (Instant::now(), 0, HashSet::new());
     kept.reverse();
     kept.retain_mut(|it| {
-        let of_pair = by_pair.entry((it.name.0, it.name.1)).or_insert(0);
-        (*of_pair, total) = (*of_pair + it.bytes, total + it.bytes);
-        let has_space = *of_pair - it.bytes <= transfers.allowance && total <= BUFFERED_BYTES;
+        let is_wanted = pairs.insert((it.name.0, it.name.1)) || total <= transfers.allowance / 2;
+        total += it.bytes;
+        let has_space = is_wanted && total <= BUFFERED_BYTES;
         if it.is_in_transit(transfers) {
             (it.used, it.transfer.end) = (now, now);
             return true;
@@ -211,7 +212,7 @@ mod tests {
     #[test]
     fn each_pair_of_actors_keeps_its_newest_message() {
         let (timeout, repeat) = (Duration::from_secs(600), Duration::ZERO);
-        let limits = Limits { cluster: 1, fragment: 1000, window: 1, kept: 100, timeout, repeat };
+        let limits = Limits { cluster: 1, fragment: 1000, window: 1, kept: 200, timeout, repeat };
         let (peer, used) = (([127, 0, 0, 1], 1).into(), Instant::now());
         let sizes = [(3, BUFFERED_BYTES), (1, 300), (2, 301), (1, 302), (1, 100)];
         let mut kept = Vec::from(sizes.map(|(src, bytes)| {

@@ -194,7 +194,7 @@ fn clients(cluster: &Cluster) -> Table {
         key("memory-mib", "size in MiB", door.memory_mib).tried_with("512").means(
             "Memory for all connections together; beyond it the largest are closed. At least \
                  four times `buffer-mib`, or 256. Commands and replies above 16 MiB have four \
-                 times `command-size` besides, or 256 MiB.",
+                 times `command-size` besides, or 256 MiB. A low `memory` lowers both.",
         ),
         key("input-timeout", "duration in s", door.unfinished_after).tried_with("5").means(
             "Closes a connection that stalls in the middle of a command, or has not logged \
@@ -229,6 +229,12 @@ fn limits(cluster: &Cluster) -> Table {
         key("script-memory", "size in bytes", mib(usual.script_bytes))
             .tried_with("'64 MiB'")
             .means("The memory of a script: 32 MiB to 2 GiB."),
+        key("memory", "size in MiB", "3/4 of the cgroup, or 1/2 of the machine")
+            .tried_with("'1 GiB'")
+            .means(
+                "The [memory of the node](operating/deploy.md#memory), which may lower the sizes \
+                 above. At least 384 MiB.",
+            ),
     ];
     Table { header: "[limits]", about, keys }
 }

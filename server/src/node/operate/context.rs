@@ -77,6 +77,8 @@ impl<P: Operate> Context<P> {
         chainring.extend([
             line("datagrams_in_trouble", refused.to_string()),
             line("settings_differ", differ.join("; ")),
+            line("memory_mib", self.members.memory.0.to_string()),
+            line("smallest_memory_mib", self.smallest_memory().0.to_string()),
             line("room_bytes", self.room.bytes().to_string()),
         ]);
         chainring.extend(self.access.lines());
@@ -113,6 +115,7 @@ impl<P: Operate> Context<P> {
         // A command that outlasted `busy` would cost each head in turn its place.
         limits.script_time = limits.script_time.min(self.members.tuning.busy() / 2);
         limits.time = self.members.tuning.busy() * 2 / 3;
+        limits.memory = Some(self.members.memory);
         limits
     }
 

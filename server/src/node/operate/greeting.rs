@@ -16,6 +16,9 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The key and value that a node adds to its handshake greeting while its disk is nearly full.
 pub(super) const DISK: (&str, &str) = ("disk", "nearly full");
 
+/// The key under which a node announces its memory, in MiB. Earlier releases ignore it.
+pub(super) const MEMORY: &str = "memory";
+
 /// The fields of the handshake greeting that can change at run time.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) struct News {
@@ -34,6 +37,7 @@ impl<P: Operate> Context<P> {
         };
         let mut said = self.with_roster(|cluster| cluster.settings_with(self.hash_tags));
         said.insert(DIGEST.to_string(), news.members.to_string());
+        said.insert(MEMORY.to_string(), self.members.memory.0.to_string());
         said.extend(news.levels.said());
         said.extend(is_full.then(|| (DISK.0.to_string(), DISK.1.to_string())));
         transport.greet(greeting(&said));

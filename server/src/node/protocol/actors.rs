@@ -3,6 +3,7 @@
 use super::Protocol;
 use crate::config::{Cluster, NodeConfig};
 use crate::resp::DEADLINE;
+use chainring_commands::limits::Memory;
 use stateright::actor::Id;
 use std::time::Duration;
 
@@ -33,6 +34,8 @@ pub(crate) struct ActorConfig {
     pub client: Option<Id>,
     /// The time that a gateway allows for an operation.
     pub deadline: Duration,
+    /// The node's memory. The traces of earlier releases have none.
+    pub memory: Option<Memory>,
 }
 
 /// Builds a node's actors with the default deadline, for callers that only inspect them.
@@ -40,7 +43,7 @@ pub(crate) fn actors<P: Protocol>(
     cluster: &Cluster,
     node: &NodeConfig,
 ) -> Vec<(ActorConfig, P::Actor)> {
-    actors_with::<P>(cluster, node, DEADLINE)
+    actors_with::<P>(cluster, node, DEADLINE, None)
 }
 
 /// Builds a node's actors for the driver or a replay, in the order of their stores in the journal.
@@ -48,9 +51,10 @@ pub(crate) fn actors_with<P: Protocol>(
     cluster: &Cluster,
     node: &NodeConfig,
     deadline: Duration,
+    memory: Option<Memory>,
 ) -> Vec<(ActorConfig, P::Actor)> {
     let chain = node.chain;
-    let config = |id, role| ActorConfig { id, role, chain, client: None, deadline };
+    let config = |id, role| ActorConfig { id, role, chain, client: None, deadline, memory };
     let mut configs = vec![config(node.replica(), Role::Replica)];
     configs.extend(node.coordinator().map(|id| config(id, Role::Coordinator)));
     configs.extend(node.member().map(|id| config(id, Role::Member)));
@@ -61,6 +65,7 @@ pub(crate) fn actors_with<P: Protocol>(
         chain,
         client: Some(client),
         deadline,
+        memory,
     }));
     // The standby coordinator comes last, because the journals of earlier releases lack its store.
     if node.coordinator.is_none() && cluster.has_coordinators(chain) {

@@ -2,6 +2,7 @@
 
 use super::{Protocol, StoreOf, actors_with};
 use crate::config::{Cluster, Tuning};
+use chainring_commands::limits::Memory;
 use chainring_runtime::trace::{Made, Traced};
 use stateright::actor::{Envelope, Id};
 use std::marker::PhantomData;
@@ -50,7 +51,8 @@ impl<P: Protocol> Traced for Trace<P> {
         let node = cluster.node(node).map_err(|error| error.to_string())?;
         let tuning = Tuning::parse(file).map_err(|error| error.to_string())?;
         let deadline = tuning.explicit_deadline().unwrap_or(LEGACY_DEADLINE);
-        let actors = actors_with::<P>(&cluster, node, deadline).into_iter();
+        let memory = tuning.limits.and_then(|it| it.memory).map(Memory);
+        let actors = actors_with::<P>(&cluster, node, deadline, memory).into_iter();
         Ok(actors.map(|(config, actor)| (config.id, actor, config.client)).collect())
     }
 

@@ -1,7 +1,7 @@
 //! Implements the ring's per-key state machine with Redis commands, converting between the types of
 //! the `model` and `commands` crates.
 
-use crate::node::inputs::with_inputs;
+use crate::node::inputs::{note_size, with_inputs};
 use chainring_commands::limits::ENTRY_TARGET_BYTES;
 use chainring_commands::register::{self, Held, Register};
 use chainring_model::kv::{Batch, Key, Value};
@@ -17,12 +17,15 @@ impl Machine for Redis {
             .map(|parts| parts.iter().map(|part| &part[..]).collect::<Vec<_>>());
         let register = Register::new(key, version, value.map(held));
         let (write, replies) = with_inputs(|inputs| register.execute_with(inputs, &runs, &scripts));
+        let after = write.as_ref().unwrap_or(&register.held);
+        note_size(key, after.as_ref().map_or(0, |held| held.value.len()));
         let replies = replies.into_iter().map(Value::from).collect();
         Executed::new(write.map(|held| held.map(stored)), replies)
     }
 
     fn read(&self, batch: &Batch, key: &Key, value: Option<&Value>) -> Vec<Value> {
         let (register, mut room) = (Register::new(key, 0, value.map(held)), ENTRY_TARGET_BYTES);
+        note_size(key, register.held.as_ref().map_or(0, |held| held.value.len()));
         let reply = |run: &Value| {
             let reply = with_inputs(|inputs| register.read_with(inputs, run, room));
             room = room.saturating_sub(reply.len());

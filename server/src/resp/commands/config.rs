@@ -141,7 +141,7 @@ impl Parameter {
             Parameter::MaxClients => limits.connections.to_string(),
             Parameter::MaxBulk => {
                 let value = shared.command_limits().map_or(usize::MAX, |it| it.value_bytes);
-                value.min(shared.bounds().bytes).to_string()
+                value.min(shared.bounds().0.bytes).to_string()
             }
             Parameter::ReadPolicy => {
                 let name = POLICIES.iter().find(|(_, policy)| *policy == reads);
@@ -217,7 +217,7 @@ fn set(call: &mut Call<'_>) -> CommandResult {
         let item = Item::new(0, None, |run| run.notifications(Some(flags)));
         return match executor.node().count() {
             1 => Ok(Action::Run(item.into())),
-            _ => super::function::change_everywhere(call, item.bytes),
+            _ => super::function::change_everywhere(call, item.bytes.to_vec()),
         };
     }
     let (mut reads, mut is_set) = (call.settings.reads, false);

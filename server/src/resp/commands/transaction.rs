@@ -128,8 +128,7 @@ pub(super) fn queue(call: &mut Call<'_>) -> Option<Reply> {
             Some(Reply::Simple("QUEUED".into()))
         }
         Err(refusal) => {
-            call.settings.transaction =
-                Transaction { steps: Some(Vec::new()), is_refused: true, ..Transaction::default() };
+            call.settings.transaction.refuse();
             Some(refusal)
         }
     }

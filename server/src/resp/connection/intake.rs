@@ -9,6 +9,8 @@
 
 use super::{Connection, Finished, SlotState};
 use crate::resp::budget::{BULK, Grant};
+use crate::resp::item::TOO_LARGE;
+use chainring_commands::Reply;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -78,6 +80,15 @@ impl Connection {
         {
             slot.grant = grant.map(|(grant, _)| Box::new(grant));
         }
+    }
+
+    /// Answers a command that was too large to be buffered.
+    pub(super) fn refuse_skipped(&mut self) {
+        self.settings.begin_command();
+        self.settings.transaction.refuse();
+        let text = self.shared.command_limits().map(|it| it.size_error("arguments"));
+        self.push(text.map_or(TOO_LARGE, |text| Reply::Error(text.into())));
+        self.pass_intake_on();
     }
 
     /// Returns when the memory reservation for the partly received command was last extended.

@@ -12,8 +12,8 @@ use crate::resp::Share;
 use crate::resp::backend::{Failure, RunResult};
 use crate::resp::budget::ReadWindow;
 use crate::resp::executor::{RunOptions, Stamps};
-use crate::resp::item::{self, Item, TOO_LARGE, Then, UNAVAILABLE};
-use crate::resp::large::Timeouts;
+use crate::resp::item::{self, Encoded, Item, TOO_LARGE, Then, UNAVAILABLE};
+use crate::resp::large::Patience;
 use crate::resp::peers::scripts::Scripts;
 use crate::resp::split::{Kind, Split};
 use crate::resp::wire::Protocol;
@@ -22,7 +22,6 @@ use chainring_model::chain::Reads;
 use chainring_model::front::queue::{self, Command, Queue};
 use chainring_model::front::rules::Rules;
 use chainring_model::kv::Value;
-use futures_util::FutureExt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -116,7 +115,14 @@ impl Runs {
     pub(super) fn rewrite_first(&mut self, number: usize, bytes: Vec<u8>) {
         if let Some(first) = self.queues[number].first_mut() {
             self.bytes = self.bytes - first.item.bytes.len() + bytes.len();
-            first.item.bytes = bytes;
+            first.item.bytes = Encoded::Own(bytes);
+        }
+    }
+
+    /// Keeps one copy of the first command of a queue, which is sent in `run`.
+    fn share_first(&mut self, number: usize, run: &Value) {
+        if let Some(first) = self.queues[number].first_mut() {
+            first.item.bytes.share(run);
         }
     }
 
@@ -267,7 +273,10 @@ impl Connection {
             return true;
         }
         let items = queue.commands().range(..run.count).map(|queued| &*queued.item);
-        let stored: usize = items.clone().map(|item| item.stored).sum();
+        // On a ring each command moves the whole value, however short its reply is.
+        let register = options.key.zip(self.shared.mode.executor());
+        let moved = register.map_or(0, |(key, executor)| executor.node().size_hint(key));
+        let stored = moved.max(items.clone().map(|item| item.stored).sum());
         // A chain's reads are mostly local, so only their memory counts.
         let free = if self.shared.mode.is_chains() { ReadWindow::LARGE } else { 0 };
         let expects = self.window.expects().max(Some(stored).filter(|stored| *stored > free));
@@ -284,17 +293,20 @@ impl Connection {
             let items = &mut items.map(|item| &item.bytes[..]);
             let request = executor.request(chain, options, items, scripts, &mut self.runs.stamps);
             let (shared, executor) = (Arc::clone(&self.shared), executor.clone());
-            let mut timeouts = Timeouts::default();
-            if let Some(blocking) = self.blocking.as_ref().filter(|_| run.is_persistent) {
-                timeouts.turn = blocking.abandoned(Duration::ZERO);
-                timeouts.result = blocking.abandoned(deadline);
-            } else if is_logged {
-                // A write must not begin after its client may have given up.
-                timeouts.turn = tokio::time::sleep(deadline).boxed();
-            }
+            self.runs.share_first(number, &request.bytes);
+            let patience = match self.blocking.as_ref().filter(|_| run.is_persistent) {
+                Some(it) => Patience::Blocking {
+                    turn: it.abandoned(Duration::ZERO),
+                    result: it.abandoned(deadline),
+                },
+                None if is_logged => Patience::Write(deadline),
+                None => Patience::Read,
+            };
             self.running.push_operation(Box::pin(async move {
-                let result =
-                    shared.large.run(&shared.budget, &executor, request, began, timeouts).await;
+                let result = shared
+                    .large
+                    .run(&shared.budget, &executor, request, stored, began, patience)
+                    .await;
                 Finished::Run(number, result, began)
             }));
         } else if let Some(bytes) = expects.filter(|_| !is_logged && room.is_none()) {
@@ -307,6 +319,7 @@ impl Connection {
         } else if let Some(executor) = self.shared.mode.executor() {
             let items = &mut items.map(|item| &item.bytes[..]);
             let request = executor.request(chain, options, items, scripts, &mut self.runs.stamps);
+            self.runs.share_first(number, &request.bytes);
             let result = executor.submit(request);
             let blocking = self.blocking.as_ref().filter(|_| run.is_persistent);
             let abandoned = blocking.map(|blocking| blocking.abandoned(deadline));
@@ -396,8 +409,8 @@ impl Connection {
         if *answer == Answer::NeedsWrite {
             item.scripts().iter().for_each(|script| executor.scripts().note_write(script));
         }
-        // Another client has taken the large element.
-        item.is_large &= !matches!(answer, Answer::Blocked(_));
+        // Another client has taken the large element, or a long read has turned out to write.
+        item.is_large &= !matches!(answer, Answer::Blocked(_) | Answer::NeedsWrite);
         *answer == Answer::TooLarge && !std::mem::replace(&mut item.is_large, true)
     }
 

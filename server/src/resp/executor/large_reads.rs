@@ -29,7 +29,11 @@ impl Executor {
             && let Some(snapshot) = self.fresh_snapshot(request.chain).await
         {
             let run = request.bytes.clone();
-            let read = spawn_blocking(move || ((snapshot.read)(&run), turn));
+            let read = spawn_blocking(move || {
+                let answers = (snapshot.read)(&run);
+                chainring_runtime::allocator::release();
+                (answers, turn)
+            });
             // If the store has failed, the replica must meet that too, and end the node.
             let Ok(done) = read.await else { return self.submit(request).await };
             let answers;

@@ -1,6 +1,6 @@
 //! Pins the bytes of greetings, and the cluster's number in the header of each datagram.
 
-use super::{DIGEST, DISK, Levels, greeting};
+use super::{DIGEST, DISK, Levels, MEMORY, greeting};
 use crate::config::Cluster;
 use crate::golden::Lines;
 
@@ -19,7 +19,9 @@ fn bytes_are_what_they_were() {
     let announced = greeting(&levels.said().into());
     assert_eq!(Levels::of(&announced), Some(levels));
     lines.add("levels", &announced);
-    for (name, (key, value)) in [("members", (DIGEST, "300")), ("disk", DISK)] {
+    for (name, (key, value)) in
+        [("members", (DIGEST, "300")), ("disk", DISK), ("memory", (MEMORY, "512"))]
+    {
         lines.add(name, &greeting(&[(key.to_string(), value.to_string())].into()));
     }
     lines.assert_pinned("greetings");

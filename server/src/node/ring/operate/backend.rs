@@ -33,8 +33,8 @@ pub(super) fn start(context: &Arc<Context<RingProtocol>>, tasks: &mut JoinSet<()
     let (runs, gathered) = mpsc::unbounded_channel();
     let (keyless, of_keyless) = mpsc::unbounded_channel();
     tasks.spawn(super::keyless::execute_all(Arc::clone(&context.inputs), of_keyless));
-    let sizes = Arc::clone(context.registry.sizes());
-    tasks.spawn(gather(context.clients[0].clone(), sizes, gathered, keyless));
+    context.inputs.sizes.get_or_init(|| Arc::clone(context.registry.sizes()));
+    tasks.spawn(gather(context.clients[0].clone(), gathered, keyless));
     let ring = Executor::new(Node { context: Arc::clone(context) }, vec![runs], Arc::default());
     tasks.spawn(delete_due_keys(Arc::clone(context), ring.clone()));
     ring

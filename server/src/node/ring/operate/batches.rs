@@ -10,16 +10,13 @@ use super::pace::Pace;
 use crate::node::ring::RingProtocol;
 use crate::node::session::batches::{Runs, settle, take_batch};
 use crate::node::session::client::GatewayClient;
-use crate::node::session::sizes::Sizes;
-use crate::resp::{LARGE, Run};
-use chainring_commands::{Answer, Answers};
+use crate::resp::Run;
 use chainring_model::chain::Reads;
 use chainring_model::kv::{Key, Outcome};
 use futures_util::future::{FutureExt, OptionFuture};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -34,7 +31,6 @@ const SLOW: Duration = Duration::from_millis(2);
 /// The queued client commands for each key that has a batch pending or in flight.
 struct Queues<'a> {
     client: &'a GatewayClient<RingProtocol>,
-    sizes: &'a Sizes,
     waiting: HashMap<Key, Runs>,
     /// The keys whose next batch is ready to send: `[0]` if it starts with a write, `[1]` if with a
     /// read.
@@ -57,13 +53,12 @@ struct Ended {
 /// until the channel closes. Passes commands without a key on to `keyless`.
 pub(super) async fn gather(
     client: GatewayClient<RingProtocol>,
-    sizes: Arc<Sizes>,
     mut runs: mpsc::UnboundedReceiver<Run>,
     keyless: mpsc::UnboundedSender<Run>,
 ) {
-    let (client, sizes) = (&client, &*sizes);
+    let client = &client;
     let (waiting, paces) = Default::default();
-    let mut queues = Queues { client, sizes, waiting, paces, hottest: None };
+    let mut queues = Queues { client, waiting, paces, hottest: None };
     let (mut in_flight, mut resting) = (FuturesUnordered::new(), FuturesUnordered::new());
     let mut arrived = Vec::new();
     loop {
@@ -147,26 +142,7 @@ impl Queues<'_> {
     /// resent.
     fn settle(&mut self, key: &Key, batch: Runs, outcome: &Outcome) {
         let Some(waiting) = self.waiting.get_mut(key) else { return };
-        for ((run, _), reply) in batch.iter().zip(outcome.replies().unwrap_or_default()) {
-            if let Some(reply) = reply.as_ref().filter(|reply| !reply.is_empty()) {
-                note_size(self.sizes, key, run, reply);
-            }
-        }
         let again = settle(batch, outcome, waiting, self.client.deadline());
         again.into_iter().rev().for_each(|run| waiting.push_front(run));
-    }
-}
-
-/// Estimates the size of a key's value from a client's commands and their replies. A node that does
-/// not replicate the key has no other way to learn the size.
-fn note_size(sizes: &Sizes, key: &Key, run: &Run, reply: &[u8]) {
-    let lengths = Answers::new(reply).map(|answer| match answer {
-        Answer::Reply(bytes) => bytes.len(),
-        _ => 0,
-    });
-    if run.reads.is_some() {
-        sizes.note(key, lengths.max().unwrap_or(0));
-    } else if run.bytes.len() > LARGE {
-        sizes.note(key, run.bytes.len() / lengths.count().max(1));
     }
 }

@@ -4,8 +4,12 @@ use crate::node::inputs::InputSource;
 use crate::resp::Run;
 use chainring_commands::register::Register;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::spawn_blocking;
+
+/// A run that takes longer than this may have used much memory.
+const LONG: Duration = Duration::from_millis(5);
 
 /// Executes the commands from `runs` in order, until the channel closes. They run on another
 /// thread, since a script may take long.
@@ -19,9 +23,13 @@ pub(super) async fn execute_all(source: Arc<InputSource>, mut runs: UnboundedRec
 }
 
 fn execute(source: &InputSource, run: Run) {
+    let began = Instant::now();
     let scripts: Vec<_> = run.scripts.iter().map(|script| &script[..]).collect();
     let (_, replies) = source.with_inputs(false, |inputs| {
         Register::default().execute_with(inputs, &[&run.bytes], &scripts)
     });
     drop(run.reply_to.send(Ok(replies.concat().into())));
+    if began.elapsed() > LONG {
+        chainring_runtime::allocator::release();
+    }
 }
