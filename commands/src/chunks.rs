@@ -164,6 +164,7 @@ impl<'a> Cell<'a> {
     }
 
     fn join(self, context: &mut Context, object: &Object) -> Result<Vec<u8>> {
+        context.buffer.allow_stored(self.len());
         // Bytes that are only compared do not stay in memory. Who keeps them pays for that.
         let (mut bytes, held) = (Vec::new(), context.buffer.held);
         for number in self.numbers() {

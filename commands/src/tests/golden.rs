@@ -19,6 +19,7 @@ const LIMITS: Limits = Limits {
     script_time: Duration::from_secs(10),
     script_bytes: 32 << 20,
     time: Duration::from_secs(20),
+    memory: None,
 };
 
 const TAG: Tag = Tag { tracker: 300, reply: Some(5), no_loop: true };

@@ -23,13 +23,13 @@ fn what_outgrows_its_share_is_undone_and_names_the_setting() {
     let mut store = Store::newest();
     store.header.limits = Some(SMALL);
     store.check(&[("SETRANGE long 8388607 x", "8388608")]);
-    let script = |body| format!("EVAL \"redis.call('SET', 'k', 1) {body}\" 0");
+    let script = |body| format!("EVAL 'redis.call([[SET]], [[k]], 1) {body}' 0");
     for (line, figure) in [
         ("APPEND long x".to_string(), "8388608 bytes"),
         ("MGET long long".to_string(), "9586981 bytes of reply"),
-        (script("string.rep('x', 2^25)"), "32 MiB of memory"),
-        (script("for at = 1, 10 do redis.call('SET', at, ('x'):rep(2^20)) end"), "of writes"),
-        (script("for at = 1, 75000 do redis.call('SET', at, 1) end"), "74898 written rows"),
+        (script("string.rep([[x]], 2^26)"), "32 MiB of memory"),
+        (script("for at = 1, 10 do redis.call([[SET]], at, ([[x]]):rep(2^20)) end"), "of writes"),
+        (script("for at = 1, 75000 do redis.call([[SET]], at, 1) end"), "74898 written rows"),
     ] {
         let reply = store.run(&line);
         assert!(reply.contains(figure) && reply.contains("`memory` in [limits] is 384"), "{reply}");
@@ -39,7 +39,7 @@ fn what_outgrows_its_share_is_undone_and_names_the_setting() {
 
 #[test]
 fn a_stored_value_outlasts_a_lowered_setting() {
-    let (mut store, long) = (Store::newest(), vec![b'v'; 24 << 20]);
+    let (mut store, long) = (Store::newest(), vec![b'v'; 10 << 20]);
     for start in ["SET s", "RPUSH l", "HSET h f", "SADD m", "ZADD z 1", "XADD x 1 f"] {
         let words = start.split(' ').map(str::as_bytes).chain([&long[..]]);
         store.execute(|run| run.command(0, words, false, 0));

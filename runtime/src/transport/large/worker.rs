@@ -167,7 +167,7 @@ impl<Msg> Kept<Msg> {
     }
 }
 
-/// Drops the messages that were not used lately, and the oldest ones beyond half the allowance. Each
+/// Drops the messages that were not used lately, and the oldest beyond half the allowance. Each
 /// pair of actors keeps its newest, since a node may send a request and forward its entry too. A
 /// message that is being sent stays.
 fn expire<Msg>(kept: &mut Vec<Kept<Msg>>, transfers: &Transfers) {
