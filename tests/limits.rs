@@ -61,6 +61,33 @@ fn refusal(result: RedisResult<()>) -> String {
 }
 
 #[test]
+fn long_scripts_that_turn_out_to_write_do_not_fail_each_other() {
+    let cluster = one_node(Protocol::Chain, |file| {
+        let text = fs::read_to_string(file).unwrap();
+        fs::write(file, text.replace("deadline = 5000", "deadline = 1000")).unwrap();
+    });
+    let connection = &mut cluster.connect(0);
+    answer(|| cluster.connect(0).set::<_, _, ()>("input", "x".repeat(100_000)));
+    let work = "redis.call('GET', 'input') for _ = 1, ARGV[1] + 0 do end";
+    // Together the scripts have to outlast the deadline, on any machine.
+    let turns = (19..31).map(|bits| 1_u32 << bits).find(|turns| {
+        let began = Instant::now();
+        cmd("EVAL_RO").arg((work, 0, *turns)).exec(connection).unwrap();
+        began.elapsed() > Duration::from_millis(150)
+    });
+    let mut script = cmd("EVAL");
+    script.arg((format!("{work} return redis.call('INCR', 'done')"), 0, turns.unwrap()));
+    let (script, patience) = (&script, Duration::from_secs(120));
+    let workers = [(); 20].map(|()| chainring_client::connect(cluster.resp[0], patience).unwrap());
+    std::thread::scope(|scope| {
+        for mut worker in workers {
+            scope.spawn(move || script.exec(&mut worker).unwrap());
+        }
+    });
+    assert_eq!(connection.get("done"), Ok(20));
+}
+
+#[test]
 fn a_value_may_be_as_long_as_the_setting_says() {
     for protocol in [Protocol::Chain, Protocol::Ring] {
         let (cluster, long) = (start(protocol, false), vec![7_u8; 3 * MIB + 1]);

@@ -104,8 +104,8 @@ impl<'a> Context<'a> {
         let limits = self.header.item_limits();
         let limits = if self.is_brief { limits.brief() } else { *limits };
         (self.buffer.limits, self.buffer.ceiling) = (limits.lowered(), limits.command_bytes);
-        if let Some(memory) = self.register.and(limits.memory) {
-            self.buffer.limits.value_bytes = limits.value_bytes.min(memory.register_bytes());
+        if self.register.is_some() {
+            self.buffer.limits.value_bytes = limits.longest_value(true);
         }
         self.buffer.start_item();
         if self.register.is_some() && !self.is_brief {

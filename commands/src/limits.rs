@@ -102,6 +102,14 @@ impl Limits {
         })
     }
 
+    /// Returns the length of the longest new value that fits into the memory.
+    #[doc(hidden)]
+    #[inline]
+    pub fn longest_value(self, is_ring: bool) -> usize {
+        let fitting = |it: Memory| if is_ring { it.register_bytes() } else { it.value_bytes() };
+        self.memory.map_or(usize::MAX, fitting).min(self.value_bytes)
+    }
+
     /// Names the setting behind a limit in an error: `key`, or the memory if that has lowered it.
     pub(crate) fn setting(&self, key: &str, is_lowered: impl Fn(Memory) -> bool) -> String {
         match self.memory.filter(|memory| is_lowered(*memory)) {

@@ -262,7 +262,9 @@ fn serve(context: &mut Context, caller: &mut Caller, request: &Request) -> Resul
             _ if !context.buffer.has_touched_data => 0,
             work => work * STEPS_PER_ELEMENT + earned_by_words(words) + earned_by_reply(&reply),
         };
-        Ok(Served { reply, earned })
+        let reply_bytes = context.limits().command_bytes;
+        let memory = reply_bytes.saturating_mul(2).min(context.header.item_limits().script_bytes);
+        Ok(Served { reply, earned, reply_bytes, memory })
     })
 }
 

@@ -79,6 +79,7 @@ fn ask(call: &Call, action: Action, convert: &dyn Fn(&Reply) -> Outcome<Value>) 
     }
     let (digest, served) = send(call, action)?;
     call.state.meter.earn(served.earned);
+    call.state.meter.allow(served.reply_bytes, served.memory);
     let value = convert(&served.reply);
     let journal = &mut call.state.session.borrow_mut().journal;
     if !journal.is_closed {

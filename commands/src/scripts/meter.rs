@@ -152,6 +152,17 @@ impl Meter {
         }
     }
 
+    /// Raises the budget to these sizes, for a stored value that is older than a lowered `memory`.
+    pub fn allow(&self, reply_bytes: usize, memory: usize) {
+        let mut budget = self.budget();
+        budget.reply_bytes = budget.reply_bytes.max(reply_bytes);
+        if budget.grows && memory > budget.memory {
+            self.memory_limit.set(self.memory_limit.get() + (memory - budget.memory));
+            budget.memory = memory;
+        }
+        self.budget.set(budget);
+    }
+
     pub fn steps_taken(&self) -> usize {
         self.granted.get() - self.steps.get()
     }

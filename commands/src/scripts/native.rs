@@ -241,7 +241,8 @@ impl Call<'_> {
             self.state.raised.set(self.error_value(name, fail));
             unwind()
         });
-        self.lua.set_memory_limit(limit)?;
+        // A command may have raised the limit.
+        self.lua.set_memory_limit(if limit == 0 { 0 } else { meter.memory_limit() })?;
         result
     }
 

@@ -57,6 +57,9 @@ pub(super) struct Served {
     pub reply: Reply,
     /// The steps that the script has earned.
     pub earned: usize,
+    /// The reply and the memory that it may have at least, given the stored values read so far.
+    pub reply_bytes: usize,
+    pub memory: usize,
 }
 
 /// The requests of a script's first attempt by their digests, with the answers.

@@ -6,6 +6,9 @@ use chainring_runtime::memory::{of_cgroup, of_machine};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
+/// The highest `memory`, in MiB. It also bounds the default, which a trace records as a setting.
+const MOST_MEMORY: u32 = 16 << 20;
+
 /// The table `[limits]`. Sizes are in bytes, and the time is in milliseconds.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
@@ -50,18 +53,29 @@ impl LimitsTable {
         let own = cluster.node(id).ok().map(|it| it.udp.ip()).filter(|it| !it.is_unspecified());
         let hosts = cluster.nodes.iter().filter_map(|node| Some((node.udp.ip(), own?)));
         let here = hosts.filter(|(it, own)| it == own || it.is_loopback() && own.is_loopback());
-        self.memory_within(of_machine().unwrap_or(u64::MAX), of_cgroup(), here.count().max(1))
+        let machine = of_machine().unwrap_or(u64::MAX);
+        self.memory_within(cluster.protocol, machine, of_cgroup(), here.count().max(1))
     }
 
-    /// Returns the setting or its default, which lowers no limit that the file sets.
-    fn memory_within(&self, machine: u64, cgroup: Option<u64>, nodes: usize) -> Memory {
-        let all = cgroup.filter(|it| *it < machine).map_or(machine / 2, |it| it / 4 * 3);
-        let offered = Memory(u32::try_from((all / nodes as u64) >> 20).unwrap_or(u32::MAX));
+    /// Returns the setting or its default. Only under a cgroup's limit does the default lower a
+    /// size that the file sets.
+    fn memory_within(
+        &self,
+        protocol: Protocol,
+        machine: u64,
+        cgroup: Option<u64>,
+        nodes: usize,
+    ) -> Memory {
+        let cgroup = cgroup.filter(|it| *it < machine);
+        let all = cgroup.map_or(machine / 2, |it| it / 4 * 3);
+        let offered = Memory(((all / nodes as u64) >> 20).min(MOST_MEMORY.into()) as u32);
         // A ring's value takes twice as much as a chain's.
-        let value = 2 * self.value_size.unwrap_or(0);
+        let copies = if protocol == Protocol::Ring { 2 } else { 1 };
+        let value = copies * self.value_size.unwrap_or(0);
         let [command, script] = [self.command_size, self.script_memory].map(|it| it.unwrap_or(0));
-        let needed = Memory::fitting(value, command, script).max(Memory::LEAST);
-        self.memory.map_or(offered.max(needed), Memory)
+        let needed = Memory::fitting(value, command, script);
+        let default = if cgroup.is_some() { offered } else { offered.max(needed) };
+        self.memory.map_or(default.max(Memory::LEAST), Memory)
     }
 
     /// Returns an error message if these settings are invalid.
@@ -78,7 +92,7 @@ impl LimitsTable {
             ("command-work", self.command_work, 140_000, (4_000_000_000, "")),
             ("script-time", self.script_time, 100, (600_000, " milliseconds")),
             ("script-memory", self.script_memory, 32 << 20, (2 << 30, " bytes")),
-            ("memory", self.memory, Memory::LEAST.0, (16 << 20, " MiB")),
+            ("memory", self.memory, Memory::LEAST.0, (MOST_MEMORY, " MiB")),
         ];
         ranges.into_iter().find_map(|(key, set, least, (most, unit))| {
             let set = set.filter(|set| !(least..=most).contains(set))?;
@@ -109,13 +123,18 @@ mod tests {
             ("", Some(u64::MAX), 1, 4096),
             ("", Some(1 << 30), 1, 768),
             ("", Some(1 << 30), 3, 384),
-            ("command-size = '100MiB'", Some(1 << 30), 1, 1657),
+            ("command-size = '100MiB'", None, 4, 1657),
+            ("script-memory = '128MiB'", Some(512 << 20), 1, 384),
+            ("value-size = '56MiB'", None, 4, 1153),
             ("command-size = '100MiB'\nmemory = '512MiB'", None, 3, 512),
             ("memory = '64GiB'", None, 1, 65_536),
         ] {
             let table: LimitsTable = toml::from_str(table).unwrap();
-            assert_eq!(table.memory_within(8 << 30, cgroup, nodes), Memory(mib));
+            assert_eq!(table.memory_within(Protocol::Chain, 8 << 30, cgroup, nodes), Memory(mib));
         }
+        let table: LimitsTable = toml::from_str("value-size = '56MiB'").unwrap();
+        assert_eq!(table.memory_within(Protocol::Ring, 8 << 30, None, 4), Memory(2049));
+        assert_eq!(table.memory_within(Protocol::Ring, u64::MAX, None, 1), Memory(MOST_MEMORY));
     }
 
     #[test]

@@ -4,6 +4,7 @@ use super::{
     Addresses, Cluster, ConfigError, File, Http, NodeConfig, Protocol, TimeoutsConfig, units,
 };
 use crate::resp::DEADLINE;
+use chainring_commands::limits::Memory;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -130,10 +131,14 @@ impl Tuning {
         self
     }
 
-    /// Returns the most bytes of a string, element or field.
+    /// Returns the most bytes of a string, element or field. The default of `memory` depends on
+    /// the nodes' machines, and does not count.
     #[doc(hidden)]
     pub fn value_bytes(&self, cluster: &Cluster) -> usize {
-        self.limits.unwrap_or_default().of(cluster).value_bytes
+        let table = self.limits.unwrap_or_default();
+        let mut limits = table.of(cluster);
+        limits.memory = table.memory.map(Memory);
+        limits.longest_value(cluster.protocol == Protocol::Ring)
     }
 
     /// Whether several chains place a key by its [hash tag](crate::node::shard):
@@ -269,6 +274,15 @@ mod tests {
             "cluster = 1\nprotocol = \"{protocol}\"\n[timeouts]\n{timeouts}\n[[node]]\nid = 1\n\
              udp = \"127.0.0.1:1\"\nresp = \"127.0.0.1:2\"\nreplica = 0\ngateway = 1\ndoor = 2\n"
         )
+    }
+
+    #[test]
+    fn the_memory_lowers_the_longest_value() {
+        for (protocol, mib) in [("chain", 16), ("ring", 8)] {
+            let text = file(protocol, "[limits]\nmemory = '512MiB'");
+            let (cluster, tuning) = (Cluster::parse(&text).unwrap(), Tuning::parse(&text).unwrap());
+            assert_eq!(tuning.value_bytes(&cluster), mib << 20);
+        }
     }
 
     #[test]

@@ -44,6 +44,8 @@ pub(super) struct Large {
     turns: Turns,
     /// Whether the last read has waited in vain. The next ones then do not wait.
     has_timed_out: AtomicBool,
+    /// The same for writes, whose shorter wait must not end that of reads.
+    has_write_timed_out: AtomicBool,
 }
 
 /// What ends the waits of a large request.
@@ -69,6 +71,7 @@ impl Large {
             command_bytes,
             turns: Turns::new(READS * COPIES * command_bytes),
             has_timed_out: false.into(),
+            has_write_timed_out: false.into(),
         }
     }
 
@@ -83,6 +86,13 @@ impl Large {
         began: std::time::Instant,
         patience: Patience,
     ) -> RunResult {
+        let (longest, has_timed_out) = match &patience {
+            // Slow clients alone must not make a write miss its deadline.
+            Patience::Write(deadline) => {
+                (SLOW_CLIENTS.min(*deadline / 2), &self.has_write_timed_out)
+            }
+            Patience::Read | Patience::Blocking { .. } => (SLOW_CLIENTS, &self.has_timed_out),
+        };
         let (refused, abandoned) = match patience {
             Patience::Read => (pending().boxed(), None),
             Patience::Write(deadline) => (self.turns.stuck(deadline).boxed(), None),
@@ -92,7 +102,7 @@ impl Large {
         tokio::select! {
             biased;
             () = refused => return Err(Failure::Unavailable),
-            () = self.wait(&turn, ordinary) => {}
+            () = self.wait(&turn, ordinary, longest, has_timed_out) => {}
         }
         if ordinary.has_stalled(began) {
             return Err(Failure::Unavailable);
@@ -111,16 +121,22 @@ impl Large {
     }
 
     /// Waits until a large command may run. Its reply may also be small enough for the `ordinary`
-    /// budget.
-    async fn wait(&self, turn: &Turn, ordinary: &Budget) {
+    /// budget. It waits for slow clients for at most `longest`.
+    async fn wait(
+        &self,
+        turn: &Turn,
+        ordinary: &Budget,
+        longest: Duration,
+        has_timed_out: &AtomicBool,
+    ) {
         turn.admitted().await;
         // Let the last read's connection count its reply.
         tokio::task::yield_now().await;
-        let end = Instant::now() + SLOW_CLIENTS;
+        let end = Instant::now() + longest;
         let is_tight = || self.budget.used() > self.command_bytes || ordinary.is_tight();
-        while is_tight() && !self.has_timed_out.load(Relaxed) && Instant::now() < end {
+        while is_tight() && !has_timed_out.load(Relaxed) && Instant::now() < end {
             sleep(POLL_INTERVAL).await;
         }
-        self.has_timed_out.store(is_tight(), Relaxed);
+        has_timed_out.store(is_tight(), Relaxed);
     }
 }

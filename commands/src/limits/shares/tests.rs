@@ -54,6 +54,17 @@ fn a_stored_value_outlasts_a_lowered_setting() {
 }
 
 #[test]
+fn a_script_pops_a_stored_value_that_exceeds_its_lowered_memory() {
+    let (mut store, long) = (Store::newest(), vec![b'v'; 33 << 20]);
+    let words = "RPUSH l".split(' ').map(str::as_bytes).chain([&long[..]]);
+    store.execute(|run| run.command(0, words, false, 0));
+    store.header.limits = Some(SMALL);
+    let reply = store.run("EVAL 'local job = redis.call([[RPOP]], KEYS[1]) return {job}' 1 l");
+    assert!(reply.len() >= long.len(), "{reply}");
+    store.check(&[("EXISTS l", "0")]);
+}
+
+#[test]
 fn a_brief_run_does_not_make_a_long_register_from_a_short_command() {
     for (bit, is_brief, waits) in
         [(1 << 17, true, false), (1 << 19, true, true), (1 << 19, false, false)]

@@ -140,7 +140,9 @@ impl Parameter {
             Parameter::Databases => shared.databases().to_string(),
             Parameter::MaxClients => limits.connections.to_string(),
             Parameter::MaxBulk => {
-                let value = shared.command_limits().map_or(usize::MAX, |it| it.value_bytes);
+                let is_ring = shared.mode.is_ring();
+                let value =
+                    shared.command_limits().map_or(usize::MAX, |it| it.longest_value(is_ring));
                 value.min(shared.bounds().0.bytes).to_string()
             }
             Parameter::ReadPolicy => {
