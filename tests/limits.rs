@@ -1,6 +1,8 @@
 //! The limits of `[limits]`, large reads and long scripts, on real clusters.
 
 mod defaults;
+#[cfg(target_os = "linux")]
+mod memory;
 
 use crate::batches::client::Client;
 use crate::harness::{Cluster, Protocol, Setup, answer, eventually, run};
@@ -32,6 +34,12 @@ pub fn extend(file: &Path, tables: &str) {
     fs::write(file, format!("{text}\n{tables}\n")).unwrap();
 }
 
+/// Gives the nodes of a cluster file this much memory.
+pub fn set_memory(file: &Path, memory: &str) {
+    let text = fs::read_to_string(file).unwrap();
+    fs::write(file, format!("{text}\n[limits]\nmemory = '{memory}'\n")).unwrap();
+}
+
 fn one_node(protocol: Protocol, change: fn(&Path)) -> Cluster {
     let (options, before_start) = (&["--nodes", "1"], Some(change));
     let cluster = Cluster::set_up(Setup { protocol, options, before_start, ..Setup::default() });
@@ -50,6 +58,33 @@ fn start(protocol: Protocol, trace: bool) -> Cluster {
 
 fn refusal(result: RedisResult<()>) -> String {
     result.unwrap_err().to_string()
+}
+
+#[test]
+fn long_scripts_that_turn_out_to_write_do_not_fail_each_other() {
+    let cluster = one_node(Protocol::Chain, |file| {
+        let text = fs::read_to_string(file).unwrap();
+        fs::write(file, text.replace("deadline = 5000", "deadline = 1000")).unwrap();
+    });
+    let connection = &mut cluster.connect(0);
+    answer(|| cluster.connect(0).set::<_, _, ()>("input", "x".repeat(100_000)));
+    let work = "redis.call('GET', 'input') for _ = 1, ARGV[1] + 0 do end";
+    // Together the scripts have to outlast the deadline, on any machine.
+    let turns = (19..31).map(|bits| 1_u32 << bits).find(|turns| {
+        let began = Instant::now();
+        cmd("EVAL_RO").arg((work, 0, *turns)).exec(connection).unwrap();
+        began.elapsed() > Duration::from_millis(150)
+    });
+    let mut script = cmd("EVAL");
+    script.arg((format!("{work} return redis.call('INCR', 'done')"), 0, turns.unwrap()));
+    let (script, patience) = (&script, Duration::from_secs(120));
+    let workers = [(); 20].map(|()| chainring_client::connect(cluster.resp[0], patience).unwrap());
+    std::thread::scope(|scope| {
+        for mut worker in workers {
+            scope.spawn(move || script.exec(&mut worker).unwrap());
+        }
+    });
+    assert_eq!(connection.get("done"), Ok(20));
 }
 
 #[test]

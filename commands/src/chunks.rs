@@ -158,11 +158,13 @@ impl<'a> Cell<'a> {
 
     /// Reads the bytes for a caller that keeps them.
     pub fn shared(self, context: &mut Context, object: &Object) -> Result<Bytes> {
+        context.buffer.allow_stored(self.len());
         context.hold(self.len())?;
         self.bytes(context, object).map(Bytes::from)
     }
 
     fn join(self, context: &mut Context, object: &Object) -> Result<Vec<u8>> {
+        context.buffer.allow_stored(self.len());
         // Bytes that are only compared do not stay in memory. Who keeps them pays for that.
         let (mut bytes, held) = (Vec::new(), context.buffer.held);
         for number in self.numbers() {

@@ -85,4 +85,6 @@ features! {
     shares_subscribers: TWO,
     /// Whether an import records the keys that clients write, and why it has failed.
     guards_imports: THREE,
+    /// Whether runs carry the memory of the smallest node, which lowers their limits.
+    carries_memory: THREE,
 }

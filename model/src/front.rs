@@ -9,6 +9,8 @@
 //! | `delivery` | when subscribers are disconnected, and when a subscription may change |
 //! | `backlog`, `reader` | how messages and changes cross chains, and when caches are emptied |
 //!
+//! `admission` decides when a large command has the memory to run: see `chainring check memory`.
+//!
 //! The items in this file are for servers that send single operations, whereas nodes send batches.
 //! `chainring check front` model-checks them.
 //!
@@ -34,6 +36,8 @@
 //! and its outcome is unknown, too. Another attempt could follow a write that did happen, write
 //! twice, and return its own value as the old value.
 
+#[doc(hidden)]
+pub mod admission;
 #[doc(hidden)]
 pub mod backlog;
 #[doc(hidden)]

@@ -11,11 +11,12 @@ mod busy;
 mod clocks;
 mod connection;
 mod fatal;
-mod race;
-mod steps;
 mod import;
-mod reader;
 mod leaving;
+mod memory;
+mod race;
+mod reader;
+mod steps;
 
 use crate::checker::erased::{Searchable, search};
 use crate::checker::run::Report;
@@ -30,6 +31,7 @@ pub fn all() -> Vec<System> {
     all.extend(import::systems());
     all.extend(reader::systems());
     all.extend(leaving::systems());
+    all.extend(memory::systems());
     all.sort_by_key(System::family);
     all
 }

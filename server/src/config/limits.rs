@@ -1,9 +1,13 @@
-//! The limits of one command, transaction or script: the table `[limits]`.
+//! The limits of a node and of one command, transaction or script: the table `[limits]`.
 
 use super::{Cluster, DoorConfig, Protocol, units};
-use chainring_commands::limits::{Limits, READ_REPLY_BYTES};
+use chainring_commands::limits::{Limits, Memory, READ_REPLY_BYTES};
+use chainring_runtime::memory::{of_cgroup, of_machine};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
+
+/// The highest `memory`, in MiB. It also bounds the default, which a trace records as a setting.
+const MOST_MEMORY: u32 = 16 << 20;
 
 /// The table `[limits]`. Sizes are in bytes, and the time is in milliseconds.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
@@ -19,6 +23,9 @@ pub(crate) struct LimitsTable {
     script_time: Option<u32>,
     #[serde(deserialize_with = "units::size", skip_serializing_if = "Option::is_none")]
     script_memory: Option<u32>,
+    /// In MiB.
+    #[serde(deserialize_with = "units::optional_mib", skip_serializing_if = "Option::is_none")]
+    pub memory: Option<u32>,
 }
 
 impl LimitsTable {
@@ -52,6 +59,36 @@ impl LimitsTable {
         ))
     }
 
+    /// Returns the memory of node `id`, which runs in this process.
+    pub(crate) fn memory_of(&self, cluster: &Cluster, id: u32) -> Memory {
+        let own = cluster.node(id).ok().map(|it| it.udp.ip()).filter(|it| !it.is_unspecified());
+        let hosts = cluster.nodes.iter().filter_map(|node| Some((node.udp.ip(), own?)));
+        let here = hosts.filter(|(it, own)| it == own || it.is_loopback() && own.is_loopback());
+        let machine = of_machine().unwrap_or(u64::MAX);
+        self.memory_within(cluster.protocol, machine, of_cgroup(), here.count().max(1))
+    }
+
+    /// Returns the setting or its default. Only under a cgroup's limit does the default lower a
+    /// size that the file sets.
+    fn memory_within(
+        &self,
+        protocol: Protocol,
+        machine: u64,
+        cgroup: Option<u64>,
+        nodes: usize,
+    ) -> Memory {
+        let cgroup = cgroup.filter(|it| *it < machine);
+        let all = cgroup.map_or(machine / 2, |it| it / 4 * 3);
+        let offered = Memory(((all / nodes as u64) >> 20).min(MOST_MEMORY.into()) as u32);
+        // A ring's value takes twice as much as a chain's.
+        let copies = if protocol == Protocol::Ring { 2 } else { 1 };
+        let value = copies * self.value_size.unwrap_or(0);
+        let [command, script] = [self.command_size, self.script_memory].map(|it| it.unwrap_or(0));
+        let needed = Memory::fitting(value, command, script);
+        let default = if cgroup.is_some() { offered } else { offered.max(needed) };
+        self.memory.map_or(default.max(Memory::LEAST), Memory)
+    }
+
     /// Returns an error message if these settings are invalid.
     pub(super) fn mistake(&self, protocol: Protocol) -> Option<String> {
         let half = self.command_size.unwrap_or(Limits::CHAIN.command_bytes as u32) / 2;
@@ -66,6 +103,7 @@ impl LimitsTable {
             ("command-work", self.command_work, 140_000, (4_000_000_000, "")),
             ("script-time", self.script_time, 100, (600_000, " milliseconds")),
             ("script-memory", self.script_memory, 32 << 20, (2 << 30, " bytes")),
+            ("memory", self.memory, Memory::LEAST.0, (MOST_MEMORY, " MiB")),
         ];
         ranges.into_iter().find_map(|(key, set, least, (most, unit))| {
             let set = set.filter(|set| !(least..=most).contains(set))?;
@@ -90,6 +128,27 @@ mod tests {
     }
 
     #[test]
+    fn the_default_memory_follows_the_machine_and_the_limits_that_are_set() {
+        for (table, cgroup, nodes, mib) in [
+            ("", None, 4, 1024),
+            ("", Some(u64::MAX), 1, 4096),
+            ("", Some(1 << 30), 1, 768),
+            ("", Some(1 << 30), 3, 384),
+            ("command-size = '100MiB'", None, 4, 1657),
+            ("script-memory = '128MiB'", Some(512 << 20), 1, 384),
+            ("value-size = '56MiB'", None, 4, 1153),
+            ("command-size = '100MiB'\nmemory = '512MiB'", None, 3, 512),
+            ("memory = '64GiB'", None, 1, 65_536),
+        ] {
+            let table: LimitsTable = toml::from_str(table).unwrap();
+            assert_eq!(table.memory_within(Protocol::Chain, 8 << 30, cgroup, nodes), Memory(mib));
+        }
+        let table: LimitsTable = toml::from_str("value-size = '56MiB'").unwrap();
+        assert_eq!(table.memory_within(Protocol::Ring, 8 << 30, None, 4), Memory(2049));
+        assert_eq!(table.memory_within(Protocol::Ring, u64::MAX, None, 1), Memory(MOST_MEMORY));
+    }
+
+    #[test]
     fn limits_have_defaults_and_ranges() {
         assert_eq!(
             [limits("chain", ""), limits("ring", "")],
@@ -101,6 +160,7 @@ mod tests {
         assert_eq!(limits("chain", "value-size = '128 MiB'").unwrap().value_bytes, 128 << 20);
         for (protocol, table, why) in [
             ("chain", "value-size = '129 MiB'", "half of command-size"),
+            ("chain", "memory = '100MiB'", "memory = 100 is not between 384 and"),
             ("ring", "value-size = '65 MiB'", "bytes on a ring"),
             ("chain", "script-time = 10", "script-time = 10 is not between 100 and"),
         ] {

@@ -6,6 +6,7 @@
 
 use super::activity::Activity;
 use super::level::NodeLevel;
+use super::session::sizes::Sizes;
 use super::time::Time;
 use chainring_commands::inputs::{Clock, Inputs};
 use chainring_commands::{CountReceivers, Interrupts, KillSwitch, Level, Receivers};
@@ -38,19 +39,22 @@ pub(crate) struct InputSource {
     pub scripts: Arc<KillSwitch>,
     /// Counts the cluster's subscribers for `PUBLISH`.
     pub receivers: OnceLock<CountReceivers>,
+    /// Learns the sizes of a ring's values.
+    pub sizes: OnceLock<Arc<Sizes>>,
     /// Knows the commands during which other nodes have failed.
     activity: Arc<Activity>,
 }
 
 impl InputSource {
     pub fn new(level: NodeLevel, activity: Arc<Activity>) -> Arc<Self> {
-        let (scripts, receivers) = Default::default();
+        let (scripts, receivers, sizes) = Default::default();
         Arc::new(InputSource {
             level: Arc::new(level),
             time: Time::new(),
             scripts,
             receivers,
             activity,
+            sizes,
         })
     }
 
@@ -118,4 +122,13 @@ pub(super) fn with_inputs<T>(step: Step, execute: impl FnOnce(Option<&Inputs>) -
             execute(None)
         }
     })
+}
+
+/// Notes the size of a ring's value, for which later commands on its key reserve memory.
+pub(super) fn note_size(key: &[u8], bytes: usize) {
+    SOURCE.with_borrow(|own| {
+        if let Some(sizes) = own.as_ref().and_then(|(source, _)| source.sizes.get()) {
+            sizes.note(key, bytes);
+        }
+    });
 }

@@ -152,7 +152,9 @@ impl Nodes {
         for node in &self.cluster.nodes {
             let own = &self.processes.own_file(node.id);
             match self.uses_links {
-                true => self.write_cluster_file(own, &self.links.file_of(node.id, &self.cluster)?)?,
+                true => {
+                    self.write_cluster_file(own, &self.links.file_of(node.id, &self.cluster)?)?
+                }
                 false => write(own, &file::read_text(&self.dir.join(CLUSTER_FILE))?.0)?,
             }
         }
