@@ -1,8 +1,5 @@
 //! Models of the state machines that a node runs beside its replication protocol.
 //!
-//! Each runs code of `chainring-model` as a node does, and abstracts the rest of the cluster to
-//! what the protocols' own models verify. They are plain stateright models and not systems of
-//! actors, so they are not in the catalogue.
 //! Each runs the same code as a node does, and abstracts the rest of the cluster to what
 //! the protocols' own models verify. They are plain stateright models and not systems of actors, so
 //! they are not in the catalogue.

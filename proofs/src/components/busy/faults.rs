@@ -22,7 +22,7 @@ pub(super) fn system() -> components::System {
         "busy-faults",
         "2 replicas, 1 coordinator, 1 write; the tail is idle, or has a backlog, long steps or \
          large saves; at one of 6 times one or all links to it fail, or its disk is slow or hangs",
-        3_740,
+        4_101,
         |without| Faults(System::new(Timeouts::default(), Duration::from_secs(30), without)),
         &[
             ("a backlog excuses silence", Rule::BacklogApart, REMOVED),
