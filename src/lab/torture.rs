@@ -266,8 +266,8 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
     } else {
         nemesis.torture(&mut nodes, Duration::from_secs_f64(args.minutes * 60.0));
     }
-    let healed = heal(&mut nodes, &clients);
     let mut complaints = std::mem::take(&mut nemesis.complaints);
+    let healed = heal(&mut nodes, &clients, &mut complaints);
     complaints.extend(nodes.ended());
     let (seen, histories, strange) = clients.stop();
     complaints.extend(strange);
@@ -282,9 +282,15 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
 }
 
 /// Waits until `status` says HEALTHY and clients are answered. Returns how long that took.
-fn heal(nodes: &mut Nodes, clients: &Clients) -> Result<Duration, String> {
+fn heal(
+    nodes: &mut Nodes,
+    clients: &Clients,
+    complaints: &mut Vec<String>,
+) -> Result<Duration, String> {
     let start = Instant::now();
     loop {
+        // This restarts a node that was slow to exit after its disk was full.
+        complaints.extend(nodes.ended());
         let (is_healthy, said) = status::is_healthy(&nodes.cluster);
         if is_healthy {
             let healed = start.elapsed();
