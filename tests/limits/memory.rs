@@ -101,7 +101,17 @@ fn bears_alone_and_at_once(cluster: &Cluster, loads: &[Load]) {
     loads.chunks(1).for_each(|load| bears(cluster, load, &[0]));
     bears(cluster, loads, &[0]);
     bears(cluster, loads, &[0, 1, 2]);
-    eventually("freed memory is returned", || used(cluster).iter().all(|it| *it < MEMORY / 4));
+    until_memory_is_returned(cluster);
+}
+
+fn until_memory_is_returned(cluster: &Cluster) {
+    let mut last = [0; 3];
+    eventually("freed memory is returned", || {
+        if std::mem::replace(&mut last, used(cluster)) != last {
+            println!("afterwards: {last:?} MiB");
+        }
+        last.iter().all(|it| *it < MEMORY / 4)
+    });
 }
 
 /// The loads on a chain that need little data and time.
@@ -134,7 +144,7 @@ fn a_chain_bears_large_commands_at_once() {
     lower(&mut cluster, &[0, 1, 2]);
     bears(&cluster, &loads, &[0]);
     assert_eq!(cluster.connect(0).exists("runs"), Ok(false));
-    eventually("freed memory is returned", || used(&cluster).iter().all(|it| *it < MEMORY / 4));
+    until_memory_is_returned(&cluster);
 }
 
 #[test]

@@ -23,8 +23,12 @@ use std::pin::pin;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
+use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::sync::{Notify, oneshot};
+
+/// How often the idle spare thread returns memory that it has allocated and others have freed.
+const RELEASE_INTERVAL: Duration = Duration::from_secs(1);
 
 type Outcome = Result<(), DriverError>;
 
@@ -48,7 +52,7 @@ where
         let outcome = thread::scope(|scope| {
             let ((_alive, alive), (wake, woken)) = (mpsc::channel(), mpsc::sync_channel(1));
             let named = |name: &str| thread::Builder::new().name(name.into());
-            let spare = || woken.into_iter().for_each(|()| shared.take_over());
+            let spare = || shared.stand_by(woken);
             (named("watchdog").spawn_scoped(scope, move || watchdog.run(&wake, &alive)))
                 .and_then(|_| named("spare").stack_size(STACK_BYTES).spawn_scoped(scope, spare))
                 .map_err(DriverError::Thread)?;
@@ -105,6 +109,17 @@ impl<A: Actor<Msg: DeserializeOwned> + 'static, O: Outbox<A::Msg>> Shared<'_, A,
                 next = locked.0.actors.resume(step)?;
             }
             is_resumed = true;
+        }
+    }
+
+    /// Takes over each time that the watchdog calls, until the watchdog ends.
+    fn stand_by(&self, woken: mpsc::Receiver<()>) {
+        loop {
+            match woken.recv_timeout(RELEASE_INTERVAL) {
+                Ok(()) => self.take_over(),
+                Err(mpsc::RecvTimeoutError::Timeout) => chainring_runtime::allocator::release(),
+                Err(mpsc::RecvTimeoutError::Disconnected) => return,
+            }
         }
     }
 
