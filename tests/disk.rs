@@ -72,7 +72,11 @@ fn a_node_whose_directory_is_removed_ends_and_acknowledges_nothing(protocol: Pro
     let mut set = |value: u32| redis::cmd("SET").arg("a").arg(value).query::<()>(&mut connection);
     set(2).expect("it serves");
     fs::remove_dir_all(cluster.dir.path().join("node-1")).expect("it is there");
-    assert_disconnected(&set(3).expect_err("acknowledged on a disk that is gone"));
+    let error = set(3).expect_err("acknowledged on a disk that is gone");
+    // If a late save of the last write has stopped the actors, this one is refused unsent.
+    if error.code() != Some("TRYAGAIN") {
+        assert_disconnected(&error);
+    }
     let (code, log) = end(&cluster, &mut node);
     assert_eq!(code, Some(1), "{log}");
     assert!(log.contains("removed, moved or replaced"), "{log}");

@@ -91,7 +91,7 @@ impl Store {
             return "TooLarge".into();
         }
         let limit = format!("{} units of work", self.header.item_limits().work);
-        format!("-{}", exceeded(&limit, "command-work"))
+        format!("-{}", exceeded(&limit, "`command-work` in [limits]"))
     }
 
     /// Calls `execute` with the inputs of the next batch.
