@@ -254,6 +254,8 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
     workloads.dedup();
     let mut shared = Shared::new(seed, start, nodes.doors.clone(), args.read_policy.clone());
     shared.chains = args.chains;
+    // Clients that gave up sooner would take slow answers for a pause, and pile up further writes.
+    shared.patience = Duration::from_secs(args.max_pause.unwrap_or(0).into());
     let clients = Clients::start(&workloads, args.clients, shared)?;
     let watch = Watch::start(&nodes.cluster, start)?;
     let mut nemesis = Nemesis::new(seed, start, max_stagger, args.slow_disks);

@@ -23,6 +23,8 @@ pub struct Shared {
     /// The number of chains; 1 unless it is set.
     pub chains: u32,
     pub stop: AtomicBool,
+    /// How long each client waits for an answer at least.
+    pub patience: Duration,
     doors: Doors,
     /// What each connection sets `read-policy` to.
     read_policy: Option<String>,
@@ -45,6 +47,7 @@ impl Shared {
             start,
             seed,
             chains: 1,
+            patience: Duration::ZERO,
             stop,
             doors,
             read_policy,
@@ -81,7 +84,7 @@ impl Shared {
 
     /// Connects to any node.
     pub fn connect(&self, dice: &mut Dice) -> Option<(u32, Connection)> {
-        let patience = dice.pick(&PATIENCE);
+        let patience = dice.pick(&PATIENCE).max(self.patience);
         let (node, door) = dice.pick(&self.doors.all());
         let mut connection = chainring_client::connect(door, patience).ok()?;
         if let Some(policy) = &self.read_policy {
