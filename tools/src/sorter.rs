@@ -17,7 +17,7 @@ const MEMORY: usize = 160 << 20;
 /// About the memory of a command that sets a field's deadline, without its key and field.
 const DEADLINE_BYTES: usize = 300;
 
-/// The size of a command, in which an element counts [`ELEMENT_BYTES`] more than it has.
+/// The size of a command, in which an element counts `ELEMENT_BYTES` more than it has.
 pub const SMALL: usize = 64 << 10;
 /// The same for a sorted set, if the cluster's limits allow it.
 pub const LARGE: usize = 8 << 20;
