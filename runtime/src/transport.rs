@@ -43,6 +43,7 @@ mod probe;
 mod reassembly;
 mod request;
 mod session;
+mod stats;
 mod transfers;
 mod wire;
 
@@ -72,6 +73,7 @@ pub use self::outbox::UdpOutbox;
 pub use self::peer_errors::{PeerErrorKind, PeerErrors};
 pub use self::request::{LONGEST_REPLY, Request, Requester};
 pub use self::session::Key;
+pub use self::stats::LinkStats;
 #[doc(hidden)]
 pub use self::transfers::Purpose;
 pub use self::wire::VERSION as WIRE_VERSION;
@@ -397,6 +399,16 @@ impl Transport {
     /// Returns the socket's local address.
     pub fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// Returns the measurements of each link that has any.
+    pub fn links(&self) -> Vec<LinkStats> {
+        self.shared.paths.all().iter().filter_map(|path| path.stats()).collect()
+    }
+
+    /// Returns the measurements of the link to an actor's process, if there are any.
+    pub fn link(&self, actor: Id) -> Option<LinkStats> {
+        self.shared.paths.get(self.book.address(actor)?)?.stats()
     }
 
     /// Returns the transport's address book.

@@ -26,6 +26,7 @@ use self::flow::Flow;
 use self::size::Search;
 use super::peer_errors::normalize;
 use super::probe::Probe;
+use super::stats::LinkStats;
 
 /// The socket operations needed for path MTU discovery and flow control.
 pub(super) trait Sender {
@@ -95,6 +96,8 @@ struct State {
     ignored: u8,
     /// The shortest round trip so far.
     round_trip: Option<Duration>,
+    /// A moving average of the round trips.
+    smoothed: Option<Duration>,
 }
 
 /// A test of one datagram size: a probe padded to that size, followed by a short control probe. An
@@ -150,6 +153,7 @@ impl Path {
             is_heard: false,
             ignored: 0,
             round_trip: None,
+            smoothed: None,
         };
         let size = state.search.size(now).into();
         Path { to, size, share: share.into(), state: Mutex::new(state) }
@@ -158,6 +162,12 @@ impl Path {
     /// Returns the current maximum datagram size for this peer, in bytes.
     pub fn size(&self) -> usize {
         self.size.load(Relaxed)
+    }
+
+    /// Returns the measurements, once a probe has been answered.
+    pub fn stats(&self) -> Option<LinkStats> {
+        let (peer, round_trip, queue_delay) = (self.to, self.lock().smoothed?, Duration::ZERO);
+        Some(LinkStats { peer, is_quic: false, round_trip, loss: None, queue_delay })
     }
 
     /// Returns the maximum bytes of fragments in flight: a quarter of this node's share of the
@@ -209,6 +219,7 @@ impl Path {
         if round_trip > STALE {
             return;
         }
+        state.smoothed = Some((state.smoothed.unwrap_or(round_trip) * 3 + round_trip) / 4);
         let shortest = state.round_trip.map_or(round_trip, |before| before.min(round_trip));
         (state.round_trip, state.answers, state.ignored) = (Some(shortest), true, 0);
         let share =
