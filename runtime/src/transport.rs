@@ -32,17 +32,16 @@
 mod advice;
 mod book;
 mod bundle;
+mod compat;
 mod counters;
-mod fragmenter;
+mod key;
 mod large;
 mod lossy;
 mod outbox;
-mod path;
 mod peer_errors;
-mod probe;
-mod reassembly;
+mod receiver;
 mod request;
-mod session;
+mod socket;
 mod stats;
 mod transfers;
 mod wire;
@@ -54,10 +53,9 @@ use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::net::{RecvFlags, recvfrom, sockopt};
+use rustix::net::sockopt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use stateright::actor::Id;
@@ -66,33 +64,28 @@ use thiserror::Error;
 pub use self::advice::bind_advice;
 pub use self::book::AddressBook;
 pub use self::counters::TransportCounters;
+pub use self::key::Key;
 #[doc(hidden)]
 pub use self::large::LargeMessages;
 pub use self::lossy::{Faults, LossyLink};
 pub use self::outbox::UdpOutbox;
 pub use self::peer_errors::{PeerErrorKind, PeerErrors};
+pub use self::receiver::Receiver;
 pub use self::request::{LONGEST_REPLY, Request, Requester};
-pub use self::session::Key;
 pub use self::stats::LinkStats;
 #[doc(hidden)]
 pub use self::transfers::Purpose;
 pub use self::wire::VERSION as WIRE_VERSION;
 pub use crate::compat::{Post, Trouble, Troubled};
 
-use self::book::Reader;
+use self::compat::fragmenter::{Fragmenter, Limits};
+use self::compat::path;
+use self::compat::session::Sessions;
 use self::counters::add;
-use self::fragmenter::{Fragmenter, Limits};
-use self::large::{Event, INBOX_WEIGHT, OnLarge};
-use self::outbox::SharedSocket;
 use self::peer_errors::normalize;
-use self::probe::Probe;
-use self::reassembly::{FragmentOutcome, Reassembly, answers};
-use self::session::{HandshakeOutcome, Sessions};
-use self::transfers::{PATIENCE_FACTOR, Transfers, WINDOW_FACTOR};
-use self::wire::{
-    Acknowledgement, FRAGMENT_HEADER, Fragment, Handshake, Kind, LARGEST_DATAGRAM, Record,
-    Rejection,
-};
+use self::socket::SharedSocket;
+use self::transfers::{Transfers, WINDOW_FACTOR};
+use self::wire::{FRAGMENT_HEADER, LARGEST_DATAGRAM};
 use crate::codec;
 use crate::driver::Routes;
 
@@ -302,7 +295,7 @@ impl Endpoint {
             paths: Default::default(),
             is_pacing: Default::default(),
             sessions: self.sessions,
-            lossy: config.faults.map(LossyLink::new),
+            lossy: config.faults.clone().map(LossyLink::new),
             counters: Default::default(),
             troubles: Default::default(),
             greetings: Default::default(),
@@ -315,31 +308,7 @@ impl Endpoint {
                 config.window.saturating_mul(WINDOW_FACTOR).min(buffer / 8),
             ),
         });
-        let has_greeting = (1..=LONGEST_GREETING).contains(&config.greeting.len());
-        let mut receiver = Receiver {
-            shared: Arc::clone(&shared),
-            routes,
-            book: book.reader(),
-            own: normalize(self.address),
-            greeting: if has_greeting { config.greeting } else { Vec::new() },
-            peers: Vec::new(),
-            heard: Vec::new(),
-            next_greeting: (0, Instant::now()),
-            next_handshake: None,
-            reassembly: Reassembly::new(config.held_per_peer, config.held, config.patience),
-            large_reassembly: Reassembly::of_large(
-                Arc::clone(&shared.transfers.arrivals),
-                config.patience.saturating_mul(PATIENCE_FACTOR),
-            ),
-            on_large: None,
-            stop: Arc::new(AtomicBool::new(false)),
-            to_answer: Vec::new(),
-            bitmap: Vec::new(),
-            datagram: Vec::new(),
-            buffer: vec![0; 1 << 16],
-            ticked: Instant::now(),
-        };
-        receiver.update_peers();
+        let receiver = Receiver::new(Arc::clone(&shared), routes, &book, self.address, config);
         let stop = Arc::clone(&receiver.stop);
         (Transport { shared, book, address: self.address, stop, thread: None }, receiver)
     }
@@ -488,497 +457,5 @@ impl Drop for Transport {
             // Ignore a panic in the receiving thread: the panic hook has already printed it.
             let _ = thread.join();
         }
-    }
-}
-
-/// Maximum datagrams to receive before sending acknowledgements.
-const RECEIVE_BATCH: usize = 64;
-/// Interval for checking retransmissions and timeouts.
-const TICK: Duration = Duration::from_millis(5);
-/// The receiver's polling interval while path MTU discovery is active, or flow control has queued
-/// datagrams.
-const PACE: Duration = Duration::from_millis(20);
-/// Minimum and maximum number of shares into which the receive buffer is divided. Each peer may
-/// fill one share. Eight shares are enough for any number of peers, since not all peers send bursts
-/// at once.
-const SHARES: (usize, usize) = (2, 8);
-/// Target interval at which this node's greeting (its self-description) is resent to each peer. In
-/// a large cluster, the actual interval is longer.
-const GREETING_INTERVAL: Duration = Duration::from_secs(2);
-/// Maximum sleep of the receiving thread, which bounds how long it takes to notice a stop request.
-const MAX_SLEEP: Duration = Duration::from_millis(50);
-/// Polling interval of an idle receiver, unless a handshake is due sooner.
-const IDLE_INTERVAL: Duration = Duration::from_millis(250);
-
-/// Receives datagrams from the socket, and delivers their messages.
-pub struct Receiver<Msg> {
-    shared: Arc<SharedSocket>,
-    routes: Arc<Routes<Msg>>,
-    book: Reader,
-    own: SocketAddr,
-    greeting: Vec<u8>,
-    /// The address book's addresses except this node's, sorted.
-    peers: Vec<SocketAddr>,
-    /// For each of `peers`, whether it has sent anything since the last tick.
-    heard: Vec<bool>,
-    /// Index in `peers` of the next peer to send this node's greeting to, and the time at which to
-    /// send it.
-    next_greeting: (usize, Instant),
-    /// When the next handshake is due, if traffic is encrypted.
-    next_handshake: Option<Instant>,
-    reassembly: Reassembly,
-    large_reassembly: Reassembly,
-    /// `None` if messages above [`TransportConfig::largest`] are refused.
-    on_large: Option<OnLarge>,
-    stop: Arc<AtomicBool>,
-    /// Fragments to acknowledge after the current batch of datagrams, at most one per message.
-    to_answer: Vec<(SocketAddr, Fragment)>,
-    bitmap: Vec<u8>,
-    datagram: Vec<u8>,
-    /// The receive buffer.
-    buffer: Vec<u8>,
-    /// When timeouts were last checked.
-    ticked: Instant,
-}
-
-impl<Msg> Receiver<Msg> {
-    /// Returns a clone of the socket, to poll for readability.
-    ///
-    /// # Errors
-    /// When there are too many open files.
-    pub fn socket(&self) -> io::Result<UdpSocket> {
-        self.shared.socket.try_clone()
-    }
-
-    /// Returns whether the [`Transport`] was dropped. [`turn`](Self::turn) still works after that.
-    pub fn is_over(&self) -> bool {
-        self.stop.load(Ordering::Relaxed)
-    }
-}
-
-impl<Msg> Drop for Receiver<Msg> {
-    fn drop(&mut self) {
-        self.shared.paths.all().iter().for_each(|path| path.close(&*self.shared));
-    }
-}
-
-impl<Msg: DeserializeOwned> Receiver<Msg> {
-    fn run(mut self) {
-        while !self.is_over() {
-            if !self.turn() {
-                self.sleep();
-            }
-        }
-    }
-
-    /// Receives a batch of datagrams without blocking, and handles timeouts. Returns whether more
-    /// datagrams may be waiting.
-    pub fn turn(&mut self) -> bool {
-        if self.book.refresh() {
-            self.update_peers();
-        }
-        let mut buffer = std::mem::take(&mut self.buffer);
-        let received = self.round(&mut buffer);
-        self.buffer = buffer;
-        self.acknowledge();
-        let now = Instant::now();
-        let elapsed = now.saturating_duration_since(self.ticked);
-        if elapsed >= TICK {
-            for ((_, silence), is_heard) in self.shared.silences().iter_mut().zip(&self.heard) {
-                *silence = if *is_heard { Duration::ZERO } else { *silence + elapsed };
-            }
-            self.ticked = now;
-            self.tick(now);
-        }
-        received == RECEIVE_BATCH
-    }
-
-    /// Returns how long the caller may wait for a datagram before it must call
-    /// [`turn`](Self::turn). Returns zero if the call is overdue.
-    pub fn patience(&self) -> Duration {
-        if self.shared.lossy.is_some() {
-            return Duration::from_millis(1);
-        }
-        let is_sending =
-            || self.shared.fragmenter().is_busy() || self.shared.transfers.fragmenter().is_busy();
-        let pause = if self.reassembly.is_waiting() || is_sending() {
-            TICK
-        } else if self.shared.is_pacing.load(Ordering::Relaxed) {
-            PACE
-        } else {
-            let until = |next: Instant| next.saturating_duration_since(self.ticked);
-            self.next_handshake
-                .map_or(IDLE_INTERVAL, |next| until(next).clamp(MAX_SLEEP, IDLE_INTERVAL))
-        };
-        (self.ticked + pause).saturating_duration_since(Instant::now())
-    }
-
-    /// Updates the per-peer state from the address book.
-    fn update_peers(&mut self) {
-        let own = self.own;
-        self.peers = self.book.addresses().map(normalize).filter(|peer| *peer != own).collect();
-        self.peers.sort_unstable();
-        self.peers.dedup();
-        self.heard = vec![false; self.peers.len()];
-        *self.shared.silences() = self.peers.iter().map(|peer| (*peer, Duration::ZERO)).collect();
-        self.shared.paths.retain(|to| self.is_known(to));
-        self.shared.fragmenter().retain(|to| self.is_known(to));
-        self.shared.transfers.fragmenter().retain(|to| self.is_known(to));
-        self.shared.troubles.set_peers(self.peers.iter().copied());
-        let here = self.book.ids().filter(|id| self.routes.contains(*id));
-        self.shared.sessions.set_peers(&self.peers, here.min().unwrap_or(Id::from(0)));
-        self.handshake(Instant::now());
-        self.shared.greetings().retain(|peer, _| self.peers.binary_search(peer).is_ok());
-    }
-
-    /// Returns whether this is a peer's address, or the node's own.
-    fn is_known(&self, address: SocketAddr) -> bool {
-        normalize(address) == self.own || self.peers.binary_search(&normalize(address)).is_ok()
-    }
-
-    /// Receives up to [`RECEIVE_BATCH`] datagrams without blocking, and returns how many it
-    /// received.
-    fn round(&mut self, buffer: &mut [u8]) -> usize {
-        for received in 0..RECEIVE_BATCH {
-            match recvfrom(&self.shared.socket, &mut *buffer, RecvFlags::DONTWAIT) {
-                Ok((length, _, from)) => {
-                    let from = from.and_then(|from| SocketAddr::try_from(from).ok());
-                    let Some(from) = from else { continue };
-                    add(&self.shared.counters.datagrams_received, 1);
-                    add(&self.shared.counters.bytes_received, length as u64);
-                    if let Err(rejection) = self.datagram(from, &mut buffer[..length]) {
-                        self.shared.refuse(from, rejection);
-                    }
-                }
-                Err(e) => {
-                    if e != rustix::io::Errno::AGAIN && e != rustix::io::Errno::INTR {
-                        add(&self.shared.counters.receive_failed, 1);
-                    }
-                    return received;
-                }
-            }
-        }
-        RECEIVE_BATCH
-    }
-
-    /// Waits for a datagram or the next timeout.
-    fn sleep(&self) {
-        let patience = self.patience().min(MAX_SLEEP);
-        let timeout = Timespec { tv_sec: 0, tv_nsec: patience.subsec_nanos().into() };
-        let mut sockets = [PollFd::new(&self.shared.socket, PollFlags::IN)];
-        // An interrupted poll is harmless, since the caller loops.
-        let _ = poll(&mut sockets, Some(&timeout));
-    }
-
-    fn datagram(&mut self, from: SocketAddr, datagram: &mut [u8]) -> Result<(), Rejection> {
-        if wire::is_of(Kind::Request, datagram) {
-            // If decryption fails, reject the request as `RotatingKey`, which records no per-peer
-            // error. A peer with the wrong key is already reported when its handshakes fail.
-            let request = Request::open(&self.shared.sessions.keys(), datagram, from);
-            let request = request.ok_or(Rejection::RotatingKey)?;
-            if let Some(listener) = self.shared.listener.get() {
-                listener(request);
-            }
-            return Ok(());
-        } else if wire::is_of(Kind::Reply, datagram) {
-            return Err(Rejection::Late); // replies belong on a requester's own socket
-        }
-        let (kind, body) = self.shared.sessions.open(datagram, from)?;
-        if let Some(probe) = Probe::read(kind, body) {
-            self.probed(from, &probe);
-            return Ok(());
-        }
-        if kind != Kind::Handshake
-            && let Ok(peer) = self.peers.binary_search(&normalize(from))
-        {
-            self.heard[peer] = true;
-        }
-        match kind {
-            Kind::Messages => self.messages(from, body),
-            Kind::Fragment => {
-                let (fragment, bytes) = Fragment::read(body)?;
-                self.fragment(from, fragment, bytes);
-                Ok(())
-            }
-            Kind::Acknowledgement => {
-                let acknowledgement = Acknowledgement::read(body)?;
-                if self.is_from(acknowledgement.src, from) {
-                    let shared = &*self.shared;
-                    let mut send = |datagram: &mut [u8], to| shared.send(datagram, to);
-                    let (now, counters) = (Instant::now(), &shared.counters);
-                    let is_slow = shared.fragmenter().acknowledged(
-                        from,
-                        &acknowledgement,
-                        now,
-                        counters,
-                        &mut send,
-                    );
-                    let mut large = shared.transfers.fragmenter();
-                    if is_slow || large.is_addressed(&acknowledgement) {
-                        shared.transfers.note_progress(now);
-                    }
-                    large.acknowledged(from, &acknowledgement, now, counters, &mut send);
-                }
-                Ok(())
-            }
-            Kind::Repeat | Kind::Missing => {
-                let name @ (src, dst, _) = wire::read_fingerprint(body)?;
-                let (sender, event) = match kind {
-                    Kind::Repeat => (src, Event::Repeat(name)),
-                    _ => (dst, Event::Missing(name)),
-                };
-                if self.is_from(sender, from) {
-                    self.pass_large(from, event);
-                }
-                Ok(())
-            }
-            Kind::Greeting => {
-                self.greeted(from, body);
-                Ok(())
-            }
-            Kind::Handshake => {
-                let handshake = Handshake::read(body)?;
-                if self.is_from(handshake.src, from) {
-                    let HandshakeOutcome { answer, is_established, is_new } =
-                        self.shared.sessions.on_handshake(from, &handshake);
-                    self.next_handshake = self.shared.sessions.next_handshake();
-                    if let Some(answer) = answer {
-                        self.shared.send_sealed(&answer, from);
-                    }
-                    if is_new {
-                        self.shared.fragmenter().restart(from);
-                        self.shared.transfers.fragmenter().restart(from);
-                        self.large_reassembly.forget(from);
-                        self.shared.greetings().remove(&normalize(from));
-                    }
-                    if is_established {
-                        // The handshake has succeeded, so earlier key and session errors are
-                        // obsolete.
-                        self.shared
-                            .troubles
-                            .clear(from, &[PeerErrorKind::OtherKey, PeerErrorKind::NoLink]);
-                        self.greet_one(from);
-                    }
-                }
-                Ok(())
-            }
-            Kind::Request | Kind::Reply => Err(Rejection::Damaged), // handled above
-        }
-    }
-
-    /// Replies to a peer's path probe, or processes the peer's reply to a probe from this node.
-    /// Datagrams from unknown addresses are ignored.
-    fn probed(&self, from: SocketAddr, probe: &Probe) {
-        let shared = &*self.shared;
-        if !probe.is_echo && self.is_known(from) {
-            let share = shared.buffer / self.peers.len().clamp(SHARES.0, SHARES.1);
-            shared.probe(&probe.echo(share), from);
-        } else if let Some(path) = shared.paths.get(from).filter(|_| probe.is_echo) {
-            path.echoed(probe, shared);
-        }
-    }
-
-    /// Stores the self-description (greeting) that a peer has sent. Unknown addresses are ignored.
-    fn greeted(&mut self, from: SocketAddr, greeting: &[u8]) {
-        let from = normalize(from);
-        if greeting.len() <= LONGEST_GREETING && self.peers.binary_search(&from).is_ok() {
-            let mut greetings = self.shared.greetings();
-            if greetings.get(&from).is_none_or(|before| before != greeting) {
-                greetings.insert(from, greeting.to_vec());
-            }
-        }
-    }
-
-    /// Sends the handshakes that are due.
-    fn handshake(&mut self, now: Instant) {
-        let shared = &*self.shared;
-        shared.sessions.handshake(now, &mut |datagram, to| shared.send_sealed(datagram, to));
-        self.next_handshake = shared.sessions.next_handshake();
-    }
-
-    /// Sends this node's greeting (its self-description) to the peers in round-robin order, spread
-    /// over [`GREETING_INTERVAL`]. If the greeting has changed, it is sent to all peers
-    /// immediately.
-    fn greet(&mut self, now: Instant) {
-        let mut count = usize::from(now >= self.next_greeting.1).min(self.peers.len());
-        let new_greeting = self.shared.new_greeting().take();
-        if let Some(greeting) = new_greeting {
-            (self.greeting, count) = (greeting, self.peers.len());
-        }
-        for _ in 0..count {
-            let next = self.next_greeting.0 % self.peers.len();
-            self.next_greeting = (next + 1, now + GREETING_INTERVAL / self.peers.len() as u32);
-            self.greet_one(self.peers[next]);
-        }
-    }
-
-    fn greet_one(&mut self, peer: SocketAddr) {
-        if !self.greeting.is_empty() {
-            let datagram = &mut self.datagram;
-            datagram.clear();
-            wire::begin(datagram, Kind::Greeting, self.shared.cluster);
-            datagram.extend_from_slice(&self.greeting);
-            self.shared.send(datagram, peer);
-        }
-    }
-
-    fn messages(&mut self, from: SocketAddr, mut records: &[u8]) -> Result<(), Rejection> {
-        // A datagram's messages usually have one source, so its address is checked only once.
-        let mut trusted = None;
-        while !records.is_empty() {
-            let (Record { src, dst, message }, rest) = wire::record(records)?;
-            records = rest;
-            if trusted != Some(src) {
-                if !self.is_from(src, from) {
-                    continue;
-                }
-                trusted = Some(src);
-            }
-            self.deliver(from, src, dst, message);
-        }
-        Ok(())
-    }
-
-    fn fragment(&mut self, from: SocketAddr, fragment: Fragment, bytes: &[u8]) {
-        if !self.is_from(fragment.src, from) {
-            return;
-        }
-        let counters = &self.shared.counters;
-        let is_large = fragment.total as usize > self.shared.largest;
-        if !self.routes.contains(fragment.dst) && (is_large || !self.routes.is_beside(fragment.dst))
-        {
-            add(&counters.nobody_here, 1);
-            return;
-        }
-        if is_large && (self.on_large.is_none() || fragment.total as usize > codec::MAX_LARGE_BYTES)
-        {
-            add(&counters.fragments_refused, 1);
-            return;
-        }
-        let now = Instant::now();
-        let reassembly = if is_large { &mut self.large_reassembly } else { &mut self.reassembly };
-        match reassembly.take(from, &fragment, bytes, now) {
-            FragmentOutcome::Kept(began) => {
-                if is_large || fragmenter::is_slow(&fragment, began, now) {
-                    self.shared.transfers.note_progress(now);
-                }
-            }
-            FragmentOutcome::CompleteLarge(message, reservation) => {
-                add(&counters.large_received, 1);
-                let name = (fragment.src, fragment.dst, fragment.checksum);
-                self.pass_large(from, Event::Arrived(name, message, reservation));
-            }
-            FragmentOutcome::Complete(message) => {
-                add(&counters.large_received, 1);
-                self.deliver(from, fragment.src, fragment.dst, &message);
-            }
-            FragmentOutcome::Damaged => add(&counters.damaged, 1),
-            FragmentOutcome::Duplicate => add(&counters.fragments_useless, 1),
-            FragmentOutcome::Refused => {
-                add(&counters.fragments_refused, 1);
-                return;
-            }
-        }
-        let known = self.to_answer.iter().any(|(peer, other)| {
-            *peer == from && (other.nonce, other.number) == (fragment.nonce, fragment.number)
-        });
-        if !known {
-            self.to_answer.push((from, fragment));
-        }
-    }
-
-    fn pass_large(&self, from: SocketAddr, event: Event) {
-        if let Some(on_large) = &self.on_large {
-            on_large(from, event);
-        }
-    }
-
-    fn deliver(&self, from: SocketAddr, src: Id, dst: Id, message: &[u8]) {
-        let counters = &self.shared.counters;
-        if !self.routes.contains(dst) {
-            let is_taken = self.routes.pass_on(src, dst, message);
-            add(if is_taken { &counters.messages_received } else { &counters.nobody_here }, 1);
-            return;
-        }
-        // A message of many short rows can be large in memory only.
-        let decoded = match self.on_large {
-            Some(_) => codec::decode_large_message::<Msg>(message)
-                .map(|(msg, weight)| (msg, weight.min(INBOX_WEIGHT))),
-            None => codec::decode_message(message),
-        };
-        match decoded {
-            Ok((msg, weight)) => {
-                add(&counters.messages_received, 1);
-                // This cannot fail: `dst` was just found in the routes.
-                let _ = self.routes.deliver(src, dst, msg, weight);
-            }
-            Err(_) => {
-                add(&counters.damaged, 1);
-                self.shared.troubles.note(from, PeerErrorKind::Undecodable, from);
-            }
-        }
-    }
-
-    /// Returns whether `from` is the address book's address for `src`. If not, counts a
-    /// wrong-source error.
-    fn is_from(&self, src: Id, from: SocketAddr) -> bool {
-        let address = self.book.address(src);
-        let right = address.is_some_and(|address| normalize(address) == normalize(from));
-        if !right {
-            add(&self.shared.counters.wrong_source, 1);
-            // Attribute the error to the claimed sender, if it is in the address book.
-            self.shared.troubles.note(address.unwrap_or(from), PeerErrorKind::WrongSource, from);
-        }
-        right
-    }
-
-    fn acknowledge(&mut self) {
-        for (to, fragment) in self.to_answer.drain(..) {
-            let bitmap = &mut self.bitmap;
-            let is_large = fragment.total as usize > self.shared.largest;
-            let reassembly = if is_large { &self.large_reassembly } else { &self.reassembly };
-            let Some(below) = reassembly.progress(to, &fragment, bitmap) else {
-                continue;
-            };
-            let (src, dst) = answers(&fragment);
-            let acknowledgement = Acknowledgement {
-                src,
-                dst,
-                nonce: fragment.nonce,
-                number: fragment.number,
-                below,
-                bitmap,
-            };
-            let datagram = &mut self.datagram;
-            datagram.clear();
-            wire::begin(datagram, Kind::Acknowledgement, self.shared.cluster);
-            acknowledgement.write(datagram);
-            self.shared.send(datagram, to);
-        }
-    }
-
-    fn tick(&mut self, now: Instant) {
-        let shared = &*self.shared;
-        let mut send = |datagram: &mut [u8], to| shared.send(datagram, to);
-        shared.is_pacing.store(false, Ordering::Relaxed);
-        for path in shared.paths.all() {
-            let peer = self.peers.binary_search(&normalize(path.to));
-            let is_heard = peer.is_ok_and(|peer| self.heard[peer]);
-            let queued = shared.fragmenter().queued(path.to);
-            if queued + shared.transfers.fragmenter().queued(path.to) > 0 {
-                path.keep_probing(now);
-            }
-            shared.is_pacing.fetch_or(path.tick(is_heard, shared, now), Ordering::Relaxed);
-        }
-        self.heard.fill(false);
-        shared.fragmenter().tick(now, &shared.counters, &mut send);
-        shared.transfers.fragmenter().tick(now, &shared.counters, &mut send);
-        let expired = self.reassembly.expire(now) + self.large_reassembly.expire(now);
-        add(&shared.counters.large_incomplete, expired);
-        if let Some(link) = &shared.lossy {
-            link.release(&shared.socket, now);
-        }
-        self.handshake(now);
-        self.greet(now);
     }
 }

@@ -14,7 +14,6 @@
 
 mod worker;
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
@@ -22,15 +21,11 @@ use std::thread;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::fragmenter::Fingerprint;
-use super::outbox::{LargeSender, SharedSocket};
-use super::transfers::{Purpose, Reservation};
+use super::outbox::LargeSender;
+use super::socket::SharedSocket;
+use super::transfers::Purpose;
 use super::{AddressBook, Receiver, Transport, TransportError, UdpOutbox};
 use worker::{Job, Worker};
-
-/// The most that one message counts towards an inbox's size. A node's inbox of 2 GiB then
-/// takes three large messages, and still has space for small ones.
-pub(super) const INBOX_WEIGHT: usize = 640 << 20;
 
 /// Capacity of the thread's queue.
 const JOBS: usize = 256;
@@ -85,19 +80,6 @@ impl<Msg: Clone + PartialEq + Serialize + DeserializeOwned + Send + 'static> Rec
         let (shared, book) = (Arc::clone(&self.shared), transport.book.clone());
         Ok(LargeMessages { shared, book, jobs, purpose })
     }
-}
-
-/// Passes what a peer has sent to the thread for large messages.
-pub(super) type OnLarge = Box<dyn Fn(SocketAddr, Event) + Send + Sync>;
-
-/// Something that a peer has sent about a large message.
-pub(super) enum Event {
-    /// The message has arrived whole.
-    Arrived(Fingerprint, Vec<u8>, Reservation),
-    /// The sender's protocol has sent the message again.
-    Repeat(Fingerprint),
-    /// The receiver has no copy to deliver again.
-    Missing(Fingerprint),
 }
 
 #[cfg(test)]

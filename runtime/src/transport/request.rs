@@ -12,7 +12,7 @@ use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::{Duration, Instant};
 
-use super::session::{Key, SessionKey};
+use super::key::{Key, SessionKey};
 use super::wire::{self, HEADER, Kind, LARGEST_DATAGRAM};
 
 /// Maximum length of a reply's payload, small enough for any IPv6 path. Requests are padded to this

@@ -1,13 +1,15 @@
 //! The state of [large](super::large) messages on their way, and the bounds on their memory.
 
 use std::collections::HashSet;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use stateright::actor::Id;
 
-use super::fragmenter::{Fragmenter, Limits};
+use super::compat::fragmenter::{Fragmenter, Limits};
+use super::wire::Fingerprint;
 use crate::codec::MAX_LARGE_BYTES;
 
 /// Maximum bytes of large messages that a node encodes for sending, and the same for receiving.
@@ -21,6 +23,23 @@ pub(super) const WINDOW_FACTOR: usize = 4;
 
 /// How long a transfer counts as making progress after a fragment has arrived.
 const PROGRESS: Duration = Duration::from_millis(500);
+
+/// The most that one message counts towards an inbox's size. A node's inbox of 2 GiB then
+/// takes three large messages, and still has space for small ones.
+pub(super) const INBOX_WEIGHT: usize = 640 << 20;
+
+/// Passes what a peer has sent to the thread for large messages.
+pub(super) type OnLarge = Box<dyn Fn(SocketAddr, Event) + Send + Sync>;
+
+/// Something that a peer has sent about a large message.
+pub(super) enum Event {
+    /// The message has arrived whole.
+    Arrived(Fingerprint, Vec<u8>, Reservation),
+    /// The sender's protocol has sent the message again.
+    Repeat(Fingerprint),
+    /// The receiver has no copy to deliver again.
+    Missing(Fingerprint),
+}
 
 /// How a protocol uses a message, which decides how its retries are handled.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

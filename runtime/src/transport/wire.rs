@@ -13,7 +13,7 @@
 //! | 8 | the sender's datagram counter, used as the nonce |
 //! | 16 | authentication tag; without encryption, the CRC-32 of all other bytes, and zeros |
 //!
-//! The body is [encrypted](super::session). Its plaintext depends on the kind:
+//! The body is [encrypted](super::compat::session). Its plaintext depends on the kind:
 //!
 //! *Messages*: a sequence of records that fills the rest of the datagram. Each record has a source
 //! and a destination (LEB128 varints), a length (2 bytes), and a message of that length in the
@@ -110,6 +110,9 @@ pub(super) enum Rejection {
     /// as during a key rotation. This is not reported as a peer error.
     RotatingKey,
 }
+
+/// A message's source, destination and checksum. Collisions have a chance of one in 4 billion.
+pub(super) type Fingerprint = (Id, Id, u32);
 
 /// The parsed header of a datagram.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

@@ -1,5 +1,6 @@
 //! Tests two transports on loopback whose receivers the test turns by hand.
 
+use std::net::SocketAddr;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 

@@ -12,14 +12,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use stateright::actor::Id;
 
-use super::{Event, INBOX_WEIGHT};
 use crate::driver::Routes;
 use crate::transport::PeerErrorKind;
 use crate::transport::counters::add;
-use crate::transport::fragmenter::Fingerprint;
-use crate::transport::outbox::SharedSocket;
-use crate::transport::transfers::{BUFFERED_BYTES, Purpose, Transfers};
-use crate::transport::wire::{self, Kind};
+use crate::transport::socket::SharedSocket;
+use crate::transport::transfers::{BUFFERED_BYTES, Event, INBOX_WEIGHT, Purpose, Transfers};
+use crate::transport::wire::{self, Fingerprint, Kind};
 use crate::{allocator, codec};
 
 /// Interval at which kept messages are checked for expiry.
@@ -207,7 +205,7 @@ fn notify(shared: &SharedSocket, kind: Kind, name: Fingerprint, to: SocketAddr) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::transport::fragmenter::Limits;
+    use crate::transport::compat::fragmenter::Limits;
 
     #[test]
     fn each_pair_of_actors_keeps_its_newest_message() {

@@ -6,8 +6,8 @@ use std::time::Instant;
 use ring::hmac;
 use serde::de::DeserializeOwned;
 
-use super::SessionKey;
-use crate::transport::Receiver;
+use super::Receiver;
+use crate::transport::key::SessionKey;
 use crate::transport::wire::{self, CLEAR, HEADER, Handshake, Kind};
 
 impl<Msg: DeserializeOwned> Receiver<Msg> {

@@ -6,7 +6,7 @@ use std::io;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, Tag, UnboundKey};
 use ring::{hkdf, hmac};
 
-use crate::transport::wire::{self, CLEAR, HEADER, Header};
+use super::wire::{self, CLEAR, HEADER, Header};
 
 /// A 256-bit secret that all nodes of a cluster share. Any program that has it can act as a node.
 ///
@@ -41,7 +41,7 @@ impl Key {
         format!("{:08x}", self.number())
     }
 
-    pub(in crate::transport) fn number(&self) -> u32 {
+    pub(super) fn number(&self) -> u32 {
         u32::from_le_bytes(self.derive(&[b"chainring name"]))
     }
 
@@ -75,7 +75,7 @@ impl hkdf::KeyType for Length {
 }
 
 /// The encryption key for one direction of a session.
-pub(in crate::transport) struct SessionKey {
+pub(super) struct SessionKey {
     /// The session id in datagram headers. Never 0, which means unencrypted.
     pub name: u32,
     key: LessSafeKey,

@@ -2,7 +2,7 @@
 
 use super::{Key, SessionKey, Sessions};
 use crate::golden::{Lines, variants};
-use crate::transport::probe::Probe;
+use crate::transport::compat::probe::Probe;
 use crate::transport::wire::{self, Acknowledgement, Fragment, Handshake, Kind};
 use stateright::actor::Id;
 

@@ -55,10 +55,7 @@
 //! known key id. An observer can copy those ids, and then causes as much work as a genuine
 //! datagram.
 
-#[cfg(fuzzing)]
-mod fuzzing;
 mod handshake;
-mod key;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -69,12 +66,10 @@ use hashbrown::HashMap;
 use ring::hmac;
 use stateright::actor::Id;
 
-pub use self::key::Key;
-pub(super) use self::key::SessionKey;
-
 use self::handshake::HandshakeState;
-use super::peer_errors::normalize;
-use super::wire::{self, HEADER, Handshake, Kind, Rejection};
+use crate::transport::key::{Key, SessionKey};
+use crate::transport::peer_errors::normalize;
+use crate::transport::wire::{self, HEADER, Handshake, Kind, Rejection};
 
 /// Initial retry interval of a handshake. It doubles with each retry.
 const FIRST_RETRY: Duration = Duration::from_millis(50);
@@ -88,7 +83,7 @@ const RESTART_GRACE: Duration = Duration::from_secs(3);
 const SIGNATURE: usize = 32;
 
 /// Encrypts and decrypts the datagrams of one transport.
-pub(super) struct Sessions {
+pub(in crate::transport) struct Sessions {
     cluster: u64,
     boot_id: u128,
     /// Counter for datagram nonces and handshake challenges.
@@ -114,7 +109,7 @@ struct ClusterKey {
 
 /// The result of processing a handshake message.
 #[derive(Default)]
-pub(super) struct HandshakeOutcome {
+pub(in crate::transport) struct HandshakeOutcome {
     /// The datagram to send back.
     pub answer: Option<Vec<u8>>,
     /// Whether a session was established.

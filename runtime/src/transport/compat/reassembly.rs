@@ -4,7 +4,7 @@
 //! fragments are appended, and out-of-order fragments wait in a map. Memory is bounded per peer and
 //! in total. A fragment beyond the bound is not acknowledged, so its sender retransmits it.
 //!
-//! A [large](super::large) message reserves its whole length at once, so that it is never moved.
+//! A [large](crate::transport::large) message reserves its whole length at once, so that it is never moved.
 //! Its pages are still touched only as its fragments arrive.
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 
 use stateright::actor::Id;
 
-use super::transfers::{Arrivals, Reservation};
-use super::wire::{BITMAP, Fragment};
+use crate::transport::transfers::{Arrivals, Reservation};
+use crate::transport::wire::{BITMAP, Fragment};
 
 /// Estimated memory overhead of an incomplete message. Counting it keeps a flood of tiny messages
 /// within the memory limit too.
@@ -31,7 +31,7 @@ const REMEMBERED: usize = 4096;
 /// Identifies a fragmented message by its sender's per-process nonce and a sequence number.
 type Name = (u64, u64);
 
-pub(super) struct Reassembly {
+pub(in crate::transport) struct Reassembly {
     per_peer: usize,
     in_total: usize,
     timeout: Duration,
@@ -66,7 +66,7 @@ struct Partial {
 
 /// The result of receiving a fragment.
 #[derive(Debug)]
-pub(super) enum FragmentOutcome {
+pub(in crate::transport) enum FragmentOutcome {
     /// The fragment was stored, and the message, whose first fragment arrived at this time, is
     /// still incomplete.
     Kept(Instant),
@@ -266,7 +266,7 @@ impl Peer {
 }
 
 /// Returns the source and destination for a fragment's acknowledgement.
-pub(super) fn answers(fragment: &Fragment) -> (Id, Id) {
+pub(in crate::transport) fn answers(fragment: &Fragment) -> (Id, Id) {
     (fragment.dst, fragment.src)
 }
 

@@ -19,8 +19,10 @@ use std::time::{Duration, Instant};
 
 use stateright::actor::Id;
 
-use super::counters::{AtomicCounters, add};
-use super::wire::{self, Acknowledgement, BITMAP, FRAGMENT_HEADER, Fragment, Kind};
+use crate::transport::counters::{AtomicCounters, add};
+use crate::transport::wire::{
+    self, Acknowledgement, BITMAP, FRAGMENT_HEADER, Fingerprint, Fragment, Kind,
+};
 
 /// Reordering threshold: a fragment is considered lost once the peer acknowledges a fragment that
 /// was sent more than this many fragments later.
@@ -43,7 +45,7 @@ const MAX_RTO: Duration = Duration::from_millis(500);
 
 /// Limits for sending fragmented messages.
 #[derive(Clone, Copy)]
-pub(super) struct Limits {
+pub(in crate::transport) struct Limits {
     pub cluster: u64,
     /// Payload bytes per fragment, until the path MTU is known.
     pub fragment: u16,
@@ -58,7 +60,7 @@ pub(super) struct Limits {
 }
 
 /// All fragmented messages being sent. Invariant: `kept` is their total length.
-pub(super) struct Fragmenter {
+pub(in crate::transport) struct Fragmenter {
     limits: Limits,
     nonce: u64,
     started: u64,
@@ -99,9 +101,6 @@ struct QueueSummary {
     /// Number of messages longer than [`SHORT`].
     long: usize,
 }
-
-/// A message's source, destination and checksum. Collisions have a chance of one in 4 billion.
-pub(super) type Fingerprint = (Id, Id, u32);
 
 /// A message being sent. Invariant: each fragment below `next` is acknowledged, in `flying` or in
 /// `missing`.
@@ -551,7 +550,7 @@ impl Message {
 
 /// Returns whether a message has been on its way for so long, because of its size, that a protocol
 /// could take the delay for a failure.
-pub(super) fn is_slow(whole: &Fragment, began: Instant, now: Instant) -> bool {
+pub(in crate::transport) fn is_slow(whole: &Fragment, began: Instant, now: Instant) -> bool {
     whole.total as usize > SHORT && now.saturating_duration_since(began) >= SLOW
 }
 

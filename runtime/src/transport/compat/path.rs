@@ -19,17 +19,17 @@ use std::time::{Duration, Instant};
 
 use stateright::actor::Id;
 
-pub(super) use self::flow::Admitted;
-pub(super) use self::size::BASE;
+pub(in crate::transport) use self::flow::Admitted;
+pub(in crate::transport) use self::size::BASE;
 
 use self::flow::Flow;
 use self::size::Search;
-use super::peer_errors::normalize;
 use super::probe::Probe;
-use super::stats::LinkStats;
+use crate::transport::peer_errors::normalize;
+use crate::transport::stats::LinkStats;
 
 /// The socket operations needed for path MTU discovery and flow control.
-pub(super) trait Sender {
+pub(in crate::transport) trait Sender {
     /// Returns the configured maximum datagram size, in bytes.
     fn mtu(&self) -> usize;
     /// Returns the size of the socket's receive buffer.
@@ -64,9 +64,9 @@ const BASE_ROUND_TRIP: Duration = Duration::from_millis(2);
 
 /// The MTU and flow control state for each peer, by normalized peer address.
 #[derive(Default)]
-pub(super) struct Paths(Mutex<HashMap<SocketAddr, Arc<Path>>>);
+pub(in crate::transport) struct Paths(Mutex<HashMap<SocketAddr, Arc<Path>>>);
 
-pub(super) struct Path {
+pub(in crate::transport) struct Path {
     pub to: SocketAddr,
     /// Current maximum datagram size for this peer, in bytes.
     size: AtomicUsize,

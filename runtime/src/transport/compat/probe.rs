@@ -1,7 +1,7 @@
 //! Wire format of the probes and probe replies (*echoes*) used for MTU discovery and flow control
 //! on a [path](super::path).
 //!
-//! So that Chainring 0.1.0 ignores them, probes and replies have the usual [header](super::wire)
+//! So that Chainring 0.1.0 ignores them, probes and replies have the usual [header](crate::transport::wire)
 //! and look like an acknowledgement with an unknown nonce. Long probes look like an oversized
 //! greeting.
 //!
@@ -17,15 +17,15 @@
 
 use stateright::actor::Id;
 
-use super::LONGEST_GREETING;
-use super::wire::{self, HEADER, Kind};
+use crate::transport::LONGEST_GREETING;
+use crate::transport::wire::{self, HEADER, Kind};
 
 /// Magic numbers that identify a probe and a probe reply, respectively.
 const NAMES: [u64; 2] = [u64::from_le_bytes(*b"CHRPROBE"), u64::from_le_bytes(*b"CHR-ECHO")];
 
 /// A probe for MTU discovery and flow control, or the reply to such a probe (an *echo*).
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) struct Probe {
+pub(in crate::transport) struct Probe {
     pub src: Id,
     pub dst: Id,
     pub is_echo: bool,

@@ -1,0 +1,444 @@
+//! The receiving side of the transport, which also runs its timers.
+
+mod compat;
+#[cfg(fuzzing)]
+mod fuzzing;
+
+use std::io;
+use std::net::{SocketAddr, UdpSocket};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::net::{RecvFlags, recvfrom};
+use serde::de::DeserializeOwned;
+use stateright::actor::Id;
+
+use super::book::{AddressBook, Reader};
+use super::compat::probe::Probe;
+use super::compat::reassembly::Reassembly;
+use super::compat::session::HandshakeOutcome;
+use super::counters::add;
+use super::peer_errors::{PeerErrorKind, normalize};
+use super::request::Request;
+use super::socket::SharedSocket;
+use super::transfers::{Event, INBOX_WEIGHT, OnLarge, PATIENCE_FACTOR};
+use super::wire::{self, Acknowledgement, Fragment, Handshake, Kind, Rejection};
+use super::{LONGEST_GREETING, TransportConfig};
+use crate::codec;
+use crate::driver::Routes;
+
+/// Maximum datagrams to receive before sending acknowledgements.
+const RECEIVE_BATCH: usize = 64;
+/// Interval for checking retransmissions and timeouts.
+const TICK: Duration = Duration::from_millis(5);
+/// The receiver's polling interval while path MTU discovery is active, or flow control has queued
+/// datagrams.
+const PACE: Duration = Duration::from_millis(20);
+/// Target interval at which this node's greeting (its self-description) is resent to each peer. In
+/// a large cluster, the actual interval is longer.
+const GREETING_INTERVAL: Duration = Duration::from_secs(2);
+/// Maximum sleep of the receiving thread, which bounds how long it takes to notice a stop request.
+const MAX_SLEEP: Duration = Duration::from_millis(50);
+/// Polling interval of an idle receiver, unless a handshake is due sooner.
+const IDLE_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Receives datagrams from the socket, and delivers their messages.
+pub struct Receiver<Msg> {
+    pub(super) shared: Arc<SharedSocket>,
+    pub(super) routes: Arc<Routes<Msg>>,
+    book: Reader,
+    own: SocketAddr,
+    greeting: Vec<u8>,
+    /// The address book's addresses except this node's, sorted.
+    peers: Vec<SocketAddr>,
+    /// For each of `peers`, whether it has sent anything since the last tick.
+    heard: Vec<bool>,
+    /// Index in `peers` of the next peer to send this node's greeting to, and the time at which to
+    /// send it.
+    next_greeting: (usize, Instant),
+    /// When the next handshake is due, if traffic is encrypted.
+    next_handshake: Option<Instant>,
+    reassembly: Reassembly,
+    pub(super) large_reassembly: Reassembly,
+    /// `None` if messages above [`TransportConfig::largest`] are refused.
+    pub(super) on_large: Option<OnLarge>,
+    pub(super) stop: Arc<AtomicBool>,
+    /// Fragments to acknowledge after the current batch of datagrams, at most one per message.
+    to_answer: Vec<(SocketAddr, Fragment)>,
+    bitmap: Vec<u8>,
+    datagram: Vec<u8>,
+    /// The receive buffer.
+    buffer: Vec<u8>,
+    /// When timeouts were last checked.
+    ticked: Instant,
+}
+
+impl<Msg> Receiver<Msg> {
+    /// Returns a clone of the socket, to poll for readability.
+    ///
+    /// # Errors
+    /// When there are too many open files.
+    pub fn socket(&self) -> io::Result<UdpSocket> {
+        self.shared.socket.try_clone()
+    }
+
+    /// Returns whether the [`Transport`](super::Transport) was dropped. [`turn`](Self::turn) still works after that.
+    pub fn is_over(&self) -> bool {
+        self.stop.load(Ordering::Relaxed)
+    }
+}
+
+impl<Msg> Drop for Receiver<Msg> {
+    fn drop(&mut self) {
+        self.shared.paths.all().iter().for_each(|path| path.close(&*self.shared));
+    }
+}
+
+impl<Msg: DeserializeOwned> Receiver<Msg> {
+    pub(super) fn new(
+        shared: Arc<SharedSocket>,
+        routes: Arc<Routes<Msg>>,
+        book: &AddressBook,
+        address: SocketAddr,
+        config: TransportConfig,
+    ) -> Self {
+        let has_greeting = (1..=LONGEST_GREETING).contains(&config.greeting.len());
+        let mut receiver = Receiver {
+            shared: Arc::clone(&shared),
+            routes,
+            book: book.reader(),
+            own: normalize(address),
+            greeting: if has_greeting { config.greeting } else { Vec::new() },
+            peers: Vec::new(),
+            heard: Vec::new(),
+            next_greeting: (0, Instant::now()),
+            next_handshake: None,
+            reassembly: Reassembly::new(config.held_per_peer, config.held, config.patience),
+            large_reassembly: Reassembly::of_large(
+                Arc::clone(&shared.transfers.arrivals),
+                config.patience.saturating_mul(PATIENCE_FACTOR),
+            ),
+            on_large: None,
+            stop: Arc::new(AtomicBool::new(false)),
+            to_answer: Vec::new(),
+            bitmap: Vec::new(),
+            datagram: Vec::new(),
+            buffer: vec![0; 1 << 16],
+            ticked: Instant::now(),
+        };
+        receiver.update_peers();
+        receiver
+    }
+
+    pub(super) fn run(mut self) {
+        while !self.is_over() {
+            if !self.turn() {
+                self.sleep();
+            }
+        }
+    }
+
+    /// Receives a batch of datagrams without blocking, and handles timeouts. Returns whether more
+    /// datagrams may be waiting.
+    pub fn turn(&mut self) -> bool {
+        if self.book.refresh() {
+            self.update_peers();
+        }
+        let mut buffer = std::mem::take(&mut self.buffer);
+        let received = self.round(&mut buffer);
+        self.buffer = buffer;
+        self.acknowledge();
+        let now = Instant::now();
+        let elapsed = now.saturating_duration_since(self.ticked);
+        if elapsed >= TICK {
+            for ((_, silence), is_heard) in self.shared.silences().iter_mut().zip(&self.heard) {
+                *silence = if *is_heard { Duration::ZERO } else { *silence + elapsed };
+            }
+            self.ticked = now;
+            self.tick(now);
+        }
+        received == RECEIVE_BATCH
+    }
+
+    /// Returns how long the caller may wait for a datagram before it must call
+    /// [`turn`](Self::turn). Returns zero if the call is overdue.
+    pub fn patience(&self) -> Duration {
+        if self.shared.lossy.is_some() {
+            return Duration::from_millis(1);
+        }
+        let is_sending =
+            || self.shared.fragmenter().is_busy() || self.shared.transfers.fragmenter().is_busy();
+        let pause = if self.reassembly.is_waiting() || is_sending() {
+            TICK
+        } else if self.shared.is_pacing.load(Ordering::Relaxed) {
+            PACE
+        } else {
+            let until = |next: Instant| next.saturating_duration_since(self.ticked);
+            self.next_handshake
+                .map_or(IDLE_INTERVAL, |next| until(next).clamp(MAX_SLEEP, IDLE_INTERVAL))
+        };
+        (self.ticked + pause).saturating_duration_since(Instant::now())
+    }
+
+    /// Updates the per-peer state from the address book.
+    fn update_peers(&mut self) {
+        let own = self.own;
+        self.peers = self.book.addresses().map(normalize).filter(|peer| *peer != own).collect();
+        self.peers.sort_unstable();
+        self.peers.dedup();
+        self.heard = vec![false; self.peers.len()];
+        *self.shared.silences() = self.peers.iter().map(|peer| (*peer, Duration::ZERO)).collect();
+        self.shared.paths.retain(|to| self.is_known(to));
+        self.shared.fragmenter().retain(|to| self.is_known(to));
+        self.shared.transfers.fragmenter().retain(|to| self.is_known(to));
+        self.shared.troubles.set_peers(self.peers.iter().copied());
+        let here = self.book.ids().filter(|id| self.routes.contains(*id));
+        self.shared.sessions.set_peers(&self.peers, here.min().unwrap_or(Id::from(0)));
+        self.handshake(Instant::now());
+        self.shared.greetings().retain(|peer, _| self.peers.binary_search(peer).is_ok());
+    }
+
+    /// Returns whether this is a peer's address, or the node's own.
+    fn is_known(&self, address: SocketAddr) -> bool {
+        normalize(address) == self.own || self.peers.binary_search(&normalize(address)).is_ok()
+    }
+
+    /// Receives up to [`RECEIVE_BATCH`] datagrams without blocking, and returns how many it
+    /// received.
+    fn round(&mut self, buffer: &mut [u8]) -> usize {
+        for received in 0..RECEIVE_BATCH {
+            match recvfrom(&self.shared.socket, &mut *buffer, RecvFlags::DONTWAIT) {
+                Ok((length, _, from)) => {
+                    let from = from.and_then(|from| SocketAddr::try_from(from).ok());
+                    let Some(from) = from else { continue };
+                    add(&self.shared.counters.datagrams_received, 1);
+                    add(&self.shared.counters.bytes_received, length as u64);
+                    if let Err(rejection) = self.datagram(from, &mut buffer[..length]) {
+                        self.shared.refuse(from, rejection);
+                    }
+                }
+                Err(e) => {
+                    if e != rustix::io::Errno::AGAIN && e != rustix::io::Errno::INTR {
+                        add(&self.shared.counters.receive_failed, 1);
+                    }
+                    return received;
+                }
+            }
+        }
+        RECEIVE_BATCH
+    }
+
+    /// Waits for a datagram or the next timeout.
+    fn sleep(&self) {
+        let patience = self.patience().min(MAX_SLEEP);
+        let timeout = Timespec { tv_sec: 0, tv_nsec: patience.subsec_nanos().into() };
+        let mut sockets = [PollFd::new(&self.shared.socket, PollFlags::IN)];
+        // An interrupted poll is harmless, since the caller loops.
+        let _ = poll(&mut sockets, Some(&timeout));
+    }
+
+    fn datagram(&mut self, from: SocketAddr, datagram: &mut [u8]) -> Result<(), Rejection> {
+        if wire::is_of(Kind::Request, datagram) {
+            // If decryption fails, reject the request as `RotatingKey`, which records no per-peer
+            // error. A peer with the wrong key is already reported when its handshakes fail.
+            let request = Request::open(&self.shared.sessions.keys(), datagram, from);
+            let request = request.ok_or(Rejection::RotatingKey)?;
+            if let Some(listener) = self.shared.listener.get() {
+                listener(request);
+            }
+            return Ok(());
+        } else if wire::is_of(Kind::Reply, datagram) {
+            return Err(Rejection::Late); // replies belong on a requester's own socket
+        }
+        let (kind, body) = self.shared.sessions.open(datagram, from)?;
+        if let Some(probe) = Probe::read(kind, body) {
+            self.probed(from, &probe);
+            return Ok(());
+        }
+        if kind != Kind::Handshake
+            && let Ok(peer) = self.peers.binary_search(&normalize(from))
+        {
+            self.heard[peer] = true;
+        }
+        match kind {
+            Kind::Messages => self.messages(from, body),
+            Kind::Fragment => {
+                let (fragment, bytes) = Fragment::read(body)?;
+                self.fragment(from, fragment, bytes);
+                Ok(())
+            }
+            Kind::Acknowledgement => {
+                let acknowledgement = Acknowledgement::read(body)?;
+                if self.is_from(acknowledgement.src, from) {
+                    let shared = &*self.shared;
+                    let mut send = |datagram: &mut [u8], to| shared.send(datagram, to);
+                    let (now, counters) = (Instant::now(), &shared.counters);
+                    let is_slow = shared.fragmenter().acknowledged(
+                        from,
+                        &acknowledgement,
+                        now,
+                        counters,
+                        &mut send,
+                    );
+                    let mut large = shared.transfers.fragmenter();
+                    if is_slow || large.is_addressed(&acknowledgement) {
+                        shared.transfers.note_progress(now);
+                    }
+                    large.acknowledged(from, &acknowledgement, now, counters, &mut send);
+                }
+                Ok(())
+            }
+            Kind::Repeat | Kind::Missing => {
+                let name @ (src, dst, _) = wire::read_fingerprint(body)?;
+                let (sender, event) = match kind {
+                    Kind::Repeat => (src, Event::Repeat(name)),
+                    _ => (dst, Event::Missing(name)),
+                };
+                if self.is_from(sender, from) {
+                    self.pass_large(from, event);
+                }
+                Ok(())
+            }
+            Kind::Greeting => {
+                self.greeted(from, body);
+                Ok(())
+            }
+            Kind::Handshake => {
+                let handshake = Handshake::read(body)?;
+                if self.is_from(handshake.src, from) {
+                    let HandshakeOutcome { answer, is_established, is_new } =
+                        self.shared.sessions.on_handshake(from, &handshake);
+                    self.next_handshake = self.shared.sessions.next_handshake();
+                    if let Some(answer) = answer {
+                        self.shared.send_sealed(&answer, from);
+                    }
+                    if is_new {
+                        self.shared.fragmenter().restart(from);
+                        self.shared.transfers.fragmenter().restart(from);
+                        self.large_reassembly.forget(from);
+                        self.shared.greetings().remove(&normalize(from));
+                    }
+                    if is_established {
+                        // The handshake has succeeded, so earlier key and session errors are
+                        // obsolete.
+                        self.shared
+                            .troubles
+                            .clear(from, &[PeerErrorKind::OtherKey, PeerErrorKind::NoLink]);
+                        self.greet_one(from);
+                    }
+                }
+                Ok(())
+            }
+            Kind::Request | Kind::Reply => Err(Rejection::Damaged), // handled above
+        }
+    }
+
+    /// Stores the self-description (greeting) that a peer has sent. Unknown addresses are ignored.
+    fn greeted(&mut self, from: SocketAddr, greeting: &[u8]) {
+        let from = normalize(from);
+        if greeting.len() <= LONGEST_GREETING && self.peers.binary_search(&from).is_ok() {
+            let mut greetings = self.shared.greetings();
+            if greetings.get(&from).is_none_or(|before| before != greeting) {
+                greetings.insert(from, greeting.to_vec());
+            }
+        }
+    }
+
+    /// Sends this node's greeting (its self-description) to the peers in round-robin order, spread
+    /// over [`GREETING_INTERVAL`]. If the greeting has changed, it is sent to all peers
+    /// immediately.
+    fn greet(&mut self, now: Instant) {
+        let mut count = usize::from(now >= self.next_greeting.1).min(self.peers.len());
+        let new_greeting = self.shared.new_greeting().take();
+        if let Some(greeting) = new_greeting {
+            (self.greeting, count) = (greeting, self.peers.len());
+        }
+        for _ in 0..count {
+            let next = self.next_greeting.0 % self.peers.len();
+            self.next_greeting = (next + 1, now + GREETING_INTERVAL / self.peers.len() as u32);
+            self.greet_one(self.peers[next]);
+        }
+    }
+
+    fn greet_one(&mut self, peer: SocketAddr) {
+        if !self.greeting.is_empty() {
+            let datagram = &mut self.datagram;
+            datagram.clear();
+            wire::begin(datagram, Kind::Greeting, self.shared.cluster);
+            datagram.extend_from_slice(&self.greeting);
+            self.shared.send(datagram, peer);
+        }
+    }
+
+    fn pass_large(&self, from: SocketAddr, event: Event) {
+        if let Some(on_large) = &self.on_large {
+            on_large(from, event);
+        }
+    }
+
+    fn deliver(&self, from: SocketAddr, src: Id, dst: Id, message: &[u8]) {
+        let counters = &self.shared.counters;
+        if !self.routes.contains(dst) {
+            let is_taken = self.routes.pass_on(src, dst, message);
+            add(if is_taken { &counters.messages_received } else { &counters.nobody_here }, 1);
+            return;
+        }
+        // A message of many short rows can be large in memory only.
+        let decoded = match self.on_large {
+            Some(_) => codec::decode_large_message::<Msg>(message)
+                .map(|(msg, weight)| (msg, weight.min(INBOX_WEIGHT))),
+            None => codec::decode_message(message),
+        };
+        match decoded {
+            Ok((msg, weight)) => {
+                add(&counters.messages_received, 1);
+                // This cannot fail: `dst` was just found in the routes.
+                let _ = self.routes.deliver(src, dst, msg, weight);
+            }
+            Err(_) => {
+                add(&counters.damaged, 1);
+                self.shared.troubles.note(from, PeerErrorKind::Undecodable, from);
+            }
+        }
+    }
+
+    /// Returns whether `from` is the address book's address for `src`. If not, counts a
+    /// wrong-source error.
+    fn is_from(&self, src: Id, from: SocketAddr) -> bool {
+        let address = self.book.address(src);
+        let right = address.is_some_and(|address| normalize(address) == normalize(from));
+        if !right {
+            add(&self.shared.counters.wrong_source, 1);
+            // Attribute the error to the claimed sender, if it is in the address book.
+            self.shared.troubles.note(address.unwrap_or(from), PeerErrorKind::WrongSource, from);
+        }
+        right
+    }
+
+    fn tick(&mut self, now: Instant) {
+        let shared = &*self.shared;
+        let mut send = |datagram: &mut [u8], to| shared.send(datagram, to);
+        shared.is_pacing.store(false, Ordering::Relaxed);
+        for path in shared.paths.all() {
+            let peer = self.peers.binary_search(&normalize(path.to));
+            let is_heard = peer.is_ok_and(|peer| self.heard[peer]);
+            let queued = shared.fragmenter().queued(path.to);
+            if queued + shared.transfers.fragmenter().queued(path.to) > 0 {
+                path.keep_probing(now);
+            }
+            shared.is_pacing.fetch_or(path.tick(is_heard, shared, now), Ordering::Relaxed);
+        }
+        self.heard.fill(false);
+        shared.fragmenter().tick(now, &shared.counters, &mut send);
+        shared.transfers.fragmenter().tick(now, &shared.counters, &mut send);
+        let expired = self.reassembly.expire(now) + self.large_reassembly.expire(now);
+        add(&shared.counters.large_incomplete, expired);
+        if let Some(link) = &shared.lossy {
+            link.release(&shared.socket, now);
+        }
+        self.handshake(now);
+        self.greet(now);
+    }
+}

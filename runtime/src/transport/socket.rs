@@ -1,0 +1,190 @@
+//! The socket, and the state that its senders and its receiver share.
+
+use std::collections::HashMap;
+use std::io;
+use std::net::{SocketAddr, UdpSocket};
+use std::panic::AssertUnwindSafe;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+use super::bundle::Bundle;
+use super::compat::fragmenter::Fragmenter;
+use super::compat::path::{Paths, Sender};
+use super::compat::probe::Probe;
+use super::compat::session::Sessions;
+use super::counters::{AtomicCounters, add};
+use super::lossy::LossyLink;
+use super::peer_errors::{ErrorTable, PeerErrorKind};
+use super::request::Request;
+use super::transfers::Transfers;
+use super::wire::Rejection;
+
+/// The socket and state that a node's outboxes and its receiver share.
+pub(super) struct SharedSocket {
+    pub cluster: u64,
+    pub mtu: usize,
+    pub largest: usize,
+    pub socket: UdpSocket,
+    /// Size of the socket's receive buffer.
+    pub buffer: usize,
+    pub paths: Paths,
+    /// Whether path MTU discovery is active for any peer, or flow control has queued datagrams.
+    pub is_pacing: AtomicBool,
+    pub sessions: Sessions,
+    pub lossy: Option<LossyLink>,
+    pub counters: AtomicCounters,
+    pub troubles: ErrorTable,
+    /// The latest greeting (self-description) received from each peer.
+    pub greetings: Mutex<HashMap<SocketAddr, Vec<u8>>>,
+    /// For how long each peer had sent nothing at the receiver's last tick.
+    pub silences: Mutex<Vec<(SocketAddr, Duration)>>,
+    /// A pending replacement for this node's greeting (its self-description). The local `Receiver`
+    /// takes it and sends it to the peers.
+    pub new_greeting: Mutex<Option<Vec<u8>>>,
+    pub fragmenter: Mutex<Fragmenter>,
+    pub transfers: Transfers,
+    pub listener: OnceLock<Listener>,
+}
+
+impl Sender for SharedSocket {
+    fn mtu(&self) -> usize {
+        self.mtu
+    }
+
+    fn buffer(&self) -> usize {
+        self.buffer
+    }
+
+    fn send(&self, datagram: &mut [u8], to: SocketAddr) {
+        SharedSocket::send(self, datagram, to);
+    }
+
+    fn probe(&self, probe: &Probe, to: SocketAddr) {
+        SharedSocket::probe(self, probe, to);
+    }
+
+    fn set_limits(&self, to: SocketAddr, size: usize, window: usize) {
+        self.fragmenter().set_limits(to, size, window);
+        // Both windows together must leave space in the peer's buffer for short messages.
+        self.transfers.fragmenter().set_limits(to, size, window / 4 * 3);
+    }
+}
+
+impl SharedSocket {
+    /// Encrypts a datagram in place, and sends it. It is dropped if the peer has no session.
+    pub fn send(&self, datagram: &mut [u8], to: SocketAddr) {
+        if self.seal(datagram, to) {
+            self.send_sealed(datagram, to);
+        }
+    }
+
+    /// Sends an already encrypted datagram, and counts the result.
+    pub fn send_sealed(&self, datagram: &[u8], to: SocketAddr) {
+        self.count(to, self.transmit(datagram, to));
+    }
+
+    /// Sends a path probe, or a reply to a probe. Errors are not counted, since an oversized probe
+    /// is expected to fail.
+    pub fn probe(&self, probe: &Probe, to: SocketAddr) {
+        let mut datagram = probe.datagram(self.cluster);
+        if self.sessions.seal(&mut datagram, to)
+            && let Ok(length) = self.transmit(&datagram, to)
+        {
+            self.count(to, Ok(length));
+        }
+    }
+
+    fn transmit(&self, datagram: &[u8], to: SocketAddr) -> io::Result<usize> {
+        let result = match &self.lossy {
+            None => self.socket.send_to(datagram, to).and_then(|sent| {
+                if sent == datagram.len() { Ok(()) } else { Err(io::ErrorKind::WriteZero.into()) }
+            }),
+            Some(link) => link.send(&self.socket, datagram, to),
+        };
+        result.map(|()| datagram.len())
+    }
+
+    /// Encrypts a datagram in place, and adds it to a batch, which is sent when full.
+    pub fn send_with(&self, bundle: &mut Bundle, datagram: &mut [u8], to: SocketAddr) {
+        if self.lossy.is_some() {
+            self.send(datagram, to);
+        } else if self.seal(datagram, to) {
+            bundle.push(datagram, to);
+        }
+        if bundle.is_full() {
+            self.send_all(bundle);
+        }
+    }
+
+    pub fn send_all(&self, bundle: &mut Bundle) {
+        bundle.send(&self.socket, |to, sent| self.count(to, sent));
+    }
+
+    /// Encrypts a datagram. Returns `false`, and counts a loss, if the peer has no session.
+    fn seal(&self, datagram: &mut [u8], to: SocketAddr) -> bool {
+        let is_sealed = self.sessions.seal(datagram, to);
+        if !is_sealed {
+            add(&self.counters.no_link, 1);
+        }
+        is_sealed
+    }
+
+    /// Counts the result of sending a datagram.
+    fn count(&self, to: SocketAddr, sent: io::Result<usize>) {
+        match sent {
+            Ok(length) => {
+                add(&self.counters.datagrams_sent, 1);
+                add(&self.counters.bytes_sent, length as u64);
+            }
+            Err(error) => {
+                add(&self.counters.send_failed, 1);
+                self.troubles.note(to, PeerErrorKind::of(&error), to);
+            }
+        }
+    }
+
+    /// Counts a rejected incoming datagram.
+    pub fn refuse(&self, from: SocketAddr, rejection: Rejection) {
+        let counters = &self.counters;
+        let (counter, trouble) = match rejection {
+            Rejection::Foreign => (&counters.foreign, PeerErrorKind::Foreign),
+            Rejection::OtherVersion => (&counters.foreign, PeerErrorKind::OtherVersion),
+            Rejection::OtherCluster => (&counters.other_cluster, PeerErrorKind::OtherCluster),
+            Rejection::Damaged => (&counters.damaged, PeerErrorKind::Damaged),
+            Rejection::OtherKey => (&counters.other_key, PeerErrorKind::OtherKey),
+            Rejection::Forged => (&counters.forged, PeerErrorKind::Forged),
+            Rejection::NoLink => (&counters.of_no_link, PeerErrorKind::NoLink),
+            Rejection::Late => return add(&counters.of_no_link, 1),
+            Rejection::RotatingKey => return add(&counters.other_key, 1),
+        };
+        add(counter, 1);
+        self.troubles.note(from, trouble, from);
+    }
+
+    /// Locks the peers' greetings, ignoring poisoning, since a greeting is replaced in one
+    /// assignment.
+    pub fn greetings(&self) -> MutexGuard<'_, HashMap<SocketAddr, Vec<u8>>> {
+        self.greetings.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Locks the peers' silences, ignoring poisoning, since each is replaced in one assignment.
+    pub fn silences(&self) -> MutexGuard<'_, Vec<(SocketAddr, Duration)>> {
+        self.silences.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Locks this node's pending greeting, ignoring poisoning, since it is replaced in one
+    /// assignment.
+    pub fn new_greeting(&self) -> MutexGuard<'_, Option<Vec<u8>>> {
+        self.new_greeting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Locks the fragmenter, ignoring poisoning, since no update can panic halfway.
+    pub fn fragmenter(&self) -> MutexGuard<'_, Fragmenter> {
+        self.fragmenter.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The callback for incoming requests. It is wrapped in `AssertUnwindSafe` so that `UdpOutbox`,
+/// which never calls it, stays unwind safe.
+type Listener = AssertUnwindSafe<Box<dyn Fn(Request) + Send + Sync>>;
