@@ -87,4 +87,6 @@ features! {
     guards_imports: THREE,
     /// Whether runs carry the memory of the smallest node, which lowers their limits.
     carries_memory: THREE,
+    /// Whether nodes open QUIC connections to each other.
+    has_quic: THREE,
 }

@@ -91,4 +91,4 @@ pub mod trace;
 pub mod transport;
 pub mod whole;
 
-pub use spawn::{SpawnError, Spawned, spawn};
+pub use spawn::{SpawnError, Spawned, spawn, spawn_with_quic};

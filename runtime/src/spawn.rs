@@ -59,11 +59,54 @@ where
     A::Timer: Send,
     A::Random: Send,
 {
+    start(id, actor, disk, addresses, |address| Endpoint::bind(address, config), listener)
+}
+
+/// Works like [`spawn`], but speaks QUIC if `config` has a key: see [`Endpoint::with_quic`].
+///
+/// # Errors
+/// As [`spawn`].
+pub fn spawn_with_quic<A>(
+    id: Id,
+    actor: A,
+    disk: impl Disk<Storage = A::Storage>,
+    addresses: impl IntoIterator<Item = (Id, SocketAddr)>,
+    config: TransportConfig,
+    listener: impl FnMut(Id, A::Msg) + Send + 'static,
+) -> Result<Spawned<A::Msg>, SpawnError>
+where
+    A: Actor + Send + 'static,
+    A::Msg: Serialize + DeserializeOwned + Send + 'static,
+    A::State: Send + Sync,
+    A::Storage: Send,
+    A::Timer: Send,
+    A::Random: Send,
+{
+    let bind = |address| Endpoint::bind(address, config).map(Endpoint::with_quic);
+    start(id, actor, disk, addresses, bind, listener)
+}
+
+fn start<A>(
+    id: Id,
+    actor: A,
+    disk: impl Disk<Storage = A::Storage>,
+    addresses: impl IntoIterator<Item = (Id, SocketAddr)>,
+    bind: impl FnOnce(SocketAddr) -> Result<Endpoint, TransportError>,
+    listener: impl FnMut(Id, A::Msg) + Send + 'static,
+) -> Result<Spawned<A::Msg>, SpawnError>
+where
+    A: Actor + Send + 'static,
+    A::Msg: Serialize + DeserializeOwned + Send + 'static,
+    A::State: Send + Sync,
+    A::Storage: Send,
+    A::Timer: Send,
+    A::Random: Send,
+{
     let book: AddressBook = addresses.into_iter().collect();
     let address = book.address(id).ok_or(SpawnError::NoAddress(id.into()))?;
     let driver = Driver::new(id, actor, disk);
     let routes = Arc::new(Routes::new().inbox(id, driver.inbox()));
-    let transport = Endpoint::bind(address, config)?.start(book.clone(), routes)?;
+    let transport = bind(address)?.start(book.clone(), routes)?;
     let actor = driver.spawn(ByAddress { book, post: transport.post(), listener })?;
     Ok(Spawned { actor, transport })
 }

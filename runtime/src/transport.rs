@@ -3,6 +3,8 @@
 //! A message arrives intact or not at all, possibly duplicated or reordered; the protocols need no
 //! more. The transport also limits the harm that a network or an attacker can do:
 //!
+//! - **QUIC**, after [`Endpoint::with_quic`], controls congestion and repairs losses (module
+//!   `quic`). It takes the place of the probes, fragments and sessions below (module `compat`).
 //! - **Packing.** Messages that one actor sends together to the same peer share datagrams up to
 //!   [`TransportConfig::mtu`]. The datagrams for all peers leave in one system call.
 //! - **Paths.** Probes measure each peer's path MTU and socket buffer, and sending stays within
@@ -39,6 +41,7 @@ mod large;
 mod lossy;
 mod outbox;
 mod peer_errors;
+mod quic;
 mod receiver;
 mod request;
 mod socket;
@@ -53,8 +56,9 @@ use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use quinn_udp::UdpSocketState;
 use rustix::net::sockopt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -83,8 +87,9 @@ use self::compat::path;
 use self::compat::session::Sessions;
 use self::counters::add;
 use self::peer_errors::normalize;
+use self::quic::{Quic, Route};
 use self::socket::SharedSocket;
-use self::transfers::{Transfers, WINDOW_FACTOR};
+use self::transfers::{BUFFERED_BYTES, PATIENCE_FACTOR, Transfers, WINDOW_FACTOR};
 use self::wire::{FRAGMENT_HEADER, LARGEST_DATAGRAM};
 use crate::codec;
 use crate::driver::Routes;
@@ -107,16 +112,17 @@ pub struct TransportConfig {
     pub largest: usize,
     /// Maximum bytes of fragmented messages in flight to one peer. The window is further capped at
     /// an eighth of the socket buffer on either node, so that several peers can send at the same
-    /// time without overflowing it.
+    /// time without overflowing it. QUIC finds its own window.
     pub window: usize,
-    /// Maximum bytes of fragmented messages kept for retransmission.
+    /// Maximum bytes of fragmented messages kept for retransmission, and of QUIC's queues.
     pub kept: usize,
     /// Maximum bytes of partially reassembled messages to buffer for one peer.
     pub held_per_peer: usize,
     /// Maximum bytes of partially reassembled messages to buffer for all peers together.
     pub held: usize,
     /// How long a fragmented message may make no progress: a sender waits so long for its turn or
-    /// for the next acknowledgement, and a receiver for the next fragment.
+    /// for the next acknowledgement, and a receiver for the next fragment. A QUIC connection ends
+    /// after this time without progress, or after two seconds if that is longer.
     pub patience: Duration,
     /// Minimum retransmission timeout for fragments.
     pub repeat: Duration,
@@ -207,6 +213,8 @@ pub struct Endpoint {
     address: SocketAddr,
     sessions: Sessions,
     config: TransportConfig,
+    accepts_quic: bool,
+    dials_quic: bool,
 }
 
 impl Endpoint {
@@ -235,7 +243,24 @@ impl Endpoint {
         let _ = sockopt::set_socket_recv_buffer_size(&socket, config.socket_buffer);
         let _ = sockopt::set_socket_send_buffer_size(&socket, config.socket_buffer);
         let address = socket.local_addr().map_err(failed)?;
-        Ok(Self { socket, address, sessions, config })
+        Ok(Self { socket, address, sessions, config, accepts_quic: false, dials_quic: false })
+    }
+
+    /// Makes the transport speak QUIC, which adds congestion control, the repair of losses and
+    /// forward secrecy. Messages of up to 64 KiB then usually keep their order.
+    ///
+    /// This has no effect without a key, or with an [`mtu`](TransportConfig::mtu) below 1,200. A
+    /// peer that does not speak QUIC is reached without it, from about a second after first contact.
+    #[must_use]
+    pub fn with_quic(self) -> Self {
+        Self { dials_quic: true, ..self.accepting_quic() }
+    }
+
+    /// Works like [`Self::with_quic`] from when a peer connects or [`Transport::start_quic`] is called.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn accepting_quic(self) -> Self {
+        Self { accepts_quic: self.config.mtu >= quic::SMALLEST_PATH, ..self }
     }
 
     /// Returns the socket's local address.
@@ -286,7 +311,18 @@ impl Endpoint {
             timeout: config.patience,
             repeat: config.repeat,
         };
+        let large_limits = Limits {
+            window: config.window.saturating_mul(WINDOW_FACTOR).min(buffer / 8),
+            kept: BUFFERED_BYTES,
+            timeout: config.patience.saturating_mul(PATIENCE_FACTOR),
+            ..limits
+        };
+        let quic =
+            self.accepts_quic.then(|| Quic::new(&config, self.sessions.boot_id, book.clone()));
+        let quic = quic.flatten().map(Mutex::new);
         let shared = Arc::new(SharedSocket {
+            offload: quic.as_ref().and_then(|_| UdpSocketState::new((&self.socket).into()).ok()),
+            quic,
             cluster: config.cluster,
             mtu: config.mtu,
             largest: config.largest.min(codec::MAX_BYTES),
@@ -303,14 +339,16 @@ impl Endpoint {
             new_greeting: Default::default(),
             listener: Default::default(),
             fragmenter: Mutex::new(Fragmenter::new(limits, fastrand::u64(..))),
-            transfers: Transfers::new(
-                limits,
-                config.window.saturating_mul(WINDOW_FACTOR).min(buffer / 8),
-            ),
+            large_fragmenter: Mutex::new(Fragmenter::new(large_limits, fastrand::u64(..))),
+            transfers: Transfers::new(config.patience, config.kept),
         });
         let receiver = Receiver::new(Arc::clone(&shared), routes, &book, self.address, config);
         let stop = Arc::clone(&receiver.stop);
-        (Transport { shared, book, address: self.address, stop, thread: None }, receiver)
+        let transport = Transport { shared, book, address: self.address, stop, thread: None };
+        if self.dials_quic {
+            transport.start_quic();
+        }
+        (transport, receiver)
     }
 }
 
@@ -347,7 +385,27 @@ pub struct Transport {
 impl Transport {
     /// Creates an outbox for one actor.
     pub fn post<Msg: Serialize>(&self) -> UdpOutbox<Msg> {
-        UdpOutbox::new(Arc::clone(&self.shared), self.book.reader(), None)
+        self.post_by(|_| Purpose::Other)
+    }
+
+    /// Creates an outbox for a few short messages that must not wait behind others, such as
+    /// heartbeats. QUIC does not repair their loss. While it connects, they are sent without it.
+    pub fn urgent_post<Msg: Serialize>(&self) -> UdpOutbox<Msg> {
+        self.post_by(|_| Purpose::Urgent)
+    }
+
+    /// Creates an outbox that sends each message as its purpose calls for.
+    #[doc(hidden)]
+    pub fn post_by<Msg: Serialize>(&self, purpose: fn(&Msg) -> Purpose) -> UdpOutbox<Msg> {
+        UdpOutbox::new(Arc::clone(&self.shared), self.book.reader(), purpose, None)
+    }
+
+    /// Opens QUIC connections from now on: see [`Endpoint::accepting_quic`].
+    #[doc(hidden)]
+    pub fn start_quic(&self) {
+        if let Some(mut quic) = self.shared.quic() {
+            quic.start_dialing(&*self.shared);
+        }
     }
 
     /// Returns whether a slow transfer, or one above [`TransportConfig::largest`], has made
@@ -372,12 +430,20 @@ impl Transport {
 
     /// Returns the measurements of each link that has any.
     pub fn links(&self) -> Vec<LinkStats> {
-        self.shared.paths.all().iter().filter_map(|path| path.stats()).collect()
+        let peers = Vec::from_iter(self.shared.silences().iter().map(|(peer, _)| *peer));
+        peers.into_iter().filter_map(|peer| self.link_to(peer)).collect()
     }
 
     /// Returns the measurements of the link to an actor's process, if there are any.
     pub fn link(&self, actor: Id) -> Option<LinkStats> {
-        self.shared.paths.get(self.book.address(actor)?)?.stats()
+        self.link_to(self.book.address(actor)?)
+    }
+
+    fn link_to(&self, peer: SocketAddr) -> Option<LinkStats> {
+        match self.shared.route(peer) {
+            Route::Compat => self.shared.paths.get(peer)?.stats(),
+            _ => self.shared.quic()?.stats(peer, Instant::now()),
+        }
     }
 
     /// Returns the transport's address book.
@@ -409,6 +475,9 @@ impl Transport {
     /// use for a peer that lacks the newest. An unencrypted transport stays unencrypted.
     pub fn renew(&self, keys: &[Key]) {
         self.shared.sessions.renew(keys);
+        if let Some(mut quic) = self.shared.quic() {
+            quic.renew(keys, &*self.shared, Instant::now());
+        }
     }
 
     /// Returns the fingerprints of the encryption keys, newest first.
@@ -419,7 +488,9 @@ impl Transport {
     /// Returns the peers that have never answered a handshake, or have not answered one for about
     /// two seconds. Without encryption there are no handshakes, and the list is empty.
     pub fn silent(&self) -> Vec<SocketAddr> {
-        self.shared.sessions.silent()
+        let (mut silent, responsive) = (self.shared.sessions.silent(), self.shared.responsive());
+        silent.retain(|peer| !responsive.contains(peer));
+        silent
     }
 
     /// Returns a client for sending one-off requests to other nodes, using this transport's

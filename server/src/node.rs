@@ -396,7 +396,7 @@ impl<P: Operate> Running<P> {
         let witness = witness::Prepared::new(cluster, node, base, disks.length())?;
         let trace = options.trace.map(|path| open_trace(path, &members, deadline)).transpose()?;
         let config = transport_config(cluster, tuning, memory, hash_tags, cluster.keys(base)?);
-        let endpoint = Endpoint::bind(node.udp, config)?;
+        let endpoint = bind(node.udp, config, level.in_use())?;
 
         let registry = StatusRegistry::of(&configs, &members.roster);
         let (activity, is_traced) = (Activity::new(node.replica(), tuning.busy()), trace.is_some());
@@ -430,11 +430,13 @@ impl<P: Operate> Running<P> {
         let (attached, mut receiver) = endpoint.attach(members.book.clone(), Arc::clone(&routes));
         let transport: Arc<OnceLock<Transport>> = Arc::default();
         let transport_ref = transport.get_or_init(|| attached);
-        post.get_or_init(|| Mutex::new(Router::new(Arc::clone(&routes), transport_ref.post())));
+        post.get_or_init(|| {
+            Mutex::new(Router::new(routes.clone(), transport_ref.post_by(P::purpose)))
+        });
         let large = receiver.carry_large(transport_ref, P::purpose)?;
         let mut beside = members.run(&transport);
         admit(&members, || _ = receiver.turn()).await?;
-        let witness = witness.start(transport_ref.post())?;
+        let witness = witness.start(transport_ref.urgent_post())?;
         witness.await_verdict(&mut receiver).await?;
         admit(&members, || ()).await?; // a late reply may report that this node was removed
         let started = driver.start(Router::new(routes, large.post()))?;
@@ -685,6 +687,12 @@ fn open_trace(
     tuning.limits.get_or_insert_default().memory = Some(members.memory.0);
     TraceFile::append(&path, members.own.id, &cluster.without_secrets().to_text_with(&tuning))
         .map_err(|source| NodeError::Trace { path, source })
+}
+
+/// Binds the node's socket. A node below the level of QUIC may be joining a cluster that has it.
+fn bind(at: SocketAddr, config: TransportConfig, level: Level) -> Result<Endpoint, TransportError> {
+    let endpoint = Endpoint::bind(at, config)?;
+    Ok(if level.has_quic() { endpoint.with_quic() } else { endpoint.accepting_quic() })
 }
 
 fn transport_config(

@@ -50,9 +50,9 @@ counters! {
     not_sendable,
     /// Messages too large for one datagram.
     large_sent,
-    /// Fragments sent, including retransmissions.
+    /// Fragments and QUIC packets sent, including retransmissions.
     fragments_sent,
-    /// Fragments retransmitted.
+    /// Fragments retransmitted, and QUIC packets lost.
     fragments_repeated,
     /// Fragmented messages abandoned because of a timeout or a full retransmission buffer.
     large_given_up,
@@ -72,7 +72,8 @@ counters! {
     other_key,
     /// Datagrams that failed authentication: corrupted or forged.
     forged,
-    /// Datagrams of an unknown session: from before either node restarted, or forged.
+    /// Datagrams of an unknown session: from before either node restarted, or forged. Also each
+    /// QUIC packet that is repeated, or fails authentication.
     of_no_link,
     /// Malformed datagrams and messages.
     damaged,

@@ -50,7 +50,7 @@ impl Key {
         hmac::Key::new(hmac::HMAC_SHA256, &self.derive::<32>(&[b"chainring call"]))
     }
 
-    fn derive<const N: usize>(&self, info: &[&[u8]]) -> [u8; N] {
+    pub(super) fn derive<const N: usize>(&self, info: &[&[u8]]) -> [u8; N] {
         let mut derived = [0; N];
         let secret = hkdf::Prk::new_less_safe(hkdf::HKDF_SHA256, &self.0);
         let expanded = secret.expand(info, Length(N)).and_then(|okm| okm.fill(&mut derived));

@@ -3,7 +3,7 @@
 //! Such a message takes seconds to encode, send and decode, while protocols retry within
 //! milliseconds. So large messages are treated differently:
 //!
-//! - They have their own window and buffers, and a thread encodes and decodes them. All other
+//! - They have their own stream and buffers, and a thread encodes and decodes them. All other
 //!   messages pass them.
 //! - Both ends keep a message for a while. If the protocol sends it again during the
 //!   transfer, nothing happens. Afterwards one datagram makes the receiver deliver its copy again.
@@ -15,13 +15,13 @@
 mod worker;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::outbox::LargeSender;
 use super::socket::SharedSocket;
 use super::transfers::Purpose;
 use super::{AddressBook, Receiver, Transport, TransportError, UdpOutbox};
@@ -42,15 +42,14 @@ pub struct LargeMessages<Msg> {
 }
 
 impl<Msg: Serialize + Send + 'static> LargeMessages<Msg> {
-    /// Creates an outbox for one actor.
+    /// Creates an outbox for the thread that turns the receiver.
     pub fn post(&self) -> UdpOutbox<Msg> {
         let (jobs, queued) = (self.jobs.clone(), Arc::new(()));
         let send = Box::new(move |to, ids, msg| {
             Arc::strong_count(&queued) <= SENDS
                 && jobs.try_send(Job::Send(to, ids, msg, Arc::clone(&queued))).is_ok()
         });
-        let large = LargeSender { purpose: self.purpose, send };
-        UdpOutbox::new(Arc::clone(&self.shared), self.book.reader(), Some(large))
+        UdpOutbox::new(Arc::clone(&self.shared), self.book.reader(), self.purpose, Some(send))
     }
 }
 
@@ -72,6 +71,7 @@ impl<Msg: Clone + PartialEq + Serialize + DeserializeOwned + Send + 'static> Rec
         let shared = Arc::downgrade(&self.shared);
         let thread = thread::Builder::new().name("large".to_string());
         thread.spawn(move || worker.run(&queue, &shared)).map_err(TransportError::Thread)?;
+        self.shared.transfers.is_enabled.store(true, Relaxed);
         let events = jobs.clone();
         // A full queue loses the event, and the protocol retries.
         self.on_large = Some(Box::new(move |from, event| {

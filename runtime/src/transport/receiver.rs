@@ -4,33 +4,40 @@ mod compat;
 #[cfg(fuzzing)]
 mod fuzzing;
 
-use std::io;
+use std::io::{self, IoSliceMut};
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use bytes::BytesMut;
+use quinn_udp::{RecvMeta, UdpSocketState};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::{RecvFlags, recvfrom};
 use serde::de::DeserializeOwned;
 use stateright::actor::Id;
 
 use super::book::{AddressBook, Reader};
-use super::compat::probe::Probe;
 use super::compat::reassembly::Reassembly;
-use super::compat::session::HandshakeOutcome;
 use super::counters::add;
 use super::peer_errors::{PeerErrorKind, normalize};
+use super::quic::{Received, SMALLEST_PATH, is_quic, records};
 use super::request::Request;
 use super::socket::SharedSocket;
 use super::transfers::{Event, INBOX_WEIGHT, OnLarge, PATIENCE_FACTOR};
-use super::wire::{self, Acknowledgement, Fragment, Handshake, Kind, Rejection};
+use super::wire::{self, Fragment, Kind, Record, Rejection};
 use super::{LONGEST_GREETING, TransportConfig};
 use crate::codec;
 use crate::driver::Routes;
 
 /// Maximum datagrams to receive before sending acknowledgements.
 const RECEIVE_BATCH: usize = 64;
+/// The same bound in bytes, for a transport that speaks QUIC.
+const RECEIVE_BYTES: usize = 512 << 10;
+/// Number of datagrams that one system call receives, and the space for each. The system may put
+/// several datagrams of one sender into a slot.
+const SLOTS: usize = if quinn_udp::BATCH_SIZE < 8 { quinn_udp::BATCH_SIZE } else { 8 };
+const SLOT: usize = 1 << 16;
 /// Interval for checking retransmissions and timeouts.
 const TICK: Duration = Duration::from_millis(5);
 /// The receiver's polling interval while path MTU discovery is active, or flow control has queued
@@ -69,6 +76,9 @@ pub struct Receiver<Msg> {
     to_answer: Vec<(SocketAddr, Fragment)>,
     bitmap: Vec<u8>,
     datagram: Vec<u8>,
+    /// The QUIC packets of the current batch, and what they have delivered.
+    packets: Vec<(SocketAddr, BytesMut)>,
+    received: Vec<(SocketAddr, Received)>,
     /// The receive buffer.
     buffer: Vec<u8>,
     /// When timeouts were last checked.
@@ -125,7 +135,9 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
             to_answer: Vec::new(),
             bitmap: Vec::new(),
             datagram: Vec::new(),
-            buffer: vec![0; 1 << 16],
+            packets: Vec::new(),
+            received: Vec::new(),
+            buffer: vec![0; SLOT * if shared.offload.is_some() { SLOTS } else { 1 }],
             ticked: Instant::now(),
         };
         receiver.update_peers();
@@ -147,8 +159,12 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
             self.update_peers();
         }
         let mut buffer = std::mem::take(&mut self.buffer);
-        let received = self.round(&mut buffer);
+        let has_more = match &Arc::clone(&self.shared).offload {
+            Some(offload) => self.receive_batches(offload, &mut buffer),
+            None => self.round(&mut buffer) == RECEIVE_BATCH,
+        };
         self.buffer = buffer;
+        self.turn_quic();
         self.acknowledge();
         let now = Instant::now();
         let elapsed = now.saturating_duration_since(self.ticked);
@@ -159,7 +175,7 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
             self.ticked = now;
             self.tick(now);
         }
-        received == RECEIVE_BATCH
+        has_more
     }
 
     /// Returns how long the caller may wait for a datagram before it must call
@@ -169,7 +185,7 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
             return Duration::from_millis(1);
         }
         let is_sending =
-            || self.shared.fragmenter().is_busy() || self.shared.transfers.fragmenter().is_busy();
+            || self.shared.fragmenter().is_busy() || self.shared.large_fragmenter().is_busy();
         let pause = if self.reassembly.is_waiting() || is_sending() {
             TICK
         } else if self.shared.is_pacing.load(Ordering::Relaxed) {
@@ -179,7 +195,11 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
             self.next_handshake
                 .map_or(IDLE_INTERVAL, |next| until(next).clamp(MAX_SLEEP, IDLE_INTERVAL))
         };
-        (self.ticked + pause).saturating_duration_since(Instant::now())
+        let tick = self.ticked + pause;
+        self.shared
+            .quic()
+            .map_or(tick, |mut quic| quic.sleep(tick))
+            .saturating_duration_since(Instant::now())
     }
 
     /// Updates the per-peer state from the address book.
@@ -192,10 +212,14 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         *self.shared.silences() = self.peers.iter().map(|peer| (*peer, Duration::ZERO)).collect();
         self.shared.paths.retain(|to| self.is_known(to));
         self.shared.fragmenter().retain(|to| self.is_known(to));
-        self.shared.transfers.fragmenter().retain(|to| self.is_known(to));
+        self.shared.large_fragmenter().retain(|to| self.is_known(to));
         self.shared.troubles.set_peers(self.peers.iter().copied());
         let here = self.book.ids().filter(|id| self.routes.contains(*id));
-        self.shared.sessions.set_peers(&self.peers, here.min().unwrap_or(Id::from(0)));
+        let actor = here.min().unwrap_or(Id::from(0));
+        self.shared.sessions.set_peers(&self.peers, actor);
+        if let Some(mut quic) = self.shared.quic() {
+            quic.set_peers(&self.peers, actor, &*self.shared, Instant::now());
+        }
         self.handshake(Instant::now());
         self.shared.greetings().retain(|peer, _| self.peers.binary_search(peer).is_ok());
     }
@@ -213,11 +237,7 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
                 Ok((length, _, from)) => {
                     let from = from.and_then(|from| SocketAddr::try_from(from).ok());
                     let Some(from) = from else { continue };
-                    add(&self.shared.counters.datagrams_received, 1);
-                    add(&self.shared.counters.bytes_received, length as u64);
-                    if let Err(rejection) = self.datagram(from, &mut buffer[..length]) {
-                        self.shared.refuse(from, rejection);
-                    }
+                    self.on_datagram(from, &mut buffer[..length]);
                 }
                 Err(e) => {
                     if e != rustix::io::Errno::AGAIN && e != rustix::io::Errno::INTR {
@@ -228,6 +248,47 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
             }
         }
         RECEIVE_BATCH
+    }
+
+    /// Empties the socket's buffer, which a fast link fills within milliseconds. Returns `true` if
+    /// it stops early, because datagrams keep arriving.
+    fn receive_batches(&mut self, offload: &UdpSocketState, buffer: &mut [u8]) -> bool {
+        let mut slots = buffer.chunks_mut(SLOT);
+        let mut slots = [(); SLOTS].map(|()| IoSliceMut::new(slots.next().unwrap_or_default()));
+        let (mut filled, mut bytes) = ([RecvMeta::default(); SLOTS], 0);
+        while bytes < RECEIVE_BYTES {
+            let count = match offload.recv((&self.shared.socket).into(), &mut slots, &mut filled) {
+                Ok(count) => count,
+                Err(error) => {
+                    let has_failed = error.kind() != io::ErrorKind::WouldBlock;
+                    add(&self.shared.counters.receive_failed, has_failed.into());
+                    return false;
+                }
+            };
+            for (slot, RecvMeta { addr, len, stride, .. }) in
+                slots.iter_mut().zip(filled).take(count)
+            {
+                // An empty datagram only wakes this thread.
+                slot[..len].chunks_mut(stride.max(1)).for_each(|it| self.on_datagram(addr, it));
+                bytes += len.max(SMALLEST_PATH);
+            }
+            if count < SLOTS {
+                return false;
+            }
+        }
+        true
+    }
+
+    fn on_datagram(&mut self, from: SocketAddr, datagram: &mut [u8]) {
+        add(&self.shared.counters.datagrams_received, 1);
+        add(&self.shared.counters.bytes_received, datagram.len() as u64);
+        if !is_quic(datagram) {
+            self.datagram(from, datagram).unwrap_or_else(|why| self.shared.refuse(from, why));
+        } else if self.shared.quic.is_some() {
+            self.packets.push((from, BytesMut::from(&*datagram)));
+        } else {
+            self.shared.refuse(from, Rejection::Late); // the peer will fall back
+        }
     }
 
     /// Waits for a datagram or the next timeout.
@@ -252,87 +313,102 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         } else if wire::is_of(Kind::Reply, datagram) {
             return Err(Rejection::Late); // replies belong on a requester's own socket
         }
-        let (kind, body) = self.shared.sessions.open(datagram, from)?;
-        if let Some(probe) = Probe::read(kind, body) {
-            self.probed(from, &probe);
-            return Ok(());
+        self.on_compat_datagram(from, datagram)
+    }
+
+    /// Lets QUIC handle the received packets and its timers, and delivers what it has read.
+    fn turn_quic(&mut self) {
+        let mut received = std::mem::take(&mut self.received);
+        if let Some(mut quic) = self.shared.quic() {
+            quic.turn(&mut self.packets, &mut received, &*self.shared, Instant::now());
         }
-        if kind != Kind::Handshake
-            && let Ok(peer) = self.peers.binary_search(&normalize(from))
-        {
-            self.heard[peer] = true;
-        }
-        match kind {
-            Kind::Messages => self.messages(from, body),
-            Kind::Fragment => {
-                let (fragment, bytes) = Fragment::read(body)?;
-                self.fragment(from, fragment, bytes);
-                Ok(())
+        self.packets.clear();
+        for (from, item) in received.drain(..) {
+            if let Err(rejection) = self.on_received(from, item) {
+                self.shared.refuse(from, rejection);
             }
-            Kind::Acknowledgement => {
-                let acknowledgement = Acknowledgement::read(body)?;
-                if self.is_from(acknowledgement.src, from) {
-                    let shared = &*self.shared;
-                    let mut send = |datagram: &mut [u8], to| shared.send(datagram, to);
-                    let (now, counters) = (Instant::now(), &shared.counters);
-                    let is_slow = shared.fragmenter().acknowledged(
-                        from,
-                        &acknowledgement,
-                        now,
-                        counters,
-                        &mut send,
-                    );
-                    let mut large = shared.transfers.fragmenter();
-                    if is_slow || large.is_addressed(&acknowledgement) {
-                        shared.transfers.note_progress(now);
-                    }
-                    large.acknowledged(from, &acknowledgement, now, counters, &mut send);
+        }
+        self.received = received;
+    }
+
+    fn on_received(&mut self, from: SocketAddr, item: Received) -> Result<(), Rejection> {
+        match item {
+            Received::Connected { has_restarted } => {
+                if has_restarted {
+                    self.shared.greetings().remove(&from);
                 }
-                Ok(())
+                self.on_established(from);
             }
-            Kind::Repeat | Kind::Missing => {
-                let name @ (src, dst, _) = wire::read_fingerprint(body)?;
-                let (sender, event) = match kind {
-                    Kind::Repeat => (src, Event::Repeat(name)),
-                    _ => (dst, Event::Missing(name)),
-                };
-                if self.is_from(sender, from) {
+            Received::Packet => self.on_heard(from),
+            Received::Records(bytes) => self.messages(from, &bytes, records::split)?,
+            Received::Datagram(bytes) => {
+                let (kind, body) = bytes.split_first().ok_or(Rejection::Damaged)?;
+                match Kind::of(*kind)? {
+                    Kind::Messages => self.messages(from, body, records::split)?,
+                    kind => self.on_notice(from, kind, body)?,
+                }
+            }
+            Received::Large((_, dst), _) if !self.routes.contains(dst) => {
+                add(&self.shared.counters.nobody_here, 1);
+            }
+            Received::Large((src, _), event) => {
+                if self.is_from(src, from) {
                     self.pass_large(from, event);
                 }
-                Ok(())
             }
-            Kind::Greeting => {
-                self.greeted(from, body);
-                Ok(())
-            }
-            Kind::Handshake => {
-                let handshake = Handshake::read(body)?;
-                if self.is_from(handshake.src, from) {
-                    let HandshakeOutcome { answer, is_established, is_new } =
-                        self.shared.sessions.on_handshake(from, &handshake);
-                    self.next_handshake = self.shared.sessions.next_handshake();
-                    if let Some(answer) = answer {
-                        self.shared.send_sealed(&answer, from);
-                    }
-                    if is_new {
-                        self.shared.fragmenter().restart(from);
-                        self.shared.transfers.fragmenter().restart(from);
-                        self.large_reassembly.forget(from);
-                        self.shared.greetings().remove(&normalize(from));
-                    }
-                    if is_established {
-                        // The handshake has succeeded, so earlier key and session errors are
-                        // obsolete.
-                        self.shared
-                            .troubles
-                            .clear(from, &[PeerErrorKind::OtherKey, PeerErrorKind::NoLink]);
-                        self.greet_one(from);
-                    }
-                }
-                Ok(())
-            }
-            Kind::Request | Kind::Reply => Err(Rejection::Damaged), // handled above
         }
+        Ok(())
+    }
+
+    fn on_heard(&mut self, from: SocketAddr) {
+        if let Ok(peer) = self.peers.binary_search(&normalize(from)) {
+            self.heard[peer] = true;
+        }
+    }
+
+    /// Follows a successful handshake, which makes earlier key and session errors obsolete.
+    fn on_established(&self, peer: SocketAddr) {
+        self.shared.troubles.clear(peer, &[PeerErrorKind::OtherKey, PeerErrorKind::NoLink]);
+        self.greet_one(peer);
+    }
+
+    /// Handles the transport's own messages, which are the same with and without QUIC.
+    fn on_notice(&mut self, from: SocketAddr, kind: Kind, body: &[u8]) -> Result<(), Rejection> {
+        let (sender, event) = match (kind, wire::read_fingerprint(body)) {
+            (Kind::Greeting, _) => {
+                self.greeted(from, body);
+                return Ok(());
+            }
+            (Kind::Repeat, Ok(name @ (src, ..))) => (src, Event::Repeat(name)),
+            (Kind::Missing, Ok(name @ (_, dst, _))) => (dst, Event::Missing(name)),
+            _ => return Err(Rejection::Damaged),
+        };
+        if self.is_from(sender, from) {
+            self.pass_large(from, event);
+        }
+        Ok(())
+    }
+
+    fn messages(
+        &self,
+        from: SocketAddr,
+        mut records: &[u8],
+        split: impl Fn(&[u8]) -> Result<(Record<'_>, &[u8]), Rejection>,
+    ) -> Result<(), Rejection> {
+        // A datagram's messages usually have one source, so its address is checked only once.
+        let mut trusted = None;
+        while !records.is_empty() {
+            let (Record { src, dst, message }, rest) = split(records)?;
+            records = rest;
+            if trusted != Some(src) {
+                if !self.is_from(src, from) {
+                    continue;
+                }
+                trusted = Some(src);
+            }
+            self.deliver(from, src, dst, message);
+        }
+        Ok(())
     }
 
     /// Stores the self-description (greeting) that a peer has sent. Unknown addresses are ignored.
@@ -362,13 +438,9 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         }
     }
 
-    fn greet_one(&mut self, peer: SocketAddr) {
+    fn greet_one(&self, peer: SocketAddr) {
         if !self.greeting.is_empty() {
-            let datagram = &mut self.datagram;
-            datagram.clear();
-            wire::begin(datagram, Kind::Greeting, self.shared.cluster);
-            datagram.extend_from_slice(&self.greeting);
-            self.shared.send(datagram, peer);
+            self.shared.notify(Kind::Greeting, &self.greeting, peer);
         }
     }
 
@@ -425,14 +497,14 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
             let peer = self.peers.binary_search(&normalize(path.to));
             let is_heard = peer.is_ok_and(|peer| self.heard[peer]);
             let queued = shared.fragmenter().queued(path.to);
-            if queued + shared.transfers.fragmenter().queued(path.to) > 0 {
+            if queued + shared.large_fragmenter().queued(path.to) > 0 {
                 path.keep_probing(now);
             }
             shared.is_pacing.fetch_or(path.tick(is_heard, shared, now), Ordering::Relaxed);
         }
         self.heard.fill(false);
         shared.fragmenter().tick(now, &shared.counters, &mut send);
-        shared.transfers.fragmenter().tick(now, &shared.counters, &mut send);
+        shared.large_fragmenter().tick(now, &shared.counters, &mut send);
         let expired = self.reassembly.expire(now) + self.large_reassembly.expire(now);
         add(&shared.counters.large_incomplete, expired);
         if let Some(link) = &shared.lossy {

@@ -2,11 +2,13 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::net::{SocketAddr, UdpSocket};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+use quinn_udp::{Transmit, UdpSocketState};
 
 use super::bundle::Bundle;
 use super::compat::fragmenter::Fragmenter;
@@ -16,9 +18,10 @@ use super::compat::session::Sessions;
 use super::counters::{AtomicCounters, add};
 use super::lossy::LossyLink;
 use super::peer_errors::{ErrorTable, PeerErrorKind};
+use super::quic::{Host, Quic, Route};
 use super::request::Request;
 use super::transfers::Transfers;
-use super::wire::Rejection;
+use super::wire::{self, Kind, Rejection};
 
 /// The socket and state that a node's outboxes and its receiver share.
 pub(super) struct SharedSocket {
@@ -43,7 +46,12 @@ pub(super) struct SharedSocket {
     /// takes it and sends it to the peers.
     pub new_greeting: Mutex<Option<Vec<u8>>>,
     pub fragmenter: Mutex<Fragmenter>,
+    pub large_fragmenter: Mutex<Fragmenter>,
     pub transfers: Transfers,
+    /// `None` if the transport does not speak QUIC.
+    pub quic: Option<Mutex<Quic>>,
+    /// Sends and receives several datagrams at once, if the transport speaks QUIC.
+    pub offload: Option<UdpSocketState>,
     pub listener: OnceLock<Listener>,
 }
 
@@ -67,11 +75,111 @@ impl Sender for SharedSocket {
     fn set_limits(&self, to: SocketAddr, size: usize, window: usize) {
         self.fragmenter().set_limits(to, size, window);
         // Both windows together must leave space in the peer's buffer for short messages.
-        self.transfers.fragmenter().set_limits(to, size, window / 4 * 3);
+        self.large_fragmenter().set_limits(to, size, window / 4 * 3);
+    }
+}
+
+impl Host for SharedSocket {
+    fn send_packet(&self, bundle: &mut Bundle, packet: &[u8], to: SocketAddr) {
+        if self.lossy.is_some() {
+            return self.send_sealed(packet, to);
+        }
+        bundle.push(packet, to);
+        if bundle.is_full() {
+            self.send_all(bundle);
+        }
+    }
+
+    fn send_bundle(&self, bundle: &mut Bundle) {
+        self.send_all(bundle);
+    }
+
+    fn send_segments(&self, contents: &[u8], size: usize, to: SocketAddr) -> bool {
+        let packets = contents.chunks(size);
+        let offload = self.offload.as_ref().filter(|it| it.max_gso_segments() >= packets.len());
+        if let Some(offload) = offload.filter(|_| self.lossy.is_none()) {
+            let segment_size = Some(size);
+            let all = Transmit { destination: to, ecn: None, contents, segment_size, src_ip: None };
+            match offload.try_send((&self.socket).into(), &all) {
+                Ok(()) => {
+                    add(&self.counters.datagrams_sent, packets.len() as u64);
+                    add(&self.counters.bytes_sent, contents.len() as u64);
+                    return true;
+                }
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return false,
+                Err(_) => {} // the device may lack segmentation
+            }
+        }
+        let mut bundle = Bundle::default();
+        packets.for_each(|packet| self.send_packet(&mut bundle, packet, to));
+        self.send_all(&mut bundle);
+        true
+    }
+
+    fn send_probe(&self, packet: &[u8], to: SocketAddr) {
+        if let Ok(length) = self.transmit(packet, to) {
+            self.count(to, Ok(length));
+        }
+    }
+
+    fn has_session(&self, peer: SocketAddr) -> bool {
+        self.sessions.answers(peer)
+    }
+
+    fn refuse(&self, from: SocketAddr, rejection: Rejection) {
+        SharedSocket::refuse(self, from, rejection);
+    }
+
+    fn counters(&self) -> &AtomicCounters {
+        &self.counters
+    }
+
+    fn transfers(&self) -> &Transfers {
+        &self.transfers
     }
 }
 
 impl SharedSocket {
+    /// Locks QUIC's state. After a panic in it, the transport goes on without QUIC.
+    pub fn quic(&self) -> Option<MutexGuard<'_, Quic>> {
+        self.quic.as_ref()?.lock().ok()
+    }
+
+    /// Returns which transport carries messages to a peer.
+    pub fn route(&self, to: SocketAddr) -> Route {
+        self.quic().map_or(Route::Compat, |quic| quic.route(to))
+    }
+
+    /// Lists the peers that answer over QUIC.
+    pub fn responsive(&self) -> Vec<SocketAddr> {
+        self.quic().map(|quic| quic.responsive(Instant::now())).unwrap_or_default()
+    }
+
+    /// Ends the receiver's wait for the socket, with an empty datagram. If that is lost, a timer
+    /// fires late.
+    pub fn wake_receiver(&self) {
+        let Ok(mut own) = self.socket.local_addr() else { return };
+        match &mut own {
+            SocketAddr::V4(own) if own.ip().is_unspecified() => own.set_ip(Ipv4Addr::LOCALHOST),
+            SocketAddr::V6(own) if own.ip().is_unspecified() => own.set_ip(Ipv6Addr::LOCALHOST),
+            _ => {}
+        }
+        _ = self.socket.send_to(&[], own);
+    }
+
+    /// Sends one of the transport's own messages, over QUIC if there is a connection.
+    pub fn notify(&self, kind: Kind, body: &[u8], to: SocketAddr) {
+        if let Some(mut quic) = self.quic()
+            && quic.submit_datagram(to, kind, body)
+        {
+            return quic.flush(self, Instant::now());
+        }
+        let mut datagram = Vec::new();
+        wire::begin(&mut datagram, kind, self.cluster);
+        datagram.extend_from_slice(body);
+        self.send(&mut datagram, to);
+    }
+
     /// Encrypts a datagram in place, and sends it. It is dropped if the peer has no session.
     pub fn send(&self, datagram: &mut [u8], to: SocketAddr) {
         if self.seal(datagram, to) {
@@ -88,10 +196,8 @@ impl SharedSocket {
     /// is expected to fail.
     pub fn probe(&self, probe: &Probe, to: SocketAddr) {
         let mut datagram = probe.datagram(self.cluster);
-        if self.sessions.seal(&mut datagram, to)
-            && let Ok(length) = self.transmit(&datagram, to)
-        {
-            self.count(to, Ok(length));
+        if self.sessions.seal(&mut datagram, to) {
+            self.send_probe(&datagram, to);
         }
     }
 
@@ -107,13 +213,8 @@ impl SharedSocket {
 
     /// Encrypts a datagram in place, and adds it to a batch, which is sent when full.
     pub fn send_with(&self, bundle: &mut Bundle, datagram: &mut [u8], to: SocketAddr) {
-        if self.lossy.is_some() {
-            self.send(datagram, to);
-        } else if self.seal(datagram, to) {
-            bundle.push(datagram, to);
-        }
-        if bundle.is_full() {
-            self.send_all(bundle);
+        if self.seal(datagram, to) {
+            self.send_packet(bundle, datagram, to);
         }
     }
 
@@ -177,6 +278,11 @@ impl SharedSocket {
     /// assignment.
     pub fn new_greeting(&self) -> MutexGuard<'_, Option<Vec<u8>>> {
         self.new_greeting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Works like [`Self::fragmenter`] for large messages.
+    pub fn large_fragmenter(&self) -> MutexGuard<'_, Fragmenter> {
+        self.large_fragmenter.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Locks the fragmenter, ignoring poisoning, since no update can panic halfway.

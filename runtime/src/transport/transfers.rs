@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use stateright::actor::Id;
 
-use super::compat::fragmenter::{Fragmenter, Limits};
 use super::wire::Fingerprint;
 use crate::codec::MAX_LARGE_BYTES;
 
@@ -23,6 +22,17 @@ pub(super) const WINDOW_FACTOR: usize = 4;
 
 /// How long a transfer counts as making progress after a fragment has arrived.
 const PROGRESS: Duration = Duration::from_millis(500);
+
+/// Maximum length of a short message, in bytes.
+pub(super) const SHORT: usize = 64 << 10;
+
+/// Age from which the transfer of a longer message is slow.
+pub(super) const SLOW: Duration = Duration::from_millis(500);
+
+/// Returns whether a transfer takes so long that its progress is worth reporting.
+pub(super) fn is_slow(length: usize, began: Instant, now: Instant) -> bool {
+    length > SHORT && now.saturating_duration_since(began) >= SLOW
+}
 
 /// The most that one message counts towards an inbox's size. A node's inbox of 2 GiB then
 /// takes three large messages, and still has space for small ones.
@@ -41,7 +51,7 @@ pub(super) enum Event {
     Missing(Fingerprint),
 }
 
-/// How a protocol uses a message, which decides how its retries are handled.
+/// How a protocol uses a message, which decides how it travels and how its retries are handled.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Purpose {
@@ -53,11 +63,16 @@ pub enum Purpose {
     Page,
     /// Any other message. If it is large, its clones must share their memory.
     Other,
+    /// A short message without users' data, such as a heartbeat, which must not wait behind others.
+    Urgent,
+    /// An entry of a log, which the receiver needs in order. Otherwise it is like `Other`.
+    Log,
 }
 
 /// The state of large messages that a transport's threads share.
 pub(super) struct Transfers {
-    fragmenter: Mutex<Fragmenter>,
+    /// Whether large messages are accepted.
+    pub is_enabled: AtomicBool,
     pub arrivals: Arc<Arrivals>,
     /// Whether the thread is encoding or decoding.
     pub is_working: AtomicBool,
@@ -69,26 +84,9 @@ pub(super) struct Transfers {
 }
 
 impl Transfers {
-    /// Creates the state from the limits for other fragmented messages.
-    pub fn new(usual: Limits, window: usize) -> Self {
-        let limits = Limits {
-            window,
-            kept: BUFFERED_BYTES,
-            timeout: usual.timeout.saturating_mul(PATIENCE_FACTOR),
-            ..usual
-        };
-        Transfers {
-            fragmenter: Mutex::new(Fragmenter::new(limits, fastrand::u64(..))),
-            arrivals: Arc::default(),
-            is_working: AtomicBool::new(false),
-            progressed: Mutex::default(),
-            retention: usual.timeout,
-            allowance: usual.kept,
-        }
-    }
-
-    pub fn fragmenter(&self) -> MutexGuard<'_, Fragmenter> {
-        lock(&self.fragmenter)
+    pub fn new(retention: Duration, allowance: usize) -> Self {
+        let (is_enabled, arrivals, is_working, progressed) = Default::default();
+        Transfers { is_enabled, arrivals, is_working, progressed, retention, allowance }
     }
 
     pub fn note_progress(&self, now: Instant) {
@@ -157,7 +155,7 @@ impl Arrivals {
         match purpose {
             Purpose::Request => !requests.insert(crc32fast::hash(encoded)),
             Purpose::PageRequest => true,
-            Purpose::Page | Purpose::Other => false,
+            Purpose::Page | Purpose::Other | Purpose::Urgent | Purpose::Log => false,
         }
     }
 }

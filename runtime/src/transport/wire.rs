@@ -1,4 +1,4 @@
-//! The wire format of datagrams.
+//! The wire format of requests, and of the [earlier transport](super::compat).
 //!
 //! Every datagram begins with a header; all integers are little endian.
 //!
@@ -87,6 +87,23 @@ pub(super) enum Kind {
     Missing = 9,
 }
 
+impl Kind {
+    pub fn of(byte: u8) -> Result<Self, Rejection> {
+        Ok(match byte {
+            1 => Kind::Messages,
+            2 => Kind::Fragment,
+            3 => Kind::Acknowledgement,
+            4 => Kind::Greeting,
+            5 => Kind::Handshake,
+            6 => Kind::Request,
+            7 => Kind::Reply,
+            8 => Kind::Repeat,
+            9 => Kind::Missing,
+            _ => return Err(Rejection::Damaged),
+        })
+    }
+}
+
 /// Why an incoming datagram is rejected.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Rejection {
@@ -148,18 +165,7 @@ pub(super) fn header(datagram: &[u8], cluster: u64) -> Result<Header, Rejection>
         _ => return Err(Rejection::Foreign),
     }
     let header: &[u8; HEADER] = datagram.first_chunk().ok_or(Rejection::Foreign)?;
-    let kind = match header[5] {
-        1 => Kind::Messages,
-        2 => Kind::Fragment,
-        3 => Kind::Acknowledgement,
-        4 => Kind::Greeting,
-        5 => Kind::Handshake,
-        6 => Kind::Request,
-        7 => Kind::Reply,
-        8 => Kind::Repeat,
-        9 => Kind::Missing,
-        _ => return Err(Rejection::Damaged),
-    };
+    let kind = Kind::of(header[5])?;
     let mut fields = Fields(&header[6..]);
     let theirs = fields.u64()?;
     if theirs != cluster && !matches!(kind, Kind::Greeting | Kind::Handshake) {
@@ -372,7 +378,7 @@ fn id(id: Id) -> u64 {
     usize::from(id) as u64
 }
 
-fn variable(datagram: &mut Vec<u8>, number: Id) {
+pub(super) fn variable(datagram: &mut Vec<u8>, number: Id) {
     let mut rest = id(number);
     while rest >= 0x80 {
         datagram.push(rest as u8 | 0x80);
@@ -382,10 +388,10 @@ fn variable(datagram: &mut Vec<u8>, number: Id) {
 }
 
 /// A cursor over the unparsed bytes of a datagram.
-struct Fields<'a>(&'a [u8]);
+pub(super) struct Fields<'a>(pub &'a [u8]);
 
 impl<'a> Fields<'a> {
-    fn take(&mut self, length: usize) -> Result<&'a [u8], Rejection> {
+    pub fn take(&mut self, length: usize) -> Result<&'a [u8], Rejection> {
         let (taken, rest) = self.0.split_at_checked(length).ok_or(Rejection::Damaged)?;
         self.0 = rest;
         Ok(taken)
@@ -401,7 +407,7 @@ impl<'a> Fields<'a> {
         self.array().map(u16::from_le_bytes)
     }
 
-    fn u32(&mut self) -> Result<u32, Rejection> {
+    pub fn u32(&mut self) -> Result<u32, Rejection> {
         self.array().map(u32::from_le_bytes)
     }
 
@@ -414,7 +420,7 @@ impl<'a> Fields<'a> {
         Ok(Id::from(number))
     }
 
-    fn variable(&mut self) -> Result<Id, Rejection> {
+    pub fn variable(&mut self) -> Result<Id, Rejection> {
         let mut number = 0u64;
         for shift in (0..64).step_by(7) {
             let [byte] = self.array()?;

@@ -137,7 +137,7 @@ impl Watchdog {
         let work = work.and_then(|msg| packet(msg).or(packet(Extension::Busy)));
         let (work, name) = (work.filter(|_| !is_leaving), name.and_then(packet));
         if work.is_some() || name.is_some() {
-            let mut post = transport.post();
+            let mut post = transport.urgent_post();
             for (peer, silence) in peers {
                 let work = work
                     .iter()

@@ -20,6 +20,7 @@ use std::time::{Duration, Instant};
 use stateright::actor::Id;
 
 use crate::transport::counters::{AtomicCounters, add};
+use crate::transport::transfers::{self, SHORT};
 use crate::transport::wire::{
     self, Acknowledgement, BITMAP, FRAGMENT_HEADER, Fingerprint, Fragment, Kind,
 };
@@ -27,10 +28,6 @@ use crate::transport::wire::{
 /// Reordering threshold: a fragment is considered lost once the peer acknowledges a fragment that
 /// was sent more than this many fragments later.
 const OVERTAKEN: u64 = 16;
-/// Maximum length of a short message, in bytes.
-const SHORT: usize = 64 << 10;
-/// Age from which the transfer of a long message is [slow](is_slow).
-const SLOW: Duration = Duration::from_millis(500);
 /// Keeps a single peer from exhausting the retransmission buffer. Messages to an unresponsive peer
 /// may fill at most `1 / SHARE` of the buffer, and messages to a responsive peer at most
 /// `1 - 1 / SHARE`.
@@ -551,7 +548,7 @@ impl Message {
 /// Returns whether a message has been on its way for so long, because of its size, that a protocol
 /// could take the delay for a failure.
 pub(in crate::transport) fn is_slow(whole: &Fragment, began: Instant, now: Instant) -> bool {
-    whole.total as usize > SHORT && now.saturating_duration_since(began) >= SLOW
+    transfers::is_slow(whole.total as usize, began, now)
 }
 
 /// Returns the payload length of the fragment with this index.

@@ -85,7 +85,7 @@ const SIGNATURE: usize = 32;
 /// Encrypts and decrypts the datagrams of one transport.
 pub(in crate::transport) struct Sessions {
     cluster: u64,
-    boot_id: u128,
+    pub boot_id: u128,
     /// Counter for datagram nonces and handshake challenges.
     numbers: AtomicU64,
     state: RwLock<State>,
@@ -256,6 +256,21 @@ impl Sessions {
         let is_silent =
             |links: &[Session]| !links.is_empty() && !links.iter().any(Session::answers);
         state.peers.iter().filter(|(_, links)| is_silent(links)).map(|(peer, _)| *peer).collect()
+    }
+
+    /// Returns whether a peer has recently answered a handshake.
+    pub fn answers(&self, peer: SocketAddr) -> bool {
+        self.read().peers.get(&normalize(peer)).into_iter().flatten().any(Session::answers)
+    }
+
+    /// Puts off repeating the finished handshakes with these peers, which answer over QUIC.
+    pub fn postpone(&self, peers: &[SocketAddr], until: Instant) {
+        let mut state = self.write();
+        for peer in peers {
+            let links = state.peers.get_mut(peer).into_iter().flatten();
+            let finished = links.filter(|it| it.side.challenge == 0 && it.ciphers.is_some());
+            finished.for_each(|link| link.next.0 = until);
+        }
     }
 
     /// Returns when the next handshake is due, if any.

@@ -98,7 +98,7 @@ fn begin(nodes: &mut [Node; 2], msg: &str) {
 }
 
 fn settle(nodes: &mut [Node; 2]) {
-    until(nodes, |[from, _]| (!from.transfers().fragmenter().is_busy()).then_some(()));
+    until(nodes, |[from, _]| (!from.transport.shared.large_fragmenter().is_busy()).then_some(()));
 }
 
 #[test]
@@ -187,7 +187,7 @@ fn the_memory_for_arriving_messages_is_bounded_in_sum() {
 fn few_messages_wait_to_be_encoded() {
     let [from, _to] = &mut pair(0.0);
     let shared = Arc::clone(&from.transport.shared);
-    let _stalls_the_thread = shared.transfers.fragmenter();
+    let _stalls_the_thread = shared.large_fragmenter();
     (0..SENDS + 2).for_each(|more| from.send(&"x".repeat(LARGEST + more)));
     assert_eq!(from.transport.counters().large_given_up, 2);
 }

@@ -8,6 +8,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use stateright::actor::Id;
@@ -15,6 +16,7 @@ use stateright::actor::Id;
 use crate::driver::Routes;
 use crate::transport::PeerErrorKind;
 use crate::transport::counters::add;
+use crate::transport::quic::{Route, records};
 use crate::transport::socket::SharedSocket;
 use crate::transport::transfers::{BUFFERED_BYTES, Event, INBOX_WEIGHT, Purpose, Transfers};
 use crate::transport::wire::{self, Fingerprint, Kind};
@@ -43,6 +45,16 @@ struct Kept<Msg> {
     used: Instant,
     /// The start and the end of the transfer.
     transfer: Range<Instant>,
+    /// The record, until QUIC has delivered or lost it.
+    record: Weak<Vec<u8>>,
+}
+
+struct SharedRecord(Arc<Vec<u8>>);
+
+impl AsRef<[u8]> for SharedRecord {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
 }
 
 /// The thread's state. Its references are weak, so that it keeps no socket open.
@@ -69,8 +81,8 @@ impl<Msg: Clone + PartialEq + Serialize + DeserializeOwned> Worker<Msg> {
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
-            expire(&mut self.sent, &shared.transfers);
-            expire(&mut self.received, &shared.transfers);
+            expire(&mut self.sent, &shared.transfers, |it| it.is_in_transit(&shared));
+            expire(&mut self.received, &shared.transfers, |_| false);
             allocator::release();
         }
     }
@@ -81,29 +93,44 @@ impl<Msg: Clone + PartialEq + Serialize + DeserializeOwned> Worker<Msg> {
         let mut earlier =
             self.sent.iter_mut().filter(|it| (it.peer, it.name.0, it.name.1) == (to, src, dst));
         if is_page {
-            if earlier.any(|it| it.msg.is_none() && it.is_in_transit(transfers)) {
+            if earlier.any(|it| it.msg.is_none() && it.is_in_transit(shared)) {
                 return;
             }
         } else if let Some(same) = earlier.find(|it| it.msg.as_ref() == Some(&msg)) {
             same.used = Instant::now();
-            if !same.is_in_transit(transfers) {
+            if !same.is_in_transit(shared) {
                 notify(shared, Kind::Repeat, same.name, to);
             }
             return;
         }
-        if transfers.fragmenter().queued(to) >= transfers.allowance {
+        let queued = self.sent.iter().filter(|it| it.record.strong_count() > 0);
+        let total: usize = queued.clone().map(|it| it.bytes).sum();
+        let queued: usize = queued.filter(|it| it.peer == to).map(|it| it.bytes).sum();
+        if queued + shared.large_fragmenter().queued(to) >= transfers.allowance {
             return add(&counters.large_given_up, 1);
         }
-        let mut encoded = Vec::new();
+        let (mut encoded, is_quic) = (Vec::new(), shared.route(to) != Route::Compat);
+        let start = if is_quic { records::begin(&mut encoded, (src, dst)) } else { 0 };
         let checksum = working(transfers, || {
-            codec::encode_large_into(&msg, &mut encoded).map(|()| crc32fast::hash(&encoded))
+            codec::encode_large_into(&msg, &mut encoded)
+                .map(|()| crc32fast::hash(&encoded[start..]))
         });
         let Ok(checksum) = checksum else { return add(&counters.not_sendable, 1) };
+        let (name, bytes, now) = ((src, dst, checksum), encoded.len(), Instant::now());
+        if total + bytes > BUFFERED_BYTES {
+            return add(&counters.large_given_up, 1);
+        }
         add(&counters.messages_sent, 1);
         add(&counters.large_sent, 1);
-        let (name, bytes, now) = ((src, dst, checksum), encoded.len(), Instant::now());
-        let mut send = |datagram: &mut [u8], to| shared.send(datagram, to);
-        transfers.fragmenter().start_named(to, name, encoded, now, counters, &mut send);
+        let record = if is_quic {
+            records::end(&mut encoded, start);
+            send_record(shared, to, Arc::new(encoded))
+        } else {
+            let mut send = |datagram: &mut [u8], to| shared.send(datagram, to);
+            shared.paths.to(to, (src, dst), shared).note_fragmented((src, dst), now);
+            shared.large_fragmenter().start_named(to, name, encoded, now, counters, &mut send);
+            Weak::new()
+        };
         self.sent.push(Kept {
             peer: to,
             name,
@@ -111,6 +138,7 @@ impl<Msg: Clone + PartialEq + Serialize + DeserializeOwned> Worker<Msg> {
             bytes,
             used: now,
             transfer: now..now,
+            record,
         });
     }
 
@@ -140,6 +168,7 @@ impl<Msg: Clone + PartialEq + Serialize + DeserializeOwned> Worker<Msg> {
                         bytes,
                         used,
                         transfer: since..used,
+                        record: Weak::new(),
                     });
                 }
                 deliver(name, msg, weight);
@@ -153,29 +182,33 @@ impl<Msg: Clone + PartialEq + Serialize + DeserializeOwned> Worker<Msg> {
             },
             // The protocol's next retry starts a new transfer.
             Event::Missing(name) => {
-                self.sent.retain(|it| it.name != name || it.is_in_transit(transfers));
+                self.sent.retain(|it| it.name != name || it.is_in_transit(shared));
             }
         }
     }
 }
 
 impl<Msg> Kept<Msg> {
-    fn is_in_transit(&self, transfers: &Transfers) -> bool {
-        transfers.fragmenter().is_sending(self.peer, self.name)
+    fn is_in_transit(&self, shared: &SharedSocket) -> bool {
+        self.record.strong_count() > 0 || shared.large_fragmenter().is_sending(self.peer, self.name)
     }
 }
 
 /// Drops the messages that were not used lately, and the oldest beyond half the allowance. Each
 /// pair of actors keeps its newest, since a node may send a request and forward its entry too. A
 /// message that is being sent stays.
-fn expire<Msg>(kept: &mut Vec<Kept<Msg>>, transfers: &Transfers) {
+fn expire<Msg>(
+    kept: &mut Vec<Kept<Msg>>,
+    transfers: &Transfers,
+    is_in_transit: impl Fn(&Kept<Msg>) -> bool,
+) {
     let (now, mut total, mut pairs) = (Instant::now(), 0, HashSet::new());
     kept.reverse();
     kept.retain_mut(|it| {
         let is_wanted = pairs.insert((it.name.0, it.name.1)) || total <= transfers.allowance / 2;
         total += it.bytes;
         let has_space = is_wanted && total <= BUFFERED_BYTES;
-        if it.is_in_transit(transfers) {
+        if is_in_transit(it) {
             (it.used, it.transfer.end) = (now, now);
             return true;
         }
@@ -196,28 +229,44 @@ fn working<T>(transfers: &Transfers, work: impl FnOnce() -> T) -> T {
 
 /// Sends a datagram that names a message.
 fn notify(shared: &SharedSocket, kind: Kind, name: Fingerprint, to: SocketAddr) {
-    let mut datagram = Vec::new();
-    wire::begin(&mut datagram, kind, shared.cluster);
-    wire::write_fingerprint(&mut datagram, name);
-    shared.send(&mut datagram, to);
+    let mut body = Vec::new();
+    wire::write_fingerprint(&mut body, name);
+    shared.notify(kind, &body, to);
+}
+
+fn send_record(shared: &SharedSocket, to: SocketAddr, record: Arc<Vec<u8>>) -> Weak<Vec<u8>> {
+    let in_transit = Arc::downgrade(&record);
+    if let Some(mut quic) = shared.quic() {
+        quic.submit_large(to, Bytes::from_owner(SharedRecord(record)), Instant::now());
+        quic.flush(shared, Instant::now());
+        if quic.take_wakeup() {
+            shared.wake_receiver();
+        }
+    }
+    in_transit
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::transport::compat::fragmenter::Limits;
 
     #[test]
     fn each_pair_of_actors_keeps_its_newest_message() {
-        let (timeout, repeat) = (Duration::from_secs(600), Duration::ZERO);
-        let limits = Limits { cluster: 1, fragment: 1000, window: 1, kept: 200, timeout, repeat };
         let (peer, used) = (([127, 0, 0, 1], 1).into(), Instant::now());
         let sizes = [(3, BUFFERED_BYTES), (1, 300), (2, 301), (1, 302), (1, 100)];
         let mut kept = Vec::from(sizes.map(|(src, bytes)| {
             let name = (Id::from(src), Id::from(0), 0);
-            Kept { peer, name, msg: Some(()), bytes, used, transfer: used..used }
+            Kept {
+                peer,
+                name,
+                msg: Some(()),
+                bytes,
+                used,
+                transfer: used..used,
+                record: Weak::new(),
+            }
         }));
-        expire(&mut kept, &Transfers::new(limits, 1));
+        expire(&mut kept, &Transfers::new(Duration::from_secs(600), 200), |_| false);
         assert_eq!(Vec::from_iter(kept.iter().map(|it| it.bytes)), [301, 302, 100]);
     }
 }

@@ -5,14 +5,16 @@ use std::time::Instant;
 
 use serde::de::DeserializeOwned;
 
-use super::Receiver;
+use super::{IDLE_INTERVAL, Receiver};
 use crate::codec;
 use crate::transport::compat::fragmenter;
 use crate::transport::compat::probe::Probe;
 use crate::transport::compat::reassembly::{FragmentOutcome, answers};
+use crate::transport::compat::session::HandshakeOutcome;
 use crate::transport::counters::add;
+use crate::transport::peer_errors::normalize;
 use crate::transport::transfers::Event;
-use crate::transport::wire::{self, Acknowledgement, Fragment, Kind, Record, Rejection};
+use crate::transport::wire::{self, Acknowledgement, Fragment, Handshake, Kind, Rejection};
 
 /// Minimum and maximum number of shares into which the receive buffer is divided. Each peer may
 /// fill one share. Eight shares are enough for any number of peers, since not all peers send bursts
@@ -20,9 +22,75 @@ use crate::transport::wire::{self, Acknowledgement, Fragment, Kind, Record, Reje
 const SHARES: (usize, usize) = (2, 8);
 
 impl<Msg: DeserializeOwned> Receiver<Msg> {
+    pub(super) fn on_compat_datagram(
+        &mut self,
+        from: SocketAddr,
+        datagram: &mut [u8],
+    ) -> Result<(), Rejection> {
+        let (kind, body) = self.shared.sessions.open(datagram, from)?;
+        if let Some(probe) = Probe::read(kind, body) {
+            self.probed(from, &probe);
+            return Ok(());
+        }
+        if kind != Kind::Handshake {
+            self.on_heard(from);
+        }
+        match kind {
+            Kind::Messages => self.messages(from, body, wire::record),
+            Kind::Fragment => {
+                let (fragment, bytes) = Fragment::read(body)?;
+                self.fragment(from, fragment, bytes);
+                Ok(())
+            }
+            Kind::Acknowledgement => {
+                let acknowledgement = Acknowledgement::read(body)?;
+                if self.is_from(acknowledgement.src, from) {
+                    let shared = &*self.shared;
+                    let mut send = |datagram: &mut [u8], to| shared.send(datagram, to);
+                    let (now, counters) = (Instant::now(), &shared.counters);
+                    let is_slow = shared.fragmenter().acknowledged(
+                        from,
+                        &acknowledgement,
+                        now,
+                        counters,
+                        &mut send,
+                    );
+                    let mut large = shared.large_fragmenter();
+                    if is_slow || large.is_addressed(&acknowledgement) {
+                        shared.transfers.note_progress(now);
+                    }
+                    large.acknowledged(from, &acknowledgement, now, counters, &mut send);
+                }
+                Ok(())
+            }
+            Kind::Handshake => {
+                let handshake = Handshake::read(body)?;
+                if self.is_from(handshake.src, from) {
+                    let HandshakeOutcome { answer, is_established, is_new } =
+                        self.shared.sessions.on_handshake(from, &handshake);
+                    self.next_handshake = self.shared.sessions.next_handshake();
+                    if let Some(answer) = answer {
+                        self.shared.send_sealed(&answer, from);
+                    }
+                    if is_new {
+                        self.shared.fragmenter().restart(from);
+                        self.shared.large_fragmenter().restart(from);
+                        self.large_reassembly.forget(from);
+                        self.on_boot(from, handshake.boot_id);
+                    }
+                    if is_established {
+                        self.on_established(from);
+                    }
+                }
+                Ok(())
+            }
+            kind => self.on_notice(from, kind, body),
+        }
+    }
+
     /// Replies to a peer's path probe, or processes the peer's reply to a probe from this node.
     /// Datagrams from unknown addresses are ignored.
-    pub(super) fn probed(&self, from: SocketAddr, probe: &Probe) {
+    fn probed(&self, from: SocketAddr, probe: &Probe) {
         let shared = &*self.shared;
         if !probe.is_echo && self.is_known(from) {
             let share = shared.buffer / self.peers.len().clamp(SHARES.0, SHARES.1);
@@ -32,35 +100,25 @@ impl<Msg: DeserializeOwned> Receiver<Msg> {
         }
     }
 
+    /// Forgets a peer's earlier process, unless QUIC has met the new one first.
+    fn on_boot(&self, peer: SocketAddr, boot_id: u128) {
+        let shared = &*self.shared;
+        if !shared.quic().is_some_and(|mut it| it.on_boot(peer, boot_id, shared, Instant::now())) {
+            shared.greetings().remove(&normalize(peer));
+        }
+    }
+
     /// Sends the handshakes that are due.
     pub(super) fn handshake(&mut self, now: Instant) {
         let shared = &*self.shared;
+        if self.next_handshake.is_some_and(|next| next <= now) {
+            shared.sessions.postpone(&shared.responsive(), now + IDLE_INTERVAL);
+        }
         shared.sessions.handshake(now, &mut |datagram, to| shared.send_sealed(datagram, to));
         self.next_handshake = shared.sessions.next_handshake();
     }
 
-    pub(super) fn messages(
-        &mut self,
-        from: SocketAddr,
-        mut records: &[u8],
-    ) -> Result<(), Rejection> {
-        // A datagram's messages usually have one source, so its address is checked only once.
-        let mut trusted = None;
-        while !records.is_empty() {
-            let (Record { src, dst, message }, rest) = wire::record(records)?;
-            records = rest;
-            if trusted != Some(src) {
-                if !self.is_from(src, from) {
-                    continue;
-                }
-                trusted = Some(src);
-            }
-            self.deliver(from, src, dst, message);
-        }
-        Ok(())
-    }
-
-    pub(super) fn fragment(&mut self, from: SocketAddr, fragment: Fragment, bytes: &[u8]) {
+    fn fragment(&mut self, from: SocketAddr, fragment: Fragment, bytes: &[u8]) {
         if !self.is_from(fragment.src, from) {
             return;
         }

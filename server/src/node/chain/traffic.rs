@@ -46,6 +46,8 @@ impl Traffic for ChainProtocol {
             chain::Msg::Request(_) => Purpose::Request,
             chain::Msg::Fetch(_) | chain::Msg::Caught(_) => Purpose::PageRequest,
             chain::Msg::Rows(_) | chain::Msg::Changes(_) => Purpose::Page,
+            chain::Msg::Update(_) => Purpose::Log,
+            chain::Msg::Views(_) => Purpose::Urgent,
             _ => Purpose::Other,
         }
     }

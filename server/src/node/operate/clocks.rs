@@ -169,7 +169,7 @@ impl<P: Operate> Context<P> {
     fn send_to_timekeeper(&self, peer: u32, msg: Msg) {
         let witness = self.with_roster(|it| it.node(peer).ok().map(NodeConfig::witness));
         if let Some((witness, transport)) = witness.zip(self.transport.get()) {
-            let mut post = transport.post();
+            let mut post = transport.urgent_post();
             post.send(self.node.witness(), witness, (CLOCKS, msg));
             post.flush();
         }

@@ -68,6 +68,9 @@ pub(crate) async fn watch_levels<P: Operate>(node: Arc<Context<P>>) -> DiskError
         {
             return error;
         }
+        if node.level.in_use().has_quic() {
+            transport.start_quic();
+        }
     }
 }
 

@@ -84,7 +84,7 @@ async fn announce<P: Operate>(node: &Context<P>) -> Infallible {
     });
     loop {
         if let Some(transport) = node.transport.get() {
-            let mut post = transport.post();
+            let mut post = transport.urgent_post();
             others.iter().for_each(|other| post.send(node.node.witness(), *other, STOPPING));
             post.flush();
         }

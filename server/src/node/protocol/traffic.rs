@@ -23,7 +23,7 @@ pub(crate) trait Traffic: Protocol {
     /// Calls `each` with the key and length of every value that a message carries to a replica.
     fn values(msg: &Self::Msg, each: impl FnMut(&[u8], usize));
 
-    /// Tells the transport how a message is retried, in case that it or its answer is large.
+    /// Tells the transport how urgent a message is, and how it is retried.
     fn purpose(msg: &Self::Msg) -> Purpose;
 
     /// Returns the store, if `state` is a replica's.

@@ -34,6 +34,7 @@ impl Traffic for RingProtocol {
             ring::Msg::Read(_) | ring::Msg::Prepare(_) => Purpose::Request,
             ring::Msg::Fetch(_) | ring::Msg::Want(_) => Purpose::PageRequest,
             ring::Msg::Rows(_) | ring::Msg::Copies(_) => Purpose::Page,
+            ring::Msg::Views(_) | ring::Msg::Members(_) => Purpose::Urgent,
             _ => Purpose::Other,
         }
     }

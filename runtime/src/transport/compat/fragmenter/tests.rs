@@ -1,4 +1,5 @@
 use super::*;
+use crate::transport::transfers::SLOW;
 
 const FRAGMENT: usize = 1000;
 

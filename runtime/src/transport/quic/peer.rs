@@ -1,0 +1,146 @@
+//! When to open a connection to a peer, and which one to use.
+//!
+//! Both sides dial while they have no connection. They do so at a fixed interval, since backoff
+//! would delay healing. So several connections may arise, and another does when the cluster key
+//! changes. Both sides send on the one with the highest [rank](Link::rank). The others deliver what
+//! they have, and then time out.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use quinn_proto::Endpoint;
+
+use super::io::{Host, Io};
+use super::link::Link;
+use super::tls::Identity;
+use crate::transport::key::Key;
+
+/// Interval between attempts to connect; the longer one holds while messages get through anyway.
+const DIAL_INTERVAL: Duration = Duration::from_millis(200);
+const SLOW_DIAL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a peer must answer the earlier transport, and not QUIC, before messages take that one.
+const FALLBACK_DELAY: Duration = Duration::from_secs(1);
+
+/// Maximum number of unfinished handshakes with one peer, in each direction.
+const HANDSHAKES: usize = 8;
+
+/// Which transport carries messages to a peer.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum Route {
+    Quic,
+    /// Only urgent messages take the earlier transport, which has no forward secrecy.
+    Connecting,
+    Compat,
+}
+
+pub(super) struct Peer {
+    pub links: Vec<Link>,
+    /// Whether messages take the earlier transport until a connection is ready.
+    pub falls_back: bool,
+    /// Since when only the earlier transport has been answered.
+    refused_since: Option<Instant>,
+    /// The boot id from the latest handshake.
+    boot_id: Option<u128>,
+    /// The highest generation so far.
+    generation: u64,
+    /// The index of the newest key under which a handshake has succeeded.
+    best_key: Option<usize>,
+    next_dial: Instant,
+}
+
+impl Peer {
+    pub fn new(now: Instant) -> Self {
+        let (links, falls_back, refused_since, boot_id, generation, best_key) = Default::default();
+        Peer { links, falls_back, refused_since, boot_id, generation, best_key, next_dial: now }
+    }
+
+    /// Returns the connection on which to send.
+    pub fn current(&self) -> Option<&Link> {
+        self.links.iter().filter(|link| link.is_open()).max_by_key(|link| link.rank())
+    }
+
+    pub fn current_mut(&mut self) -> Option<&mut Link> {
+        self.links.iter_mut().filter(|link| link.is_open()).max_by_key(|link| link.rank())
+    }
+
+    pub fn route(&self) -> Route {
+        match self.current() {
+            Some(_) => Route::Quic,
+            None if self.falls_back => Route::Compat,
+            None => Route::Connecting,
+        }
+    }
+
+    /// Adds a handshake, and ends the oldest if there are too many.
+    pub fn add(&mut self, link: Link, now: Instant) {
+        let is_alike = |it: &&mut Link| it.peer.is_none() && it.is_client() == link.is_client();
+        let excess = self.links.iter_mut().rev().filter(is_alike).skip(HANDSHAKES - 1);
+        excess.for_each(|link| link.close(now));
+        self.links.push(link);
+    }
+
+    /// Opens the link at `index` for messages. Returns whether the peer has restarted.
+    pub fn on_connected(
+        &mut self,
+        index: usize,
+        other: Identity,
+        key: Option<usize>,
+        now: Instant,
+    ) -> bool {
+        let is_stale = |link: &&mut Link| link.peer.is_some_and(|it| it.boot_id != other.boot_id);
+        self.links.iter_mut().filter(is_stale).for_each(|link| link.close(now));
+        self.best_key = self.current().and(self.best_key).into_iter().chain(key).min();
+        self.links[index].peer = Some(other);
+        self.generation = self.generation.max(other.generation);
+        (self.falls_back, self.refused_since) = (false, None);
+        self.next_dial = self.next_dial.min(now + DIAL_INTERVAL);
+        self.boot_id.replace(other.boot_id).is_some_and(|before| before != other.boot_id)
+    }
+
+    pub fn on_new_keys(&mut self, keys: &[Key], now: Instant) {
+        self.best_key = self.current().and_then(|link| keys.iter().position(|it| *it == link.key));
+        self.next_dial = now;
+    }
+
+    pub fn remove_closed(&mut self, endpoint: &mut Endpoint, io: &mut Io<'_>) {
+        while let Some(index) = self.links.iter().position(Link::is_closed) {
+            self.links.remove(index).discard(endpoint, io);
+        }
+    }
+
+    /// Checks the connections, and decides whether to fall back.
+    pub fn maintain(&mut self, address: SocketAddr, host: &dyn Host, now: Instant) {
+        let current = self.current().map(|link| link.handle);
+        for link in &mut self.links {
+            link.maintain(current == Some(link.handle), host, now);
+        }
+        if current.is_some() || !host.has_session(address) {
+            self.refused_since = None;
+        } else if now >= *self.refused_since.get_or_insert(now) + FALLBACK_DELAY
+            && !std::mem::replace(&mut self.falls_back, true)
+        {
+            tracing::warn!(
+                peer = %address,
+                "this peer answers, but not over QUIC: sending without congestion control and \
+                 forward secrecy. QUIC needs a path and an `mtu` of 1,200 bytes"
+            );
+        }
+    }
+
+    /// Returns with how many of the newest keys to dial now.
+    pub fn keys_to_dial(&mut self, keys: usize, now: Instant) -> usize {
+        let wanted = self.current().and(self.best_key).unwrap_or(keys);
+        if wanted == 0 || now < self.next_dial {
+            return 0;
+        }
+        let is_cut_off = self.route() == Route::Connecting;
+        self.next_dial = now + if is_cut_off { DIAL_INTERVAL } else { SLOW_DIAL_INTERVAL };
+        wanted
+    }
+
+    pub fn next_generation(&mut self) -> u64 {
+        self.generation = self.generation.saturating_add(1);
+        self.generation
+    }
+}
