@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use chainring_runtime::driver::{Outbox, Routes};
 use chainring_runtime::transport::{
-    AddressBook, Endpoint, Faults, Transport, TransportConfig, TransportCounters,
+    AddressBook, Endpoint, Faults, Key, Transport, TransportConfig, TransportCounters,
 };
 use serde::{Deserialize, Serialize};
 use stateright::actor::Id;
@@ -34,10 +34,17 @@ fn config() -> TransportConfig {
 
 /// Starts transports. Node `n` has listeners for the ids `10 n` and `10 n + 1`.
 fn nodes(configs: Vec<TransportConfig>) -> Vec<(Transport, Arrived)> {
+    prepared_nodes(configs, |_, endpoint| endpoint)
+}
+
+fn prepared_nodes(
+    configs: Vec<TransportConfig>,
+    prepare: fn(usize, Endpoint) -> Endpoint,
+) -> Vec<(Transport, Arrived)> {
     let book = AddressBook::new();
     let mut endpoints = Vec::new();
     for (n, config) in configs.into_iter().enumerate() {
-        let endpoint = Endpoint::bind(loopback(), config).unwrap();
+        let endpoint = prepare(n, Endpoint::bind(loopback(), config).unwrap());
         book.insert(Id::from(10 * n), endpoint.address());
         book.insert(Id::from(10 * n + 1), endpoint.address());
         endpoints.push(endpoint);
@@ -432,4 +439,52 @@ fn peers_hear_what_a_node_says_of_itself_and_what_is_new() {
     until(listener, |_| said() == b"old");
     speaker.greet(b"new".to_vec());
     until(listener, |_| said() == b"new");
+}
+
+fn with_key(faults: Option<Faults>) -> TransportConfig {
+    TransportConfig { keys: vec![Key::from_bytes([1; 32])], faults, ..config() }
+}
+
+fn has_quic(transport: &Transport) -> bool {
+    transport.links().iter().any(|link| link.is_quic)
+}
+
+#[test]
+fn quic_delivers_every_message_once_and_in_order_also_on_a_bad_link() {
+    for faults in [None, Some(bad_link(1))] {
+        // Only the first dials, so that there is one connection.
+        let nodes = prepared_nodes(vec![with_key(faults); 2], |n, endpoint| match n {
+            0 => endpoint.with_quic(),
+            _ => endpoint.accepting_quic(),
+        });
+        nodes.iter().for_each(|(node, _)| until(node, |_| has_quic(node)));
+        let all = Vec::from_iter((0..100).map(|n| Msg::Large(n, text(n as usize * 100, n))));
+        let mut post = nodes[1].0.post();
+        all.iter().for_each(|msg| post.send(10.into(), 1.into(), msg.clone()));
+        post.send(0.into(), 1.into(), Msg::Small(1)); // in another node's name
+        post.flush();
+        all.into_iter().for_each(|msg| assert!(next(&nodes[0].1) == (10.into(), 1.into(), msg)));
+        until(&nodes[0].0, |counters| counters.wrong_source == 1);
+        assert_eq!(nodes[0].1.try_iter().count(), 0);
+    }
+}
+
+#[test]
+fn a_peer_without_quic_is_reached_without_it() {
+    let short = TransportConfig { mtu: 1199, ..with_key(None) };
+    let nodes =
+        prepared_nodes(vec![with_key(None), with_key(None), short], |n, endpoint| match n {
+            1 => endpoint,
+            _ => endpoint.with_quic(),
+        });
+    for (from, to) in [(0, 1), (0, 2), (1, 0), (2, 0)] {
+        let (src, dst, msg) = ((10 * from).into(), (10 * to).into(), Msg::Large(0, text(5000, 0)));
+        until(&nodes[from].0, |_| {
+            let mut post = nodes[from].0.post();
+            post.send(src, dst, msg.clone());
+            post.flush();
+            nodes[to].1.try_iter().any(|it| it == (src, dst, msg.clone()))
+        });
+    }
+    assert!(nodes.iter().all(|(node, _)| !has_quic(node) && node.troubles().is_empty()));
 }
