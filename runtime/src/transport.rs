@@ -508,7 +508,7 @@ impl Transport {
     /// Answers a request. A reply longer than [`LONGEST_REPLY`] is dropped and counted.
     pub fn reply(&self, request: &Request, bytes: &[u8]) {
         match request.reply(bytes) {
-            Some(datagram) => self.shared.send_sealed(&datagram, request.from),
+            Some(datagram) => self.shared.send_reply(&datagram, request.from),
             None => add(&self.shared.counters.not_sendable, 1),
         }
     }

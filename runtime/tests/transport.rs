@@ -488,3 +488,24 @@ fn a_peer_without_quic_is_reached_without_it() {
     }
     assert!(nodes.iter().all(|(node, _)| !has_quic(node) && node.troubles().is_empty()));
 }
+
+#[test]
+fn urgent_messages_arrive_while_their_senders_receiver_stalls() {
+    let config = TransportConfig { patience: Duration::from_secs(2), ..with_key(None) };
+    let [one, other] =
+        [(); 2].map(|()| Endpoint::bind(loopback(), config.clone()).unwrap().with_quic());
+    let book = AddressBook::from_iter([(0.into(), one.address()), (1.into(), other.address())]);
+    let (deliver, arrived) = channel();
+    let routes =
+        Routes::new().listener(1.into(), move |src, dst, msg| _ = deliver.send((src, dst, msg)));
+    let other = other.start(book.clone(), Arc::new(routes)).unwrap();
+    let (one, receiver) =
+        one.attach(book, Arc::new(Routes::<Msg>::new().listener(0.into(), |_, _, _| ())));
+    let receiver = Mutex::new(receiver);
+    until(&one, |_| !receiver.lock().unwrap().turn() && has_quic(&one) && has_quic(&other));
+    until(&other, |_| !has_quic(&other));
+    let mut post = one.urgent_post();
+    post.send(0.into(), 1.into(), Msg::Small(7));
+    post.flush();
+    assert_eq!(next(&arrived).2, Msg::Small(7));
+}

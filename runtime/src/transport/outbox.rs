@@ -132,10 +132,11 @@ impl Peer {
     ) {
         let Peer { address, batch, packer, .. } = self;
         add(&shared.counters.messages_sent, 1);
-        if self.route != Some(Route::Quic) {
+        let is_stalled = || shared.quic().is_some_and(|quic| quic.is_stalled(Instant::now()));
+        if self.route != Some(Route::Quic) || purpose == Purpose::Urgent && is_stalled() {
             let packer = packer.get_or_insert_with(|| Packer::new(shared, *address, ids));
             packer.push(shared, bundle, ids, &batch.bytes[message..]);
-            return batch.clear();
+            return batch.bytes.truncate(record);
         }
         records::end(&mut batch.bytes, message);
         let length = batch.bytes.len() - message;

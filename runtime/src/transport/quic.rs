@@ -52,6 +52,9 @@ use super::wire::{Kind, Rejection};
 /// Minimum interval between checks of each peer's connections.
 const MAINTENANCE: Duration = Duration::from_millis(50);
 
+/// The time without a turn after which the receiver counts as stalled.
+const STALL: Duration = Duration::from_millis(500);
+
 /// How late a timer may fire before a sender wakes the receiver for it.
 const TIMER_SLACK: Duration = Duration::from_millis(2);
 
@@ -102,6 +105,17 @@ impl Quic {
         }
     }
 
+    /// Closes all connections, which need a receiver. Later messages take the earlier transport.
+    pub fn stop(&mut self, host: &dyn Host, now: Instant) {
+        self.close(host, now, |_, _| true);
+        self.peers.clear();
+    }
+
+    /// Returns whether nobody reads acknowledgements, so that connections may have ended unnoticed.
+    pub fn is_stalled(&self, now: Instant) -> bool {
+        now > self.next_maintenance + STALL
+    }
+
     /// Replaces the set of peers. `actor` is a local one, by which they know this process.
     pub fn set_peers(&mut self, peers: &[SocketAddr], actor: Id, host: &dyn Host, now: Instant) {
         let book = self.book.clone();
@@ -122,7 +136,7 @@ impl Quic {
         }
         self.credentials = Credentials::of(keys, self.settings.cluster);
         self.close(host, now, |_, link| !keys.contains(&link.key));
-        self.peers.values_mut().for_each(|peer| peer.on_new_keys(keys, now));
+        self.peers.values_mut().for_each(|peer| peer.next_dial = now);
         self.next_maintenance = now;
     }
 
@@ -216,7 +230,7 @@ impl Quic {
                 host.refuse(from, Rejection::Late);
             }
         }
-        let Quic { endpoint, credentials, own, book, buffers, .. } = self;
+        let Quic { endpoint, own, book, buffers, .. } = self;
         let (mut io, mut has_connected) = (Io { host, now, buffers }, false);
         for (address, peer) in &mut self.peers {
             for index in 0..peer.links.len() {
@@ -230,8 +244,7 @@ impl Quic {
                         link.close(now);
                         continue;
                     }
-                    let key = credentials.iter().position(|it| it.key == link.key);
-                    let has_restarted = peer.on_connected(index, other, key, now);
+                    let has_restarted = peer.on_connected(index, other, now);
                     received.push((*address, Received::Connected { has_restarted }));
                     has_connected = true;
                 }
@@ -269,7 +282,7 @@ impl Quic {
 
     fn accept(&mut self, incoming: Incoming, now: Instant) -> Option<()> {
         let credentials = self.credentials.iter().find(|it| it.has_made(incoming.orig_dst_cid()));
-        let peer = self.peers.get_mut(&incoming.remote_address());
+        let peer = self.peers.get_mut(&incoming.remote_address()).filter(|it| it.may_accept(now));
         let Some((credentials, peer)) = credentials.zip(peer) else {
             self.endpoint.ignore(incoming);
             return None;
@@ -285,8 +298,7 @@ impl Quic {
         for (address, peer) in &mut self.peers {
             peer.maintain(*address, host, now);
             // The newest key comes last, and so has the highest generation.
-            for credentials in credentials[..peer.keys_to_dial(credentials.len(), now)].iter().rev()
-            {
+            for credentials in credentials[..peer.keys_to_dial(credentials, now)].iter().rev() {
                 let own = Identity { generation: peer.next_generation(), ..self.own };
                 if let Some(link) = Link::dial(endpoint, *address, credentials, own, settings, now)
                 {

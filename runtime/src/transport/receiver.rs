@@ -102,6 +102,9 @@ impl<Msg> Receiver<Msg> {
 
 impl<Msg> Drop for Receiver<Msg> {
     fn drop(&mut self) {
+        if let Some(mut quic) = self.shared.quic() {
+            quic.stop(&*self.shared, Instant::now());
+        }
         self.shared.paths.all().iter().for_each(|path| path.close(&*self.shared));
     }
 }

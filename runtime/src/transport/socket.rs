@@ -9,6 +9,7 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use quinn_udp::{Transmit, UdpSocketState};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::bundle::Bundle;
 use super::compat::fragmenter::Fragmenter;
@@ -95,6 +96,11 @@ impl Host for SharedSocket {
     }
 
     fn send_segments(&self, contents: &[u8], size: usize, to: SocketAddr) -> bool {
+        // A socket counts as writable while half of its buffer is free. Urgent packets get the rest.
+        let mut socket = [PollFd::new(&self.socket, PollFlags::OUT)];
+        if poll(&mut socket, Some(&Timespec::default())) == Ok(0) {
+            return false;
+        }
         let packets = contents.chunks(size);
         let offload = self.offload.as_ref().filter(|it| it.max_gso_segments() >= packets.len());
         if let Some(offload) = offload.filter(|_| self.lossy.is_none()) {
@@ -148,6 +154,19 @@ impl SharedSocket {
     /// Returns which transport carries messages to a peer.
     pub fn route(&self, to: SocketAddr) -> Route {
         self.quic().map_or(Route::Compat, |quic| quic.route(to))
+    }
+
+    /// Sends the reply to a request. Unlike QUIC's packets, IPv4 may fragment it.
+    pub fn send_reply(&self, datagram: &[u8], to: SocketAddr) {
+        #[cfg(target_os = "linux")]
+        if let Some(_no_other_sender) = self.quic() {
+            use rustix::net::sockopt::{Ipv4PathMtuDiscovery, set_ip_mtu_discover};
+            _ = set_ip_mtu_discover(&self.socket, Ipv4PathMtuDiscovery::DONT);
+            self.send_sealed(datagram, to);
+            _ = set_ip_mtu_discover(&self.socket, Ipv4PathMtuDiscovery::PROBE);
+            return;
+        }
+        self.send_sealed(datagram, to);
     }
 
     /// Lists the peers that answer over QUIC.

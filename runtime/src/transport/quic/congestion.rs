@@ -1,8 +1,10 @@
-//! Congestion control: quinn's CUBIC (RFC 9438), with three adjustments.
+//! Congestion control: quinn's CUBIC (RFC 9438), with four adjustments.
 //!
 //! - Single packets can be exempt from the window and from pacing. They still count as in flight.
 //! - The window grows if much of it was in use when a packet was *sent*, as in Linux. quinn asks
 //!   whether data waits when the acknowledgement arrives, which is rarely so between requests.
+//! - Slow start is limited, as in RFC 3742. quinn ends a connection that has over 1,024 gaps in a
+//!   stream, which doubling a large window can cause.
 //! - The window never falls below the number of packets that a peer acknowledges at once.
 
 use std::any::Any;
@@ -15,6 +17,9 @@ use quinn_proto::congestion::{Controller, ControllerFactory, Cubic, CubicConfig}
 
 const INITIAL_WINDOW: u64 = 40_000;
 const MIN_PACKETS: u64 = 5;
+
+/// The most that the window grows in one round trip.
+const MAX_GROWTH: u64 = 1 << 20;
 
 /// The length from which an acknowledged packet shows that the path carries streams.
 const LONG_PACKET: u64 = 1150;
@@ -61,7 +66,8 @@ impl Controller for Congestion {
         let Signals { acked, long_acked, .. } = &*self.signals;
         acked.store(acked.load(Relaxed) + 1, Relaxed);
         long_acked.store(long_acked.load(Relaxed) + u64::from(bytes >= LONG_PACKET), Relaxed);
-        self.cubic.on_ack(now, sent, bytes, sent > self.used, rtt);
+        let growth = bytes * MAX_GROWTH / self.cubic.window().max(MAX_GROWTH);
+        self.cubic.on_ack(now, sent, growth, sent > self.used, rtt);
     }
 
     fn on_end_acks(&mut self, _: Instant, in_flight: u64, _: bool, _: Option<u64>) {

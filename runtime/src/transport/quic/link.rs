@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use quinn_proto::{
-    Connection, ConnectionEvent, ConnectionHandle, Dir, Endpoint, EndpointEvent, Event, FrameStats,
-    Incoming, StreamEvent, StreamId, VarInt,
+    Connection, ConnectionError, ConnectionEvent, ConnectionHandle, Dir, Endpoint, EndpointEvent,
+    Event, FrameStats, Incoming, StreamEvent, StreamId, VarInt,
 };
 
 use super::config::{ACK_DELAY, ACK_EVERY, Settings};
@@ -44,6 +44,7 @@ const SEND_RETRY: Duration = Duration::from_micros(500);
 pub(super) struct Link {
     pub handle: ConnectionHandle,
     pub key: Key,
+    pub since: Instant,
     /// The other end, once it is known to be the right one.
     pub peer: Option<Identity>,
     /// Whether anything has happened since the last transmission.
@@ -133,6 +134,7 @@ impl Link {
         Link {
             handle,
             key: key.clone(),
+            since: now,
             peer: None,
             is_touched: true,
             due: None,
@@ -162,6 +164,13 @@ impl Link {
 
     pub fn is_open(&self) -> bool {
         self.peer.is_some() && !self.is_closed()
+    }
+
+    /// Returns whether the connection need not be replaced. quinn does not repeat a lost request for
+    /// quick acknowledgements, without which each loss takes longer to repair.
+    pub fn is_adequate(&self, now: Instant) -> bool {
+        let is_tuned = || self.connection.stats().frame_rx.ack_frequency > 0;
+        self.is_open() && (now < self.since + UNRESPONSIVE || is_tuned())
     }
 
     pub fn is_closed(&self) -> bool {
@@ -273,6 +282,12 @@ impl Link {
                 }
                 Event::Stream(StreamEvent::Readable { id }) => {
                     self.readers.iter_mut().filter(|it| it.0 == id).for_each(|it| it.2 = true);
+                }
+                Event::ConnectionLost { reason: ConnectionError::TransportError(error) }
+                    if self.peer.is_some() =>
+                {
+                    let peer = connection.remote_address();
+                    tracing::warn!(%peer, %error, "a QUIC connection has failed: opening another");
                 }
                 Event::ConnectionLost { reason } => {
                     tracing::debug!(peer = %connection.remote_address(), %reason, "QUIC ended");

@@ -12,8 +12,7 @@ use quinn_proto::Endpoint;
 
 use super::io::{Host, Io};
 use super::link::Link;
-use super::tls::Identity;
-use crate::transport::key::Key;
+use super::tls::{Credentials, Identity};
 
 /// Interval between attempts to connect; the longer one holds while messages get through anyway.
 const DIAL_INTERVAL: Duration = Duration::from_millis(200);
@@ -44,15 +43,15 @@ pub(super) struct Peer {
     boot_id: Option<u128>,
     /// The highest generation so far.
     generation: u64,
-    /// The index of the newest key under which a handshake has succeeded.
-    best_key: Option<usize>,
-    next_dial: Instant,
+    has_warned: bool,
+    pub next_dial: Instant,
 }
 
 impl Peer {
     pub fn new(now: Instant) -> Self {
-        let (links, falls_back, refused_since, boot_id, generation, best_key) = Default::default();
-        Peer { links, falls_back, refused_since, boot_id, generation, best_key, next_dial: now }
+        let (links, falls_back, refused_since, boot_id, generation, has_warned) =
+            Default::default();
+        Peer { links, falls_back, refused_since, boot_id, generation, has_warned, next_dial: now }
     }
 
     /// Returns the connection on which to send.
@@ -72,6 +71,13 @@ impl Peer {
         }
     }
 
+    /// Bounds the work that replayed first packets cause.
+    pub fn may_accept(&self, now: Instant) -> bool {
+        let recent =
+            self.links.iter().filter(|it| !it.is_client() && now < it.since + DIAL_INTERVAL);
+        recent.count() < HANDSHAKES
+    }
+
     /// Adds a handshake, and ends the oldest if there are too many.
     pub fn add(&mut self, link: Link, now: Instant) {
         let is_alike = |it: &&mut Link| it.peer.is_none() && it.is_client() == link.is_client();
@@ -81,26 +87,14 @@ impl Peer {
     }
 
     /// Opens the link at `index` for messages. Returns whether the peer has restarted.
-    pub fn on_connected(
-        &mut self,
-        index: usize,
-        other: Identity,
-        key: Option<usize>,
-        now: Instant,
-    ) -> bool {
+    pub fn on_connected(&mut self, index: usize, other: Identity, now: Instant) -> bool {
         let is_stale = |link: &&mut Link| link.peer.is_some_and(|it| it.boot_id != other.boot_id);
         self.links.iter_mut().filter(is_stale).for_each(|link| link.close(now));
-        self.best_key = self.current().and(self.best_key).into_iter().chain(key).min();
         self.links[index].peer = Some(other);
         self.generation = self.generation.max(other.generation);
-        (self.falls_back, self.refused_since) = (false, None);
+        (self.falls_back, self.has_warned, self.refused_since) = (false, false, None);
         self.next_dial = self.next_dial.min(now + DIAL_INTERVAL);
         self.boot_id.replace(other.boot_id).is_some_and(|before| before != other.boot_id)
-    }
-
-    pub fn on_new_keys(&mut self, keys: &[Key], now: Instant) {
-        self.best_key = self.current().and_then(|link| keys.iter().position(|it| *it == link.key));
-        self.next_dial = now;
     }
 
     pub fn remove_closed(&mut self, endpoint: &mut Endpoint, io: &mut Io<'_>) {
@@ -118,8 +112,9 @@ impl Peer {
         if current.is_some() || !host.has_session(address) {
             self.refused_since = None;
         } else if now >= *self.refused_since.get_or_insert(now) + FALLBACK_DELAY
-            && !std::mem::replace(&mut self.falls_back, true)
+            && !std::mem::replace(&mut self.has_warned, true)
         {
+            self.falls_back = true;
             tracing::warn!(
                 peer = %address,
                 "this peer answers, but not over QUIC: sending without congestion control and \
@@ -129,8 +124,10 @@ impl Peer {
     }
 
     /// Returns with how many of the newest keys to dial now.
-    pub fn keys_to_dial(&mut self, keys: usize, now: Instant) -> usize {
-        let wanted = self.current().and(self.best_key).unwrap_or(keys);
+    pub fn keys_to_dial(&mut self, keys: &[Credentials], now: Instant) -> usize {
+        let is_used =
+            |key: &_| self.links.iter().any(|link| link.key == *key && link.is_adequate(now));
+        let wanted = keys.iter().take_while(|it| !is_used(&it.key)).count();
         if wanted == 0 || now < self.next_dial {
             return 0;
         }

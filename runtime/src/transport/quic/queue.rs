@@ -69,6 +69,8 @@ pub struct Queue {
     id: Option<StreamId>,
     acked: Arc<AtomicU64>,
     written: u64,
+    /// The congestion window, beyond which hardly anything has left yet.
+    window: u64,
     end: u64,
     /// The bytes after `written`: first `pieces`, and then `tail`.
     pieces: VecDeque<Bytes>,
@@ -111,7 +113,7 @@ impl Queue {
         let hash = (length >= TINY || !self.pieces.is_empty()).then(|| xxh3_64(record));
         if let Some(hash) = hash {
             let is_cheap = length < TINY || follows && length <= SHORT;
-            let gone = if is_cheap { self.written } else { self.acked.load(Relaxed) };
+            let gone = self.acked.load(Relaxed) + if is_cheap { self.window } else { 0 };
             let latest = self.ends.entry(hash).or_default();
             if *latest > gone {
                 return false;
@@ -181,12 +183,12 @@ impl Queue {
             return;
         }
         let Some(id) = self.id.or_else(|| connection.streams().open(Dir::Uni)) else { return };
-        let window = connection.congestion_state().window();
+        self.window = connection.congestion_state().window();
         let mut stream = connection.send_stream(id);
         if self.id.replace(id).is_none() {
             _ = stream.set_priority(is_urgent.into()); // it was just opened
         }
-        let limit = self.acked.load(Relaxed) + 3 * window + PIECE as u64;
+        let limit = self.acked.load(Relaxed) + 3 * self.window + PIECE as u64;
         while self.written < limit.min(self.end) {
             if self.pieces.is_empty() {
                 self.close_tail();
