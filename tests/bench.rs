@@ -259,3 +259,26 @@ fn a_file_that_cannot_be_written_is_known_before_anything_is_measured() {
     assert!(!out.status.success());
     assert!(String::from_utf8_lossy(&out.stderr).contains("cannot write /nowhere/bench.json"));
 }
+
+#[test]
+fn the_replication_of_every_store_crosses_the_network() {
+    if !has_tool("redis-server", &["--version"]) || !has_tool("etcd", &["--version"]) {
+        return;
+    }
+    let options = "--network regions --against redis,etcd --clients 4 --reads 0 --rounds 1";
+    let (text, json) = bench(&options.split(' ').collect::<Vec<_>>());
+    assert!(json["settings"]["network"].as_str().expect("text").starts_with("rtt=30ms,"));
+    for (at, row) in rows(&text)[..3].iter().enumerate() {
+        assert!(numbers(cell(row, "writes p50, p99 ms"))[0] >= 30.0, "{row:?}");
+        let bytes = |name| json["cases"][0]["rounds"][at][0]["wire"][name].as_f64().expect("bytes");
+        let ratio = bytes("offered_bytes") / bytes("useful_bytes");
+        assert!(ratio > 1.0, "{row:?}");
+        assert_eq!(cell(row, "wire bytes/useful byte"), format!("{ratio:.2}"));
+    }
+}
+
+#[test]
+fn a_comparison_with_tcp_under_loss_is_refused() {
+    let out = output(chainring().args(["bench", "--network", "loss=1%", "--against", "valkey"]));
+    assert!(!out.status.success() && String::from_utf8_lossy(&out.stderr).contains("unfair"));
+}

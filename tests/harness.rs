@@ -5,6 +5,7 @@ pub mod browser;
 pub mod hosts;
 pub mod keys;
 
+use chainring::local::links::Links;
 use chainring::local::processes::{How, Processes};
 use chainring_client::Connection;
 use redis::RedisResult;
@@ -193,6 +194,26 @@ impl Cluster {
 
     /// Makes such a cluster and starts its nodes.
     pub fn set_up(setup: Setup<'_>) -> Self {
+        let mut cluster = Self::create(setup);
+        cluster.restart_all();
+        cluster
+    }
+
+    /// Starts three nodes on a simulated network, which is written as for `--network`.
+    pub fn on_network(protocol: Protocol, network: &str) -> (Self, Links) {
+        let mut cluster = Self::create(Setup { protocol, ..Setup::default() });
+        let links = Links::over(Some(network.parse().expect("a network")), 1).expect("a thread");
+        let file = chainring::config::Cluster::read(&cluster.file()).expect("a file of ours");
+        links.lay(&file).expect("free ports");
+        for node in 0..cluster.resp.len() {
+            cluster.give_file(node, |text| links.rewrite(id(node), &text).expect("links to all"));
+        }
+        cluster.restart_all();
+        (cluster, links)
+    }
+
+    /// Makes such a cluster, and starts no node.
+    fn create(setup: Setup<'_>) -> Self {
         let choosing_ports = starting();
         let Setup { protocol, options, on_quorum_loss, trace, log, before_start, program } = setup;
         let program = program.map_or_else(|| chainring().get_program().into(), Path::to_path_buf);
@@ -225,7 +246,6 @@ impl Cluster {
             change(&cluster.file());
         }
         cluster.resp = addresses(&text);
-        cluster.restart_all();
         cluster
     }
 

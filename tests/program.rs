@@ -40,6 +40,7 @@ mod members;
 mod min_copies;
 mod monitoring;
 mod moves;
+mod networks;
 mod operate;
 mod outage;
 mod outputs;

@@ -1,6 +1,7 @@
 //! `chainring cluster`: a cluster of processes on this machine.
 
 use crate::cli::common::file::{CLUSTER_FILE, USUAL_DIR};
+use crate::cli::common::network::{NetworkArgs, Simulation};
 use crate::cli::common::plan::{Plan, ProtocolName, copies};
 use crate::cli::status;
 use chainring::config::{Cluster, NodeConfig};
@@ -46,11 +47,13 @@ pub struct ClusterArgs {
     /// Record each node's steps in `trace-N` in the directory, for `chainring replay`.
     #[arg(long)]
     trace: bool,
+    #[command(flatten)]
+    simulated: NetworkArgs,
     #[cfg(feature = "otlp")]
     #[command(flatten)]
     spans: crate::cli::common::otlp::OtlpArgs,
     /// Create the cluster file and the stores, but start no nodes.
-    #[arg(long)]
+    #[arg(long, conflicts_with = "network")]
     pub only_init: bool,
 }
 
@@ -79,6 +82,8 @@ pub fn run(args: &ClusterArgs) -> Result<ExitCode, String> {
         return Ok(ExitCode::SUCCESS);
     }
     let nodes = with_stores(&cluster, &args.dir)?;
+    let network = args.simulated.network;
+    let mut simulation = network.map(|it| Simulation::start(it, &args.dir)).transpose()?;
     let mut processes = Processes::new(&args.dir, how);
     let nodes = start(&mut processes, nodes)?;
     let page = page(&cluster, nodes[0], &processes);
@@ -97,6 +102,7 @@ pub fn run(args: &ClusterArgs) -> Result<ExitCode, String> {
             tell::say(format_args!("  node {id} at {resp}: redis-cli -p {}", resp.port()));
         }
         page.into_iter().for_each(tell::say);
+        network.iter().for_each(|it| tell::say(format_args!("simulated network: {it}")));
         tell::say(format_args!("data in {}; Ctrl-C stops the cluster", args.dir.display()));
         let mut look = tokio::time::interval(Duration::from_millis(100));
         loop {
@@ -105,6 +111,9 @@ pub fn run(args: &ClusterArgs) -> Result<ExitCode, String> {
                 _ = interrupt.recv() => break,
                 _ = hangup.recv() => break, // its terminal has gone
                 _ = look.tick() => processes.bound_logs(),
+            }
+            if let Some(Err(why)) = simulation.as_mut().map(Simulation::follow) {
+                tell::say(format_args!("the nodes keep their previous cluster file: {why}"));
             }
             for (id, status) in processes.reap() {
                 tell::say(format_args!(
@@ -123,6 +132,7 @@ pub fn run(args: &ClusterArgs) -> Result<ExitCode, String> {
             }
         }
         processes.stop();
+        simulation.iter().for_each(|it| tell::say(it.traffic()));
         say_who_is_left(&cluster);
         Ok(ExitCode::SUCCESS)
     })

@@ -10,6 +10,7 @@ pub mod identity;
 pub mod log;
 pub mod login;
 pub mod members;
+pub mod network;
 pub mod newcomer;
 #[cfg(feature = "otlp")]
 pub mod otlp;

@@ -8,6 +8,7 @@ mod refused;
 use crate::cli::common::directories;
 use crate::cli::common::file::{self, lock};
 use crate::cli::common::members::Known;
+use crate::cli::common::network;
 use chainring::config::{self, Cluster, KEY_FILE, NodeConfig};
 use chainring::members::{Members, UNCONFIRMED};
 use chainring::node::{Node, NodeError, NodeOptions, stores, trace};
@@ -179,7 +180,10 @@ pub fn run_with(
             .map_err(|error| format!("cannot arrange to exit with the parent process: {error}"))?;
     }
     let config = &args.node.cluster.file();
-    let Identified { cluster, tuning, node } = args.node.identify(config)?;
+    let found = args.node.identify(config)?;
+    let own_file = network::file_for(config, found.node.id)?;
+    let Identified { cluster, tuning, node } =
+        own_file.as_ref().map_or(Ok(found), |file| args.node.identify(file))?;
     let (node, base) = (&node, base(config));
     let dir = node.directory(&base);
     if directories::is_incomplete(&cluster, &dir) {
@@ -206,7 +210,7 @@ pub fn run_with(
         .map_err(|error| format!("cannot start the runtime: {error}"))?;
     let mut options = options(&cluster, node.id)?;
     options.trace.clone_from(&args.trace);
-    options.follow = Some(config.clone());
+    options.follow = Some(own_file.unwrap_or_else(|| config.clone()));
     #[cfg(feature = "otlp")]
     let tuning = args.spans.tune(tuning)?;
     let is_removed = || Members::load(&dir).iter().flatten().any(|it| it.has_forgotten(node));

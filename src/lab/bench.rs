@@ -13,6 +13,7 @@ mod seed;
 mod systems;
 mod turns;
 
+use crate::cli::common::network::NetworkArgs;
 use crate::cli::common::output::{self, File};
 use crate::cli::common::plan::ProtocolName;
 use chainring_tools::{load, wire};
@@ -31,7 +32,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
-use systems::{Network, Other, System};
+use systems::{Other, System, Wiring};
 use tokio::signal::unix::{SignalKind, signal};
 use turns::{Entrant, in_turn, progress};
 use wire::Command;
@@ -76,6 +77,8 @@ pub struct BenchArgs {
     /// buffers (208 KiB), in place of the larger ones for loopback.
     #[arg(long, conflicts_with_all = ["preset", "before"])]
     ordinary_network: bool,
+    #[command(flatten)]
+    simulated: NetworkArgs,
     /// Value size in bytes.
     #[arg(long, default_value_t = 100)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
@@ -107,6 +110,7 @@ pub struct BenchArgs {
     seconds: f64,
     /// Run a predefined experiment. --keys, --value and --rounds still apply.
     #[arg(long, conflicts_with_all = ["protocol", "against", "clients", "reads", "nodes", "rate"])]
+    #[arg(conflicts_with = "network")]
     preset: Option<Preset>,
     /// Also write all measurements to this file, as JSON.
     #[arg(long, value_name = "FILE")]
@@ -240,6 +244,16 @@ fn check(args: &BenchArgs) -> Result<(), String> {
     if args.rate.is_some() && args.commands.iter().any(|it| it.filled_by().is_some()) {
         return Err("a round of pops lasts until the elements are gone; remove --rate".to_string());
     }
+    let uses_tcp =
+        |it: &Other| matches!(it, Other::Etcd | Other::Redis | Other::Valkey | Other::Peers);
+    if args.simulated.network.is_some_and(|it| it.is_lossy()) && args.against.iter().any(uses_tcp) {
+        return Err(
+            "--network cannot lose the packets of the other store's TCP, so the comparison \
+                    would be unfair; remove `loss` or --against, or run xtask/field/field.py from \
+                    Chainring's sources"
+                .to_string(),
+        );
+    }
     if args.against.contains(&Other::Etcd) {
         if !args.commands.is_empty() {
             return Err("etcd has none of --commands; remove it from --against".to_string());
@@ -283,6 +297,7 @@ fn compare(args: &BenchArgs, watch: Watch, dir: &Path) -> Result<Report, String>
         seconds: args.seconds,
         fill_log: args.fill_log,
         ordinary_network: args.ordinary_network,
+        network: args.simulated.network,
         one_address: args.one_address,
     };
     drop(systems);
@@ -293,15 +308,15 @@ fn compare(args: &BenchArgs, watch: Watch, dir: &Path) -> Result<Report, String>
 fn start(args: &BenchArgs, dir: &Path) -> Result<Vec<System>, String> {
     // Detect a store that is not installed before starting the clusters.
     let place = |number: usize| dir.join(number.to_string());
-    let network = if args.ordinary_network { Network::Ordinary } else { Network::Loopback };
+    let wiring = Wiring { is_ordinary: args.ordinary_network, network: args.simulated.network };
     let others = Other::resolve(&args.against).into_iter().enumerate();
-    let others = others.map(|(number, other)| System::other(other, network, &place(number)));
+    let others = others.map(|(number, other)| System::other(other, wiring, &place(number)));
     let others = others.collect::<Result<Vec<_>, _>>()?;
     let mut systems = Vec::new();
     for protocol in &args.protocol {
         for nodes in &args.nodes {
             let dir = place(others.len() + systems.len());
-            let mut system = System::ours((*protocol).into(), *nodes, network, &dir)?;
+            let mut system = System::ours((*protocol).into(), *nodes, wiring, &dir)?;
             if args.nodes.len() > 1 {
                 system.name = format!("{} of {nodes}", system.name);
             }
@@ -309,7 +324,8 @@ fn start(args: &BenchArgs, dir: &Path) -> Result<Vec<System>, String> {
             systems.push(system);
             if let Some(program) = &args.before {
                 let dir = place(others.len() + systems.len());
-                let mut before = System::before(program, ((*protocol).into(), *nodes), &dir)?;
+                let mut before =
+                    System::before(program, ((*protocol).into(), *nodes), wiring, &dir)?;
                 before.name = name;
                 systems.push(before);
             }

@@ -18,6 +18,7 @@ mod verdict;
 mod watch;
 mod workloads;
 
+use crate::cli::common::network::NetworkArgs;
 use crate::cli::common::output::{self, File};
 use crate::cli::common::plan::{Plan, ProtocolName};
 use crate::cli::status;
@@ -51,6 +52,8 @@ pub struct TortureArgs {
     /// Number of chains, among which the nodes are divided.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=5))]
     chains: u32,
+    #[command(flatten)]
+    simulated: NetworkArgs,
     /// Make disks slow: each sync takes up to 4 s, for up to 20 s.
     #[arg(long, value_name = "WHEN")]
     slow_disks: Option<SlowDisks>,
@@ -72,6 +75,7 @@ pub struct TortureArgs {
     /// Instead of injecting faults, run every pair of these operators' commands at once, however
     /// long that takes. [default: all commands]
     #[arg(long, value_name = "COMMAND", value_delimiter = ',', num_args = 0..=1)]
+    #[arg(conflicts_with = "network")]
     pairs: Option<Vec<pairs::Command>>,
     /// Random seed for the clients' operations and the faults. [default: a new one each time]
     #[arg(long)]
@@ -220,6 +224,7 @@ fn again(args: &TortureArgs, seed: u64) -> String {
     options.extend(args.read_policy.iter().map(|policy| format!(" --read-policy {policy}")));
     options.extend((args.chains > 1).then(|| format!(" --chains {}", args.chains)));
     options.extend(args.slow_disks.map(|when| format!(" --slow-disks {when:?}").to_lowercase()));
+    options.extend(args.simulated.network.map(|network| format!(" --network {network}")));
     options.extend(args.max_pause.map(|seconds| format!(" --max-pause {seconds}")));
     format!(
         "{} torture {protocol} --nodes {nodes} --clients {clients} --minutes {minutes} \
@@ -246,8 +251,9 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
     // Nodes start up to 3 s apart for each minute of the run, so that a short run stays short.
     let (max_stagger, mut rng) = ((args.minutes.min(5.0) * 3000.0) as u64, Dice::new(seed));
     let pause = || Duration::from_millis(rng.below(max_stagger));
+    let network = args.simulated.network;
     let mut nodes =
-        Nodes::start_staggered(&plan, dir, how(args)?, seed, args.pairs.is_none(), pause)?;
+        Nodes::start_staggered(&plan, dir, how(args)?, seed, args.pairs.is_none(), network, pause)?;
     let start = Instant::now();
     let mut workloads = args.workload.clone();
     workloads.sort_unstable();
@@ -275,6 +281,9 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
     complaints.extend(strange);
     let views = watch.stop(&nodes.cluster);
     nodes.stop();
+    if network.is_some() {
+        say!("{}", nodes.links.traffic());
+    }
     let replayed = args.replay.then(|| nodes.replay(args.coverage)).transpose();
     let replayed = replayed.unwrap_or_else(|why| {
         complaints.push(why);

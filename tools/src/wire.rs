@@ -46,7 +46,7 @@ pub trait Wire {
 }
 
 /// How long the name of a key is: `key:` and twelve digits, as redis-benchmark's are.
-const KEY: usize = 16;
+pub const KEY: usize = 16;
 
 /// A request for any key: copied, and the key's number written into the copy.
 #[derive(Clone, Debug)]

@@ -131,6 +131,12 @@ impl LossyLink {
         }
     }
 
+    /// Returns when [`LossyLink::release`] next has a datagram to send.
+    #[doc(hidden)]
+    pub fn next_release(&self) -> Option<Instant> {
+        self.lock().held.peek().map(|Reverse(held)| held.due)
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,5 +1,7 @@
 //! Links between the nodes of a cluster on one machine, which can be cut, and can lose, double and
-//! delay what passes: for tests, and for `chainring torture`.
+//! delay what passes: for tests, for `chainring torture` and for `--network`. A datagram first
+//! crosses the simulated network, if there is one, and then meets the faults. Only its length
+//! matters to either.
 //!
 //! Nothing in a node misbehaves for this. Each node is given a cluster file of its own, in which
 //! every other node has an address of this process; what arrives there is passed on to that other
@@ -7,15 +9,19 @@
 //! as it is released, and no switch in it could be turned on by accident.
 
 use crate::config::Cluster;
+use crate::local::network::{Network, Shaper, Traffic};
 use crate::local::ports::somewhere;
+use crate::mutex::lock;
 use chainring_runtime::transport::{Faults, LossyLink};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::net::{RecvFlags, recvfrom, sockopt};
+use rustix::net::{RecvFlags, recv, sockopt};
+use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
-use std::time::Instant;
+use std::time::{Duration, Instant};
+use toml_edit::{DocumentMut, Item, value};
 
 /// The links of a cluster: one each way between any two nodes. They end when this goes.
 pub struct Links {
@@ -23,9 +29,11 @@ pub struct Links {
     stop: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
     seed: u64,
+    network: Option<Network>,
 }
 
 /// What passes from one node to another.
+#[derive(Clone)]
 struct Link {
     from: u32,
     to: u32,
@@ -36,17 +44,36 @@ struct Link {
     /// Where the other one is.
     address: SocketAddr,
     lossy: LossyLink,
+    under_way: Arc<Mutex<UnderWay>>,
 }
+
+/// The datagrams that are crossing a link's simulated network, each with its time of arrival.
+struct UnderWay {
+    shaper: Option<Shaper>,
+    datagrams: VecDeque<(Instant, Box<[u8]>)>,
+}
+
+/// The headers of IPv4 and UDP.
+const HEADERS: usize = 28;
+
+/// The highest `mtu` of a node on a simulated network: the default of a cluster file.
+const NODE_MTU: u16 = 1400;
 
 /// How many datagrams of a link are passed on before the next one's turn.
 const TURN: usize = 64;
 
-/// How long nothing may come before what was delayed is looked after.
-const TICK: Timespec = Timespec { tv_sec: 0, tv_nsec: 1_000_000 };
+/// The longest wait before the thread looks for new links, and whether it is to stop.
+const TICK: Duration = Duration::from_millis(20);
 
 impl Links {
     /// No links yet. What chance does to them follows from the seed.
     pub fn new(seed: u64) -> Result<Self, String> {
+        Self::over(None, seed)
+    }
+
+    /// Like [`Links::new`], for links that cross a simulated network.
+    #[doc(hidden)]
+    pub fn over(network: Option<Network>, seed: u64) -> Result<Self, String> {
         let all: Arc<Mutex<Arc<Vec<Link>>>> = Arc::default();
         let stop = Arc::new(AtomicBool::new(false));
         let thread = {
@@ -55,10 +82,11 @@ impl Links {
         };
         let thread =
             thread.map_err(|error| format!("cannot start a thread for the links: {error}"))?;
-        Ok(Links { all, stop, thread: Some(thread), seed })
+        Ok(Links { all, stop, thread: Some(thread), seed, network })
     }
 
-    /// Lays the links that are missing between the nodes of a cluster.
+    /// Lays the links that are missing between the nodes of a cluster, and follows nodes that have
+    /// moved.
     pub fn lay(&self, cluster: &Cluster) -> Result<(), String> {
         let bind = || somewhere(|port| UdpSocket::bind((Ipv4Addr::LOCALHOST, port))).map(Arc::new);
         let failed = |error| format!("there is no free port for a link: {error}");
@@ -85,26 +113,65 @@ impl Links {
                         exit: Arc::clone(exit),
                         address: to.udp,
                         lossy: LossyLink::new(Faults { seed, ..Faults::default() }),
+                        under_way: Arc::new(Mutex::new(UnderWay {
+                            shaper: self.network.map(|network| Shaper::new(network, !seed)),
+                            datagrams: VecDeque::new(),
+                        })),
                     });
                 }
             }
         }
-        laid.extend(links.iter().map(Link::clone));
+        laid.extend(links.iter().map(|link| {
+            let address = cluster.node(link.to).map_or(link.address, |node| node.udp);
+            Link { address, ..link.clone() }
+        }));
         *links = Arc::new(laid);
         Ok(())
     }
 
     /// The cluster file of a node: the others are where their links begin.
     pub fn file_of(&self, node: u32, cluster: &Cluster) -> Result<String, String> {
-        let links = self.lock();
-        let mut cluster = cluster.clone();
-        for other in cluster.nodes.iter_mut().filter(|other| other.id != node) {
-            let link = links.iter().find(|link| (link.from, link.to) == (node, other.id));
-            let link = link.ok_or_else(|| format!("no link leads to node {}", other.id))?;
-            let address = link.entry.local_addr();
-            other.udp = address.map_err(|error| format!("a link has no address: {error}"))?;
+        self.rewrite(node, &cluster.to_text())
+    }
+
+    /// Like [`Links::file_of`], from the text of the common file. All its settings are kept, but
+    /// for an `mtu` that exceeds the simulated network's.
+    #[doc(hidden)]
+    pub fn rewrite(&self, node: u32, text: &str) -> Result<String, String> {
+        let mut file = text.parse::<DocumentMut>().map_err(|error| error.to_string())?;
+        if self.network.is_some() && Cluster::parse(text).is_ok_and(|it| it.mtu > NODE_MTU.into()) {
+            file["mtu"] = value(i64::from(NODE_MTU));
         }
-        Ok(cluster.to_text())
+        let tables = file.get_mut("node").and_then(Item::as_array_of_tables_mut);
+        let tables = tables.ok_or("the cluster file must list its nodes as [[node]] tables")?;
+        let links = self.lock();
+        for table in tables.iter_mut() {
+            let id = table.get("id").and_then(Item::as_integer);
+            let Some(other) = id.filter(|id| *id != i64::from(node)) else { continue };
+            let link = links.iter().find(|link| link.from == node && i64::from(link.to) == other);
+            let link = link.ok_or_else(|| format!("no link leads to node {other}"))?;
+            let address = link.entry.local_addr();
+            let address = address.map_err(|error| format!("a link has no address: {error}"))?;
+            table["udp"] = value(address.to_string());
+        }
+        Ok(file.to_string())
+    }
+
+    /// Lets what one node sends to another cross this network from now on.
+    #[doc(hidden)]
+    pub fn shape(&self, from: u32, to: u32, network: Network) {
+        self.of(from, to, |link| {
+            let new = || Shaper::new(network, self.seed);
+            lock(&link.under_way).shaper.get_or_insert_with(new).network = network;
+        });
+    }
+
+    /// Returns what the simulated network has been given so far, and has dropped. The faults'
+    /// losses do not count.
+    #[doc(hidden)]
+    pub fn traffic(&self) -> Traffic {
+        let of = |link: &Link| lock(&link.under_way).shaper.as_ref().map(|it| it.traffic);
+        self.lock().iter().filter_map(of).sum()
     }
 
     /// Loses everything that one node sends to another, until they are mended.
@@ -134,7 +201,7 @@ impl Links {
 
     /// The list is replaced as a whole, so a poisoned lock is sound.
     fn lock(&self) -> std::sync::MutexGuard<'_, Arc<Vec<Link>>> {
-        self.all.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.all)
     }
 }
 
@@ -148,10 +215,36 @@ impl Drop for Links {
     }
 }
 
-impl Clone for Link {
-    fn clone(&self) -> Self {
-        let (entry, exit) = (Arc::clone(&self.entry), Arc::clone(&self.exit));
-        Link { entry, exit, lossy: self.lossy.clone(), ..*self }
+impl Link {
+    /// Takes the datagrams that the node has sent.
+    fn receive(&self, buffer: &mut [u8]) {
+        let UnderWay { shaper, datagrams } = &mut *lock(&self.under_way);
+        for _ in 0..TURN {
+            let Ok((length, _)) = recv(&self.entry, &mut *buffer, RecvFlags::DONTWAIT) else {
+                break;
+            };
+            match shaper {
+                Some(shaper) => {
+                    let arrival = shaper.offer(HEADERS + length, Instant::now());
+                    datagrams.extend(arrival.map(|at| (at, buffer[..length].into())));
+                }
+                None => self.send(&buffer[..length]),
+            }
+        }
+    }
+
+    /// Passes on the datagrams that are due, and returns when the next one is.
+    fn deliver(&self, now: Instant) -> Option<Instant> {
+        let datagrams = &mut lock(&self.under_way).datagrams;
+        let due = datagrams.iter().take(TURN).take_while(|(at, _)| *at <= now).count();
+        datagrams.drain(..due).for_each(|(_, datagram)| self.send(&datagram));
+        self.lossy.release(&self.exit, now);
+        datagrams.front().map(|(at, _)| *at).into_iter().chain(self.lossy.next_release()).min()
+    }
+
+    fn send(&self, datagram: &[u8]) {
+        // What cannot be sent is lost, as on any link.
+        let _ = self.lossy.send(&self.exit, datagram, self.address);
     }
 }
 
@@ -159,22 +252,16 @@ impl Clone for Link {
 fn pass_on(all: &Mutex<Arc<Vec<Link>>>, stop: &AtomicBool) {
     let mut buffer = vec![0; 1 << 16];
     while !stop.load(Ordering::Relaxed) {
-        let links = Arc::clone(&all.lock().unwrap_or_else(PoisonError::into_inner));
+        let (links, now) = (Arc::clone(&lock(all)), Instant::now());
+        let next = links.iter().filter_map(|link| link.deliver(now)).fold(now + TICK, Instant::min);
         let mut entries: Vec<_> =
             links.iter().map(|link| PollFd::new(&*link.entry, PollFlags::IN)).collect();
+        let wait = Timespec::try_from(next.saturating_duration_since(Instant::now()));
         // An interrupted wait is a short one.
-        let _ = poll(&mut entries, Some(&TICK));
-        let ready: Vec<_> = entries.iter().map(|entry| !entry.revents().is_empty()).collect();
-        let now = Instant::now();
-        for (link, is_ready) in links.iter().zip(ready) {
-            link.lossy.release(&link.exit, now);
-            for _ in 0..if is_ready { TURN } else { 0 } {
-                let Ok((length, ..)) = recvfrom(&link.entry, &mut buffer[..], RecvFlags::DONTWAIT)
-                else {
-                    break;
-                };
-                // What cannot be sent is lost, as on any link.
-                let _ = link.lossy.send(&link.exit, &buffer[..length], link.address);
+        let _ = poll(&mut entries, Some(&wait.unwrap_or_default()));
+        for (link, entry) in links.iter().zip(&entries) {
+            if !entry.revents().is_empty() {
+                link.receive(&mut buffer);
             }
         }
     }
@@ -183,7 +270,6 @@ fn pass_on(all: &Mutex<Arc<Vec<Link>>>, stop: &AtomicBool) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
 
     #[test]
     fn a_link_passes_on_under_the_right_address_until_it_is_cut() {
@@ -223,7 +309,7 @@ mod tests {
         let all = Arc::clone(&links.lock());
         let cut = all.iter().find(|link| (link.from, link.to) == (1, 2)).expect("it is laid");
         let peek = RecvFlags::PEEK | RecvFlags::DONTWAIT;
-        while recvfrom(&cut.entry, &mut [0; 8][..], peek).is_ok() {
+        while recv(&cut.entry, &mut [0; 8][..], peek).is_ok() {
             thread::yield_now();
         }
         sockets[1].send_to(b"back", files[1].nodes[0].udp).expect("it goes");
@@ -231,5 +317,17 @@ mod tests {
         links.mend(1, 2);
         say(b"three");
         hear(b"three");
+
+        // The faults apply behind a network too, and its MTU counts the headers.
+        links.shape(1, 2, "regions".parse().unwrap());
+        links.misbehave(&Faults { duplicate: 1.0, ..Faults::default() });
+        let start = Instant::now();
+        say(&[0; 1473]);
+        say(b"four");
+        hear(b"four");
+        hear(b"four");
+        assert!(start.elapsed() >= Duration::from_millis(15));
+        let counted = Traffic { offered_bytes: 1533, overflowed_bytes: 0, lost_bytes: 1501 };
+        assert_eq!(links.traffic(), counted);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::machine::{Machine, Watch};
 use super::measure::Spread;
-use super::systems::{Network, Other, System};
+use super::systems::{Other, System, Wiring};
 use super::turns::progress;
 use crate::lab::table::Table;
 use chainring::config::Protocol;
@@ -40,9 +40,9 @@ impl Queues {
              bullmq ioredis`"
         })?;
         let mut systems =
-            vec![System::ours(Protocol::Chain, 3, Network::Loopback, &dir.join("chain"))?];
+            vec![System::ours(Protocol::Chain, 3, Wiring::default(), &dir.join("chain"))?];
         for peer in Other::resolve(&[Other::Peers]) {
-            systems.push(System::other(peer, Network::Loopback, &dir.join(format!("{peer:?}")))?);
+            systems.push(System::other(peer, Wiring::default(), &dir.join(format!("{peer:?}")))?);
         }
         let mut stores = Vec::new();
         for system in &mut systems {

@@ -1,6 +1,7 @@
 //! The throughput, latency and resource use of a round.
 
 use super::load::Taken;
+use chainring::local::network::Traffic;
 use hdrhistogram::Histogram;
 use serde::Serialize;
 use std::fs;
@@ -24,6 +25,19 @@ pub struct Round {
     /// How many writes were answered, those of the warm-up included.
     #[serde(skip)]
     pub written: u64,
+    /// What the nodes sent each other, with `--network`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wire: Option<Wire>,
+}
+
+/// What the nodes sent each other in a round.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Wire {
+    /// The bytes that the network was given, and those that it dropped.
+    #[serde(flatten)]
+    pub traffic: Traffic,
+    /// The bytes of the written keys and values, once for each copy but the first.
+    pub useful_bytes: u64,
 }
 
 /// How long operations took, in milliseconds.
@@ -59,6 +73,7 @@ impl Round {
             client_cpu_us: each(taken.cpu),
             memory_mib: after.memory as f64 / f64::from(1 << 20),
             written: taken.written,
+            wire: None,
         })
     }
 

@@ -52,6 +52,7 @@ mod tests {
             client_cpu_us: 0.0,
             memory_mib: 0.0,
             written: 0,
+            wire: None,
         };
         let [redis, valkey] = [[1.0, 2.0, 50.0], [3.0, 3.0, 1.0]].map(|speeds| speeds.map(round));
         assert_eq!(

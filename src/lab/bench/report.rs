@@ -9,6 +9,7 @@ use super::systems::System;
 use super::wire::Command;
 use crate::lab::page::Page;
 use crate::lab::table::Table;
+use chainring::local::network::{Network, Traffic};
 use chainring_proofs::checker::run::grouped;
 use serde::Serialize;
 use std::fmt;
@@ -45,6 +46,8 @@ pub struct Settings {
     pub fill_log: bool,
     /// Whether our nodes had the `mtu` and the socket buffers of an ordinary network.
     pub ordinary_network: bool,
+    /// The simulated network between the nodes of each store.
+    pub network: Option<Network>,
     /// Whether all clients used the first node.
     pub one_address: bool,
 }
@@ -211,6 +214,15 @@ impl Case {
             let bytes = self.disk_bytes_per_write[at];
             row.push(bytes.map_or(String::new(), |bytes| grouped(bytes.round() as usize)));
         }
+        if settings.network.is_some() {
+            let wires = || rounds.iter().filter_map(|round| round.wire);
+            let traffic: Traffic = wires().map(|wire| wire.traffic).sum();
+            row.push(match wires().map(|wire| wire.useful_bytes).sum::<u64>() {
+                0 => String::new(),
+                useful => format!("{:.2}", traffic.offered_bytes as f64 / useful as f64),
+            });
+            row.push(format!("{:.1}", traffic.overflow_percent()));
+        }
         row
     }
 
@@ -220,7 +232,7 @@ impl Case {
     }
 
     /// What the columns hold.
-    fn heads(&self, stores: &[Store]) -> Vec<String> {
+    fn heads(&self, stores: &[Store], settings: &Settings) -> Vec<String> {
         let mut heads = ["clients", "store", "operations/s"].map(str::to_string).to_vec();
         let others = stores.iter().filter(|store| !store.is_ours);
         heads.extend(others.map(|store| format!("times {}", store.name)));
@@ -229,6 +241,9 @@ impl Case {
         heads.extend(has_reads.then(|| "reads p50, p99 ms".to_string()));
         heads.extend(["nodes CPU µs", "client CPU µs", "nodes MiB"].map(str::to_string));
         heads.extend(has_writes.then(|| "disk bytes/write".to_string()));
+        if settings.network.is_some() {
+            heads.extend(["wire bytes/useful byte", "queue drops %"].map(str::to_string));
+        }
         heads
     }
 }
@@ -247,7 +262,7 @@ impl Report {
                 .map(|at| case.row(at, &self.stores, &self.settings))
                 .collect::<Vec<_>>()
         });
-        Table { heads: cases[0].heads(&self.stores), rows: rows.collect() }
+        Table { heads: cases[0].heads(&self.stores, &self.settings), rows: rows.collect() }
     }
 
     /// A row for each load and each Chainring cluster; `None` without a peer.
@@ -286,11 +301,15 @@ impl Report {
             true => " Chainring has the mtu and the socket buffers of an ordinary network.",
             false => "",
         };
+        let simulated = self.settings.network.map_or(String::new(), |network| {
+            format!(" The nodes of each store, but not the clients, are connected by {network}.")
+        });
         format!(
             "{} keys, values of {value} bytes; {clients}, and \
              {loop_of}{at_once}. Medians of {rounds} rounds of {seconds} s, with the stores \
              alternating; ratios compare adjacent rounds: median (min to max). CPU is per \
-             operation and disk bytes are per write, both summed over all nodes.{log}{network}",
+             operation and disk bytes are per write, both summed over all nodes.{log}{network}\
+             {simulated}",
             grouped(keys as usize)
         )
     }

@@ -5,7 +5,7 @@ use super::chart::Chart;
 use super::load::{End, Load};
 use super::machine::{Machine, Watch};
 use super::measure::{Round, Spread};
-use super::systems::{Network, System};
+use super::systems::{System, Wiring};
 use super::turns::{Entrant, in_turn, progress};
 use crate::lab::page::Page;
 use crate::lab::table::Table;
@@ -68,7 +68,7 @@ impl Experiment {
         for nodes in CHAINS {
             progress(format_args!("a chain of {nodes}: writing {} keys", grouped(keys as usize)));
             let dir = dir.join(nodes.to_string());
-            let mut system = System::ours(Protocol::Chain, nodes, Network::Loopback, &dir)?;
+            let mut system = System::ours(Protocol::Chain, nodes, Wiring::default(), &dir)?;
             system.fill(keys, value)?;
             let entrants = READS.map(|(name, policy)| Entrant {
                 name,

@@ -3,13 +3,16 @@
 mod etcd;
 pub mod redis;
 pub mod servers;
+mod streams;
 
 use super::load::{self, End, Load, Moment, Taken};
-use super::measure::{self, Round, Usage};
-use super::wire::{Commands, Grpc, Resp};
+use super::measure::{self, Round, Usage, Wire};
+use super::wire::{Commands, Grpc, KEY, Resp};
 use crate::cli::common::file::{self, CLUSTER_FILE};
 use crate::cli::common::plan::Plan;
 use chainring::config::{self, Cluster, Protocol, Tuning};
+use chainring::local::links::Links;
+use chainring::local::network::{Network, Traffic};
 use chainring::local::processes::{How, Processes};
 use clap::ValueEnum;
 use redis::{REDIS, VALKEY};
@@ -18,6 +21,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
+use streams::Streams;
 
 /// What a cluster of ours can be compared with.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, ValueEnum)]
@@ -60,13 +64,14 @@ impl Other {
     }
 }
 
-/// The sizes of datagrams and socket buffers that our nodes use.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Network {
-    /// Those of `chainring cluster`.
-    Loopback,
-    /// Datagrams that fit into Ethernet frames, and Linux's usual `net.core.rmem_max`.
-    Ordinary,
+/// How the nodes of a store are connected. The default is that of `chainring cluster`.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Wiring {
+    /// Whether our nodes have datagrams that fit into Ethernet frames, and Linux's usual
+    /// `net.core.rmem_max`.
+    pub is_ordinary: bool,
+    /// The simulated network between the nodes.
+    pub network: Option<Network>,
 }
 
 /// A store that runs.
@@ -79,6 +84,8 @@ pub struct System {
     pub is_ours: bool,
     speech: Speech,
     doors: Vec<SocketAddr>,
+    /// How many nodes store each write.
+    copies: usize,
     processes: Running,
 }
 
@@ -93,11 +100,11 @@ enum Speech {
     Grpc,
 }
 
-/// The processes of a store; they end when this is dropped.
+/// The processes of a store, and the relays between them; they end when this is dropped.
 enum Running {
     /// With the `retain-bytes` of a chain; 0 for a ring.
-    Ours(Processes, usize),
-    Others(Servers),
+    Ours(Processes, usize, Option<Links>),
+    Others(Servers, Streams),
 }
 
 /// Maximum time until a started store serves.
@@ -108,20 +115,21 @@ impl System {
     pub fn ours(
         protocol: Protocol,
         nodes: u32,
-        network: Network,
+        wiring: Wiring,
         dir: &Path,
     ) -> Result<Self, String> {
-        Self::of(&prepare((protocol, nodes), network, |_| (), dir)?, How::default(), dir)
+        Self::of(&prepare((protocol, nodes), wiring, |_| (), dir)?, How::default(), wiring, dir)
     }
 
     /// Starts a cluster from another build of Chainring, for comparison.
     pub fn before(
         program: &Path,
         (protocol, nodes): (Protocol, u32),
+        wiring: Wiring,
         dir: &Path,
     ) -> Result<Self, String> {
         let how = How { program: Some(program.to_path_buf()), ..How::default() };
-        let system = Self::of(&prepare_by(program, (protocol, nodes), dir)?, how, dir)?;
+        let system = Self::of(&prepare_by(program, (protocol, nodes), dir)?, how, wiring, dir)?;
         let what = format!("the same {} of {nodes}, run by {}", system.name, program.display());
         Ok(System { what, is_ours: false, ..system })
     }
@@ -130,17 +138,22 @@ impl System {
     fn variant(
         name: &str,
         (change, how): (fn(&mut Cluster), How),
-        network: Network,
+        wiring: Wiring,
         dir: &Path,
     ) -> Result<Self, String> {
-        let cluster = prepare((Protocol::Chain, 3), network, change, dir)?;
-        Ok(System { name: name.to_string(), is_ours: false, ..Self::of(&cluster, how, dir)? })
+        let cluster = prepare((Protocol::Chain, 3), wiring, change, dir)?;
+        Ok(System {
+            name: name.to_string(),
+            is_ours: false,
+            ..Self::of(&cluster, how, wiring, dir)?
+        })
     }
 
     /// Starts the nodes of this cluster.
-    fn of(cluster: &Cluster, how: How, dir: &Path) -> Result<Self, String> {
+    fn of(cluster: &Cluster, how: How, wiring: Wiring, dir: &Path) -> Result<Self, String> {
         let (protocol, nodes) = (cluster.protocol, cluster.nodes.len());
-        let mut processes = Processes::new(dir, how);
+        let mut processes = Processes::new(dir, How { own_files: true, ..how });
+        let links = wiring.network.map(|network| connect(network, &processes, dir)).transpose()?;
         processes.start(cluster.nodes.iter().map(|node| node.id))?;
         let synced = match protocol {
             Protocol::Chain => "every write is synced by all of them",
@@ -156,19 +169,24 @@ impl System {
             is_ours: true,
             speech: Speech::Resp { wait: None },
             doors: cluster.nodes.iter().map(|node| node.resp).collect(),
-            processes: Running::Ours(processes, retains),
+            copies: match protocol {
+                Protocol::Chain => nodes,
+                Protocol::Ring => nodes.min(cluster.ring.replicas.into()),
+            },
+            processes: Running::Ours(processes, retains, links),
         })
     }
 
     /// Starts a store that `--against` names, with its data in `dir`: another product, or a variant
     /// of the chain.
-    pub fn other(which: Other, network: Network, dir: &Path) -> Result<Self, String> {
+    pub fn other(which: Other, wiring: Wiring, dir: &Path) -> Result<Self, String> {
         let how = How { trace: which == Other::Traced, ..How::default() };
-        let variant = |name, change| Self::variant(name, (change, how), network, dir);
+        let variant = |name, change| Self::variant(name, (change, how), wiring, dir);
+        let streams = Streams::over(wiring.network);
         match which {
-            Other::Etcd => etcd::start(dir),
-            Other::Redis | Other::Peers => redis::start(REDIS, dir),
-            Other::Valkey => redis::start(VALKEY, dir),
+            Other::Etcd => etcd::start(streams, dir),
+            Other::Redis | Other::Peers => redis::start(REDIS, streams, dir),
+            Other::Valkey => redis::start(VALKEY, streams, dir),
             Other::Unsealed => variant("unsealed", |it| it.sealed = false),
             Other::Traced => variant("traced", |_| ()),
             Other::TwoLoops => variant("two-loops", |it| it.loops = 2),
@@ -205,7 +223,7 @@ impl System {
         while let Err(why) = self.carry(&load(doors, 1, doors as u64), |_| ()) {
             let ended = match &mut self.processes {
                 Running::Ours(..) => None,
-                Running::Others(servers) => servers.ended(),
+                Running::Others(servers, _) => servers.ended(),
             };
             if let Some(why) = ended.or((start.elapsed() > START_TIME).then_some(why)) {
                 return Err(format!("{} does not serve: {why}", self.name));
@@ -217,7 +235,7 @@ impl System {
 
     /// Writes to a chain until its retained log has stopped growing. Other stores have none.
     pub fn fill_log(&self, usual: &Load) -> Result<(), String> {
-        let Running::Ours(_, retains) = self.processes else { return Ok(()) };
+        let Running::Ours(_, retains, _) = self.processes else { return Ok(()) };
         let (end, warm_up) = (End::Each(320), Duration::ZERO);
         let load = Load { clients: 50, pipeline: 16, reads: 0, rate: None, warm_up, end, ..*usual };
         let mut retained = 0;
@@ -254,8 +272,8 @@ impl System {
     /// The process numbers of its nodes.
     fn pids(&self) -> Vec<u32> {
         match &self.processes {
-            Running::Ours(processes, _) => processes.pids(),
-            Running::Others(servers) => servers.pids(),
+            Running::Ours(processes, ..) => processes.pids(),
+            Running::Others(servers, _) => servers.pids(),
         }
     }
 
@@ -264,16 +282,32 @@ impl System {
         Usage::of(&self.pids())
     }
 
+    /// Returns what its simulated network has been given so far, if it has one.
+    fn traffic(&self) -> Option<Traffic> {
+        match &self.processes {
+            Running::Ours(.., links) => links.as_ref().map(Links::traffic),
+            Running::Others(_, streams) => streams.traffic(),
+        }
+    }
+
     /// Runs one round of a load, and returns its result.
     pub fn measure(&self, load: &Load) -> Result<Round, String> {
         let load = &self.prepare(load).map_err(|why| format!("{}: {why}", self.name))?;
         let pids = self.pids();
         let (mut before, mut after) = (Usage::default(), Usage::default());
+        let (mut first, mut last) = (None, None);
         let taken = self.carry(load, |moment| match moment {
-            Moment::Begin => before = Usage::of(&pids),
-            Moment::End => after = Usage::of(&pids),
+            Moment::Begin => (before, first) = (Usage::of(&pids), self.traffic()),
+            Moment::End => (after, last) = (Usage::of(&pids), self.traffic()),
         });
-        let round = taken.and_then(|taken| Round::new(&taken, before, after));
+        // The size of what other commands write is not known.
+        let each = if load.command.is_none() { (KEY + load.value) * (self.copies - 1) } else { 0 };
+        let round = taken.and_then(|taken| {
+            let useful_bytes = taken.writes.len() * each as u64;
+            let traffic = last.zip(first).map(|(last, first)| last.since(first));
+            let wire = traffic.map(|traffic| Wire { traffic, useful_bytes });
+            Ok(Round { wire, ..Round::new(&taken, before, after)? })
+        });
         round.map_err(|why| format!("{}: {why}", self.name))
     }
 
@@ -326,17 +360,30 @@ impl System {
     }
 }
 
+/// Lays links between the nodes of the cluster in `dir`, and gives each node its file.
+fn connect(network: Network, processes: &Processes, dir: &Path) -> Result<Links, String> {
+    let (text, cluster) = file::read_text(&dir.join(CLUSTER_FILE))?;
+    let links = Links::over(Some(network), fastrand::u64(..))?;
+    links.lay(&cluster)?;
+    for node in &cluster.nodes {
+        let file = processes.own_file(node.id);
+        let written = config::write(&file, &links.rewrite(node.id, &text)?);
+        written.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+    }
+    Ok(links)
+}
+
 /// Makes the file and the stores of a Chainring cluster, on free ports.
 fn prepare(
     (protocol, nodes): (Protocol, u32),
-    network: Network,
+    wiring: Wiring,
     change: fn(&mut Cluster),
     dir: &Path,
 ) -> Result<Cluster, String> {
     let plan = Plan { protocol, nodes: Some(nodes), resp_port: Some(0), ..Plan::default() };
     let (mut cluster, mut tuning) = (plan.prepare(dir)?, Tuning::default());
     change(&mut cluster);
-    if network == Network::Ordinary {
+    if wiring.is_ordinary {
         (cluster.mtu, tuning) = (1400, tuning.with_socket_buffer(208 << 10));
     }
     let file = dir.join(CLUSTER_FILE);

@@ -9,6 +9,7 @@ use crate::cli::{leave, status};
 use crate::lab::replay;
 use chainring::config::{self, Cluster, NodeConfig, Protocol, TimeoutsConfig};
 use chainring::local::links::Links;
+use chainring::local::network::Network;
 use chainring::local::processes::{How, Processes};
 use chainring::node::trace::Replayed;
 use chainring_proofs::refinement::Tally;
@@ -102,7 +103,7 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 impl Nodes {
     /// Makes a cluster in a directory, and starts all of its nodes.
     pub fn start(plan: &Plan, dir: &Path, how: How, seed: u64) -> Result<Self, String> {
-        Self::start_staggered(plan, dir, how, seed, true, || Duration::ZERO)
+        Self::start_staggered(plan, dir, how, seed, true, None, || Duration::ZERO)
     }
 
     /// Makes a cluster, and starts each node after a `pause`. The seed picks the first node.
@@ -112,6 +113,7 @@ impl Nodes {
         how: How,
         seed: u64,
         uses_links: bool,
+        network: Option<Network>,
         mut pause: impl FnMut() -> Duration,
     ) -> Result<Self, String> {
         let mut cluster = plan.prepare(dir)?;
@@ -121,7 +123,7 @@ impl Nodes {
         let how = How { own_files: true, survive_limits: true, ..how };
         let mut nodes = Nodes {
             first: cluster.nodes.len(),
-            links: Links::new(seed)?,
+            links: Links::over(network, seed)?,
             uses_links,
             doors: Doors::default(),
             operator: Operator::new(dir, seed),

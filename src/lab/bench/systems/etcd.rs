@@ -1,6 +1,7 @@
 //! etcd with its default guarantees: a majority syncs each write, and reads are linearizable.
 
 use super::servers::{Program, free};
+use super::streams::Streams;
 use super::{Running, Speech, System};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -13,13 +14,14 @@ const MEMBERS: usize = 3;
 const QUOTA: u64 = 8 << 30;
 
 /// Starts the members.
-pub fn start(dir: &Path) -> Result<System, String> {
+pub fn start(streams: Streams, dir: &Path) -> Result<System, String> {
     let program = Program::find("etcd", "etcd-server", "etcd Version: ")?;
     let addresses = free(2 * MEMBERS)?;
     let (doors, peers) = addresses.split_at(MEMBERS);
+    let relays = peers.iter().map(|peer| streams.to(*peer)).collect::<Result<Vec<_>, _>>()?;
     let url = |address: &SocketAddr| format!("http://{address}");
     let name = |number: usize| format!("m{}", number + 1);
-    let named = peers.iter().enumerate().map(|(at, peer)| format!("{}={}", name(at), url(peer)));
+    let named = relays.iter().enumerate().map(|(at, peer)| format!("{}={}", name(at), url(peer)));
     let cluster = named.collect::<Vec<_>>().join(",");
     let arguments = doors.iter().zip(peers).enumerate().map(|(number, (door, peer))| {
         let options = [
@@ -28,7 +30,7 @@ pub fn start(dir: &Path) -> Result<System, String> {
             ("listen-client-urls", url(door)),
             ("advertise-client-urls", url(door)),
             ("listen-peer-urls", url(peer)),
-            ("initial-advertise-peer-urls", url(peer)),
+            ("initial-advertise-peer-urls", url(&relays[number])),
             ("initial-cluster", cluster.clone()),
             ("quota-backend-bytes", QUOTA.to_string()),
         ];
@@ -44,6 +46,7 @@ pub fn start(dir: &Path) -> Result<System, String> {
         is_ours: false,
         speech: Speech::Grpc,
         doors: doors.to_vec(),
-        processes: Running::Others(servers),
+        copies: MEMBERS,
+        processes: Running::Others(servers, streams),
     })
 }

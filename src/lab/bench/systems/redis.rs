@@ -1,6 +1,7 @@
 //! Redis with replicas, as durable as it gets: what is answered is synced on three disks.
 
 use super::servers::{Program, free};
+use super::streams::Streams;
 use super::{Running, Speech, System};
 use std::path::Path;
 
@@ -45,22 +46,23 @@ pub fn alone(dir: &Path) -> Result<System, String> {
         is_ours: false,
         speech: Speech::Resp { wait: None },
         doors: vec![address],
-        processes: Running::Others(servers),
+        copies: 1,
+        processes: Running::Others(servers, Streams::over(None)),
     })
 }
 
 /// Starts a primary and its replicas.
-pub fn start(server: Server, dir: &Path) -> Result<System, String> {
+pub fn start(server: Server, streams: Streams, dir: &Path) -> Result<System, String> {
     let program = server.find()?;
     let addresses = free(1 + REPLICAS as usize)?;
-    let primary = addresses[0].port().to_string();
+    let primary = streams.to(addresses[0])?.port().to_string();
     let arguments = addresses.iter().map(|address| {
         let port = address.port().to_string();
         let mut words = vec!["--port", &port, "--bind", "127.0.0.1", "--save", ""];
         words.extend(["--appendonly", "yes", "--appendfsync", "always"]);
         // An AOF rewrite would slow down some rounds and not others.
         words.extend(["--auto-aof-rewrite-percentage", "0", "--repl-diskless-sync-delay", "0"]);
-        if port != primary {
+        if *address != addresses[0] {
             words.extend(["--replicaof", "127.0.0.1", &primary]);
         }
         words.into_iter().map(str::to_string).collect()
@@ -77,6 +79,7 @@ pub fn start(server: Server, dir: &Path) -> Result<System, String> {
         is_ours: false,
         speech: Speech::Resp { wait: Some(REPLICAS) },
         doors: addresses[..1].to_vec(),
-        processes: Running::Others(servers),
+        copies: addresses.len(),
+        processes: Running::Others(servers, streams),
     })
 }
