@@ -1,5 +1,6 @@
 //! What a node shows of itself: its HTTP port, its live page, Redis's statistics, and spans.
 
+mod links;
 mod page;
 mod port;
 mod spans;

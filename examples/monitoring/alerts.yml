@@ -84,6 +84,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} needs over 100 ms for one sync in a hundred."
 
+      - alert: ChainringSlowMember
+        expr: max by (job, member) (chainring_slow_member) == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.member }} slows its chain. Run chainring status."
+
       - alert: ChainringSlowCommands
         expr: >-
           histogram_quantile(0.99,

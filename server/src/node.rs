@@ -459,6 +459,7 @@ impl<P: Operate> Running<P> {
             room,
             full: Mutex::default(),
             cut_off: Mutex::default(),
+            slow: Mutex::default(),
             clocks: Clocks::new(Arc::clone(&inputs.time)),
             inputs,
             http: http.address(),

@@ -5,8 +5,10 @@
 //! consistent cut: numbers of different nodes are of different moments.
 
 mod health;
+mod measured;
 
 pub use health::NodeHealth;
+pub use measured::MeasuredLink;
 
 use chainring_model::chain::View;
 use chainring_model::ring;

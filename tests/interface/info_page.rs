@@ -18,7 +18,7 @@ fn add_until(fields: &mut BTreeSet<String>, cluster: &Cluster, last: &str) {
         // A node that is cut off closes its connections.
         let info: String = redis::cmd("INFO").query(&mut cluster.connect(0)).unwrap_or_default();
         fields.extend(info.lines().filter_map(|line| Some(line.split_once(':')?.0.to_string())));
-        fields.retain(|field| !field.starts_with("errorstat_"));
+        fields.retain(|field| !field.starts_with("errorstat_") && !field.starts_with("link_"));
         fields.contains(last)
     });
 }

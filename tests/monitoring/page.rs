@@ -8,12 +8,12 @@ use serde_json::json;
 use std::net::TcpListener;
 
 /// The text of all elements that a selector finds.
-fn text(browser: &mut Browser, selector: &str) -> String {
+pub(super) fn text(browser: &mut Browser, selector: &str) -> String {
     let all = "(it) => [...document.querySelectorAll(it)].map((one) => one.textContent).join('|')";
     browser.look(all, &json!([selector])).as_str().expect("a string").to_string()
 }
 
-fn until(browser: &mut Browser, selector: &str, wanted: &str) {
+pub(super) fn until(browser: &mut Browser, selector: &str, wanted: &str) {
     eventually(&format!("{selector} shows {wanted}"), || {
         std::thread::sleep(std::time::Duration::from_millis(20));
         text(browser, selector) == wanted
@@ -21,7 +21,7 @@ fn until(browser: &mut Browser, selector: &str, wanted: &str) {
 }
 
 /// Closes the browser. It may only have complained of the node that was killed under it.
-fn close(browser: Browser) {
+pub(super) fn close(browser: Browser) {
     let mut complaints = browser.close();
     complaints.retain(|it| !(it.contains("net::ERR_") && it.contains("/state.json")));
     assert_eq!(complaints, [""; 0]);

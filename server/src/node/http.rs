@@ -4,6 +4,7 @@
 //! same sources as `INFO`. The port opens before the stores do, so that liveness probes succeed
 //! while a node with a large store is starting.
 
+mod compare;
 mod metrics;
 mod page;
 mod peers;
@@ -78,7 +79,7 @@ impl Port {
         Arc::clone(&self.syncs)
     }
 
-    /// Connects the port to the started node. The node answers other nodes' requests for statistics
+    /// Connects the port to the started node. The node exchanges statistics with other nodes
     /// even if its own port is disabled.
     pub fn attach<P: Operate>(
         &mut self,
@@ -86,11 +87,14 @@ impl Port {
         server: ServerMetrics,
         messages: PeerMessages,
     ) {
-        let source = Arc::new(Source::new(node, server, self.syncs()));
+        let source = Arc::new(Source::new(Arc::clone(&node), server, self.syncs()));
         let peers = Peers::new(Arc::clone(&source));
         let running = Arc::new(Running { source, peers, readiness: Readiness::default() });
         self.site.running.get_or_init(|| Arc::clone(&running));
-        self.tasks.spawn(async move { running.peers.run(messages).await });
+        self.tasks.spawn(async move {
+            let Running { source, peers, .. } = &*running;
+            tokio::join!(peers.run(messages), compare::run(source, peers, &node.slow));
+        });
     }
 }
 

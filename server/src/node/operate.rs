@@ -17,6 +17,7 @@ mod network;
 mod removals;
 mod room;
 mod slow_disk;
+mod slow_members;
 mod stopping;
 
 pub(crate) use access::{Access, Unapplied};
@@ -29,6 +30,7 @@ pub(crate) use links::{LinkWarnings, greeting};
 pub(crate) use memory::watch_memory;
 pub(crate) use room::watch_disks;
 pub(crate) use slow_disk::watch_sync_delay;
+pub(crate) use slow_members::{Measurements, SlowMembers};
 pub(crate) use stopping::Stopping;
 
 use crate::node::observe::Observe;

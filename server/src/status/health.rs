@@ -1,6 +1,7 @@
 //! What a node reports of itself whatever protocol it runs: the field `health` of the reply to
 //! `CHAINRING STATUS`.
 
+use super::measured::MeasuredLink;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -36,4 +37,10 @@ pub struct NodeHealth {
     /// The replicas and coordinators of the nodes that it has heard in about the last two seconds,
     /// and its own. Empty if links are not encrypted.
     pub heard_actors: BTreeSet<u32>,
+    /// Its links to the nodes that answer, in the order of their numbers.
+    pub links: Vec<MeasuredLink>,
+    /// The median of its recent syncs in microseconds, unless there were hardly any.
+    pub sync_median_us: Option<u64>,
+    /// The members of its chain whose disk or links are far worse than the others'.
+    pub slow_members: BTreeSet<u32>,
 }

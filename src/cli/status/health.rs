@@ -9,6 +9,9 @@ use chainring::status::NodeHealth;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The most links of one node that the text shows.
+const LINKS: usize = 4;
+
 /// A node's reply to `CHAINRING STATUS`.
 #[derive(Deserialize)]
 #[serde(try_from = "serde_json::Value", bound = "T: serde::de::DeserializeOwned")]
@@ -105,6 +108,21 @@ impl Health {
     pub fn warnings(&self, cluster: &Cluster) -> Vec<String> {
         let warnings = self.sentences(|health| &health.warnings);
         self.other_users(&cluster.users_fingerprint()).into_iter().chain(warnings).collect()
+    }
+
+    /// Returns a line for each node with its links, or with the slowest if it has many.
+    pub fn links(&self) -> Vec<String> {
+        let nodes = self.0.iter().filter(|(_, said)| !said.health.links.is_empty());
+        let lines = nodes.map(|(node, said)| {
+            let mut links: Vec<_> = said.health.links.iter().collect();
+            links.sort_by_key(|link| link.round_trip_us);
+            let faster = links.len().saturating_sub(LINKS);
+            links[faster..].sort_by_key(|link| link.node);
+            let mut words: Vec<_> = links[faster..].iter().map(ToString::to_string).collect();
+            words.extend((faster > 0).then(|| format!("and {faster} faster (see --json)")));
+            format!("links from {node}: {}", words.join(", "))
+        });
+        lines.collect()
     }
 
     /// Which nodes run which version, in a line for each version.

@@ -237,6 +237,7 @@ impl<R: Display + Serialize> Said<R> {
             return serde_json::to_string_pretty(self).unwrap_or_default();
         }
         let mut lines = vec![self.verdict.to_string(), self.report.to_string().trim_end().into()];
+        lines.extend(self.health.links().iter().map(|line| format!("  {line}")));
         lines.extend(self.health.versions(cluster).iter().map(|line| format!("  {line}")));
         lines.extend(self.warnings.iter().map(|warning| format!("warning: {warning}")));
         if self.open_to_all {

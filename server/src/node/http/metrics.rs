@@ -5,6 +5,7 @@ mod fields;
 use super::server::Response;
 use super::source::{Fields, Source};
 use crate::resp::Latencies;
+use crate::status::MeasuredLink;
 use fields::{DROPPED, FIELDS, Field, Value};
 use prometheus::proto::{
     Bucket, Counter, Gauge, Histogram, LabelPair, Metric, MetricFamily, MetricType,
@@ -25,6 +26,7 @@ struct Families(Vec<MetricFamily>);
 pub(super) fn render(source: &Source) -> Response {
     let (fields, mut all) = (source.fields(), Families::default());
     all.add_node(source, &fields);
+    all.add_links(&fields);
     all.add_commands(source);
     for Field { field, value, name, help } in FIELDS {
         let number = fields.get(*field).and_then(|text| value.of(text));
@@ -78,6 +80,27 @@ impl Families {
         let syncs = [(Vec::new(), &source.syncs.snapshot())];
         let help = "How long a write to the journal and its sync take.";
         self.histograms("chainring_sync_duration_seconds", help, syncs);
+    }
+
+    fn add_links(&mut self, fields: &Fields) {
+        let links: Vec<_> = fields.iter().filter_map(MeasuredLink::from_field).collect();
+        let each = || links.iter().map(|link| (label("peer", &link.node.to_string()), link));
+        let kinds = each().map(|(peer, it)| (vec![peer, label("transport", &it.transport)], 1.0));
+        self.gauges("chainring_link_info", "The transport to another node; always 1.", kinds);
+        let times = each().map(|(peer, link)| (vec![peer], link.round_trip_us as f64 / 1e6));
+        self.gauges("chainring_link_round_trip_seconds", "The round trip to another node.", times);
+        let losses = each().filter_map(|(peer, it)| Some((vec![peer], it.loss_ppm? as f64 / 1e6)));
+        let help = "The share of recent packets to another node that were lost.";
+        self.gauges("chainring_link_loss_ratio", help, losses);
+        // A member that the cluster file lacks has no number.
+        let ids = |name| {
+            fields.get(name).into_iter().flat_map(|ids| ids.split(' ').flat_map(str::parse::<u32>))
+        };
+        let members = ids("chain").map(|id| {
+            let is_slow = ids("slow_members").any(|slow| slow == id);
+            (vec![label("member", &id.to_string())], f64::from(is_slow))
+        });
+        self.gauges("chainring_slow_member", "Whether a member slows the node's chain.", members);
     }
 
     fn add_commands(&mut self, source: &Source) {

@@ -1,14 +1,15 @@
 //! Collects the other nodes' statistics for the live status page.
 //!
 //! A node's HTTP port may listen only on loopback, so nodes query each other over their encrypted
-//! UDP links. They do so only while the page is open or a ring's readiness is probed. A request is
-//! an empty message. A response is a JSON object of `INFO` fields, so that nodes of different
-//! versions can read it.
+//! UDP links. They do so while the page is open or a ring's readiness is probed, and a chain's
+//! members also to compare themselves. A request is an empty message. A response is a JSON object
+//! of `INFO` fields, so that nodes of different versions can read it.
 
 use super::source::{Fields, Source};
 use crate::config::NodeConfig;
 use crate::node::topics::{FIGURES, Listener};
 use crate::resp::Latencies;
+use crate::status::MeasuredLink;
 use chainring_runtime::codec;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -22,6 +23,9 @@ const MESSAGE_BYTES: usize = 8 << 10;
 /// Maximum number of characters of an `INFO` field that are sent to a peer.
 const FIELD_CHARS: usize = 400;
 
+/// Maximum number of links that a response describes, so that it fits [`MESSAGE_BYTES`].
+const LINKS: usize = 64;
+
 /// Minimum interval between requests for the other nodes' statistics, and between updates of this
 /// node's cached statistics, however many browsers show the status page.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
@@ -31,7 +35,7 @@ const SHORTEST_WINDOW: Duration = Duration::from_secs(1);
 const LONGEST_WINDOW: Duration = Duration::from_secs(5);
 
 /// The `INFO` fields that the status page shows. None contains stored keys or values.
-const SHOWN: [&str; 22] = [
+const SHOWN: [&str; 24] = [
     "chain",
     "chain_role",
     "chainring_version",
@@ -51,6 +55,8 @@ const SHOWN: [&str; 22] = [
     "ready",
     "received",
     "room_bytes",
+    "slow_members",
+    "sync_median_us",
     "tombstones",
     "uptime_in_seconds",
     "warnings",
@@ -72,6 +78,8 @@ pub(super) struct Peers {
 pub(super) struct Peer {
     /// The `INFO` fields in the peer's last response.
     pub fields: Fields,
+    /// When that response arrived.
+    pub heard: Option<Instant>,
     /// When the oldest unanswered request to the peer was sent.
     pub silent_since: Option<Instant>,
 }
@@ -121,7 +129,7 @@ impl Peers {
             } else if let Ok(fields) = serde_json::from_slice(&message) {
                 self.others.send_modify(|others| {
                     if let Some(peer) = others.get_mut(&other) {
-                        *peer = Peer { fields, silent_since: None };
+                        *peer = Peer { fields, heard: Some(Instant::now()), silent_since: None };
                     }
                 });
             }
@@ -140,6 +148,13 @@ impl Peers {
         tokio::time::timeout(max_wait, others.wait_for(is_enough)).await.is_ok()
     }
 
+    /// Requests the statistics of these nodes. One that does not answer is not marked as silent.
+    pub fn request(&self, ids: &[u32]) {
+        self.others
+            .send_modify(|others| ids.iter().for_each(|id| _ = others.entry(*id).or_default()));
+        self.source.node.send(ids, FIGURES, &[]);
+    }
+
     /// Returns the latest statistics of the other nodes.
     pub fn others(&self) -> BTreeMap<u32, Peer> {
         self.others.borrow().clone()
@@ -154,7 +169,10 @@ impl Peers {
         {
             return answer.clone();
         }
-        let fields = self.source.fields().into_iter().filter(|(name, _)| SHOWN.contains(&&**name));
+        let all = self.source.fields().into_iter();
+        let (shown, rest): (Vec<_>, Vec<_>) = all.partition(|(name, _)| SHOWN.contains(&&**name));
+        let links = rest.into_iter().filter(|(name, _)| name.starts_with(MeasuredLink::FIELD));
+        let fields = shown.into_iter().chain(links.take(LINKS));
         let cut = |(name, text): (_, String)| (name, text.chars().take(FIELD_CHARS).collect());
         let mut answer: Fields = fields.map(cut).collect();
         own.update_rates(&self.source);

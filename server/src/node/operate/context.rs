@@ -1,6 +1,6 @@
 //! The state that a running node's tasks share, and its sections of `INFO`.
 
-use super::{Access, Clocks, Operate};
+use super::{Access, Clocks, Operate, SlowMembers};
 use crate::config::{Cluster, NodeConfig};
 use crate::node::activity::Activity;
 use crate::node::inputs::InputSource;
@@ -10,6 +10,7 @@ use crate::node::observe::{ActorStatus, Roster, StatusRegistry};
 use crate::node::protocol::Role;
 use crate::node::session::client::GatewayClient;
 use crate::resp::Lines;
+use crate::status::MeasuredLink;
 use crate::tell;
 use chainring_commands::Placement;
 use chainring_commands::limits::Limits;
@@ -48,6 +49,8 @@ pub(crate) struct Context<P: Operate> {
     /// The nodes still reachable while this node is cut off from the majority, and otherwise
     /// `None`.
     pub cut_off: Mutex<Option<BTreeSet<u32>>>,
+    /// The members that slow this node's chain.
+    pub slow: Mutex<SlowMembers>,
     /// The time that the nodes have agreed on. See [`Context::now`].
     pub clocks: Clocks,
     /// The node's HTTP address, unless HTTP is off.
@@ -87,6 +90,10 @@ impl<P: Operate> Context<P> {
         let said = |sentences: &[String]| sentences.join("; ").replace(['\r', '\n'], " ");
         chainring.push(line("problems", said(&health.problems)));
         chainring.push(line("warnings", said(&health.warnings)));
+        let slow: Vec<_> = health.slow_members.iter().map(u32::to_string).collect();
+        let sync = health.sync_median_us.map(|micros| micros.to_string()).unwrap_or_default();
+        chainring.extend([line("slow_members", slow.join(" ")), line("sync_median_us", sync)]);
+        chainring.extend(health.links.iter().map(MeasuredLink::to_field));
         let counters = self.transport.get().map(Transport::counters).unwrap_or_default();
         let transport = counters.named().map(|(name, count)| line(name, count.to_string()));
         vec![("Chainring".to_string(), chainring), ("Transport".to_string(), transport.collect())]

@@ -2,7 +2,8 @@
 
 use super::contact::CUT_OFF;
 use super::{Context, Operate};
-use crate::status::{NodeHealth, number};
+use crate::mutex::lock;
+use crate::status::{MeasuredLink, NodeHealth, number};
 use chainring_runtime::store::FORMAT;
 use chainring_runtime::transport::WIRE_VERSION;
 use serde::Serialize;
@@ -16,6 +17,7 @@ impl<P: Operate> Context<P> {
             http: self.http,
             is_busy: self.activity.grace(&|id| id == self.node.replica()).is_some(),
             heard_actors: self.answering().into_iter().flatten().map(number).collect(),
+            links: self.measured_links(),
             ..NodeHealth::default()
         };
         self.access.report(&mut health);
@@ -23,10 +25,28 @@ impl<P: Operate> Context<P> {
         self.members.report(&mut health);
         self.level.report(&mut health);
         self.clocks.report(&mut health);
+        lock(&self.slow).report(self.node.id, &mut health);
         let tuning = &self.members.tuning;
         health.warnings.extend(tuning.limits.and_then(|limits| limits.warning(tuning.busy())));
         P::health(self, &mut health);
         health
+    }
+
+    fn measured_links(&self) -> Vec<MeasuredLink> {
+        let Some(transport) = self.transport.get() else { return Vec::new() };
+        let silent = transport.silent();
+        let links = transport.links().into_iter().filter(|link| !silent.contains(&link.peer));
+        let links = links.filter_map(|link| {
+            Some(MeasuredLink {
+                node: self.node_at(link.peer).filter(|node| *node != self.node.id)?,
+                transport: if link.is_quic { MeasuredLink::QUIC } else { "udp" }.to_string(),
+                round_trip_us: link.round_trip.as_micros() as u64,
+                loss_ppm: link.loss.map(|share| (share * 1e6).round() as u64),
+            })
+        });
+        let mut links: Vec<_> = links.collect();
+        links.sort_by_key(|link| link.node);
+        links
     }
 
     /// Builds the reply to `CHAINRING STATUS`: the fields of `status`, and `health`.

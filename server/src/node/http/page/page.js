@@ -150,6 +150,25 @@ function table({ protocol, nodes }) {
   return html("table", {}, html("thead", {}, head), html("tbody", {}, nodes.map(row)));
 }
 
+// A link's round trip, loss and transport, from its field of INFO.
+function linkWords(field) {
+  if (!field) return NONE;
+  const link = Object.fromEntries(field.split(",").map((part) => part.split("=")));
+  const loss = link.loss_ppm && `${(link.loss_ppm / 1e4).toFixed(1)} % lost`;
+  const words = [micros(number(link.round_trip_us)), loss, link.transport?.toUpperCase()];
+  return words.filter(Boolean).join(" · ");
+}
+
+function linkTable(nodes) {
+  const titles = ["Round trip and loss", ...nodes.map((node) => `to node ${node.id}`)];
+  const row = ({ id, live, isSlow }) => {
+    const cells = [`from node ${id}`, ...nodes.map((to) => linkWords(live[`link_${to.id}`]))];
+    return html("tr", { class: isSlow ? "slow" : "" }, cells.map((cell) => html("td", {}, cell)));
+  };
+  const head = html("tr", {}, titles.map((title) => html("th", { scope: "col" }, title)));
+  return html("table", {}, html("thead", {}, head), nodes.map(row));
+}
+
 function notes(nodes) {
   const note = (node, kind, words) =>
     words ? [html("li", { class: kind }, html("b", {}, `node ${node.id}: `), words)] : [];
@@ -173,14 +192,15 @@ function viewEntry({ chain, epoch, at_ms, words }, isOneOfSeveral) {
 }
 
 function verdict(nodes) {
-  const named = (state, one, many) => {
-    const some = nodes.filter((node) => node.state === state).map((node) => node.id);
+  const named = (state, one, many, is = (node) => node.state === state) => {
+    const some = nodes.filter(is).map((node) => node.id);
     const words = some.length === 1 ? `Node ${some} ${one}` : `Nodes ${some.join(", ")} ${many}`;
     return some.length > 0 && [state, words];
   };
   return (
     named("down", "does not answer", "do not answer") ||
     named("busy", "is up, but not fully in service", "are up, but not fully in service") ||
+    named("busy", "slows its chain", "slow their chain", (node) => node.isSlow) ||
     ["up", nodes.length === 1 ? "The node is up" : `All ${nodes.length} nodes are up`]
   );
 }
@@ -197,6 +217,7 @@ function showState(state) {
   for (const node of nodes) {
     node.isDown = node.silent_ms >= SILENT_MS;
     node.live = node.isDown ? {} : node.fields;
+    node.isSlow = ids(node.live.slow_members).includes(node.id);
   }
   const chains = [...new Set(nodes.map((node) => node.chain))].sort((a, b) => a - b);
   const ofChain = (chain) =>
@@ -206,6 +227,7 @@ function showState(state) {
   show(element("views"), state.views.map((view) => viewEntry(view, chains.length > 1)));
   show(element("notes"), notes(nodes));
   show(element("nodes"), [table(state)]);
+  show(element("links"), nodes.length > 1 ? [linkTable(nodes)] : []);
   show(element("origin"), [new Text(`as seen by node ${state.node}`)]);
   showVerdict(...verdict(nodes));
   document.querySelector("main").classList.remove("stale");
