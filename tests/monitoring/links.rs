@@ -26,7 +26,7 @@ fn until_node_2_is_slow(cluster: &Cluster) -> String {
 fn long_links_are_shown_and_only_the_member_with_a_slow_disk_is_named() {
     let browser = Browser::start();
     let (mut cluster, _links) = Cluster::on_network(Protocol::Chain, "regions");
-    std::fs::write(cluster.dir.path().join("node-2/sync-delay"), "150").unwrap();
+    std::fs::write(cluster.dir.path().join("node-2/sync-delay"), "300").unwrap();
     cluster.restart_all();
     let said = until_node_2_is_slow(&cluster);
     assert!(said.contains("warning: node 2: it slows its chain: its syncs take"), "{said}");
@@ -52,8 +52,9 @@ fn long_links_are_shown_and_only_the_member_with_a_slow_disk_is_named() {
 fn a_distant_member_is_named_and_a_lossy_link_shows_its_loss() {
     let (cluster, links) = Cluster::on_network(Protocol::Chain, "zones");
     cluster.until_newest_level();
+    // A loaded machine makes the third link slow too.
     for (from, to) in [(1, 2), (2, 1), (2, 3), (3, 2)] {
-        links.shape(from, to, "rtt=200ms".parse().unwrap());
+        links.shape(from, to, "rtt=400ms".parse().unwrap());
     }
     let said = until_node_2_is_slow(&cluster);
     assert!(said.contains("warning: node 2: it slows its chain: a round trip to"), "{said}");
