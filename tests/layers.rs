@@ -313,6 +313,7 @@ fn the_parts_of_a_node_import_downward_only() {
         &["node"],
         &[
             &["activity", "level", "protocol", "shard", "time", "topics"],
+            &["round_trips"],
             &["session", "shaper"],
             &["observe"],
             &["inputs", "members"],

@@ -13,7 +13,7 @@ fn linked(protocol: Protocol, faults: &Faults) -> (Cluster, Links) {
     relayed(Cluster::of(protocol, 3), faults)
 }
 
-fn relayed(mut cluster: Cluster, faults: &Faults) -> (Cluster, Links) {
+pub fn relayed(mut cluster: Cluster, faults: &Faults) -> (Cluster, Links) {
     let file = File::read(&cluster.file()).expect("a file of ours");
     let links = Links::new(1).expect("a thread");
     links.lay(&file).expect("free ports");

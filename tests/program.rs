@@ -18,6 +18,7 @@ mod coordinators;
 mod copies;
 mod deployments;
 mod disk;
+mod distant;
 mod diverged;
 mod door;
 mod explore;

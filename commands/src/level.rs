@@ -83,6 +83,8 @@ features! {
     relays_messages: TWO,
     /// Whether nodes tell each other of their subscribers. Otherwise they ask through the log.
     shares_subscribers: TWO,
+    /// Whether a tail may send pages before its learner asks for them.
+    reads_pages_ahead: THREE,
     /// Whether an import records the keys that clients write, and why it has failed.
     guards_imports: THREE,
     /// Whether runs carry the memory of the smallest node, which lowers their limits.

@@ -253,7 +253,7 @@ impl Policy {
     ) -> Option<Duration> {
         // A long script that loses each ballot runs again, and so postpones its own deadline.
         let last = set.end + self.bound;
-        self.deadline(heard.grace(&|_| may_postpone_in_ring(timer)), set)
+        self.deadline(heard.grace(&|_| matches!(timer, ring::Timer::Deadline(_))), set)
             .map(|until| until.min(last))
     }
 
@@ -311,9 +311,10 @@ pub fn may_postpone_in_chain(timer: Timer) -> bool {
     }
 }
 
-/// Returns whether a ring's timer is ever postponed.
+/// Returns whether a ring's timer is ever postponed, here or by [`crate::shaping`].
 pub fn may_postpone_in_ring(timer: ring::Timer) -> bool {
-    matches!(timer, ring::Timer::Deadline(_))
+    use ring::Timer::{Backoff, Deadline, Resend, Views};
+    matches!(timer, Deadline(_) | Resend(_) | Backoff(_) | Views(coordinator::Timer::Drive))
 }
 
 #[cfg(test)]

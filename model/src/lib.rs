@@ -36,6 +36,8 @@ pub mod ring;
 #[doc(hidden)]
 pub mod roster;
 pub mod session;
+#[doc(hidden)]
+pub mod shaping;
 pub mod shipped;
 pub mod witness;
 

@@ -11,6 +11,7 @@ mod fatal;
 mod import;
 mod leaving;
 mod memory;
+mod pages;
 mod race;
 mod reader;
 mod steps;
@@ -24,6 +25,7 @@ pub fn all() -> Vec<System> {
     all.extend(busy::systems());
     all.extend(clocks::systems());
     all.extend(fatal::systems());
+    all.push(pages::system());
     all.push(race::system());
     all.extend(import::systems());
     all.extend(reader::systems());

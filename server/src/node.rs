@@ -51,6 +51,7 @@ mod operate;
 mod placement;
 mod protocol;
 mod ring;
+mod round_trips;
 mod server_options;
 mod service;
 mod session;
@@ -406,8 +407,9 @@ impl<P: Operate> Running<P> {
         #[cfg(feature = "otlp")]
         let watches = observe::spans::WithSpans::new(watches, tuning, cluster.cluster, node.id);
         let driver = driver::<P>(configs, Timed(disks, http.syncs()), watches, trace);
-        let heartbeats = Heartbeats::new();
-        let driver = driver.shaped(NodeShaper::<P>::new(heartbeats.clone(), activity.clone()));
+        let (heartbeats, transport) = (Heartbeats::new(), Arc::<OnceLock<Transport>>::default());
+        let round_trips = round_trips::RoundTrips::new(&transport, &inputs.level);
+        let driver = driver.shaped(NodeShaper::<P>::new(&heartbeats, &activity, &round_trips));
         #[cfg(feature = "mutants")]
         let (is_led, driver) = match options.lead {
             Some(Leader(make)) => (true, driver.led(make())),
@@ -428,7 +430,6 @@ impl<P: Operate> Running<P> {
         let routes = Arc::new(if is_led { routes } else { routes.filter(witness.filter()) });
 
         let (attached, mut receiver) = endpoint.attach(members.book.clone(), Arc::clone(&routes));
-        let transport: Arc<OnceLock<Transport>> = Arc::default();
         let transport_ref = transport.get_or_init(|| attached);
         post.get_or_init(|| Mutex::new(Router::new(Arc::clone(&routes), transport_ref.post())));
         let large = receiver.carry_large(transport_ref, P::purpose)?;
@@ -465,7 +466,7 @@ impl<P: Operate> Running<P> {
         });
         let watchdog = Watchdog::new(&context, heartbeats, journal, is_led);
         actors.spawn(takeover::run(jobs, event_loop, watchdog));
-        beside.spawn(watch_clocks(Arc::clone(&context), clocks));
+        beside.spawn(watch_clocks(Arc::clone(&context), clocks, round_trips));
         let executor = start_tasks(&context, upgrade, heard.calls, &mut beside, is_led);
         actors.spawn(audit(Arc::clone(&context), &inboxes, heard.audit));
         let (server, resp, stopping) = (None, node.resp, heard.stopping);

@@ -71,6 +71,8 @@ impl<'a> Arrival<'a> {
 /// The promises that a node holds back from its gateway. `T` is a message.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct Promises<T> {
+    /// The round trip to the farthest replica, by which a quorum may take longer.
+    pub(crate) round_trip: Duration,
     attempts: BTreeMap<Ballot, Attempt<T>>,
     /// When each attempt's wait ends.
     ends: BTreeSet<(Duration, Ballot)>,
@@ -101,8 +103,8 @@ struct Lateness {
 impl<T> Promises<T> {
     /// Creates an empty queue. `without` is the disabled rule of a mutant.
     pub fn new(without: Option<Rule>) -> Self {
-        let (attempts, ends, ready, late) = Default::default();
-        Promises { attempts, ends, ready, late, without }
+        let (round_trip, attempts, ends, ready, late) = Default::default();
+        Promises { round_trip, attempts, ends, ready, late, without }
     }
 
     /// Keeps a message from `src`, or returns it to be handled before any that is released.
@@ -126,7 +128,7 @@ impl<T> Promises<T> {
                 view.is_quorum(position, |id| attempt.held.contains_key(&id)).then_some(now);
             self.ends.remove(&(attempt.end, ballot));
             // Without a quorum the gateway could do nothing, so a longer wait costs nothing.
-            attempt.end = now + attempt.quorum.map_or(PATIENCE, |_| MAX_WAIT);
+            attempt.end = now + attempt.quorum.map_or(PATIENCE + self.round_trip, |_| MAX_WAIT);
             self.ends.insert((attempt.end, ballot));
         }
         let is_late = |id| self.late.get(id).is_some_and(|it| it.cost >= PATIENCE);
@@ -156,7 +158,10 @@ impl<T> Promises<T> {
         let skipped = self.late.get(&src).and_then(|it| it.skipped).filter(|it| it.0 == ballot);
         let quorum = self.attempts.get(&ballot).and_then(|it| it.quorum);
         match quorum.or(skipped.map(|it| it.1)).or(is_needed.then_some(now)) {
-            Some(quorum) if now <= quorum + PROMPT => _ = self.late.remove(&src),
+            // Jitter grows with the distance.
+            Some(quorum) if now <= quorum + PROMPT.max(self.round_trip / 4) => {
+                _ = self.late.remove(&src)
+            }
             Some(quorum) => self.late.entry(src).or_default().add(quorum, now),
             None => {}
         }

@@ -52,7 +52,7 @@ impl<K: Clone + Eq + Hash> Deadlines<K> {
     pub fn postpone(
         &mut self,
         now: Duration,
-        until: impl Fn(&K, Range<Duration>) -> Option<Duration>,
+        mut until: impl FnMut(&K, Range<Duration>) -> Option<Duration>,
     ) {
         while let Some(Queued { key, set, .. }) = self.heap.peek().filter(|it| it.index.0 <= now)
             && let Some(due) = until(key, set.clone()).filter(|due| *due > now)

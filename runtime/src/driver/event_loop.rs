@@ -231,7 +231,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
             }
             let mark = self.slots[index].deadlines.mark();
             while let Some(alarm) =
-                self.slots[index].take_due(self.iteration.shaper.as_deref(), now, mark)
+                self.slots[index].take_due(&mut self.iteration.shaper, now, mark)
             {
                 fired += u64::from(self.run_alarm(index, alarm, now));
             }
@@ -307,7 +307,10 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         loop {
             // Beside a step, the receiver of a held message may be out of the loop.
             let shaper = self.iteration.shaper.as_mut().filter(|_| !self.current.is_beside_step);
-            if let Some(Envelope { src, dst, msg }) = shaper.and_then(|it| it.next_held(now)) {
+            let states = |id| self.slots.iter().find(|slot| slot.id == id)?.state.as_deref();
+            if let Some(Envelope { src, dst, msg }) =
+                shaper.and_then(|it| it.next_held(&states, now))
+            {
                 return Some(Waiting { index: self.iteration.index(dst)?, src, msg, bytes: 0 });
             }
             let waiting @ Waiting { index, src, bytes, .. } = self.next_queued(now)?;

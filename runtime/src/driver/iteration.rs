@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use stateright::actor::{Actor, Id};
+use stateright::actor::{Actor, Envelope, Id};
 
 use super::inbox::Waiting;
 use super::{RequestId, SendRules, Shaper};
@@ -77,10 +77,17 @@ impl<A: Actor> Iteration<A> {
     }
 
     /// Queues a message from an actor whose newest save is in commit `saved`.
-    pub fn send(&mut self, actor: &A, saved: u64, (src, dst): (Id, Id), msg: Box<A::Msg>) {
-        if self.shaper.as_ref().is_some_and(|shaper| {
-            shaper.drops(src, &msg) || shaper.drops_remote(&msg) && self.index(dst).is_none()
-        }) || self.is_running(&msg)
+    pub fn send(
+        &mut self,
+        actor: &A,
+        saved: u64,
+        (src, dst): (Id, Id),
+        msg: Box<A::Msg>,
+        now: Duration,
+    ) {
+        let sent = Envelope { src, dst, msg: &*msg };
+        if self.shaper.as_mut().is_some_and(|shaper| !shaper.sends(sent, &self.ids, now))
+            || self.is_running(&msg)
         {
             return;
         }

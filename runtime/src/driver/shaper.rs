@@ -64,10 +64,11 @@ pub trait Shaper<A: Actor>: Send {
         false
     }
 
-    /// Returns whether to drop a message for an actor of another driver.
+    /// Returns whether a message leaves that an actor of this driver sends. `local` are the
+    /// driver's actors.
     #[doc(hidden)]
-    fn drops_remote(&self, _msg: &A::Msg) -> bool {
-        false
+    fn sends(&mut self, sent: Envelope<&A::Msg>, _local: &[Id], _now: Duration) -> bool {
+        !self.drops(sent.src, sent.msg)
     }
 
     /// Returns an incoming message, drops it, or keeps it for [`next_held`](Self::next_held). The
@@ -88,9 +89,13 @@ pub trait Shaper<A: Actor>: Send {
         None
     }
 
-    /// Gives back a message whose time has come.
+    /// Gives back a message whose time has come. `states` finds an actor's state.
     #[doc(hidden)]
-    fn next_held(&mut self, _now: Duration) -> Option<Envelope<Box<A::Msg>>> {
+    fn next_held<'a>(
+        &mut self,
+        _states: &dyn Fn(Id) -> Option<&'a A::State>,
+        _now: Duration,
+    ) -> Option<Envelope<Box<A::Msg>>> {
         None
     }
 
@@ -106,6 +111,19 @@ pub trait Shaper<A: Actor>: Send {
     #[doc(hidden)]
     fn postpone(&self, _: &A::State, _: &A::Timer, _set: Range<Duration>) -> Option<Duration> {
         None
+    }
+
+    /// Works like [`postpone`](Self::postpone), for a shaper that keeps track of timers. The timer
+    /// fires unless the result is after `now`.
+    #[doc(hidden)]
+    fn on_due(
+        &mut self,
+        (_, state): (Id, &A::State),
+        timer: &A::Timer,
+        set: Range<Duration>,
+        _now: Duration,
+    ) -> Option<Duration> {
+        self.postpone(state, timer, set)
     }
 }
 

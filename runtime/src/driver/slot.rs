@@ -55,12 +55,14 @@ impl<A: Actor + 'static> ActorSlot<A> {
     /// Takes the next due timer that was set before `mark`, and that the shaper does not postpone.
     pub fn take_due(
         &mut self,
-        shaper: Option<&dyn Shaper<A>>,
+        shaper: &mut Option<Box<dyn Shaper<A>>>,
         now: Duration,
         mark: u64,
     ) -> Option<Alarm<A::Timer>> {
         self.deadlines.postpone(now, |alarm, set| match alarm {
-            Alarm::Timer(timer) => shaper?.postpone(self.state.as_deref()?, timer, set),
+            Alarm::Timer(timer) => {
+                shaper.as_mut()?.on_due((self.id, self.state.as_deref()?), timer, set, now)
+            }
             Alarm::Random(_) => None,
         });
         self.deadlines.take_due(now, mark)
@@ -76,7 +78,7 @@ impl<A: Actor + 'static> ActorSlot<A> {
         for command in out {
             match command {
                 Command::Send(dst, msg) => {
-                    iteration.send(&self.actor, self.saved, (self.id, dst), Box::new(msg));
+                    iteration.send(&self.actor, self.saved, (self.id, dst), Box::new(msg), now);
                 }
                 Command::Save(storage) => iteration.save(self.index, storage, now),
                 Command::SetTimer(timer, range) => {

@@ -12,7 +12,7 @@ use crate::node::protocol::{Has, has};
 use crate::node::session::client::LANES;
 use chainring_model::busy;
 use chainring_model::chain::encoding::{Message, route};
-use chainring_model::chain::msg::{Invoke, Opened, Return};
+use chainring_model::chain::msg::{Fetch, Invoke, Opened, Return};
 use chainring_model::chain::{
     ChainActor, ChainState, Gateway, GatewayState, Key, Msg, Nested, Reads, Replica, ReplicaState,
     Row, Timer, View,
@@ -191,8 +191,11 @@ impl Protocol for ChainProtocol {
         }
     }
 
-    fn asks_for_view(msg: &Msg) -> bool {
-        matches!(msg, Msg::Views(coordinator::Msg::Ask(_)))
+    fn may_be_proxied(msg: &Msg) -> bool {
+        matches!(
+            msg,
+            Msg::Views(coordinator::Msg::Ask(_)) | Msg::Fetch(Fetch { after: Some(_), .. })
+        )
     }
 
     fn may_be_postponed(timer: Timer) -> bool {

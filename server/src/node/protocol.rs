@@ -112,8 +112,9 @@ pub(crate) trait Protocol: Sized + Send + Sync + 'static {
     fn print(sent: Envelope<&Self::Msg>, is_to_client: bool, state: &Self::State)
     -> Option<String>;
 
-    /// Returns whether a message asks for a newer view.
-    fn asks_for_view(msg: &Self::Msg) -> bool;
+    /// Returns whether a node may send a message on an actor's behalf. Such requests change no
+    /// state: they ask a standby coordinator for its view, or a tail for a page ahead.
+    fn may_be_proxied(msg: &Self::Msg) -> bool;
 
     /// Returns whether busy messages may postpone a timer.
     fn may_be_postponed(timer: Self::Timer) -> bool;

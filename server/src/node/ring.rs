@@ -173,7 +173,7 @@ impl Protocol for RingProtocol {
         ring::encoding::Message::decode(sent.msg, route).map(|decoded| print_decoded(&decoded))
     }
 
-    fn asks_for_view(msg: &Msg) -> bool {
+    fn may_be_proxied(msg: &Msg) -> bool {
         matches!(msg, Msg::Views(coordinator::Msg::Ask(_)))
     }
 

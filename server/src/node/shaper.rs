@@ -2,7 +2,8 @@
 
 use super::activity::Activity;
 use super::protocol::Traffic;
-use chainring_model::ring::promises::Promises;
+use super::round_trips::RoundTrips;
+use chainring_model::shaping::Shaping;
 use chainring_runtime::driver::{RequestId, Shaper};
 use stateright::actor::{Envelope, Id};
 use std::ops::Range;
@@ -52,25 +53,36 @@ impl Heartbeats {
 }
 
 /// Drops and delays messages according to the protocol's [`Traffic`] rules.
-pub(crate) struct NodeShaper<P: Traffic>(
-    Heartbeats,
-    Arc<Activity>,
-    Promises<Envelope<Box<P::Msg>>>,
-);
+pub(crate) struct NodeShaper<P: Traffic> {
+    heartbeats: Heartbeats,
+    activity: Arc<Activity>,
+    round_trips: Arc<RoundTrips>,
+    shaping: P::Shaping,
+}
 
 impl<P: Traffic> NodeShaper<P> {
-    pub fn new(heartbeats: Heartbeats, activity: Arc<Activity>) -> Self {
-        NodeShaper(heartbeats, activity, Promises::new(None))
+    pub fn new(
+        heartbeats: &Heartbeats,
+        activity: &Arc<Activity>,
+        round_trips: &Arc<RoundTrips>,
+    ) -> Self {
+        NodeShaper {
+            heartbeats: heartbeats.clone(),
+            activity: Arc::clone(activity),
+            round_trips: Arc::clone(round_trips),
+            shaping: P::Shaping::default(),
+        }
     }
 }
 
 impl<P: Traffic> Shaper<P::Actor> for NodeShaper<P> {
-    fn drops(&self, _: Id, msg: &P::Msg) -> bool {
-        P::is_heartbeat(msg) && !self.0.passes()
-    }
-
-    fn drops_remote(&self, msg: &P::Msg) -> bool {
-        P::asks_for_lease(msg) && self.1.is_deaf.load(Relaxed)
+    fn sends(&mut self, sent: Envelope<&P::Msg>, local: &[Id], now: Duration) -> bool {
+        if P::is_heartbeat(sent.msg) {
+            let is_deaf = P::asks_for_lease(sent.msg) && self.activity.is_deaf.load(Relaxed);
+            return self.heartbeats.passes() && (!is_deaf || local.contains(&sent.dst));
+        }
+        self.shaping.on_send(sent, now);
+        true
     }
 
     fn hold(
@@ -79,19 +91,24 @@ impl<P: Traffic> Shaper<P::Actor> for NodeShaper<P> {
         sent: Envelope<Box<P::Msg>>,
         now: Duration,
     ) -> Option<Box<P::Msg>> {
-        if P::ignores(&self.1.policy, state, sent.src, &sent.msg) {
+        if P::asks_for_lease(&sent.msg)
+            && P::ignores(&self.activity.policy, state, sent.src, &sent.msg)
+        {
             return None;
         }
-        let Some(promise) = P::promise(state, &sent.msg) else { return Some(sent.msg) };
-        self.2.hold(sent.src, promise, sent, now).map(|sent| sent.msg)
+        self.shaping.hold(state, sent, &*self.round_trips, now)
     }
 
     fn held_until(&self) -> Option<Duration> {
-        P::SERVES_BY_QUORUM.then(|| self.2.due())?
+        self.shaping.due()
     }
 
-    fn next_held(&mut self, now: Duration) -> Option<Envelope<Box<P::Msg>>> {
-        P::SERVES_BY_QUORUM.then(|| self.2.release(now))?
+    fn next_held<'a>(
+        &mut self,
+        states: &dyn Fn(Id) -> Option<&'a P::State>,
+        now: Duration,
+    ) -> Option<Envelope<Box<P::Msg>>> {
+        self.shaping.release(states, &*self.round_trips, now)
     }
 
     fn may_take_long(&self, state: &P::State, msg: &P::Msg) -> bool {
@@ -102,13 +119,17 @@ impl<P: Traffic> Shaper<P::Actor> for NodeShaper<P> {
         P::request(msg)
     }
 
-    fn postpone(
-        &self,
-        state: &P::State,
+    fn on_due(
+        &mut self,
+        actor @ (_, state): (Id, &P::State),
         timer: &P::Timer,
         set: Range<Duration>,
+        now: Duration,
     ) -> Option<Duration> {
-        P::postpone(&self.1.policy, &self.1.heard(), state, *timer, set)
+        let NodeShaper { activity, round_trips, shaping, .. } = self;
+        let busy = P::postpone(&activity.policy, &activity.heard(), state, *timer, set.clone());
+        busy.filter(|until| *until > now)
+            .or_else(|| shaping.postpone(actor, *timer, set, &**round_trips, now))
     }
 
     fn repeats(&self, earlier: &P::Msg, later: &P::Msg) -> bool {

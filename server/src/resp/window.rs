@@ -91,6 +91,11 @@ impl Window {
 }
 
 impl Share {
+    /// Leaves a time out of the operation's latency that no smaller window would save.
+    pub(crate) fn excusing(self, time: Duration) -> Share {
+        Share { since: self.since + time, ..self }
+    }
+
     /// Releases the share of a finished operation, and adapts the window to its latency.
     pub(crate) fn leave(self, is_answered: bool, deadline: Duration) {
         let now = Instant::now();

@@ -28,7 +28,8 @@
 //! - **It answers no reads** and has no lease until a view appends it to the chain.
 //!
 //! The learner requests both pages and changes, with one request of each kind in flight, and
-//! retries on a timer. So neither side is flooded, and any message may be lost.
+//! retries on a timer. So neither side is flooded, and any message may be lost. On a long link
+//! the tail's node also reads pages ahead, which needs one more rule: see `shaping/early.rs`.
 
 use super::{Replica, ReplicaState, RetainedLog, TRIM_ROWS, Transfer, mutants, weight};
 use crate::chain::encoding::{self, Change};

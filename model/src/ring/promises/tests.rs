@@ -106,3 +106,13 @@ fn only_the_promises_of_an_absent_key_that_the_gateway_needs_are_held() {
     gateway.hears(0, promise(own, own));
     assert!(!is_held(&gateway.state, promise(own, none)));
 }
+
+#[test]
+fn on_a_long_link_a_quarter_of_a_round_trip_is_prompt() {
+    for (now, is_prompt) in [(20, true), (21, false)] {
+        let mut this = Promises { round_trip: ms(80), ..Promises::new(None) };
+        assert!(waits(&mut this, 0));
+        answer(&mut this, 0, 2, true, now);
+        assert_eq!(this.late.is_empty(), is_prompt);
+    }
+}

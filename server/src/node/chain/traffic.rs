@@ -6,9 +6,10 @@ use crate::config::NodeConfig;
 use crate::node::protocol::{StoreOf, Traffic};
 use chainring_commands::long_string_len;
 use chainring_model::busy::{Heard, Policy};
-use chainring_model::chain::{self, ChainState, Reads, ReplicaState, Report};
+use chainring_model::chain::{self, ChainState, GatewayState, Reads, ReplicaState, Report};
 use chainring_model::coordinator::{self, msg::Ask};
 use chainring_model::kv::{OpId, Table};
+use chainring_model::shaping::ChainShaping;
 use chainring_runtime::driver::RequestId;
 use chainring_runtime::transport::Purpose;
 use stateright::actor::Id;
@@ -23,7 +24,12 @@ const PACED_BYTES: usize = 32 << 10;
 /// window drops requests, and may stay busy with other clients' writes.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(1);
 
+/// The same for each byte and link, if the retry would cross the network: a second for 8 MB.
+const RETRY_DELAY_PER_BYTE: Duration = Duration::from_nanos(125);
+
 impl Traffic for ChainProtocol {
+    type Shaping = ChainShaping;
+
     const MOVES_OLD_VALUE: bool = false;
     const SERVES_BY_QUORUM: bool = false;
 
@@ -84,8 +90,15 @@ impl Traffic for ChainProtocol {
         timer: Self::Timer,
         set: Range<Duration>,
     ) -> Option<Duration> {
-        let is_retry = matches!(timer, chain::Timer::Retry(_));
-        let bound = if is_retry { MAX_RETRY_DELAY } else { policy.bound };
+        let bound = match (state, timer) {
+            (ChainState::Gateway(GatewayState { view, lanes, .. }), chain::Timer::Retry(lane)) => {
+                let bytes = lanes.get(&lane)?.pending.as_ref()?.1.bytes();
+                let links = if view.head() == Some(policy.own) { 0 } else { view.chain.len() };
+                let transfers = RETRY_DELAY_PER_BYTE * bytes as u32 * links as u32;
+                MAX_RETRY_DELAY + transfers.min(policy.bound)
+            }
+            _ => policy.bound,
+        };
         Policy { bound, ..*policy }.postpone_in_chain(heard, state, timer, set)
     }
 

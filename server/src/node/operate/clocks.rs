@@ -8,11 +8,13 @@ mod report;
 use super::{Context, Operate};
 use crate::config::{NodeConfig, Protocol};
 use crate::node::observe::ActorStatus;
+use crate::node::round_trips::RoundTrips;
 use crate::node::time::{Time, monotonic};
 use crate::node::topics::{CLOCKS, Listener};
 use crate::status::NodeHealth;
 use chainring_model::clocks::{Interval, Micros, Msg, State, Timekeeper};
 use chainring_model::coordinator::View as _;
+use chainring_model::shaping::Network;
 use chainring_runtime::codec;
 use chainring_runtime::driver::Outbox;
 use report::Report;
@@ -88,7 +90,11 @@ pub(crate) fn clock_listener() -> (Listener, Heard) {
 }
 
 /// Runs the actor that agrees on the time with other nodes, until the node stops.
-pub(crate) async fn watch_clocks<P: Operate>(node: Arc<Context<P>>, Heard(mut heard): Heard) {
+pub(crate) async fn watch_clocks<P: Operate>(
+    node: Arc<Context<P>>,
+    Heard(mut heard): Heard,
+    round_trips: Arc<RoundTrips>,
+) {
     let (own, clocks, mut next_round) = (node.node.id, &node.clocks, Instant::now());
     let (mut actor, mut out) = (node.timekeeper(), Out::new());
     let mut state = Cow::<State>::Owned(actor.on_start(id(own), &None, &mut out));
@@ -113,6 +119,9 @@ pub(crate) async fn watch_clocks<P: Operate>(node: Arc<Context<P>>, Heard(mut he
             }
             Some((peer, msg)) = heard.recv() => {
                 (actor.monotonic, actor.wall) = read_clocks(&node.dir);
+                if let Msg::Answer { sent, .. } = msg {
+                    node.note_round_trip(&round_trips, peer, actor.monotonic.saturating_sub(sent));
+                }
                 actor.on_msg(id(own), &mut state, id(peer), msg, &mut out);
             }
         }
@@ -164,6 +173,15 @@ impl<P: Operate> Context<P> {
             Timekeeper { quorum, serves_alone, monotonic, wall, ..Timekeeper::default() };
         actor.choose_peers(own.chain, &Vec::from_iter(others));
         actor
+    }
+
+    /// Records how long a peer took to answer.
+    fn note_round_trip(&self, round_trips: &RoundTrips, peer: u32, took: Micros) {
+        let replica = self.with_roster(|it| it.node(peer).ok().map(NodeConfig::replica));
+        if let (Some(replica), Ok(took)) = (replica, u64::try_from(took)) {
+            round_trips.note(replica, Duration::from_micros(took));
+            self.clients.iter().for_each(|client| client.set_round_trip(round_trips.farthest()));
+        }
     }
 
     fn send_to_timekeeper(&self, peer: u32, msg: Msg) {

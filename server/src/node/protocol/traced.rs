@@ -29,10 +29,8 @@ impl<P: Protocol> Traced for Trace<P> {
         P::stopped()
     }
 
-    /// Returns whether a node may send `msg` on an actor's behalf. This holds only for requests for
-    /// the latest view, which go to standby coordinators and change no state.
     fn may_be_proxied(msg: &P::Msg) -> bool {
-        P::asks_for_view(msg)
+        P::may_be_proxied(msg)
     }
 
     fn may_be_postponed(timer: P::Timer) -> bool {

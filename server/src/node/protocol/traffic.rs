@@ -4,7 +4,7 @@
 use super::{Protocol, StoreOf};
 use crate::config::NodeConfig;
 use chainring_model::busy::{Heard, Policy};
-use chainring_model::ring::promises::Arrival;
+use chainring_model::shaping::Shaping;
 use chainring_runtime::driver::RequestId;
 use chainring_runtime::transport::Purpose;
 use stateright::actor::Id;
@@ -14,6 +14,9 @@ use std::time::Duration;
 /// Pure functions that classify a protocol's messages and rows, for size hints, liveness probes and
 /// traffic shaping.
 pub(crate) trait Traffic: Protocol {
+    /// The rules that fit the protocol to its links.
+    type Shaping: Shaping<Self::State, Self::Msg, Self::Timer> + Send;
+
     /// Whether a write also transfers the key's previous value between nodes.
     const MOVES_OLD_VALUE: bool;
 
@@ -64,14 +67,9 @@ pub(crate) trait Traffic: Protocol {
         false
     }
 
-    /// Returns whether to drop an incoming message.
+    /// Returns whether to drop an incoming heartbeat.
     fn ignores(_: &Policy, _: &Self::State, _src: Id, _: &Self::Msg) -> bool {
         false
-    }
-
-    /// Describes a message if it is a promise for a ring's gateway.
-    fn promise<'a>(_state: &'a Self::State, _msg: &Self::Msg) -> Option<Arrival<'a>> {
-        None
     }
 
     /// See [`Shaper::repeats`](chainring_runtime::driver::Shaper::repeats).

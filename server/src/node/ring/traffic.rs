@@ -6,14 +6,16 @@ use crate::config::NodeConfig;
 use crate::node::protocol::{StoreOf, Traffic};
 use chainring_model::busy::{Heard, Policy};
 use chainring_model::ring::encoding::Message;
-use chainring_model::ring::promises::Arrival;
 use chainring_model::ring::{self, RingState};
+use chainring_model::shaping::RingShaping;
 use chainring_runtime::transport::Purpose;
 use stateright::actor::Id;
 use std::ops::Range;
 use std::time::Duration;
 
 impl Traffic for RingProtocol {
+    type Shaping = RingShaping;
+
     const MOVES_OLD_VALUE: bool = true;
     const SERVES_BY_QUORUM: bool = true;
 
@@ -69,10 +71,6 @@ impl Traffic for RingProtocol {
         set: Range<Duration>,
     ) -> Option<Duration> {
         policy.postpone_in_ring(heard, timer, set)
-    }
-
-    fn promise<'a>(state: &'a Self::State, msg: &ring::Msg) -> Option<Arrival<'a>> {
-        Arrival::of(state, msg)
     }
 
     /// Pings the replica instead of asking for its view, which may be large in a ring.

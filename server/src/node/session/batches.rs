@@ -1,9 +1,10 @@
 //! Combines the commands from a node's connections into batches for one gateway. The unit of
 //! batching is a `Run`: a group of one connection's commands that is sent together.
 //!
-//! Batching uses no timer: on an idle node a run is sent immediately. While writes are in flight,
-//! the next batch first collects the commands that are ready on the node's sockets. Only a few
-//! batches are in flight at a time, and runs that arrive meanwhile form the next batch.
+//! On an idle node a run is sent immediately. While writes are in flight, the next batch first
+//! collects the commands that are ready on the node's sockets. Only a few batches are in flight at
+//! a time, and runs that arrive meanwhile form the next batch. On a long link they would wait a
+//! round trip for that, so further batches of writes leave at short intervals.
 //!
 //! [`resend`] decides which runs are retried. Persistent runs, which have no deadline once sent,
 //! are batched separately so that all other runs keep their deadline.
@@ -16,6 +17,7 @@ use chainring_model::chain::Reads;
 use chainring_model::front::resend::{self, Step};
 use chainring_model::front::rules::Rules;
 use chainring_model::kv::{Batch, Op, Outcome, Value};
+use chainring_model::shaping::LONG;
 use futures_util::future::OptionFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::collections::VecDeque;
@@ -42,6 +44,11 @@ const QUEUES: [(Option<Reads>, usize); 6] = [
     (Some(Reads::Eventual), 64),
 ];
 
+/// On a long link, a queue of writes sends this many batches in a round trip beyond its maximum,
+/// until it has [`MAX_ON_LONG_LINK`] in flight.
+const BATCHES_PER_ROUND_TRIP: u32 = 24;
+const MAX_ON_LONG_LINK: usize = 64;
+
 /// The index in [`QUEUES`] for persistent writes, which have no deadline once they are sent.
 const PERSISTENT: usize = 2;
 
@@ -57,6 +64,17 @@ pub(crate) type Runs = VecDeque<(Run, Instant)>;
 struct Queue {
     runs: Runs,
     in_flight: usize,
+    /// When the last batch was sent.
+    sent: Option<Instant>,
+}
+
+impl Queue {
+    /// Returns when the waiting runs may leave although the usual number of batches is in flight.
+    fn due(&self, round_trip: Duration) -> Option<Instant> {
+        let may_exceed = round_trip >= LONG && self.in_flight < MAX_ON_LONG_LINK;
+        let sent = self.sent.filter(|_| may_exceed && !self.runs.is_empty())?;
+        Some(sent + round_trip / BATCHES_PER_ROUND_TRIP)
+    }
 }
 
 /// Combines the client commands from `runs` into batches and sends them to the gateway, until the
@@ -73,10 +91,12 @@ pub(crate) async fn gather<P: Traffic>(
         // Persistent batches have no deadline and may never finish, so the commands queued after
         // them need their own timeout.
         let due = queues[PERSISTENT].runs.front().map(|(_, arrived)| *arrived + client.deadline());
+        let round_trip = client.round_trip();
+        let next = queues[..PERSISTENT].iter().filter_map(|queue| queue.due(round_trip)).min();
         tokio::select! {
             biased;
             Some((number, batch, outcome)) = in_flight.next() => {
-                let Queue { runs, in_flight }: &mut Queue = &mut queues[number];
+                let Queue { runs, in_flight, .. }: &mut Queue = &mut queues[number];
                 *in_flight -= 1;
                 for run in settle(batch, &outcome, runs, client.deadline()).into_iter().rev() {
                     queues[queue_of(&run.0)].runs.push_front(run);
@@ -89,6 +109,7 @@ pub(crate) async fn gather<P: Traffic>(
                 }
             }
             count = runs.recv_many(&mut arrived, usize::MAX) => if count == 0 { return },
+            Some(()) = OptionFuture::from(next.map(sleep_until)) => {}
         }
         if queues[0].in_flight > 0 && arrived.iter().any(|run| queue_of(run) == 0) {
             for _ in 0..YIELDS {
@@ -106,8 +127,10 @@ pub(crate) async fn gather<P: Traffic>(
                 // an element that no client will receive.
                 queue.runs.retain(|(run, _)| !run.reply_to.is_closed());
             }
-            while queue.in_flight < max && !queue.runs.is_empty() {
-                queue.in_flight += 1;
+            while queue.in_flight < max && !queue.runs.is_empty()
+                || number < PERSISTENT && queue.due(round_trip).is_some_and(|due| due <= now)
+            {
+                (queue.in_flight, queue.sent) = (queue.in_flight + 1, Some(now));
                 let (op, batch) = take_batch(&mut queue.runs);
                 let reads = reads.unwrap_or_default();
                 let outcome = client.invoke(Batch::chain_key(), op, reads, number == PERSISTENT);

@@ -68,6 +68,8 @@ struct Inner<P: Protocol> {
     incarnation: watch::Sender<Option<u32>>,
     lanes: Semaphore,
     deadline: Duration,
+    /// The round trip to the farthest node, in microseconds.
+    round_trip: AtomicU64,
     /// Limits the bytes of large writes in flight. The Redis server limits large reads itself,
     /// because it buffers their replies.
     writes: Arc<Window>,
@@ -139,6 +141,7 @@ impl<P: Traffic> GatewayClient<P> {
             incarnation: watch::Sender::new(None),
             lanes: Semaphore::new(LANES as usize),
             deadline,
+            round_trip: AtomicU64::new(0),
             writes: Window::new(),
             sizes,
             late: AtomicU64::new(0),
@@ -206,6 +209,15 @@ impl<P: Traffic> GatewayClient<P> {
         self.0.deadline
     }
 
+    /// Returns the round trip to the farthest node.
+    pub fn round_trip(&self) -> Duration {
+        Duration::from_micros(self.0.round_trip.load(Ordering::Relaxed))
+    }
+
+    pub fn set_round_trip(&self, round_trip: Duration) {
+        self.0.round_trip.store(round_trip.as_micros() as u64, Ordering::Relaxed);
+    }
+
     /// Waits until the gateway has started, and returns its incarnation number.
     pub async fn opened(&self) -> u32 {
         if let Some(opened) = *self.0.incarnation.borrow() {
@@ -236,7 +248,7 @@ impl<P: Traffic> GatewayClient<P> {
             self.0.late.fetch_add(1, Ordering::Relaxed);
         }
         if let Some(share) = share {
-            share.leave(!is_late, self.0.deadline);
+            share.excusing(self.round_trip() * 2).leave(!is_late, self.0.deadline);
         }
         self.0.lanes.add_permits(1);
         let _ = notify.send(outcome); // the caller may have been cancelled
