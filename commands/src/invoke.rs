@@ -31,7 +31,10 @@ pub(crate) fn invoke(
         if !spec.takes_payload() {
             words.iter().try_for_each(|word| context.check_value(word.len()))?;
         }
-        if spec.is_write() && context.buffer.index.is_some() {
+        // A script that is tried as a read ends as one if its writes find nothing to change.
+        if spec.is_write()
+            && (context.buffer.index.is_some() || context.cluster_level().guards_imports())
+        {
             return write(context, spec, words);
         }
         (spec.handler)(context, words)
@@ -54,12 +57,14 @@ fn write(context: &mut Context, spec: &Spec, words: &[&[u8]]) -> Result {
     }
     context.writer = Writer::Client;
     let reply = (spec.handler)(context, words)?;
-    context.note_client_write()?;
-    // A client relies on its `DEL` or `SADD` even if that has found nothing to change.
+    if context.buffer.index.is_some() {
+        context.note_client_write()?;
+    }
+    // A client relies on its `SREM` or `SADD` even if that has found nothing to change.
     if !context.has_no_import
         && !matches!(reply, Reply::Nil)
         && !spec.needs_read(words)
-        && (spec.has(Fact::DeletesEach) || has_one_key())
+        && has_one_key()
     {
         spec.keys(words).try_for_each(|at| context.note_write(context.db, words[at], [None; 2]))?;
     }

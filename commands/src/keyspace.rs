@@ -140,8 +140,11 @@ impl Context<'_> {
 
     /// Deletes a key of any type, and says whether it existed. It sends no notification.
     pub fn delete(&mut self, key: &[u8]) -> Result<bool> {
-        let Some(old) = self.find(key)? else { return Ok(false) };
-        self.remove(key, &old).map(|()| true)
+        match self.find(key)? {
+            Some(old) => self.remove(key, &old).map(|()| true),
+            // An import may not have brought the key yet.
+            None => self.note_write(self.db, key, [None; 2]).map(|()| false),
+        }
     }
 
     /// Deletes a key that holds `old`.

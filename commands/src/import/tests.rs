@@ -1,8 +1,8 @@
 //! Tests `IMPORT` beside clients and expiry.
 
 use crate::import_state::ImportState;
-use crate::testing::Store;
-use crate::{Level, Rows, Table};
+use crate::testing::{Store, show};
+use crate::{Level, Rows, RunWriter, Table};
 
 const EXPIRED: &str = "-LAPSED an imported key has expired while the import was interrupted";
 const ENDED: &str = "-LAPSED the import has ended, or the cluster was flushed";
@@ -100,6 +100,13 @@ fn a_batch_that_uses_a_key_of_a_client_is_undone_and_ends_the_import() {
         ("EXPIRE s 99", "0 2 DEL s"),
         ("DEL s", "0 3 SET s v"),
         ("DEL absent", "0 3 SET absent v"),
+        ("UNLINK none absent", "0 3 SET absent v"),
+        ("SINTERSTORE absent none", "0 3 SET absent v"),
+        ("ZUNIONSTORE absent 1 none", "0 3 SET absent v"),
+        ("ZRANGESTORE absent none 0 1", "0 3 SET absent v"),
+        ("SORT none STORE absent", "0 3 SET absent v"),
+        ("GEORADIUS none 1 1 1 km STORE absent", "0 3 SET absent v"),
+        ("BITOP OR absent none", "0 3 SET absent v"),
         ("SADD t a", "0 2 DEL t"),
         ("SPOP t", "0 3 SUNIONSTORE u t"),
         ("RENAME s r", "0 2 DEL r"),
@@ -123,6 +130,23 @@ fn a_batch_that_uses_a_key_of_a_client_is_undone_and_ends_the_import() {
         assert!(reply.starts_with(CONFLICT), "{client}, {source}: {reply}");
         store.check(&[("GET other", r#""1""#), ("IMPORT END k c 'd log complete'", CONFLICT)]);
         assert_eq!(store.element_rows(), 0);
+    }
+}
+
+#[test]
+fn a_script_is_no_read_if_the_import_has_to_know_of_its_write() {
+    for (call, is_recorded) in [
+        ("'DEL', 'k'", true),
+        ("'SREM', 'k', 1", true),
+        ("'FLUSHDB'", true),
+        ("'LPOP', 'k'", false),
+    ] {
+        let needs_write = [Store::newest(), begun()].map(|store| {
+            let mut run = RunWriter::new(&store.header);
+            run.command(0, ["EVAL", &format!("redis.call({call})"), "0"], false, 0);
+            show(&store.read(run.as_bytes(), 100))
+        });
+        assert_eq!(needs_write, ["nil", if is_recorded { "NeedsWrite" } else { "nil" }], "{call}");
     }
 }
 
