@@ -1,4 +1,4 @@
-//! Builds Lua 5.1 with the hash of strings in `lua/whole_hash.h`.
+//! Builds Lua 5.1 with the additions in `lua/`.
 //!
 //! `mlua` builds its own copy too, since its feature for an external one excludes `vendored`, which
 //! a program may enable. The linker takes nothing from that copy, because this one comes first.
@@ -11,7 +11,7 @@ fn main() {
     // SAFETY: this program has started no other thread. `lua_src` takes flags in no other way.
     #[allow(unsafe_code)]
     unsafe {
-        env::set_var("CFLAGS", format!("{flags} -Ilua -DLUA_USER_H=<whole_hash.h>"));
+        env::set_var("CFLAGS", format!("{flags} -Ilua -DLUA_USER_H=<additions.h>"));
     }
     // A debug build has assertions, which Lua's own `pcall` trips when it returns many values.
     let lua = lua_src::Build::new().debug(false).build(lua_src::Lua51);

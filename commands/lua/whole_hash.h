@@ -1,15 +1,10 @@
 /*
- * Makes Lua hash all bytes of a long string. Lua includes this file through LUA_USER_H.
+ * Makes Lua hash all bytes of a long string.
  *
  * Lua 5.1 keeps one copy of each string, in a hash table, and hashes at most 31 of its bytes. Jobs
  * that differ only in an id then share a slot, and reading n of them takes n * n comparisons.
  */
 #ifdef lstring_c
-
-/* lua.h declares these only after this file. */
-typedef LUA_NUMBER lua_Number;
-typedef struct lua_Debug lua_Debug;
-typedef void (*lua_Hook)(lua_State *, lua_Debug *);
 
 #include <stdint.h>
 #include "lstring.h"

@@ -1,6 +1,6 @@
 -- Records the state that a library's top level has made, and restores it. See snapshot.rs.
 -- No hook counts these instructions, so nothing here may trigger a metamethod of the library.
-local debug, next, environment, hidden, callbacks = ...
+local debug, copy_table, next, environment, hidden, callbacks = ...
 local getupvalue, setupvalue, getfenv = debug.getupvalue, debug.setupvalue, debug.getfenv
 local getmetatable, setmetatable, type = debug.getmetatable, debug.setmetatable, type
 
@@ -18,15 +18,6 @@ end
 -- `true` for each table of the library, and for each closure its upvalues, with their number at 0.
 local recorded = {}
 
-local function has_same_order(object, copy)
-  local place
-  for key in next, object do
-    place = next(copy, place)
-    if place ~= key then return false end
-  end
-  return true
-end
-
 local function record()
   local stack, top = { callbacks }, 1
   local function visit(value)
@@ -39,16 +30,10 @@ local function record()
     local object = stack[top]
     top = top - 1
     if type(object) == "table" then
-      local copy = {}
       for key, value in next, object do
         if has_address[type(key)] then return false end
-        copy[key] = value
         visit(value)
       end
-      -- The length of a list with gaps depends on how it was made.
-      if #copy ~= #object then return false end
-      -- So does the order of keys. `restore` makes its copies in the same way as this one.
-      if object ~= callbacks and not has_same_order(object, copy) then return false end
       visit(getmetatable(object))
     elseif type(object) == "function" and getfenv(object) == environment then
       local upvalues, count = {}, 0
@@ -74,7 +59,7 @@ local function restore(name)
   local function fresh(object)
     if not copies[object] then
       top = top + 1
-      stack[top], copies[object] = object, recorded[object] == true and {} or object
+      stack[top], copies[object] = object, recorded[object] == true and copy_table(object) or object
     end
     return copies[object]
   end
@@ -86,7 +71,8 @@ local function restore(name)
     if upvalues == true then
       local copy, metatable = copies[object], getmetatable(object)
       for key, value in next, object do
-        copy[key], count = recorded[value] and fresh(value) or value, count + 1
+        if recorded[value] then copy[key] = fresh(value) end
+        count = count + 1
       end
       setmetatable(copy, recorded[metatable] and fresh(metatable) or metatable)
     else

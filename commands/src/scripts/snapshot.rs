@@ -6,13 +6,19 @@
 //! would show in the order of its keys.
 //!
 //! There is no snapshot of a library that keeps what cannot be copied, such as a coroutine, an
-//! iterator, the result of `cjson.new`, or a table whose copy has its keys in another order.
+//! iterator, the result of `cjson.new`, or a table whose keys are tables or functions.
 
 use super::native::{SANDBOX, VALUE};
 use super::sandbox::Sandbox;
 use super::session::Functions;
 use mlua::chunk::ChunkMode;
 use mlua::{Function, Lua, Table, ffi};
+
+#[allow(unsafe_code)]
+unsafe extern "C-unwind" {
+    /// See `lua/copy_table.h`.
+    fn chainring_copy_table(lua: *mut ffi::lua_State) -> std::ffi::c_int;
+}
 
 /// The function `restore` of `snapshot.lua`.
 pub(super) struct Snapshot(Function);
@@ -29,8 +35,11 @@ impl Snapshot {
         // opens, and `snapshot.lua` changes only a script's closures and new tables with it.
         #[allow(unsafe_code)]
         let debug: Table = unsafe { lua.create_c_function(ffi::luaopen_debug) }?.call(())?;
+        // SAFETY: it is compiled with Lua, checks its argument, and changes only a new table.
+        #[allow(unsafe_code)]
+        let copy = unsafe { lua.create_c_function(chainring_copy_table) }?;
         let source = lua.load(include_str!("snapshot.lua")).set_name(SANDBOX);
-        let inputs = (debug, &sandbox.next, &sandbox.environment, &sandbox.hidden, callbacks);
+        let inputs = (debug, copy, &sandbox.next, &sandbox.environment, &sandbox.hidden, callbacks);
         Ok(source.set_mode(ChunkMode::Text).call::<Option<Function>>(inputs)?.map(Snapshot))
     }
 

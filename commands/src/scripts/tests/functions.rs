@@ -55,6 +55,16 @@ const RESTORED: &[(&str, &str)] = &[
     ),
     ("local t = setmetatable({}, {__metatable = false})", "return getmetatable(t) == false and 1"),
     ("local u = {0} local t = setmetatable({u}, {__mode = 'v'})", "u[1] = t[1][1] + 1 return u[1]"),
+    ("local t = {nil, nil, 3}", "return #t - 2"),
+    (
+        "local M = {n = 0, name = 'm', limit = 9} function M.add() M.n = M.n + 1 end \
+         function M.get() return M.n end",
+        "M.add() M.add = nil return M.get()",
+    ),
+    (
+        "local t = {} for n = 1, 50 do t['k' .. n] = n end for n = 1, 25 do t['k' .. n] = nil end",
+        "for n = 1, 99 do t['k' .. n] = (t['k' .. n] or 0) + 1 end return t.k50 - 49 - t.k1",
+    ),
     ("local r = redis", "return r == redis and 1"),
 ];
 
@@ -71,7 +81,6 @@ const RUN_AGAIN: &[(&str, &str)] = &[
     ("math.randomseed(1) local x = math.random() math.randomseed(1)", "return math.random() / x"),
     ("local s = tostring({})", "return s ~= tostring({}) and 1"),
     ("local k = {} local t = {[k] = 0}", "t[k] = t[k] + 1 return t[k]"),
-    ("local t = {nil, nil, 3}", "return #t - 2"),
     ("local s = string.rep('x', 2.2e6)", "s = s .. 'x' return #s - 2.2e6"),
 ];
 

@@ -14,8 +14,8 @@ pub(super) const SCRIPT: Command = Command {
     summary: "The scripts that the nodes remember.",
     differs: Some((
         "SCRIPT",
-        "all nodes keep the newest 32 MiB of scripts in memory, so EVALSHA may get `NOSCRIPT` for \
-         an older one, or after all nodes were down at once",
+        "all nodes keep the newest scripts in memory, up to 32 MiB, so EVALSHA may get `NOSCRIPT` \
+         for an older one, or after all nodes were down at once",
     )),
     subcommands: &[LOAD, EXISTS, FLUSH, KILL, HELP],
     ..ROW
