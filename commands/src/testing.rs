@@ -6,7 +6,7 @@ use crate::layout::{IMPORT_ROW, TIME_ROW};
 use crate::limits::{Limits, ROW_BYTES, exceeded};
 use crate::rows::{Bytes, Row};
 use crate::{Answer, Answers, Header, MemoryRows, Message, Order, Rows, RunWriter, Table};
-use crate::{Executed, Level, execute_with, read_with};
+use crate::{Executed, Interrupts, Level, execute_with, read_with};
 use std::cell::Cell;
 use std::ops::Bound::{self, Unbounded};
 use std::ops::Range;
@@ -43,6 +43,8 @@ pub(crate) struct Store {
     pub now: Option<i64>,
     /// Whether batches get a node's inputs, which a caller of the public API does not have.
     pub is_node: bool,
+    /// Whether the limits on time apply. They do not in a replay.
+    pub is_timed: bool,
     pub db: u8,
     pub may_block: bool,
     /// Each is 40 hex digits and a body.
@@ -60,6 +62,7 @@ impl Store {
             header: header(level),
             now: Some(1_000_000),
             is_node: true,
+            is_timed: true,
             db: 0,
             may_block: true,
             scripts: Vec::new(),
@@ -97,7 +100,15 @@ impl Store {
     /// Calls `execute` with the inputs of the next batch.
     pub fn with_inputs<T>(&self, execute: impl FnOnce(Option<&Inputs>) -> T) -> T {
         let micros = self.now.map(|now| now * 1000);
-        Inputs::isolated(self.header.level(), micros, |it| execute(it.filter(|_| self.is_node)))
+        Inputs::isolated(self.header.level(), micros, |inputs| {
+            match inputs.filter(|_| self.is_node) {
+                Some(inputs) if !self.is_timed => execute(Some(&Inputs {
+                    interrupts: &Interrupts::replaying(Vec::new()),
+                    ..*inputs
+                })),
+                inputs => execute(inputs),
+            }
+        })
     }
 
     /// Executes runs as the next entry. Nothing is applied.
