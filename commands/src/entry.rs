@@ -5,7 +5,7 @@ use crate::answer::{
 };
 use crate::codec::Reader;
 use crate::context::Context;
-use crate::error::{Error, Result};
+use crate::error::{Error, NODE_FAILED, Result};
 use crate::inputs::Inputs;
 use crate::invoke::undoing;
 use crate::layout::TIME_ROW;
@@ -21,9 +21,6 @@ use crate::{notify, slices, transaction};
 
 /// How many bytes are reserved for each answer to a read.
 const USUAL_ANSWER: usize = 128;
-
-const FATAL: &str = "ERR a node failed while it executed this command, so the command was not \
-    tried again and has had no effect. Check that node's log and memory before you repeat it";
 
 /// The effects of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,20 +62,20 @@ pub fn execute_with(
     done
 }
 
-/// Executes runs on the rows of a chain or of a register: see [`Context::register`].
+/// Executes runs on the rows of a chain or of a register: see [`Context::register`]. A register
+/// comes with the length of its value.
 pub(crate) fn execute_in(
     inputs: Option<&Inputs>,
     runs: &[&[u8]],
     scripts: &[&[u8]],
     index: u64,
     rows: &dyn Rows,
-    register: Option<Option<&[u8]>>,
+    register: Option<(Option<&[u8]>, usize)>,
 ) -> Executed {
     // A ring's node has reserved memory for the batch and the stored value.
-    let reserved = register.map(|_| {
-        let stored = rows.get(Table::Strings, &[]).map_or(0, |row| row.value.len());
-        stored + runs.iter().map(|run| run.len()).sum::<usize>() + BRIEF_GROWTH
-    });
+    let (register, stored) = register.unzip();
+    let reserved = stored
+        .map(|stored| stored + runs.iter().map(|run| run.len()).sum::<usize>() + BRIEF_GROWTH);
     let runs: Vec<_> = runs.iter().map(|run| Run::decode(run)).collect();
     let header = Header::default();
     let mut context = Context::new(rows, Some(index), &header, scripts);
@@ -234,7 +231,7 @@ fn answer(
     let is_fatal =
         interrupts.is_some_and(|it| it.begin_command(seed.wrapping_add(context.answered)));
     let result = match item {
-        _ if is_fatal => Err(Error::fixed(FATAL)),
+        _ if is_fatal => Err(Error::fixed(NODE_FAILED)),
         Item::Command { .. } => perform(context, run, item, out, limit),
         _ => undoing(context, |context| perform(context, run, item, out, limit)),
     };

@@ -9,6 +9,11 @@ pub(crate) type Result<T = Reply> = std::result::Result<T, Error>;
 pub const SEVERAL_KEYS: &str = "ERR a ring works on one key at a time, which a script has to name \
     in KEYS: atomic work on several keys needs a chain, see docs/commands.md";
 
+/// The error for a command during which a node has died.
+pub const NODE_FAILED: &str = "ERR a node failed while it executed this command, so the command \
+    was not tried again and has had no effect. Check that node's log and memory before you repeat \
+    it";
+
 /// Each of these but `Blocked` undoes the command's writes and messages. Keys that it found due
 /// stay deleted.
 #[derive(Clone, Debug, PartialEq)]

@@ -126,7 +126,7 @@ pub use {
     compat::{Clock, execute_at, read_at},
     dictionary::hash::of_name as field_hash,
     entry::{execute_with, read_with},
-    error::NO_TIME,
+    error::{NO_TIME, NODE_FAILED},
     fact::Fact,
     interrupts::{Interrupts, KillSwitch},
     layout::{LATEST_FIELD_DEADLINE, long_string_len},

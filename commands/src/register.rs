@@ -60,7 +60,8 @@ impl<'a> Register<'a> {
         scripts: &[&[u8]],
     ) -> (Option<Option<Held>>, Vec<Vec<u8>>) {
         inputs.inspect(|it| it.clock.resume(self.time()));
-        let done = execute_in(inputs, runs, scripts, self.version + 1, self, Some(self.key));
+        let register = (self.key, self.held.as_ref().map_or(0, |held| held.value.len()));
+        let done = execute_in(inputs, runs, scripts, self.version + 1, self, Some(register));
         let time = inputs.and_then(Inputs::time_to_store).or(self.time());
         let mut values = done.writes.into_iter().map(|(.., value)| value);
         let write = values

@@ -83,7 +83,7 @@ pub fn exceeds_limit(error: &RedisError) -> bool {
 
 /// Says whether a node has failed while it executed the command, which has had no effect.
 pub fn is_node_failure(error: &RedisError) -> bool {
-    error.detail().is_some_and(|why| why.starts_with("a node failed while it executed"))
+    error.code().zip(error.detail()) == chainring_commands::NODE_FAILED.split_once(' ')
 }
 
 /// Ends a `WATCH`, and says whether its key has changed.

@@ -25,7 +25,7 @@ pub(crate) struct Activity {
     pub lease_is_unknown: AtomicBool,
     heard: Mutex<Heard>,
     named: Mutex<Named>,
-    /// Whether `named` has any command, so that a batch usually need not look.
+    /// Whether `named` may have a fatal command, so that a batch usually need not look.
     has_names: AtomicBool,
 }
 
@@ -77,7 +77,16 @@ impl Activity {
         if !self.has_names.load(Ordering::Acquire) {
             return Vec::new();
         }
-        lock(&self.named).fatal(self.policy.own, is_read, BootClock.now(), None)
+        self.fatal_at(is_read, BootClock.now())
+    }
+
+    #[cold]
+    fn fatal_at(&self, is_read: bool, now: Duration) -> Vec<u64> {
+        let named = lock(&self.named);
+        let fatal = |is_read| named.fatal(self.policy.own, is_read, now, None);
+        // A dead node withdraws nothing. A write heeds every name until that expires.
+        self.has_names.store(!fatal(false).is_empty(), Ordering::Release);
+        fatal(is_read)
     }
 
     /// Returns whether any node is executing a long command.
@@ -112,5 +121,20 @@ impl Moment {
     /// Returns the time from this moment to `now`, or zero if it is unset or later.
     pub fn age(&self, now: Duration) -> Duration {
         now.saturating_sub(self.get().unwrap_or(now))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn batches_look_at_a_name_until_it_has_expired() {
+        let (activity, start) = (Activity::new(0.into(), Duration::MAX), BootClock.now());
+        activity.on_message(1.into(), &Extension::Executing { command: Some(7) });
+        for (age, looks) in [(0, true), (3600, false)] {
+            assert!(activity.fatal_at(true, start + Duration::from_secs(age)).is_empty());
+            assert_eq!(activity.has_names.load(Ordering::Acquire), looks);
+        }
     }
 }
