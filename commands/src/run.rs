@@ -222,6 +222,13 @@ impl RunWriter {
         RunWriter(Vec::with_capacity(192))
     }
 
+    /// Makes room for a command with so many words and bytes, which then are copied only once.
+    #[doc(hidden)]
+    #[inline]
+    pub fn reserve(&mut self, words: usize, bytes: usize) {
+        self.0.reserve(11 + 4 * words + bytes);
+    }
+
     /// Adds the items that a writer [without a header](Self::without_header) has written.
     #[inline]
     pub fn append(&mut self, items: &[u8]) {

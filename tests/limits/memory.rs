@@ -155,6 +155,22 @@ fn a_ring_bears_short_commands_that_make_long_values() {
 }
 
 #[test]
+fn tracked_keys_and_loaded_scripts_keep_to_their_shares() {
+    let before_start = Some((|file| set_memory(file, "512MiB")) as fn(&Path));
+    let options = &["--nodes", "1"];
+    let cluster = Cluster::set_up(Setup { options, before_start, ..Setup::default() });
+    cluster.until_newest_level();
+    let [mut client, mut observer] = [0, 0].map(|node| Client::of(&cluster, node));
+    client.is("SCRIPT FLUSH; CLIENT TRACKING ON", "OK; OK");
+    // With its overhead, a key takes 32 KiB and a script 250,170 bytes.
+    (0..600).for_each(|key| client.is(&format!("EXISTS {key:032672}"), "0"));
+    assert_eq!(observer.info("tracking_total_keys"), 585);
+    let text = "x".repeat(249_998);
+    (0..40).for_each(|script| _ = client.ask(&format!("SCRIPT LOAD --{script:02}{text}")));
+    assert_eq!(observer.info("number_of_cached_scripts"), 38);
+}
+
+#[test]
 fn the_smallest_node_limits_all_and_the_trace_replays() {
     let mut cluster = start(Protocol::Chain, true);
     lower(&mut cluster, &[2]);

@@ -75,6 +75,16 @@ impl Memory {
         (6 * self.command_bytes()).max(96 << 20)
     }
 
+    /// Returns the bytes of the keys that a node remembers for tracking clients.
+    pub fn tracking_bytes(self) -> usize {
+        self.command_bytes().min(128 << 20)
+    }
+
+    /// Returns the bytes of a node's loaded scripts.
+    pub fn script_cache_bytes(self) -> usize {
+        (self.command_bytes() / 2).min(32 << 20)
+    }
+
     /// Names the setting in an error.
     pub(crate) fn setting(self) -> String {
         format!("`memory` in [limits] is {} MiB at the smallest node", self.0)

@@ -137,6 +137,11 @@ impl<P: Observe> ActorStatus<P> {
         self.lock().clone()
     }
 
+    /// Lends the view to `look`, if there is one.
+    pub fn with_view<T>(&self, look: impl FnOnce(&P::View) -> T) -> Option<T> {
+        self.lock().as_ref().map(look)
+    }
+
     /// Returns the number of the node that hosts `actor`.
     pub fn node_of(&self, actor: Id) -> Option<u32> {
         let roster = self.roster.read().unwrap_or_else(PoisonError::into_inner);

@@ -25,6 +25,7 @@ pub(super) use compat::Stamps;
 pub(super) use memory::{MemoryLimit, OVER_MEMORY};
 
 use super::backend::{Backend, Failure, Run, RunResult, encoded};
+use super::budget::BULK;
 use super::cursor::Cursors;
 use super::events::{Events, Relay};
 use super::peers::calls::Calls;
@@ -39,7 +40,7 @@ use stateright::actor::Id;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::iter::once;
+use std::iter::{once, repeat_n};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
 use time_wait::{TimeWait, lacks_time};
@@ -183,6 +184,8 @@ impl Executor {
 
     pub(crate) fn set_smallest_memory(&self, memory: Memory) {
         self.0.smallest_memory.store(memory.0, Relaxed);
+        self.scripts().set_memory(memory);
+        self.events().trackers.set_memory(memory);
     }
 
     /// Returns the size of a write for which the disk has room: it takes about four times that.
@@ -232,11 +235,18 @@ impl Executor {
         let may_grow = reads.is_none() && level.carries_memory();
         header.is_brief = is_brief && (key.is_none() || !scripts.is_empty() || may_grow);
         let mut run = RunWriter::new(&header);
-        items.for_each(|item| run.append(item));
+        let mut large = None;
+        while let Some(item) = items.next() {
+            if item.len() > BULK && items.len() == 0 {
+                large = Some(item);
+            } else {
+                run.append(item);
+            }
+        }
         // A batch of reads has no scripts of its own.
         scripts.iter().filter(|_| reads.is_some()).for_each(|script| run.script(script));
-        let (bytes, key) = (Value::from(run.as_bytes()), key.cloned());
-        Request { chain, bytes, key, scripts, reads, is_persistent }
+        let bytes = large.map_or_else(|| run.as_bytes().into(), |it| joined(run.as_bytes(), it));
+        Request { chain, bytes, key: key.cloned(), scripts, reads, is_persistent }
     }
 
     /// Sends a request to its chain.
@@ -323,6 +333,15 @@ impl Executor {
         let swept = self.ask(chain, reads, &encoded(RunWriter::sweep)).await;
         swept.is_ok_and(|answers| Answers::new(&answers).next() == Some(Answer::Reply(b":1\r\n")))
     }
+}
+
+/// Concatenates two parts without the copy that a `Vec` would add.
+fn joined(first: &[u8], second: &[u8]) -> Value {
+    let mut all: Arc<[u8]> = repeat_n(0, first.len() + second.len()).collect();
+    let (start, end) = Arc::make_mut(&mut all).split_at_mut(first.len());
+    start.copy_from_slice(first);
+    end.copy_from_slice(second);
+    Value::of(all)
 }
 
 impl fmt::Debug for Executor {

@@ -14,6 +14,9 @@ fn the_manual_has_these_figures() {
     let expected = [[8, 9, 32], [16, 18, 36], [32, 36, 73], [64, 128, 256], [64, 256, 512]];
     assert_eq!([384, 512, 768, 2048, 3840].map(Memory).map(sizes), expected);
     assert_eq!(sizes(Memory(u32::MAX)), [64, 256, 512]);
+    let caches = |it: Memory| [it.tracking_bytes() >> 20, it.script_cache_bytes() >> 20];
+    let expected = [[9, 4], [18, 9], [36, 18], [128, 32]];
+    assert_eq!([384, 512, 768, 3840].map(Memory).map(caches), expected);
     assert!(Memory::fitting(100 << 20, 0, 0).value_bytes() >= 100 << 20);
     assert!(Memory::fitting(0, 0, 2 << 30).script_bytes() >= 2 << 30);
 }

@@ -8,6 +8,7 @@ mod pace;
 mod removed;
 mod rewrites;
 mod status;
+mod unknown_sizes;
 
 use crate::node::observe::ActorStatus;
 use crate::node::operate::{Context, Operate};

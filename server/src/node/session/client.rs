@@ -242,6 +242,11 @@ impl<P: Traffic> GatewayClient<P> {
         let _ = notify.send(outcome); // the caller may have been cancelled
     }
 
+    /// Waits for something that other operations hold: see [`Inner::wait`].
+    pub async fn wait<T>(&self, held: impl Future<Output = T>) -> Option<T> {
+        self.0.wait(held).await
+    }
+
     /// Counts the operations in flight.
     pub fn under_way(&self) -> usize {
         self.0.state().pools.iter().map(|pool| pool.lanes.len() - pool.free.len()).sum()

@@ -7,12 +7,15 @@
 
 use crate::resp::LARGE;
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Maximum number of keys whose value sizes are tracked. This many take about 4 MiB.
 const MAX_KEYS: usize = 200_000;
+
+/// Fewer values than this do no harm when they all travel at once.
+const OUTLIERS: usize = 8;
 
 /// The sizes of large values, by the hashes of their keys.
 #[derive(Default)]
@@ -20,6 +23,8 @@ pub(crate) struct Sizes {
     /// Whether any size is recorded. If not, a lookup needs no hash and no lock.
     has_any: AtomicBool,
     sizes: Mutex<HashMap<u64, u32>>,
+    /// How many sizes round up to each power of two. It changes only while `sizes` is locked.
+    counts: [AtomicUsize; 32],
 }
 
 impl Sizes {
@@ -31,19 +36,36 @@ impl Sizes {
         self.sizes().get(&xxh3_64(key)).map_or(0, |bytes| *bytes as usize)
     }
 
+    /// Returns a power of two that fewer than [`OUTLIERS`] known values exceed, or 0 if so few are
+    /// large.
+    pub fn usual_bound(&self) -> usize {
+        if !self.has_any.load(Ordering::Relaxed) {
+            return 0;
+        }
+        let mut larger = 0;
+        let power = self.counts.iter().rposition(|count| {
+            larger += count.load(Ordering::Relaxed);
+            larger >= OUTLIERS
+        });
+        power.map_or(0, |power| 2 << power)
+    }
+
     /// Records the size of a key's value.
     pub fn note(&self, key: &[u8], bytes: usize) {
         if bytes <= LARGE && !self.has_any.load(Ordering::Relaxed) {
             return;
         }
         let (hash, mut sizes) = (xxh3_64(key), self.sizes());
-        if bytes <= LARGE {
-            sizes.remove(&hash);
-        } else {
+        let count = |bytes: u32| &self.counts[(bytes - 1).ilog2() as usize];
+        let uncount = |bytes| _ = count(bytes).fetch_sub(1, Ordering::Relaxed);
+        sizes.remove(&hash).into_iter().for_each(uncount);
+        if bytes > LARGE {
             if sizes.len() >= MAX_KEYS {
-                forget_smaller_half(&mut sizes);
+                forget_smaller_half(&mut sizes).for_each(uncount);
             }
-            sizes.insert(hash, u32::try_from(bytes).unwrap_or(u32::MAX));
+            let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
+            count(bytes).fetch_add(1, Ordering::Relaxed);
+            sizes.insert(hash, bytes);
         }
         self.has_any.store(!sizes.is_empty(), Ordering::Relaxed);
     }
@@ -54,11 +76,13 @@ impl Sizes {
     }
 }
 
-fn forget_smaller_half(sizes: &mut HashMap<u64, u32>) {
+/// Returns the sizes that it has removed.
+fn forget_smaller_half(sizes: &mut HashMap<u64, u32>) -> impl Iterator<Item = u32> {
     let mut all: Vec<_> = sizes.drain().collect();
     let half = all.len() / 2;
     all.select_nth_unstable_by_key(half, |(_, bytes)| *bytes);
     sizes.extend(all.drain(half..));
+    all.into_iter().map(|(_, bytes)| bytes)
 }
 
 #[cfg(test)]
@@ -78,5 +102,10 @@ mod tests {
         }
         assert!(sizes.sizes().len() < MAX_KEYS);
         assert_eq!(sizes.of(&key), 1 << 19);
+        assert_eq!(sizes.usual_bound(), 2 * LARGE);
+        (1..OUTLIERS).for_each(|number| sizes.note(&[number as u8], 3 << 20));
+        assert_eq!(sizes.usual_bound(), 1 << 19);
+        sizes.note(&key, 0);
+        assert_eq!(sizes.usual_bound(), 2 * LARGE);
     }
 }

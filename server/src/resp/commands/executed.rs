@@ -87,10 +87,14 @@ fn route_one_key(call: &mut Call<'_>) -> CommandResult {
     let (executor, Some(spec)) = (call.executor()?, call.row.spec) else { return Err(NO_NODE) };
     let (db, words) = (call.settings.db, call.words);
     check_limits(call, executor, spec)?;
-    check_size(executor, words.iter().map(|word| word.len()).sum())?;
+    let bytes = words.iter().map(|word| word.len()).sum();
+    check_size(executor, bytes)?;
     let chain = place(executor, once(words[1]))?.unwrap_or(0);
     let reads = spec.is_read_only().then_some(call.settings.reads);
-    let mut item = Box::new(Item::new(chain, reads, |run| run.command(db, words, false, 0)));
+    let mut item = Box::new(Item::new(chain, reads, |run| {
+        run.reserve(words.len(), bytes);
+        run.command(db, words, false, 0);
+    }));
     if call.shared.mode.is_ring() {
         item.key = ring::register(&call.shared.mode, once((db, words[1])))?;
     }

@@ -14,6 +14,7 @@ use crate::mutex::lock;
 use crate::resp::backend::Backend;
 use crate::resp::client::Client;
 use crate::resp::pushes::Push;
+use chainring_commands::limits::Memory;
 use chainring_commands::tracking::Change;
 use chainring_commands::{Bytes, Table as Rows};
 use chainring_model::front::delivery::{Barrier, Delivery, Member};
@@ -26,9 +27,6 @@ use std::time::Duration;
 use table::{Table, Tell};
 use tokio::sync::Notify;
 
-/// Maximum memory of the keys that a node remembers: about a million short ones.
-const TABLE_BYTES: usize = 128 << 20;
-
 #[derive(Default)]
 pub(in crate::resp) struct Trackers {
     state: Mutex<State>,
@@ -40,6 +38,7 @@ pub(in crate::resp) struct Trackers {
 #[derive(Default)]
 struct State {
     table: Table,
+    memory: Option<Memory>,
     /// The connection of each tracker, and the one to which it redirects.
     clients: BTreeMap<u64, (Arc<Client>, Option<Arc<Client>>)>,
     delivery: Delivery,
@@ -48,6 +47,11 @@ struct State {
 }
 
 impl Trackers {
+    /// Bounds the remembered keys by their share of `memory`.
+    pub fn set_memory(&self, memory: Memory) {
+        self.state().memory = Some(memory);
+    }
+
     /// Adds a tracker, or changes its options.
     pub fn enter(
         &self,
@@ -177,7 +181,7 @@ impl State {
             }
         };
         change(&mut self.table, tell);
-        self.table.evict(TABLE_BYTES, tell);
+        self.table.evict(self.memory.unwrap_or(Memory::LEAST).tracking_bytes(), tell);
     }
 
     fn close_all(&self) {

@@ -5,12 +5,10 @@
 
 use super::updates::{Change, Updates};
 use crate::mutex::lock;
+use chainring_commands::limits::Memory;
 use chainring_model::kv::Value;
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
-
-/// Capacity of the cache. The oldest scripts are evicted first.
-const MAX_BYTES: usize = 32 << 20;
 
 /// Bytes charged per script in addition to its text.
 const OVERHEAD: usize = 128;
@@ -39,6 +37,7 @@ struct Cache {
     by_age: VecDeque<Sha>,
     bytes: usize,
     flushes: u64,
+    memory: Option<Memory>,
 }
 
 /// The most calls of a script that go straight to the log after one has turned out to write.
@@ -74,6 +73,11 @@ impl Backoff {
 impl Scripts {
     pub fn new(updates: Arc<Updates>) -> Self {
         Scripts { cache: Mutex::default(), writing_functions: Mutex::default(), updates }
+    }
+
+    /// Bounds the cache by its share of `memory`. The oldest scripts are evicted first.
+    pub fn set_memory(&self, memory: Memory) {
+        self.cache().memory = Some(memory);
     }
 
     /// Returns a placeholder for a script that this node lacks, unless `sha` is no SHA-1. The other
@@ -165,7 +169,7 @@ impl Scripts {
     pub fn merge(&self, flushes: u64, script: Option<Value>) {
         let mut cache = self.cache();
         if flushes > cache.flushes {
-            *cache = Cache { flushes, ..Cache::default() };
+            *cache = Cache { flushes, memory: cache.memory, ..Cache::default() };
         }
         if let Some(script) = script.filter(|_| flushes == cache.flushes)
             && let Some(&sha) = script.first_chunk()
@@ -200,7 +204,7 @@ impl Cache {
         let may_draw = script.windows(4).any(|it| it.eq_ignore_ascii_case(b"rand"));
         self.by_sha.insert(sha, (script, Backoff { may_draw, ..Backoff::default() }));
         self.by_age.push_back(sha);
-        while self.bytes > MAX_BYTES
+        while self.bytes > self.memory.unwrap_or(Memory::LEAST).script_cache_bytes()
             && let Some(oldest) = self.by_age.pop_front()
         {
             self.bytes -=
@@ -250,7 +254,7 @@ mod tests {
 
     #[test]
     fn the_oldest_scripts_make_room() {
-        let mut cache = Cache::default();
+        let mut cache = Cache { memory: Some(Memory(4096)), ..Cache::default() };
         for number in 0..40 {
             cache.insert([number; 40], vec![0; 1 << 20].into());
         }

@@ -2,6 +2,7 @@
 
 use super::batches::gather;
 use super::lists;
+use super::unknown_sizes::UnknownSizes;
 use crate::node::operate::Context;
 use crate::node::protocol::Role;
 use crate::node::ring::RingProtocol;
@@ -34,7 +35,8 @@ pub(super) fn start(context: &Arc<Context<RingProtocol>>, tasks: &mut JoinSet<()
     let (keyless, of_keyless) = mpsc::unbounded_channel();
     tasks.spawn(super::keyless::execute_all(Arc::clone(&context.inputs), of_keyless));
     context.inputs.sizes.get_or_init(|| Arc::clone(context.registry.sizes()));
-    tasks.spawn(gather(context.clients[0].clone(), gathered, keyless));
+    let unknown = UnknownSizes::new(Arc::clone(context));
+    tasks.spawn(gather(context.clients[0].clone(), gathered, keyless, unknown));
     let ring = Executor::new(Node { context: Arc::clone(context) }, vec![runs], Arc::default());
     tasks.spawn(delete_due_keys(Arc::clone(context), ring.clone()));
     ring

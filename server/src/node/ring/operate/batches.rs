@@ -7,12 +7,13 @@
 //! groups: see [`pace`](super::pace).
 
 use super::pace::Pace;
+use super::unknown_sizes::UnknownSizes;
 use crate::node::ring::RingProtocol;
 use crate::node::session::batches::{Runs, settle, take_batch};
 use crate::node::session::client::GatewayClient;
 use crate::resp::Run;
 use chainring_model::chain::Reads;
-use chainring_model::kv::{Key, Outcome};
+use chainring_model::kv::{Key, Outcome, Refusal};
 use futures_util::future::{FutureExt, OptionFuture};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::collections::HashMap;
@@ -55,8 +56,9 @@ pub(super) async fn gather(
     client: GatewayClient<RingProtocol>,
     mut runs: mpsc::UnboundedReceiver<Run>,
     keyless: mpsc::UnboundedSender<Run>,
+    unknown: UnknownSizes,
 ) {
-    let client = &client;
+    let (client, unknown) = (&client, &unknown);
     let (waiting, paces) = Default::default();
     let mut queues = Queues { client, waiting, paces, hottest: None };
     let (mut in_flight, mut resting) = (FuturesUnordered::new(), FuturesUnordered::new());
@@ -96,7 +98,11 @@ pub(super) async fn gather(
                 };
                 in_flight.push(async move {
                     let may_rest = batch.len() > 1 && !op.is_read();
-                    let outcome = client.call(key.clone(), op, Reads::Any).await;
+                    let room = unknown.estimate(&key).map(|it| Box::pin(unknown.reserve(it)));
+                    let outcome = match OptionFuture::from(room).await {
+                        Some(None) => Outcome::Refused(Refusal::Unavailable),
+                        _room => client.call(key.clone(), op, Reads::Any).await,
+                    };
                     Ended { key, batch, outcome, pace, group: now, may_rest }
                 });
             }
