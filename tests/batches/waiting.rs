@@ -186,6 +186,30 @@ fn a_subscription_has_exactly_the_messages_acknowledged_while_it_stood() {
     head.hears("nil");
 }
 
+/// Celery waits for a result in this way.
+#[test]
+fn a_read_after_an_unconfirmed_subscription_has_the_write_whose_message_that_misses() {
+    let cluster = Cluster::start(3);
+    await_limits(&cluster);
+    let [mut subscriber, mut reader, mut worker] = [0; 3].map(|node| Client::of(&cluster, node));
+    subscriber.is("SUBSCRIBE other", "[subscribe other 1]");
+    for key in 0..100 {
+        let earlier = "UNSUBSCRIBE done; ".repeat(key % 3 * 10);
+        worker.send(&format!("MULTI; SET {key} v; PUBLISH {key} v; EXEC"));
+        subscriber.send(&format!("PING; {earlier}SUBSCRIBE {key}"));
+        // The reply shows that the node has these commands.
+        subscriber.next();
+        let mut has_result = reader.ask(&format!("GET {key}")) == "v";
+        (0..4).for_each(|_| _ = worker.next());
+        subscriber.send(&format!("UNSUBSCRIBE {key}"));
+        let last = format!("[unsubscribe {key} 1]");
+        while let Some(push) = subscriber.next().filter(|push| *push != last) {
+            has_result |= push == format!("[message {key} v]");
+        }
+        assert!(has_result, "{key}");
+    }
+}
+
 /// Starts a chain of two with a short deadline. The head has the only coordinator, and a pause
 /// changes no view.
 fn never_failing_over() -> Cluster {

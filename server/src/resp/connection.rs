@@ -26,6 +26,7 @@ mod pipeline;
 mod pushes;
 mod running;
 mod runs;
+mod subscribing;
 mod switch;
 mod timing;
 
@@ -36,6 +37,7 @@ use self::parts::Backlog;
 use self::pipeline::{Pipeline, invites_retry};
 use self::running::Running;
 use self::runs::Runs;
+use self::subscribing::Announced;
 use self::switch::Switch;
 use self::timing::Timing;
 use super::backend::RunResult;
@@ -157,6 +159,10 @@ pub(super) struct Connection {
     /// Whether the next subscription change can skip waiting for message delivery, because the
     /// command had already arrived when the previous wait began.
     is_delivered: bool,
+    /// The bytes at the end of the input that have arrived since that wait began.
+    late_input: usize,
+    /// Set from a change of subscriptions until all commands are answered.
+    announced: Option<Box<Announced>>,
     /// Whether a future watches for failed nodes, for `+switch-master`.
     awaits_switch: bool,
     hold: pushes::Hold,
@@ -219,6 +225,8 @@ impl Connection {
             unconfirmed: VecDeque::new(),
             deferred: None,
             is_delivered: false,
+            late_input: 0,
+            announced: None,
             awaits_switch: false,
             hold: pushes::Hold::None,
             backlog: None,
@@ -254,7 +262,7 @@ impl Connection {
     pub(super) fn advance(&mut self, began: Instant) {
         let end = began + SLICE;
         (self.began, self.paused) = (began, false);
-        let was_idle = self.runs.is_empty();
+        let (was_idle, unparsed) = (self.runs.is_empty(), self.reader.waiting());
         loop {
             self.abandon_blocking();
             let read = self.read_commands(end) | self.send_runs();
@@ -290,6 +298,9 @@ impl Connection {
         {
             self.permit = Permit::None;
         }
+        if self.announced.is_some() {
+            self.announce_subscriptions(unparsed - self.reader.waiting());
+        }
         self.follow_pipeline(was_idle);
         self.ask_for_intake();
         self.reader.rest();
@@ -322,6 +333,13 @@ impl Connection {
         let is_blocked = self.blocking.is_some() && self.reader.waiting() < BULK;
         let wants = is_blocked || !self.closing && (!self.full || ahead);
         wants && !self.ended && !self.intake.is_waiting
+    }
+
+    /// Returns whether to read input that cannot be executed yet, to find its `SUBSCRIBE`s.
+    pub(super) fn looks_ahead(&self) -> bool {
+        (self.deferred.is_some() || self.announced.is_some() && !self.unconfirmed.is_empty())
+            && self.reader.waiting() < BULK
+            && !(self.closing || self.ended || self.intake.is_waiting)
     }
 
     /// Returns whether the connection is ending and its final reply has been written to `out`. Call
@@ -516,6 +534,7 @@ impl Connection {
                 break;
             }
             let waiting = (reader.waiting(), reader.room());
+            self.is_delivered &= waiting.0 > self.late_input;
             reader.within(self.bounds());
             match reader.next() {
                 Ok(None) => break,
@@ -544,6 +563,10 @@ impl Connection {
         self.is_delivered = false;
         if let Some(deferred) = &mut self.deferred {
             deferred.buffered.get_or_insert(reader.waiting());
+        }
+        // Free a large command's input before its run is made, which is another copy.
+        if reader.capacity() > BULK {
+            reader.rest();
         }
         self.reader = reader;
         any
@@ -704,13 +727,15 @@ impl Connection {
         self.is_delivered &= matches!(done, Ok(Action::AfterDelivery { .. }));
         match done {
             Ok(Action::AfterDelivery { change, subscribes, is_optional }) => {
+                let slot = self.first + self.slots.len() as u64;
+                self.announced.get_or_insert_default().add(&self.shared.mode, slot, words);
                 let may_start = subscribes && !self.is_delivered && self.runs.is_empty();
                 let executor = self.shared.mode.chains().filter(|_| may_start);
                 let start = executor.and_then(Executor::start_subscription);
                 if self.is_delivered || start.is_some() {
                     let (Ok(reply) | Err(reply)) = change(&mut call, start.as_ref());
                     if let Reply::Pushes(_) = reply {
-                        self.confirm_after(self.first + self.slots.len() as u64, start);
+                        self.confirm_after(slot, start);
                     }
                     self.push(reply);
                 } else if self.pipeline.sheds() && !is_optional {
@@ -726,6 +751,7 @@ impl Connection {
             }
             Ok(Action::Run(item)) => {
                 let slot = self.queue(SlotState::Executing, item.writes);
+                self.follow_subscriptions(slot, &item, words);
                 self.enqueue(slot, item);
             }
             Ok(Action::Split(split)) => {

@@ -5,6 +5,7 @@ mod audience;
 pub(super) mod compat;
 mod relay;
 mod subscribers;
+pub(super) mod subscribing;
 mod trackers;
 mod waiters;
 
@@ -23,6 +24,7 @@ use compat::Census;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use subscribers::Subscribers;
+use subscribing::Subscribing;
 use trackers::Trackers;
 use waiters::Waiters;
 
@@ -36,6 +38,7 @@ pub(crate) struct Events {
     pub(super) trackers: Trackers,
     pub(super) waiters: Waiters,
     pub(super) subscribers: Subscribers,
+    pub(super) subscribing: Arc<Subscribing>,
     pub(super) census: Census,
     /// Set in a cluster of several chains.
     pub(super) relay: OnceLock<Relay>,

@@ -148,6 +148,7 @@ impl Socket<'_> {
         loop {
             if worked >= SLICE {
                 worked = Duration::ZERO;
+                self.connection.announce_before_yield();
                 tokio::task::yield_now().await;
             }
             let (connection, began) = (&mut self.connection, Instant::now());
@@ -173,7 +174,7 @@ impl Socket<'_> {
                 account.set_needs_login(is_login_pending);
             }
             note(connection, &self.encryption);
-            let reads = connection.wants_input() || self.discards_input;
+            let reads = connection.wants_input() || connection.looks_ahead() || self.discards_input;
             let waits = !connection.running.is_empty();
             // Fast path: the socket usually accepts all output at once, and no work remains.
             if self.written < connection.out.len()

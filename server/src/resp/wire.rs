@@ -229,6 +229,22 @@ impl Reader {
         }
     }
 
+    /// Returns the complete array at this offset of the unconsumed input, and the offset after it.
+    /// It does not check all of the framing, and looks no further than `limit`.
+    pub(super) fn peek(&self, at: usize, limit: usize) -> Option<(Vec<&[u8]>, usize)> {
+        let input = &self.buffer[self.start..][..self.waiting().min(limit)];
+        input.get(at).filter(|it| **it == b'*' && self.skipping.is_none())?;
+        let (count, mut at) = header(input, at, "").ok()??;
+        let mut words = Vec::new();
+        for _ in 0..count? {
+            input.get(at).filter(|it| **it == b'$')?;
+            let (word, end) = bulk_string(input, at)?;
+            words.push(word);
+            at = end;
+        }
+        (at <= input.len()).then_some((words, at))
+    }
+
     /// Returns the range of the next inline command, once it is complete.
     fn line(&mut self) -> Result<Option<Range<usize>>, WireError> {
         let rest = &self.buffer[self.start..];

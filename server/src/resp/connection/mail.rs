@@ -3,6 +3,7 @@
 
 use super::{Connection, Finished, SlotState};
 use crate::resp::command::{Call, Change, Command};
+use crate::resp::events::subscribing::Place;
 use crate::resp::events::{Listener, Start};
 use crate::resp::item::UNAVAILABLE;
 use crate::resp::wire::{Protocol, Words};
@@ -25,13 +26,18 @@ pub(super) struct Deferred {
     pub(super) buffered: Option<usize>,
 }
 
-/// A change of subscriptions whose confirmation is held back.
-#[derive(Clone)]
+/// A command that is held back until a change of subscriptions can be confirmed.
 pub(super) struct Unconfirmed {
     slot: u64,
-    start: Option<Start>,
-    /// The mark of the changes that the other nodes must have.
-    mark: u64,
+    awaits: Awaits,
+}
+
+#[derive(Clone)]
+enum Awaits {
+    /// The command's own change. The other nodes must have the changes up to `mark`.
+    Own { start: Option<Start>, mark: u64 },
+    /// The subscription of another connection.
+    Other(Place),
 }
 
 impl Connection {
@@ -39,7 +45,16 @@ impl Connection {
     /// know of the change, and messages have been delivered up to the log position `start`.
     pub(super) fn confirm_after(&mut self, slot: u64, start: Option<Start>) {
         let Some(executor) = self.shared.mode.chains() else { return };
-        self.unconfirmed.push_back(Unconfirmed { slot, start, mark: executor.updates().mark() });
+        self.hold_back(slot, Awaits::Own { start, mark: executor.updates().mark() });
+    }
+
+    /// Holds back the data commands from `slot` on, until another connection has subscribed.
+    pub(super) fn hold_until_subscribed(&mut self, slot: u64, place: Place) {
+        self.hold_back(slot, Awaits::Other(place));
+    }
+
+    fn hold_back(&mut self, slot: u64, awaits: Awaits) {
+        self.unconfirmed.push_back(Unconfirmed { slot, awaits });
         if self.unconfirmed.len() == 1 {
             self.await_confirmation();
         }
@@ -63,12 +78,19 @@ impl Connection {
     }
 
     fn await_confirmation(&mut self) {
-        let Some(Unconfirmed { start, mark, .. }) = self.unconfirmed.front().cloned() else {
+        let Some(awaits) = self.unconfirmed.front().map(|it| it.awaits.clone()) else {
             return;
         };
         let Some(executor) = self.shared.mode.chains().cloned() else { return };
         let (client, deadline) = (self.client(), self.service.deadline());
         self.running.push(Box::pin(async move {
+            let (start, mark) = match awaits {
+                Awaits::Own { start, mark } => (start, mark),
+                Awaits::Other(place) => {
+                    executor.events().subscribing.wait(place).await;
+                    return Finished::Barrier(true);
+                }
+            };
             executor.updates().reach(None, mark).await;
             let Some(start) = start else { return Finished::Barrier(true) };
             let passed = executor.within(deadline, executor.pass(&start)).await;
@@ -111,8 +133,8 @@ impl Connection {
             self.leave_if_cut_off();
             return reply;
         }
-        self.is_delivered =
-            has_passed && !self.stalled && deferred.buffered == Some(self.reader.waiting());
+        self.is_delivered = has_passed && !self.stalled;
+        self.late_input = self.reader.waiting().saturating_sub(deferred.buffered.unwrap_or(0));
         let words: Vec<_> = deferred.words.iter().map(Vec::as_slice).collect();
         let mut call = Call {
             command: &Command::NEW,
