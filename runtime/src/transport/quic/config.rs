@@ -20,7 +20,7 @@ pub const SMALLEST_PATH: usize = 1200;
 
 /// A packet is acknowledged after this time, or with `ACK_EVERY - 1` others. By then a reply has
 /// usually carried the acknowledgement. A lost packet that is the last one waits this much longer.
-pub const ACK_DELAY: Duration = Duration::from_millis(4);
+pub const ACK_DELAY: Duration = Duration::from_millis(10);
 pub const ACK_EVERY: u32 = 4;
 
 /// Bytes of urgent messages that may wait in either direction.
