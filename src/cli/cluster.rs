@@ -124,7 +124,7 @@ pub fn run(args: &ClusterArgs) -> Result<ExitCode, String> {
                 ));
             }
             if processes.is_empty() {
-                say_who_is_left(&cluster);
+                say_who_is_left(&cluster, network.is_some());
                 return Err(format!(
                     "all nodes have exited; their logs are in {}",
                     args.dir.display()
@@ -133,7 +133,7 @@ pub fn run(args: &ClusterArgs) -> Result<ExitCode, String> {
         }
         processes.stop();
         simulation.iter().for_each(|it| tell::say(it.traffic()));
-        say_who_is_left(&cluster);
+        say_who_is_left(&cluster, network.is_some());
         Ok(ExitCode::SUCCESS)
     })
 }
@@ -195,7 +195,14 @@ fn with_stores<'a>(cluster: &'a Cluster, dir: &Path) -> Result<Vec<&'a NodeConfi
 }
 
 /// Reports the nodes that outlive this process because they were started by hand.
-fn say_who_is_left(cluster: &Cluster) {
+fn say_who_is_left(cluster: &Cluster, is_simulated: bool) {
+    // The cluster file may have gained nodes since it was read.
+    if is_simulated {
+        tell::say(format_args!(
+            "the simulated network has ended: a node that was started separately reaches no other \
+             node until you restart it"
+        ));
+    }
     for node in &cluster.nodes {
         let answer: Result<String, String> = status::tell(cluster, node, &["STATUS"]);
         let Ok(text) = answer else { continue };

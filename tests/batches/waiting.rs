@@ -199,7 +199,8 @@ fn a_read_after_an_unconfirmed_subscription_has_the_write_whose_message_that_mis
         subscriber.send(&format!("PING; {earlier}SUBSCRIBE {key}"));
         // The reply shows that the node has these commands.
         subscriber.next();
-        let mut has_result = reader.ask(&format!("GET {key}")) == "v";
+        let (read, found) = [("GET", "v"), ("MGET absent", "[nil v]")][key % 2];
+        let mut has_result = reader.ask(&format!("{read} {key}")) == found;
         (0..4).for_each(|_| _ = worker.next());
         subscriber.send(&format!("UNSUBSCRIBE {key}"));
         let last = format!("[unsubscribe {key} 1]");

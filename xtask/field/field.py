@@ -53,7 +53,7 @@ def pipelines(store: Store, options: Options) -> Figures:
 def large(store: Store, _: Options) -> Figures:
     """One value of 32 MiB."""
     done = Load(store, size=32 << 20, total=1, seconds=60).wait()
-    return {"seconds": done["p50"] / 1000 if done["ok"] else math.inf}
+    return {"seconds": done["p50"] / 1000 if done["ok"] else math.inf, "errors": done["errors"]}
 
 
 def latency(store: Store, options: Options) -> Figures:
@@ -217,9 +217,11 @@ def compare(test: Test, network: str, stores: list[str], options: Options) -> No
         for name in stores:
             values = [it[name][figure] for it in rounds]
             row[name] = sum(values) if figure == "errors" else statistics.median(values)
+            if math.inf in values:
+                row[name] = math.inf
         if figure == "errors" and not any(row.values()):
             continue
-        if "chain" in row and row.get("valkey"):
+        if "chain" in row and row.get("valkey") and math.inf not in (row["chain"], row["valkey"]):
             row["ratio"] = row["chain"] / row["valkey"]
         cells = [cell(row.get(name)) for name in (*STORES, "ratio")]
         print("|", " | ".join([test.__name__, network, figure, *cells]), "|", flush=True)

@@ -723,12 +723,17 @@ impl Connection {
         if self.shared.monitors.has_clients() {
             pushes::show(&call, self.first + self.slots.len() as u64);
         }
-        let writes = call.command.flags.needs.has(Rights::WRITE);
+        let (row, writes) = (call.row, call.command.flags.needs.has(Rights::WRITE));
         self.is_delivered &= matches!(done, Ok(Action::AfterDelivery { .. }));
         match done {
             Ok(Action::AfterDelivery { change, subscribes, is_optional }) => {
                 let slot = self.first + self.slots.len() as u64;
-                self.announced.get_or_insert_default().add(&self.shared.mode, slot, words);
+                self.announced.get_or_insert_default().add(
+                    &self.shared.mode,
+                    &self.client,
+                    slot,
+                    words,
+                );
                 let may_start = subscribes && !self.is_delivered && self.runs.is_empty();
                 let executor = self.shared.mode.chains().filter(|_| may_start);
                 let start = executor.and_then(Executor::start_subscription);
@@ -751,11 +756,16 @@ impl Connection {
             }
             Ok(Action::Run(item)) => {
                 let slot = self.queue(SlotState::Executing, item.writes);
-                self.follow_subscriptions(slot, &item, words);
+                if !item.writes && !item.holds_up() {
+                    self.follow_subscriptions(slot, row, words);
+                }
                 self.enqueue(slot, item);
             }
             Ok(Action::Split(split)) => {
                 let slot = self.queue(SlotState::Executing, writes);
+                if !writes {
+                    self.follow_subscriptions(slot, row, words);
+                }
                 self.backlog = Some(self.gather(slot, split));
             }
             Ok(Action::Exclusive(exclusive)) => {

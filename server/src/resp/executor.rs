@@ -185,6 +185,9 @@ impl Executor {
     pub(crate) fn set_smallest_memory(&self, memory: Memory) {
         self.0.smallest_memory.store(memory.0, Relaxed);
         self.scripts().set_memory(memory);
+    }
+
+    pub(crate) fn set_own_memory(&self, memory: Memory) {
         self.events().trackers.set_memory(memory);
     }
 

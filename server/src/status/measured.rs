@@ -16,6 +16,8 @@ pub struct MeasuredLink {
     pub round_trip_us: u64,
     /// The recent packets to that node that were lost, in parts per million. Only QUIC measures it.
     pub loss_ppm: Option<u64>,
+    /// Whether messages to that node wait for room on the link. Only QUIC measures it.
+    pub is_full: bool,
 }
 
 impl MeasuredLink {
@@ -25,9 +27,10 @@ impl MeasuredLink {
 
     /// Returns the name and the text of its field in `INFO`.
     pub(crate) fn to_field(&self) -> (String, String) {
-        let MeasuredLink { node, transport, round_trip_us, loss_ppm } = self;
+        let MeasuredLink { node, transport, round_trip_us, loss_ppm, is_full } = self;
+        let full = if *is_full { ",full=1" } else { "" };
         let loss = loss_ppm.map(|ppm| format!(",loss_ppm={ppm}")).unwrap_or_default();
-        let text = format!("transport={transport},round_trip_us={round_trip_us}{loss}");
+        let text = format!("transport={transport},round_trip_us={round_trip_us}{loss}{full}");
         (format!("{}{node}", Self::FIELD), text)
     }
 
@@ -39,6 +42,7 @@ impl MeasuredLink {
             transport: part("transport=")?.to_string(),
             round_trip_us: part("round_trip_us=")?.parse().ok()?,
             loss_ppm: part("loss_ppm=").and_then(|ppm| ppm.parse().ok()),
+            is_full: part("full=") == Some("1"),
         })
     }
 }

@@ -1,7 +1,7 @@
 """Celery with a large argument, a large result, and chords of large and of many results."""
 
 from celery import Celery, chord
-from common import PATIENCE, URL, sized, worker
+from common import PATIENCE, URL, sized, until, worker
 
 app = Celery("large_celery", broker=URL, backend=URL)
 
@@ -23,5 +23,7 @@ if __name__ == "__main__":
         assert text.delay(sized(2_000_000)).get(PATIENCE) == "r" * sized(2_000_000)
         for count, length in (sized(100), 10_000), (min(sized(20_000), 20_000), 100):
             result = chord(text.s(length) for _ in range(count))(measure.s())
+            # `get` alone can miss the result, also on Valkey: its read races its subscription.
+            until("the chord has ended", result.ready, PATIENCE + count / 20)
             # Otherwise Celery looks at each task again for each message, which is quadratic.
-            assert result.get(PATIENCE + count / 20, follow_parents=False) == count * length
+            assert result.get(PATIENCE, follow_parents=False) == count * length

@@ -36,6 +36,8 @@ if __name__ == "__main__":
         assert flaky.delay().get(PATIENCE) == 2
         assert isinstance(fail.delay().get(PATIENCE, propagate=False), ValueError)
         assert (add.s(1, 2) | add.s(4))().get(PATIENCE) == 7
+        # `get` alone can miss the result, also on Valkey: its read races its subscription.
         result = chord(add.s(n, n) for n in range(20))(total.s())
+        until("the chord has ended", result.ready)
         assert result.get(PATIENCE) == 380
         until("the worker answers a broadcast", lambda: app.control.ping(timeout=5, limit=1))

@@ -42,6 +42,7 @@ impl<P: Operate> Context<P> {
                 transport: if link.is_quic { MeasuredLink::QUIC } else { "udp" }.to_string(),
                 round_trip_us: link.round_trip.as_micros() as u64,
                 loss_ppm: link.loss.map(|share| (share * 1e6).round() as u64),
+                is_full: !link.queue_delay.is_zero(),
             })
         });
         let mut links: Vec<_> = links.collect();

@@ -18,6 +18,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Runs until the node stops.
 pub(crate) async fn watch_memory<P: Operate>(node: Arc<Context<P>>, executor: Executor) {
+    executor.set_own_memory(node.members.memory);
     loop {
         executor.set_smallest_memory(node.smallest_memory());
         allocator::release();

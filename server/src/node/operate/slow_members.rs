@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 /// How many times worse than the rest a member has to be.
 const FACTOR: u64 = 3;
 
-/// The least differences that count. A loaded machine or a full link causes smaller ones.
+/// The least differences that count. A loaded machine causes smaller ones.
 const MARGIN_US: u64 = 25_000;
 const MARGIN_PPM: u64 = 50_000;
 
@@ -19,6 +19,8 @@ const REPEATS: u32 = 4;
 
 /// What one member has measured.
 pub(crate) struct Measurements {
+    /// The member's position in the chain.
+    pub place: usize,
     pub links: Vec<MeasuredLink>,
     pub sync_us: Option<u64>,
 }
@@ -65,6 +67,14 @@ fn why_slow(member: u32, all: &BTreeMap<u32, Measurements>) -> Option<String> {
     let links = (all.iter())
         .flat_map(|(from, it)| it.links.iter().map(|link| (link, [*from, link.node])))
         .filter(|(link, _)| link.transport == MeasuredLink::QUIC && all.contains_key(&link.node));
+    // A full link delays and drops packets, however healthy its ends are.
+    if links.clone().any(|(link, ends)| link.is_full && ends.contains(&member)) {
+        return None;
+    }
+    // Entries pass only between neighbours. Other links serve only for comparison.
+    let links = links.filter(|(_, ends)| {
+        !ends.contains(&member) || all[&ends[0]].place.abs_diff(all[&ends[1]].place) == 1
+    });
     let round_trips = links.clone().map(|(link, ends)| (link.round_trip_us, ends));
     if let Some((own, peer, rest)) = outlier(member, round_trips, MARGIN_US) {
         let [own, rest] = [own, rest].map(|micros| micros as f64 / 1e3);
@@ -107,11 +117,19 @@ mod tests {
             let links = (1..=4).filter(|to| *to != from).map(|node| {
                 let ((ms, percent), transport) = (link([from, node]), "quic".to_string());
                 let (round_trip_us, loss_ppm) = (ms * 1000, Some(percent * 10_000));
-                let link = MeasuredLink { node, transport, round_trip_us, loss_ppm };
+                let link =
+                    MeasuredLink { node, transport, round_trip_us, loss_ppm, is_full: false };
                 let (name, text) = link.to_field();
                 MeasuredLink::from_field((&name, &text)).unwrap()
             });
-            (from, Measurements { links: links.collect(), sync_us: Some(sync_ms * 1000) })
+            (
+                from,
+                Measurements {
+                    place: from as usize,
+                    links: links.collect(),
+                    sync_us: Some(sync_ms * 1000),
+                },
+            )
         };
         (1..).zip(sync_ms).map(member).collect()
     }
@@ -153,7 +171,11 @@ mod tests {
     fn uniform_small_stale_and_passing_differences_name_nobody() {
         let mut stale = chain([1; 3], |ends| (if ends.contains(&2) { 200 } else { 1 }, 0));
         stale.values_mut().flat_map(|it| &mut it.links).for_each(|it| it.transport = "udp".into());
+        let mut full = chain([1; 3], |ends| if ends.contains(&2) { (200, 20) } else { (1, 0) });
+        full.get_mut(&1).unwrap().links[0].is_full = true;
         for all in [
+            full,
+            chain([1; 3], |ends| (if ends.contains(&2) { 1 } else { 200 }, 0)),
             chain([100; 3], |_| (200, 10)),
             chain([1, 25, 1], |ends| if ends.contains(&2) { (25, 4) } else { (1, 0) }),
             chain([30, 89, 30], |ends| if ends.contains(&2) { (89, 14) } else { (30, 5) }),

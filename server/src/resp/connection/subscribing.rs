@@ -3,11 +3,17 @@
 
 use super::Connection;
 use crate::resp::budget::BULK;
+use crate::resp::client::Client;
+use crate::resp::command::Command;
 use crate::resp::events::subscribing::Pending;
-use crate::resp::item::Item;
 use crate::resp::mode::Mode;
+use crate::resp::users::Rights;
 use crate::resp::wire::Words;
-use std::collections::BTreeMap;
+use chainring_model::chain::Reads;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The commands that the search passes. Another one may block, or change the client's rights.
+const PASSED: [&str; 5] = ["subscribe", "unsubscribe", "psubscribe", "punsubscribe", "ping"];
 
 /// A connection's unanswered `SUBSCRIBE`s.
 #[derive(Default)]
@@ -21,10 +27,12 @@ pub(super) struct Announced {
 }
 
 impl Announced {
-    /// Announces the command in `slot` if it is a `SUBSCRIBE`.
-    pub(super) fn add(&mut self, mode: &Mode, slot: u64, words: &Words<'_>) {
+    /// Announces the command in `slot` if it is a `SUBSCRIBE` that the client may send.
+    pub(super) fn add(&mut self, mode: &Mode, client: &Client, slot: u64, words: &Words<'_>) {
         if let ([name, channels @ ..], Some(executor)) = (words, mode.chains())
             && name.eq_ignore_ascii_case(b"subscribe")
+            && client.rights().has(Rights::READ)
+            && channels.iter().all(|it| client.may_use_channel(it, None))
         {
             let channels = channels.iter().map_while(|it| executor.events().subscribing.add(it));
             self.pending.entry(slot).or_insert_with(|| channels.collect());
@@ -49,8 +57,13 @@ impl Connection {
         if it.searched == 0 {
             it.next_slot = self.first + self.slots.len() as u64;
         }
-        while let Some((words, end)) = self.reader.peek(it.searched, BULK) {
-            it.add(&self.shared.mode, it.next_slot, &words);
+        let is_blocked = self.blocking.is_some() || !self.runs.has_room();
+        while !is_blocked
+            && let Some((words, end)) = self.reader.peek(it.searched, BULK)
+            && let Some(name) = words.first()
+            && PASSED.iter().any(|passed| name.eq_ignore_ascii_case(passed.as_bytes()))
+        {
+            it.add(&self.shared.mode, &self.client, it.next_slot, &words);
             (it.searched, it.next_slot) = (end, it.next_slot + 1);
         }
         it.pending = it.pending.split_off(&self.first);
@@ -59,16 +72,19 @@ impl Connection {
         }
     }
 
-    /// Holds back the read in `slot` while another connection subscribes to its first key's name.
+    /// Holds back the read in `slot` while another connection subscribes to one of its keys' names.
     #[inline]
-    pub(super) fn follow_subscriptions(&mut self, slot: u64, item: &Item, words: &Words<'_>) {
+    pub(super) fn follow_subscriptions(&mut self, slot: u64, row: &Command, words: &Words<'_>) {
         if let Some(all) = self.shared.mode.chains().map(|it| &it.events().subscribing)
             && all.has_any()
-            && (!item.writes && !item.holds_up())
+            && self.settings.reads != Reads::Eventual
             && (self.announced.is_none() && self.settings.subscriptions.listener().is_none())
-            && let Some(place) = words.get(1).and_then(|key| all.find(key))
         {
-            self.hold_until_subscribed(slot, place);
+            let keys = row.keys_among(words).into_iter();
+            let places: BTreeSet<_> = keys.filter_map(|key| all.find(key)).collect();
+            for place in places {
+                self.hold_until_subscribed(slot, place);
+            }
         }
     }
 }

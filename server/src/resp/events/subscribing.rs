@@ -27,6 +27,8 @@ pub(in crate::resp) type Place = (u64, u64);
 pub(in crate::resp) struct Subscribing {
     /// Until when each subscription holds reads up.
     pending: Mutex<BTreeMap<Place, Instant>>,
+    /// When expired subscriptions were last removed to make room.
+    swept: Mutex<Option<Instant>>,
     has_any: AtomicBool,
     serial: AtomicU64,
     confirmed: Notify,
@@ -38,9 +40,16 @@ pub(in crate::resp) struct Pending(Arc<Subscribing>, Place);
 impl Subscribing {
     pub fn add(self: &Arc<Self>, channel: &[u8]) -> Option<Pending> {
         let (hash, mut pending) = (xxh3_64(channel), lock(&self.pending));
+        let now = Instant::now();
+        if pending.len() >= MAX_PENDING
+            && lock(&self.swept).is_none_or(|at| now >= at + LONGEST_WAIT)
+        {
+            *lock(&self.swept) = Some(now);
+            pending.retain(|_, end| now < *end);
+        }
         (pending.len() < MAX_PENDING).then(|| {
             let place = (hash, self.serial.fetch_add(1, Relaxed));
-            pending.insert(place, Instant::now() + LONGEST_WAIT);
+            pending.insert(place, now + LONGEST_WAIT);
             self.has_any.store(true, Relaxed);
             Pending(Arc::clone(self), place)
         })

@@ -98,11 +98,15 @@ pub(super) async fn gather(
                 };
                 in_flight.push(async move {
                     let may_rest = batch.len() > 1 && !op.is_read();
-                    let room = unknown.estimate(&key).map(|it| Box::pin(unknown.reserve(it)));
+                    let is_unknown = unknown.includes(&key);
+                    let room = is_unknown.then(|| Box::pin(unknown.reserve()));
                     let outcome = match OptionFuture::from(room).await {
                         Some(None) => Outcome::Refused(Refusal::Unavailable),
                         _room => client.call(key.clone(), op, Reads::Any).await,
                     };
+                    if is_unknown && outcome.replies().is_some() {
+                        unknown.learn(&key);
+                    }
                     Ended { key, batch, outcome, pace, group: now, may_rest }
                 });
             }
