@@ -125,9 +125,10 @@ pub(super) fn with_inputs<T>(step: Step, execute: impl FnOnce(Option<&Inputs>) -
 }
 
 /// Notes the size of a ring's value, for which later commands on its key reserve memory.
-pub(super) fn note_size(key: &[u8], bytes: usize) {
+pub(super) fn note_size(key: &[u8], fetched: usize, bytes: usize) {
     SOURCE.with_borrow(|own| {
         if let Some(sizes) = own.as_ref().and_then(|(source, _)| source.sizes.get()) {
+            sizes.note_fetched(key, fetched);
             sizes.note(key, bytes);
         }
     });

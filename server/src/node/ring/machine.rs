@@ -19,14 +19,16 @@ impl Machine for Redis {
         let (write, replies) =
             with_inputs(Step::Write, |inputs| register.execute_with(inputs, &runs, &scripts));
         let after = write.as_ref().unwrap_or(&register.held);
-        note_size(key, after.as_ref().map_or(0, |held| held.value.len()));
+        let fetched = register.held.as_ref().map_or(0, |held| held.value.len());
+        note_size(key, fetched, after.as_ref().map_or(0, |held| held.value.len()));
         let replies = replies.into_iter().map(Value::from).collect();
         Executed::new(write.map(|held| held.map(stored)), replies)
     }
 
     fn read(&self, batch: &Batch, key: &Key, value: Option<&Value>) -> Vec<Value> {
         let (register, mut room) = (Register::new(key, 0, value.map(held)), ENTRY_TARGET_BYTES);
-        note_size(key, register.held.as_ref().map_or(0, |held| held.value.len()));
+        let fetched = register.held.as_ref().map_or(0, |held| held.value.len());
+        note_size(key, fetched, fetched);
         let reply = |run: &Value| {
             let reply = with_inputs(Step::Read, |inputs| register.read_with(inputs, run, room));
             room = room.saturating_sub(reply.len());

@@ -25,6 +25,8 @@ pub(crate) struct Sizes {
     sizes: Mutex<HashMap<u64, u32>>,
     /// How many sizes round up to each power of two. It changes only while `sizes` is locked.
     counts: [AtomicUsize; 32],
+    /// The bytes of large values that were fetched while their sizes were unknown.
+    unexpected: AtomicUsize,
 }
 
 impl Sizes {
@@ -48,6 +50,18 @@ impl Sizes {
             larger >= OUTLIERS
         });
         power.map_or(0, |power| 2 << power)
+    }
+
+    /// Counts a value that a ring's batch has fetched, even if only to delete it.
+    pub fn note_fetched(&self, key: &[u8], bytes: usize) {
+        if bytes > LARGE && self.of(key) == 0 {
+            self.unexpected.fetch_add(bytes, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns the bytes of large values of unknown size that were fetched since the last call.
+    pub fn take_unexpected(&self) -> usize {
+        self.unexpected.swap(0, Ordering::Relaxed)
     }
 
     /// Records the size of a key's value.

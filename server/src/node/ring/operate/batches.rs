@@ -105,7 +105,7 @@ pub(super) async fn gather(
                         _room => client.call(key.clone(), op, Reads::Any).await,
                     };
                     if is_unknown && outcome.replies().is_some() {
-                        unknown.learn(&key);
+                        unknown.learn();
                     }
                     Ended { key, batch, outcome, pace, group: now, may_rest }
                 });

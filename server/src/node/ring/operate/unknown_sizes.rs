@@ -58,9 +58,9 @@ impl UnknownSizes {
         self.node.clients[0].wait(room).await?.ok()
     }
 
-    /// Learns from a key whose value a batch has just fetched.
-    pub fn learn(&self, key: &Key) {
-        let fetched = self.node.registry.sizes().of(key);
+    /// Updates the mean after a batch has fetched a value of unknown size.
+    pub fn learn(&self) {
+        let fetched = self.node.registry.sizes().take_unexpected();
         self.mean.store(next_mean(self.mean.load(Relaxed), fetched), Relaxed);
     }
 }
