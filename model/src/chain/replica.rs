@@ -126,6 +126,7 @@ pub struct Replica<S, M = Intact> {
     window_entries: usize,
     window_bytes: usize,
     part_rows: usize,
+    changes_bytes: usize,
     retain_bytes: usize,
     copies: usize,
     alone_with_lease: bool,
@@ -258,6 +259,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             window_entries: WINDOW_ENTRIES,
             window_bytes: WINDOW_BYTES,
             part_rows: PART_ROWS,
+            changes_bytes: PART_BYTES,
             retain_bytes: 0,
             copies: 1,
             alone_with_lease: false,
@@ -281,6 +283,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
     #[doc(hidden)]
     pub fn window_bytes(self, window_bytes: usize) -> Self {
         Replica { window_bytes, ..self }
+    }
+
+    /// Sets the soft limit on the bytes of changes that a learner gets in one round trip.
+    #[doc(hidden)]
+    pub fn changes_bytes(self, changes_bytes: usize) -> Self {
+        Replica { changes_bytes, ..self }
     }
 
     /// Sets the maximum number of rows that a state transfer sends or deletes in one step.

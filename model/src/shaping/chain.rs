@@ -147,7 +147,7 @@ impl<S> Shaping<ChainState<S>, Msg, Timer> for ChainShaping {
     ) -> Option<Duration> {
         match (state, timer) {
             (ChainState::Coordinator(state), Timer::Views(coordinator::Timer::Drive)) => {
-                ballot_end(state, network, set.end)
+                ballot_end(id, state, network, set.end)
             }
             // A request that was dropped still shows that the learner lives.
             (_, Timer::Silence) => Some(self.source.heard + (set.end - set.start)),

@@ -9,10 +9,10 @@
 //! To keep that rule from wasting pages, changes wait for a page that is as new as they are.
 
 use super::{Incoming, Rule};
-use crate::chain::{Cursor, Key, Msg, ReplicaState, Row, Transfer};
+use crate::chain::{Cursor, Key, Msg, ReplicaState, Row, Term, Transfer};
 use stateright::actor::Id;
 
-/// An update up to this size is cheap to resend, and the replica gets it to report the gap.
+/// An update up to this size is cheap to resend, and is not kept.
 const SMALL_BYTES: usize = 8192;
 
 /// No further message is kept at this number of them, or at 16 MiB.
@@ -29,6 +29,8 @@ pub(super) struct Early {
     kept: Vec<(Incoming<Msg>, usize)>,
     /// The transfer and the commit index of the last page that the learner got.
     page: (u64, u64),
+    /// The term and the index before the last gap that the replica was shown.
+    gap: Option<(Term, u64)>,
     pub without: Option<Rule>,
 }
 
@@ -46,7 +48,15 @@ impl Early {
         }
         let size = bytes(&sent.msg);
         self.kept.push((sent, size));
-        None
+        self.show_gap(state, self.kept.len() - 1).map(|sent| sent.msg)
+    }
+
+    /// Returns a copy of a kept update if the replica has yet to report the gap before it. Each gap
+    /// is shown once, since the replica may ignore the update.
+    fn show_gap<S>(&mut self, state: &ReplicaState<S>, place: usize) -> Option<Incoming<Msg>> {
+        let (sent, gap) = (&self.kept[place].0, (state.progress.term, state.progress.said));
+        let is_unreported = matches!(*sent.msg, Msg::Update(_)) && state.early == 0;
+        (is_unreported && self.gap.replace(gap) != Some(gap)).then(|| sent.clone())
     }
 
     /// Returns the replica, if any message waits for it.
@@ -54,15 +64,15 @@ impl Early {
         self.kept.first().map(|it| it.0.dst)
     }
 
-    /// Returns a message that is no longer early.
+    /// Returns a message that is no longer early, or else one that shows the next gap.
     pub fn release<S>(&mut self, state: &ReplicaState<S>) -> Option<Incoming<Msg>> {
-        loop {
-            let place = self.kept.iter().position(|it| !self.is_early(state, &it.0.msg))?;
+        while let Some(place) = self.kept.iter().position(|it| !self.is_early(state, &it.0.msg)) {
             let (sent, _) = self.kept.remove(place);
             if self.admits(state, &sent.msg) {
                 return Some(sent);
             }
         }
+        (0..self.kept.len()).find_map(|place| self.show_gap(state, place))
     }
 
     fn is_early<S>(&self, state: &ReplicaState<S>, msg: &Msg) -> bool {

@@ -35,6 +35,9 @@ pub trait Network {
     /// Returns the link to an actor's node, unless that is this node or nothing is measured yet.
     fn link(&self, actor: Id) -> Option<Link>;
 
+    /// Returns whether two actors run on the same node.
+    fn share_node(&self, own: Id, actor: Id) -> bool;
+
     /// Returns the longest round trip to any node. Unlike [`Self::link`], this is cheap.
     fn farthest(&self) -> Duration;
 
@@ -47,12 +50,14 @@ pub trait Network {
         links.map(|link| link.round_trip).max().unwrap_or_default()
     }
 
-    /// Returns the link to the farthest of the nearest majority of these actors.
-    fn to_majority(&self, actors: impl IntoIterator<Item = Id>) -> Link {
-        let link = |actor| self.link(actor).unwrap_or_default();
-        let mut links = Vec::from_iter(actors.into_iter().map(link));
+    /// Returns the link to the farthest of the nearest majority of these actors. One that is not
+    /// measured may be dead, and counts as the farthest.
+    fn to_majority(&self, own: Id, actors: impl IntoIterator<Item = Id>) -> Link {
+        let link = |it| self.link(it).or_else(|| self.share_node(own, it).then(Link::default));
+        let all = Vec::from_iter(actors.into_iter().map(link));
+        let mut links = Vec::from_iter(all.iter().flatten().copied());
         links.sort_by_key(|link| link.answer_time(2));
-        links.get(links.len() / 2).copied().unwrap_or_default()
+        links.get(all.len() / 2).or(links.last()).copied().unwrap_or_default()
     }
 }
 
@@ -73,11 +78,12 @@ impl Link {
 
 /// Returns until when a coordinator waits for a ballot that is under way, if its timer was `due`.
 pub(super) fn ballot_end<V: View, R, S>(
+    id: Id,
     state: &CoordinatorState<V, R, S>,
     network: &impl Network,
     due: Duration,
 ) -> Option<Duration> {
-    let link = network.to_majority(state.decided.coordinators().iter().copied());
+    let link = network.to_majority(id, state.decided.coordinators().iter().copied());
     let has_begun = state.proposal.is_some() || state.accepted.is_some();
     has_begun.then(|| due + (link.round_trip * 3).saturating_sub(BALLOT))
 }
@@ -100,6 +106,10 @@ pub(super) mod tests {
             self.get(usize::from(actor)).copied().filter(|it| *it > 0).map(link)
         }
 
+        fn share_node(&self, _: Id, actor: Id) -> bool {
+            self.get(usize::from(actor)) == Some(&0)
+        }
+
         fn farthest(&self) -> Duration {
             self.round_trip((0..N).map(Id::from))
         }
@@ -118,7 +128,8 @@ pub(super) mod tests {
 
     #[test]
     fn a_majority_does_not_wait_for_the_farthest() {
-        let majority = |count| [90, 0, 30, 50].to_majority((0..count).map(Id::from)).round_trip;
-        assert_eq!([0, 2, 3, 4].map(majority), [0, 90, 30, 50].map(ms));
+        let majority =
+            |count| [90, 0, 30, 50].to_majority(1.into(), (0..count).map(Id::from)).round_trip;
+        assert_eq!([0, 2, 3, 4, 5, 6, 8].map(majority), [0, 90, 30, 50, 50, 90, 90].map(ms));
     }
 }

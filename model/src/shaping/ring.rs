@@ -133,7 +133,7 @@ impl<S> Shaping<RingState<S>, Msg, Timer> for RingShaping {
     ) -> Option<Duration> {
         let (state, lane) = match (state, timer) {
             (RingState::Coordinator(state), Timer::Views(coordinator::Timer::Drive)) => {
-                return ballot_end(state, network, set.end);
+                return ballot_end(id, state, network, set.end);
             }
             (RingState::Gateway(state), Timer::Resend(lane) | Timer::Backoff(lane)) => {
                 (state, lane)
@@ -141,7 +141,7 @@ impl<S> Shaping<RingState<S>, Msg, Timer> for RingShaping {
             _ => return None,
         };
         let key = &state.lanes.get(&lane)?.pending.as_ref()?.key;
-        let link = network.to_majority(state.view.replicas(position(key)));
+        let link = network.to_majority(id, state.view.replicas(position(key)));
         if timer == Timer::Resend(lane) {
             return Some(self.backoff.postpone((id, lane), set, link.answer_time(2), now));
         }

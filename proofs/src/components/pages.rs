@@ -56,6 +56,10 @@ impl Network for Unmeasured {
         None
     }
 
+    fn share_node(&self, own: Id, actor: Id) -> bool {
+        own == actor
+    }
+
     fn farthest(&self) -> Duration {
         Duration::ZERO
     }

@@ -27,6 +27,9 @@ use chainring_runtime::trace::digest_of;
 use machine::Redis;
 use stateright::actor::{Envelope, Id};
 
+/// The bytes of changes that a learner gets in a round trip. It must outpace the clients.
+const CHANGES_BYTES: usize = 4 << 20;
+
 /// Chain replication.
 pub(crate) struct ChainProtocol;
 
@@ -57,8 +60,10 @@ impl Protocol for ChainProtocol {
             Role::Replica | Role::Member => {
                 let client = node.doors().zip(cluster.chains()).find(|(_, its)| *its == chain);
                 let mut replica = actors.executing(&Redis).replica();
+                // Traces up to 0.1.9 record no memory, and replay with the replica's defaults.
                 if let Some(memory) = of.memory {
-                    replica = replica.window_bytes(memory.window_bytes());
+                    replica =
+                        replica.window_bytes(memory.window_bytes()).changes_bytes(CHANGES_BYTES);
                 }
                 ChainActor::Replica(
                     client.into_iter().fold(replica, |it, (client, _)| it.telling(client)),

@@ -1,7 +1,8 @@
 //! The round trips to other nodes, from which timers and windows take their sizes.
 //!
 //! QUIC measures a link all the time. The older transport does so only while it probes, so a node
-//! also times the clock questions that it sends each second.
+//! also times the clock questions that it sends each second. They also bound QUIC's estimate,
+//! which stays high for a while after a peer has paused.
 
 use super::level::NodeLevel;
 use crate::mutex::lock;
@@ -23,7 +24,10 @@ const MAX_QUEUE_DELAY: Duration = Duration::from_secs(5);
 /// The shortest of this many answers counts, since a busy node delays some.
 const SAMPLES: usize = 3;
 
-/// How long the samples of a silent node are kept.
+/// Answers that take over [`MAX_ROUND_TRIP`] count only once they have kept coming for this long.
+const PERSISTENCE: Duration = Duration::from_secs(3);
+
+/// After this time, the samples of a silent node only bound the transport's estimate.
 const MEMORY: Duration = Duration::from_secs(10);
 
 /// A node's measurements of its links.
@@ -31,16 +35,36 @@ pub(crate) struct RoundTrips {
     transport: Arc<OnceLock<Transport>>,
     level: Arc<NodeLevel>,
     samples: Mutex<HashMap<SocketAddr, Samples>>,
-    /// The longest round trip in `samples`, in microseconds.
+    /// The longest recent round trip in `samples`, in microseconds.
     farthest: AtomicU64,
 }
 
 struct Samples {
     latest: [Duration; SAMPLES],
     at: Instant,
+    /// Since when all answers have taken over [`MAX_ROUND_TRIP`].
+    slow_since: Option<Instant>,
 }
 
 impl Samples {
+    /// The first answer may have waited for its node to start, so it does not count alone.
+    fn new(took: Duration, at: Instant) -> Self {
+        Samples { latest: [took, Duration::ZERO, took], at, slow_since: None }
+    }
+
+    fn note(&mut self, took: Duration, at: Instant) {
+        self.at = at;
+        self.slow_since = (took > MAX_ROUND_TRIP).then_some(self.slow_since.unwrap_or(at));
+        if self.slow_since.is_none_or(|since| at >= since + PERSISTENCE) {
+            self.latest.rotate_right(1);
+            self.latest[0] = took;
+        }
+    }
+
+    fn is_recent(&self) -> bool {
+        self.at.elapsed() < MEMORY
+    }
+
     fn round_trip(&self) -> Duration {
         self.latest.into_iter().fold(MAX_ROUND_TRIP, Duration::min)
     }
@@ -59,13 +83,9 @@ impl RoundTrips {
             return;
         };
         let (mut all, at) = (lock(&self.samples), Instant::now());
-        // The first answer may have waited for its node to start, so it does not count alone.
-        let mut latest = all.get(&peer).map_or([took, Duration::ZERO, took], |it| it.latest);
-        latest.rotate_right(1);
-        latest[0] = took;
-        all.insert(peer, Samples { latest, at });
-        all.retain(|_, it| at < it.at + MEMORY);
-        let farthest = all.values().map(Samples::round_trip).max().unwrap_or_default();
+        all.entry(peer).or_insert_with(|| Samples::new(took, at)).note(took, at);
+        let recent = all.values().filter(|it| it.is_recent());
+        let farthest = recent.map(Samples::round_trip).max().unwrap_or_default();
         self.farthest.store(farthest.as_micros() as u64, Relaxed);
     }
 }
@@ -75,13 +95,21 @@ impl Network for RoundTrips {
         let transport = self.transport.get()?;
         let (stats, peer) = (transport.link(actor), transport.book().address(actor)?);
         let is_reliable = stats.is_some_and(|it| it.is_quic);
-        let timed = lock(&self.samples).get(&peer).map(Samples::round_trip);
-        let timed = timed.filter(|it| !is_reliable && !it.is_zero());
+        let timed = lock(&self.samples).get(&peer).map(|it| (it.round_trip(), it.is_recent()));
+        let round_trip = match timed.filter(|it| !it.0.is_zero()) {
+            Some((timed, true)) if !is_reliable => timed,
+            Some((timed, _)) => stats?.round_trip.min(timed),
+            None => stats?.round_trip.min(MAX_ROUND_TRIP),
+        };
         Some(Link {
-            round_trip: timed.or(stats.map(|it| it.round_trip))?.min(MAX_ROUND_TRIP),
+            round_trip,
             queue_delay: stats.map_or(Duration::ZERO, |it| it.queue_delay.min(MAX_QUEUE_DELAY)),
             is_reliable,
         })
+    }
+
+    fn share_node(&self, own: Id, actor: Id) -> bool {
+        self.transport.get().is_some_and(|it| it.book().address(own) == it.book().address(actor))
     }
 
     #[inline]
@@ -91,5 +119,22 @@ impl Network for RoundTrips {
 
     fn reads_ahead(&self) -> bool {
         self.level.in_use().reads_pages_ahead()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slow_answers_count_only_if_they_persist() {
+        let (ms, start) = (Duration::from_millis, Instant::now());
+        let mut samples = Samples::new(ms(1), start);
+        for (took, at, counted) in
+            [(1, 0, 1), (900, 5000, 1), (2, 6000, 2), (900, 9000, 2), (900, 12_000, 500)]
+        {
+            (0..SAMPLES).for_each(|_| samples.note(ms(took), start + ms(at)));
+            assert_eq!(samples.round_trip(), ms(counted));
+        }
     }
 }

@@ -55,6 +55,13 @@ use std::ops::{Bound, Range};
 /// smaller limit.
 const MAX_HANDOVER_BYTES: usize = 256 * PART_BYTES;
 
+/// Changes of over [`PART_BYTES`] take no entry that would bring them above 6 MiB, so that a peer
+/// of any feature level accepts them.
+const MAX_CHANGES_BYTES: usize = 6_291_456;
+
+/// What each row adds towards [`MAX_CHANGES_BYTES`], for its encoding and its decoded form.
+const ROW_BYTES: usize = 256;
+
 /// Maximum number of rows per store read while filling a page up to [`PART_BYTES`]. It is small
 /// because values may be large.
 const READ_ROWS: usize = 16;
@@ -262,11 +269,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
         out: &mut Out<ChainActor<S, M>>,
     ) {
         let (first, to) = (Key::Log(from), Key::Log(state.committed));
-        let log = state.page(Bound::Included(&first), Bound::Included(&to), self.part_rows);
+        let (first, to) = (Bound::Included(&first), Bound::Included(&to));
+        let log = state.page_within(first, to, self.part_rows, self.changes_bytes);
         if !self.keeps(Mechanism::RowsNotOperations) {
             return mutants::send_operations(state, learner, log, out);
         }
-        let mut bytes = 0;
+        let (mut bytes, mut rows) = (0, 0);
         let mut changes = Vec::new();
         for (next, (index, row)) in (from..).zip(log) {
             let Some((id, _)) = row.touched() else { break };
@@ -280,9 +288,14 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
                 let own = if let Row::Entry(entry) = &row { entry.without_values() } else { row };
                 touched.push(Change::Retained(next, own).encode());
             }
+            let is_optional = bytes > PART_BYTES;
             bytes += touched.iter().map(|(key, row)| size(key, row)).sum::<usize>();
+            rows += touched.len();
+            if is_optional && bytes + rows * ROW_BYTES > MAX_CHANGES_BYTES {
+                break;
+            }
             changes.push(touched);
-            if bytes > PART_BYTES {
+            if bytes > self.changes_bytes {
                 break;
             }
         }
@@ -381,9 +394,19 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
 
     /// Returns up to `limit` rows of a range, stopping once they exceed [`PART_BYTES`].
     pub(super) fn page(&self, from: Bound<&Key>, to: Bound<&Key>, limit: usize) -> Vec<(Key, Row)> {
+        self.page_within(from, to, limit, PART_BYTES)
+    }
+
+    fn page_within(
+        &self,
+        from: Bound<&Key>,
+        to: Bound<&Key>,
+        limit: usize,
+        max_bytes: usize,
+    ) -> Vec<(Key, Row)> {
         let mut rows: Vec<(Key, Row)> = Vec::new();
         let mut bytes = 0;
-        while rows.len() < limit && bytes <= PART_BYTES {
+        while rows.len() < limit && bytes <= max_bytes {
             let from = rows.last().map_or(from, |(key, _)| Bound::Excluded(key));
             let read = self.store.scan(from, to, READ_ROWS.min(limit - rows.len()));
             if read.is_empty() {
@@ -392,7 +415,7 @@ impl<S: Store<Key, Row>> ReplicaState<S> {
             for (key, row) in read {
                 bytes += row.bytes();
                 rows.push((key, row));
-                if bytes > PART_BYTES {
+                if bytes > max_bytes {
                     break;
                 }
             }

@@ -180,7 +180,8 @@ fn a_tail_reads_ahead_while_there_are_rows_and_room() {
 
 #[test]
 fn only_the_first_copy_of_a_large_update_waits_behind_a_gap() {
-    let (mut this, at) = (ChainShaping::default(), |said| replica(0, |it| it.progress.said = said));
+    let mut this = ChainShaping::default();
+    let at = |said| replica(0, |it| (it.progress.said, it.early) = (said, 9));
     assert!(this.passes(&replica(0, |it| it.view.epoch = 6), update(5, 8193)));
     assert!(this.passes(&replica(0, |it| it.progress.term.boot = 0), update(5, 8193)));
     let updates = [(4, 8193), (5, 8192), (6, 8193), (5, 8193), (5, 8193)];
@@ -194,6 +195,18 @@ fn only_the_first_copy_of_a_large_update_waits_behind_a_gap() {
             Some(kept + 2)
         );
     }
+}
+
+#[test]
+fn a_replica_is_shown_each_gap_once() {
+    let (mut this, at) = (ChainShaping::default(), |said| replica(0, |it| it.progress.said = said));
+    assert_eq!([5, 7].map(|index| this.passes(&at(3), update(index, 8193))), [true, false]);
+    let next = [3, 4, 5, 5, 6, 7].map(|said| {
+        let state = at(said);
+        this.release(&|_| Some(&state), &LINKS, ms(101))
+    });
+    let indexes = [None, Some(5), Some(7), None, Some(7), None];
+    assert_eq!(next, indexes.map(|index| index.map(|it| incoming(update(it, 8193)))));
 }
 
 #[test]

@@ -157,15 +157,15 @@ fn retries_are_dropped_while_their_answer_may_be_arriving() {
 }
 
 #[test]
-fn a_recipient_is_sent_one_page_at_a_time() {
+fn a_recipient_is_sent_two_pages_at_a_time() {
     let nodes = &mut pair(0.0);
-    for (kind, more) in [("p", 1), ("p", 2), ("x", 3)] {
+    for (kind, more) in [("p", 1), ("p", 2), ("p", 5), ("x", 3)] {
         nodes[0].send(&kind.repeat(LARGEST + more));
     }
-    while nodes[0].transport.counters().large_sent < 2 {
+    while nodes[0].transport.counters().large_sent < 3 {
         thread::sleep(Duration::from_millis(1));
     }
-    assert_eq!([(); 2].map(|()| next(nodes, 1).len() - LARGEST), [1, 3]);
+    assert_eq!([(); 3].map(|()| next(nodes, 1).len() - LARGEST), [1, 2, 3]);
     settle(nodes);
     nodes[0].send(&"p".repeat(LARGEST + 4));
     assert_eq!(next(nodes, 1).len(), LARGEST + 4);

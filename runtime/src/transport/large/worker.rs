@@ -29,6 +29,9 @@ const EXPIRY_INTERVAL: Duration = Duration::from_millis(250);
 /// come only after the message has passed several more links and disks.
 const RETENTION_FACTOR: u32 = 8;
 
+/// The most pages in transit between two actors. A learner asks for rows and changes separately.
+const PAGES: usize = 2;
+
 pub(super) enum Job<Msg> {
     /// A message for a peer, with its source and destination, and a token that its outbox counts.
     Send(SocketAddr, (Id, Id), Msg, Arc<()>),
@@ -93,7 +96,7 @@ impl<Msg: Clone + PartialEq + Serialize + DeserializeOwned> Worker<Msg> {
         let mut earlier =
             self.sent.iter_mut().filter(|it| (it.peer, it.name.0, it.name.1) == (to, src, dst));
         if is_page {
-            if earlier.any(|it| it.msg.is_none() && it.is_in_transit(shared)) {
+            if earlier.filter(|it| it.msg.is_none() && it.is_in_transit(shared)).count() >= PAGES {
                 return;
             }
         } else if let Some(same) = earlier.find(|it| it.msg.as_ref() == Some(&msg)) {

@@ -262,3 +262,24 @@ fn a_tail_hands_over_only_when_one_page_of_its_log_has_all_that_the_learner_lack
     tail.hears(LEARNER, caught(1, true));
     assert_eq!(tail.saved(Key::Transfer), Some(HANDED_OVER.1));
 }
+
+#[test]
+fn longer_changes_stay_within_what_any_peer_accepts() {
+    let (first, rest) = (1 << 20, (5 << 20) - 2 * ROW_BYTES);
+    for (sizes, entries) in [
+        ([first, 3 << 20, 1], 3),
+        ([first, rest, 1], 2),
+        ([first, rest + 1, 1], 1),
+        ([PART_BYTES, MAX_CHANGES_BYTES, 1], 2),
+        ([first, 4 << 20, 1], 2),
+    ] {
+        let rows = (1..).zip(sizes).flat_map(|(index, bytes): (u64, usize)| {
+            let key = kv::Key::from(vec![b'a' + index as u8]);
+            let data = Row::Data { index, value: vec![0; bytes - 1].into() };
+            let touched = Row::Touched { id: op_id(index), key: key.clone() };
+            [(Key::Data(key), data), (Key::Log(index), touched)]
+        });
+        let rows = rows.chain([(Key::Committed, Row::Committed { index: 3, keys: 3 })]);
+        assert_eq!(told(tail(replica().changes_bytes(4 << 20), rows)), entries);
+    }
+}
