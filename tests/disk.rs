@@ -1,6 +1,9 @@
 //! What becomes of a node whose disk is taken away under it, and of a cluster with a disk that is
 //! nearly full.
 
+#[cfg(target_os = "linux")]
+mod slow;
+
 use crate::harness::{self, Cluster, Process, Protocol, answer, eventually, has_tool, output};
 use redis::Value;
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};

@@ -39,6 +39,7 @@ mod entry;
 mod error;
 mod fact;
 mod families;
+mod first_rows;
 pub mod glob;
 #[cfg(test)]
 #[path = "../../tests/golden/lines.rs"]
@@ -128,6 +129,7 @@ pub use {
     entry::{execute_with, read_with},
     error::NO_TIME,
     fact::Fact,
+    first_rows::first_rows,
     interrupts::{Interrupts, KillSwitch},
     layout::{LATEST_FIELD_DEADLINE, long_string_len},
     level::Level,

@@ -84,6 +84,12 @@ pub enum Rule {
     SaveExcuses,
     /// Slow commits use up the time that large saves have earned.
     CreditSpent,
+    /// Earlier saves excuse only a short delay of each commit.
+    CommitBound,
+    /// A checkpoint's write excuses the commit that waits behind it.
+    SliceExcuses,
+    /// It does so only for as long as a sound disk would take.
+    SliceBound,
     /// Other work does not hide a disk that hangs.
     DiskBound,
     /// A node does not say that it is busy to a peer that it cannot hear.

@@ -10,17 +10,17 @@
 //!
 //! The journal has two fixed-length files (module `file`). When a record does not fit, the journal
 //! rotates to the other file, checkpoints the full file, and recycles it. So no commit has to
-//! allocate disk space. Files that fill within seconds grow when they are recycled. A save that
-//! fits in neither file bypasses the journal: its commit waits for the checkpoint, which applies
-//! it in one LMDB transaction. So a save of any size is durable whole or not at all.
+//! allocate disk space. Files grow when they are recycled, if they fill within seconds or a store
+//! is large (module `plan`). A save that fits in neither file bypasses the journal: its commit
+//! waits for a checkpoint of the earlier saves, and then for its own, which is one
+//! LMDB transaction. So a save of any size is durable whole or not at all.
 //!
 //! # When stores are slower than the journal
 //!
 //! In a large store nearly every write changes a different page, so clients can outrun the
 //! checkpoint. Waiting only at file rotation would stall them for seconds. So while the active file
-//! is far ahead of a large store's checkpoint, each commit waits for one of the checkpoint's LMDB
-//! transactions (a *slice*). Commits larger than a slice still outrun the checkpoint, and then wait
-//! at the rotation.
+//! is ahead of the checkpoint (module `pressure`), a node holds its clients' writes back. In any
+//! other program the commits wait.
 //!
 //! A journal file also counts as full once it holds a maximum number of writes, however short they
 //! are. That bounds the memory needed to index the writes, and the number of pages that a
@@ -62,11 +62,16 @@ mod activity;
 mod checkpoint;
 mod direct;
 mod file;
+mod plan;
+mod pressure;
 mod recovery;
+mod slices;
 
 pub use activity::Activity;
+pub use pressure::Pressure;
 
 use std::fmt;
+use std::iter::once;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -80,17 +85,21 @@ use serde::de::DeserializeOwned;
 pub use crate::compat::Room;
 use crate::disk::{DiskError, Disks};
 use crate::store::{Identity, LmdbDisk, LmdbStore, NewestFile, Position, Published};
-use checkpoint::{Checkpointer, Save, Shared};
+use checkpoint::{Checkpointer, InactiveFile, Save, Shared};
 #[doc(hidden)]
 pub use file::delay_syncs;
 use file::{BLOCK, JournalFile, RECORD_HEADER};
+use plan::Plan;
 pub use recovery::stores_of;
+use slices::Copied;
 
 /// Minimum size of a journal file. It leaves space for the first record to list a few thousand
 /// stores.
 const MIN_FILE_SIZE: usize = 64 << 10;
-/// Capacity that the record buffer keeps between commits. Most records are shorter.
-const BUFFER_CAPACITY: usize = 4 << 20;
+/// Length above which a record is written in pieces, unless the journal's files are short.
+const LONG_RECORD: usize = 4 << 20;
+/// How often a commit that waits for a checkpoint's progress looks again.
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Size of the header that precedes each store's writes in a record. It holds the store's index and
 /// the length of the writes in bytes.
 const PART_HEADER: usize = 8;
@@ -132,8 +141,10 @@ pub struct Journal<K, V> {
     newest: NewestFile,
     /// Buffer for the record being written, including its header.
     record: Vec<u8>,
-    /// Maximum length of a record.
-    most: usize,
+    /// Whether commits wait under [`Pressure`], because the owner does not heed it.
+    throttles: bool,
+    /// The number of the last record at the last maintenance.
+    tended: u64,
     shared: Arc<Shared<K, V>>,
     checkpointer: Option<JoinHandle<()>>,
     /// Whether a commit has failed. All later commits are then refused.
@@ -143,7 +154,6 @@ pub struct Journal<K, V> {
     has_unlisted_store: bool,
     length: Length,
     room: FreeSpace,
-    activity: Activity,
     upgrade: Upgrade,
     is_upgraded: bool,
 }
@@ -179,7 +189,8 @@ impl Length {
     }
 }
 
-/// A live view of the space left for a journal's stores, refreshed within a second.
+/// A live view of the space left for a journal's stores, refreshed twice a second between
+/// checkpoints.
 #[derive(Clone, Debug)]
 pub struct FreeSpace(Arc<AtomicU64>);
 
@@ -219,6 +230,18 @@ where
         stores: Vec<LmdbDisk<K, V>>,
         options: JournalOptions,
     ) -> Result<Self, DiskError> {
+        Self::open_within(dir, stores, options, None)
+    }
+
+    /// Works like [`open`](Self::open). With `memory`, a large store's checkpoints outgrow the
+    /// `options` within so many bytes, and the caller must heed the [`Pressure`].
+    #[doc(hidden)]
+    pub fn open_within(
+        dir: &Path,
+        stores: Vec<LmdbDisk<K, V>>,
+        options: JournalOptions,
+        memory: Option<usize>,
+    ) -> Result<Self, DiskError> {
         let options = options.in_blocks();
         let recovery::Started { file, other, number, states, stores, journal, has_unlisted_store } =
             recovery::start(dir, stores, options)?;
@@ -227,6 +250,8 @@ where
             let store = index.left.clone().filter(|store| store.stamp() > 0)?;
             Some(Save { store, record: index.record, at_once: false })
         });
+        let is_other_full = matches!(other, InactiveFile::Full(_));
+        let is_upgraded = stores.iter().all(LmdbDisk::is_upgraded);
         let shared = Shared::new(dir.to_path_buf(), lacked.collect(), number, other);
         let shared = Arc::new(shared);
         let switched = Instant::now();
@@ -238,8 +263,14 @@ where
             options,
             switched,
             room: room.clone(),
+            memory: memory.unwrap_or(0),
+            copied: Copied::FIRST.into(),
         };
         checkpointer.grow_ahead()?;
+        if is_other_full {
+            let plan = shared.plan();
+            shared.pressure.begin(file.share(plan.bytes), plan.is_large);
+        }
         let checkpointer = thread::Builder::new()
             .name("stores".to_string())
             .spawn(move || checkpointer.run())
@@ -250,16 +281,16 @@ where
             stores: states,
             newest,
             record: Vec::new(),
-            most: options.most,
+            throttles: memory.is_none(),
+            tended: number,
             shared,
             checkpointer: Some(checkpointer),
             failed: false,
             has_unlisted_store,
             length: Length { journal: Identity(journal), records: Arc::new(number.into()) },
             room,
-            activity: Activity::default(),
             upgrade: Upgrade::default(),
-            is_upgraded: false,
+            is_upgraded,
         })
     }
 
@@ -289,7 +320,7 @@ where
     /// Returns a live view of what the journal is doing.
     #[doc(hidden)]
     pub fn activity(&self) -> Activity {
-        self.activity.clone()
+        self.shared.activity.clone()
     }
 
     /// Returns the switch that raises the stores' format.
@@ -319,12 +350,20 @@ where
         }
         let new = saves.iter().map(|(index, save)| save.bytes_since(self.stores[*index].at.stamp));
         let bytes = new.sum();
-        self.activity.clone().during(bytes, || self.make_durable(saves))
+        while self.throttles && self.shared.pressure.is_on() {
+            self.shared.check_running()?;
+            thread::sleep(POLL_INTERVAL);
+        }
+        self.activity().during(bytes, || self.make_durable(saves))
     }
 
     fn make_durable(&mut self, saves: &mut Vec<(usize, LmdbStore<K, V>)>) -> Result<(), DiskError> {
-        self.shared.throttle(self.file.share().max(self.share_of_writes()))?;
-        let is_recorded = self.write(saves)?;
+        let plan = self.shared.plan();
+        let is_recorded = self.write(saves, plan)?;
+        if !is_recorded {
+            // Otherwise all earlier writes would join this transaction, with their pages in memory.
+            self.shared.flush()?;
+        }
         // A write to a file that has been removed is not durable.
         self.file.check_not_moved()?;
         self.newest.note(self.number);
@@ -337,36 +376,33 @@ where
         let saves = saves.drain(..);
         let saves =
             saves.map(|(index, store)| (index, Save { store, record, at_once: !is_recorded }));
-        let submitted = self.shared.submit(saves);
-        if is_recorded {
-            return Ok(());
-        }
-        self.shared.wait_for(submitted)
+        self.shared.submit(saves);
+        self.shared.filled(self.share(plan));
+        if is_recorded { Ok(()) } else { self.shared.flush() }
     }
 
-    /// Returns the number of writes in the active journal file, as a fraction of the maximum per
-    /// file.
-    fn share_of_writes(&self) -> f64 {
+    /// Returns how full the active journal file is, by its bytes or by its number of writes.
+    fn share(&self, plan: Plan) -> f64 {
         let writes = self.stores.iter().map(|index| index.at.stamp - index.switched);
-        writes.sum::<u64>() as f64 / self.shared.max_writes() as f64
+        self.file.share(plan.bytes).max(writes.sum::<u64>() as f64 / plan.writes as f64)
     }
 
     /// Appends the saves' new writes as one record, rotating to the other journal file if needed.
     /// Returns `false` if the writes fit in neither file.
-    fn write(&mut self, saves: &[(usize, LmdbStore<K, V>)]) -> Result<bool, DiskError> {
+    fn write(&mut self, saves: &[(usize, LmdbStore<K, V>)], plan: Plan) -> Result<bool, DiskError> {
         let new = |(index, save): &(usize, LmdbStore<K, V>)| {
             save.bytes_since(self.stores[*index].at.stamp) + PART_HEADER
         };
         let length = RECORD_HEADER + saves.iter().map(new).sum::<usize>();
         self.record.clear();
-        self.record.shrink_to(BUFFER_CAPACITY);
+        let long = LONG_RECORD.min(plan.bytes / 8);
         // Start at an aligned address, so that a direct write needs no copy.
-        self.record.reserve(length.min(self.most) + 3 * BLOCK);
+        self.record.reserve(length.min(long) + 3 * BLOCK);
         let start = self.record.as_ptr().addr().wrapping_neg() % BLOCK;
         self.record.resize(start + RECORD_HEADER, 0);
         let mut full = None;
-        if !self.file.fits(length) || self.share_of_writes() >= 1.0 || self.has_unlisted_store {
-            if length > self.most {
+        if !self.file.fits(length) || self.share(plan) >= 1.0 || self.has_unlisted_store {
+            if length > plan.bytes {
                 return Ok(false);
             }
             let next = self.shared.next()?;
@@ -377,22 +413,32 @@ where
             recovery::name(states.map(|index| (index.identity, index.record)), &mut self.record);
         }
         // `length` and `self.record` both include the record header, so subtract it once.
-        let is_recorded = self.file.fits(length + self.record.len() - start - RECORD_HEADER);
-        if is_recorded {
-            for (index, save) in saves {
-                let since = self.stores[*index].at.stamp;
-                self.record.extend_from_slice(&(*index as u32).to_le_bytes());
-                self.record.extend_from_slice(&(save.bytes_since(since) as u32).to_le_bytes());
-                save.copy_since(since, &mut self.record);
-            }
-        }
+        let length = length + self.record.len() - start - RECORD_HEADER;
+        let is_recorded = self.file.fits(length);
         // Write the record even if the saves do not fit: a new journal file must start with the
         // list of stores.
+        let parts = saves.iter().filter(|_| is_recorded).map(|(index, save)| {
+            let since = self.stores[*index].at.stamp;
+            ([*index, save.bytes_since(since)].map(|it| (it as u32).to_le_bytes()), save, since)
+        });
         self.number += 1;
-        self.file.append(self.number, &mut self.record, start)?;
+        if is_recorded && length > long {
+            let names = once(self.record[start + RECORD_HEADER..].to_vec());
+            let pieces = parts.flat_map(|(header, save, since)| {
+                once(header.concat()).chain(save.pieces_since(since, long / 4))
+            });
+            self.file.append_pieces(self.number, length - RECORD_HEADER, names.chain(pieces))?;
+        } else {
+            for (header, save, since) in parts {
+                self.record.extend_from_slice(header.as_flattened());
+                save.copy_since(since, &mut self.record);
+            }
+            self.file.append(self.number, &mut self.record, start)?;
+        }
         // Recycle the old journal file only after the new file's first record is durable, so that
         // recovery always finds a record that lists the stores.
         if let Some(full) = full {
+            self.shared.pressure.begin(self.share(plan), plan.is_large);
             self.shared.leave(full);
         }
         Ok(is_recorded)
@@ -424,8 +470,13 @@ where
         result
     }
 
-    /// Checks that the journal file was not moved, and that no checkpoint has failed.
+    /// Checks that the journal file was not moved, and that no checkpoint has failed. An idle
+    /// journal gives its memory back.
     fn tend(&mut self) -> Result<(), DiskError> {
+        if std::mem::replace(&mut self.tended, self.number) == self.number {
+            self.record = Vec::new();
+            crate::allocator::release();
+        }
         self.newest.sync_if_idle();
         self.file.check_not_moved()?;
         self.upgrade_if_requested()?;
@@ -435,6 +486,7 @@ where
 
 impl<K, V> Drop for Journal<K, V> {
     /// Runs a last checkpoint, so that the next start has nothing to replay, and closes the stores.
+    /// A checkpoint that has grown with its store gets only half of [`JournalOptions::lag`].
     fn drop(&mut self) {
         self.shared.end();
         if let Some(checkpointer) = self.checkpointer.take() {

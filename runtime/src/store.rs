@@ -146,6 +146,7 @@ mod memtable;
 mod order;
 mod owner;
 mod pages;
+mod prefetch;
 mod rows;
 
 use std::any::Any;
@@ -166,8 +167,8 @@ use crate::codec;
 use crate::disk::{DiskError, Failed};
 
 pub use crate::compat::StoreFailed;
-pub(crate) use disk::UNSLICED;
 pub use disk::{Check, DATA, FORMAT, LmdbDisk, LmdbOptions, LmdbStats, whose};
+pub(crate) use disk::{SliceLimit, UNSLICED};
 pub(crate) use engine::Published;
 pub use identity::Identity;
 pub(crate) use integrity::{JournalPosition, NewestFile};
@@ -175,6 +176,8 @@ use keys::KeyBytes;
 use layers::{Layers, Origin};
 pub(crate) use memtable::free_spare_buffers;
 use memtable::{Span, Writer};
+#[doc(hidden)]
+pub use prefetch::major_faults;
 use rows::{Direction, EachRow, Row, ScanMode, half_open};
 
 /// Maximum length of an encoded key. LMDB accepts keys of 1 to 511 bytes.
@@ -285,6 +288,15 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
         parts.flatten()
     }
 
+    /// Lets go of many writes that a checkpoint has stored, as the next write would. No read and no
+    /// [`Position`] changes.
+    #[doc(hidden)]
+    pub fn release_stored(&mut self) {
+        if self.layers.is_behind() && self.bytes_since(0) > 2 * memtable::FULL {
+            Arc::make_mut(&mut self.layers).renew(self.position);
+        }
+    }
+
     /// Appends one write to this handle's history.
     fn write<E>(&mut self, write: impl FnOnce(Writer<'_>) -> Result<Position, E>) -> Result<(), E> {
         self.position = loop {
@@ -339,6 +351,11 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbStore<K, V> {
     /// [`replay`](Self::replay).
     pub(crate) fn copy_since(&self, stamp: u64, bytes: &mut Vec<u8>) {
         self.since(stamp, self.position.stamp).iter().for_each(|span| span.copy(bytes));
+    }
+
+    /// Returns the same bytes as [`copy_since`](Self::copy_since), at most `length` at a time.
+    pub(crate) fn pieces_since(&self, stamp: u64, length: usize) -> impl Iterator<Item = Vec<u8>> {
+        self.since(stamp, self.position.stamp).into_iter().flat_map(move |span| span.pieces(length))
     }
 
     /// Applies encoded writes. Returns `false` if they are malformed, which leaves the handle

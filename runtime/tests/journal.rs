@@ -289,6 +289,16 @@ fn init_large(path: &Path) {
     }
 }
 
+/// Such a store is read ahead, which must neither hide damage nor wait for ever after it.
+#[test]
+fn damage_in_a_large_store_is_refused() {
+    let dir = quick_dir();
+    init_large(dir.path());
+    let file = File::options().write(true).open(dir.path().join("replica/data.mdb")).unwrap();
+    file.write_all_at(&[7; 4096], 20 << 20).unwrap();
+    assert!(refusal(dir.path()).contains("is damaged"));
+}
+
 /// In this test, checkpoints are triggered only by the limit on writes per journal file.
 #[test]
 fn short_writes_do_not_pile_up_in_memory() {
@@ -524,6 +534,9 @@ fn a_row_above_the_limit_of_the_codec_is_stored_and_ends_a_page() {
     }
     node.journal.commit(&mut vec![(0, node.stores[0].clone())]).unwrap();
     assert!(node.journal.activity().is_writing_large());
+    let position = node.stores[0].position();
+    node.stores[0].release_stored();
+    assert_eq!((node.stores[0].held(), node.stores[0].position()), (0, position));
     drop(node);
     stores(dir.path()).unwrap()[0].scrub().unwrap();
     let store = &load(&mut open(dir.path()).unwrap())[0];

@@ -72,11 +72,20 @@ fn init(dir: &Path) {
 }
 
 fn open(dir: &Path) -> Result<TheJournal, DiskError> {
+    open_within(dir, OPTIONS, None)
+}
+
+fn open_within(
+    dir: &Path,
+    options: JournalOptions,
+    memory: Option<usize>,
+) -> Result<TheJournal, DiskError> {
     let disk = |name: &&str| LmdbDisk::open(&dir.join(name), 1, name, SMALL);
-    TheJournal::open(
+    TheJournal::open_within(
         &dir.join("journal"),
         STORES.iter().map(disk).collect::<Result<_, _>>()?,
-        OPTIONS,
+        options,
+        memory,
     )
 }
 
@@ -146,7 +155,21 @@ fn cut(syncs_count: bool) -> usize {
         events.iter().filter(is_header).count()
     });
     assert!(turns.iter().all(|&turns| turns > 1), "the files should have taken turns: {turns:?}");
-    power::each_cut(before, &events, syncs_count, |cut| {
+    check_cuts(before, &events, &states, syncs_count)
+}
+
+fn check_cuts(
+    before: Vec<Vec<u8>>,
+    events: &[Event],
+    states: &[State],
+    syncs_count: bool,
+) -> usize {
+    // An unoptimized build can check a sample.
+    let step = std::env::var("CUT_STEP").ok().and_then(|n| n.parse().ok()).unwrap_or(1);
+    power::each_cut(before, events, syncs_count, |cut| {
+        if !cut.number.is_multiple_of(step) {
+            return;
+        }
         let dir = power::quick_dir();
         for name in ["journal", "replica", "gateway"] {
             fs::create_dir(dir.path().join(name)).unwrap();
@@ -174,6 +197,45 @@ fn every_power_cut_leaves_what_was_committed() {
     let cuts = cut(true);
     println!("{cuts} cuts");
     assert!(cuts > 1000);
+}
+
+/// The files outgrow their usual length, and take records in pieces. A stop then leaves a
+/// checkpoint unfinished, and the files shrink after a start with less memory.
+#[test]
+fn every_power_cut_leaves_what_was_committed_while_checkpoints_grow_and_shrink() {
+    const USUAL: usize = 64 << 10;
+    let _turn = turn();
+    let dir = tempfile::tempdir().unwrap();
+    init(dir.path());
+    let mut journal = open(dir.path()).unwrap();
+    let mut stores = load(&mut journal);
+    journal.upgrade().request();
+    (0..200).for_each(|key| stores[0].put(Key(key), "x".repeat(1000)));
+    journal.commit(&mut vec![(0, stores[0].clone())]).unwrap();
+    let mut states = vec![State { content: content(&stores), is_apart: false }];
+    drop((journal, stores));
+    let paths = FILES.map(|name| dir.path().join(name));
+    let before = paths.iter().map(|path| fs::read(path).unwrap()).collect();
+    power::start_watching(&paths);
+    let options = JournalOptions { least: USUAL, most: USUAL, lag: Duration::ZERO };
+    for (memory, commits, longest) in [(Some(8 * USUAL), 8, 2 * USUAL), (None, 6, USUAL)] {
+        let mut journal = open_within(dir.path(), options, memory).unwrap();
+        let mut stores = load(&mut journal);
+        assert!(content(&stores) == states[states.len() - 1].content);
+        for _ in 0..commits {
+            let row = format!("{:1000}", states.len());
+            (0..26).for_each(|key| stores[0].put(Key(key), row.clone()));
+            stores[1].put(Key(0), row);
+            states.push(State { content: content(&stores), is_apart: false });
+            journal.commit(&mut stores.iter().cloned().enumerate().collect()).unwrap();
+            watch().events.push(Event::Returned(states.len() - 1));
+        }
+        drop((journal, stores));
+        let lengths = paths[..2].iter().map(|path| fs::metadata(path).unwrap().len());
+        assert_eq!(lengths.max(), Some(longest as u64));
+    }
+    let events = std::mem::take(&mut watch().events);
+    println!("{} cuts", check_cuts(before, &events, &states, true));
 }
 
 /// Without syncs, a power cut may corrupt the data file badly enough to crash LMDB, so this test

@@ -391,7 +391,7 @@ impl<P: Operate> Running<P> {
         server_options.limits.drain_time += tuning.busy() * 2 / 3; // see `Stopping::drained`
         let hash_tags = placement::hash_tags(cluster, tuning, node, base)?;
         let http = http::Port::open(tuning.http.unwrap_or_default(), node.id).await?;
-        let (configs, disks) = open_stores::<P>(cluster, hash_tags, node, configs, base).await?;
+        let (configs, disks) = open_stores::<P>(&members, hash_tags, configs, base).await?;
         let (journal, room, upgrade) = (disks.activity(), disks.room(), disks.upgrade());
         let witness = witness::Prepared::new(cluster, node, base, disks.length())?;
         let trace = options.trace.map(|path| open_trace(path, &members, deadline)).transpose()?;
@@ -407,7 +407,7 @@ impl<P: Operate> Running<P> {
         let watches = observe::spans::WithSpans::new(watches, tuning, cluster.cluster, node.id);
         let driver = driver::<P>(configs, Timed(disks, http.syncs()), watches, trace);
         let heartbeats = Heartbeats::new();
-        let driver = driver.shaped(NodeShaper::<P>::new(heartbeats.clone(), activity.clone()));
+        let driver = driver.shaped(NodeShaper::<P>::new(&heartbeats, &activity, &journal));
         #[cfg(feature = "mutants")]
         let (is_led, driver) = match options.lead {
             Some(Leader(make)) => (true, driver.led(make())),
@@ -589,15 +589,15 @@ fn follow_files(
 /// Opens a node's stores on another thread. Opening large stores takes seconds, during which the
 /// node must still react to a shutdown request.
 async fn open_stores<P: Protocol>(
-    cluster: &Cluster,
+    members: &Membership,
     hash_tags: bool,
-    node: &NodeConfig,
     actors: ActorsOf<P>,
     base: &Path,
 ) -> Result<(ActorsOf<P>, DisksOf<P>), NodeError> {
-    let (cluster, node, base) = (cluster.clone(), node.clone(), base.to_path_buf());
+    let (cluster, node, base) = (members.cluster(), members.own.clone(), base.to_path_buf());
+    let memory = members.memory;
     let opening = tokio::task::spawn_blocking(move || {
-        let disks = stores::open::<P>(&cluster, hash_tags, &node, &actors, &base);
+        let disks = stores::open::<P>(&cluster, hash_tags, &node, &actors, &base, memory);
         disks.map(|disks| (actors, disks))
     });
     match opening.await {

@@ -75,6 +75,11 @@ impl Memory {
         (6 * self.command_bytes()).max(96 << 20)
     }
 
+    /// Returns the bytes within which a large store's checkpoints grow.
+    pub fn checkpoint_bytes(self) -> usize {
+        usize::try_from((u64::from(self.0) << 20) / 4).unwrap_or(usize::MAX)
+    }
+
     /// Names the setting in an error.
     pub(crate) fn setting(self) -> String {
         format!("`memory` in [limits] is {} MiB at the smallest node", self.0)

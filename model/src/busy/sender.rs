@@ -1,7 +1,9 @@
 //! Decides what a node says about its work. Work excuses only the delay that it causes.
 //!
-//! - **Disks.** A large save earns time in proportion to its bytes, and slow commits use that up.
-//!   Beyond it a slow commit is a failure, which no other work hides for long.
+//! - **Disks.** A commit gets time for its own bytes, and for those that a checkpoint writes
+//!   meanwhile. Other nodes may write a large save to the same disk, so each such save earns a
+//!   credit, of which a commit may use only a little. Beyond that a slow commit is a failure, which
+//!   no other work hides for long, and which no later save excuses.
 //! - **Links.** A node keeps receiving during a long step. If nothing arrives from a peer, the work
 //!   is not why that peer gets no answer, and so it is not told.
 //! - **Heartbeats** show only that a member can send. One that hears no peer therefore stops them,
@@ -13,7 +15,13 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 /// The lowest rate of a sound disk, in bytes per millisecond.
-const DISK_RATE: u64 = 4096;
+const DISK_RATE: u64 = 16_384;
+
+/// How many times its own time a large save earns as credit.
+const CREDIT: u32 = 4;
+
+/// The most credit that one commit may use beyond its own time.
+const COMMIT_CREDIT: Duration = Duration::from_millis(1500);
 
 /// How long after a large save its checkpoint may slow other commits down.
 const CHECKPOINT_DELAY: Duration = Duration::from_secs(15);
@@ -37,7 +45,11 @@ pub struct Observation {
     pub commit: Option<u64>,
     /// The bytes of the large saves that have begun since the last observation.
     pub large_bytes: u64,
-    /// Whether a slow transfer makes progress.
+    /// The bytes of the commit that is being written.
+    pub commit_bytes: u64,
+    /// The bytes that a checkpoint is writing, and for how long it has been.
+    pub slice: Option<(u64, Duration)>,
+    /// Whether a slow transfer makes progress, or a checkpoint for which writes wait.
     pub is_carrying: bool,
     /// Whether requests queue up.
     pub has_backlog: bool,
@@ -52,6 +64,8 @@ pub struct Sender {
     commit: Option<u64>,
     /// How long that commit has taken.
     syncing: Duration,
+    /// The part of that time in which it did not wait for a checkpoint.
+    alone: Duration,
     /// The time that recent commits have taken beyond [`MIN_DELAY`] and any credit.
     overdue: Duration,
     /// The unused time of each large save, and when it lapses.
@@ -76,7 +90,7 @@ impl Sender {
             true => (self.overdue + elapsed).min(OVERDUE * 2),
             false => self.overdue.saturating_sub(elapsed / 8),
         };
-        if self.overdue > OVERDUE && !unexplained.is_zero() && policy.keeps(Rule::DiskBound) {
+        if self.overdue > OVERDUE && !self.syncing.is_zero() && policy.keeps(Rule::DiskBound) {
             return None;
         }
         let stalled = seen.step.max(explained);
@@ -101,17 +115,27 @@ impl Sender {
         silence < CUT || !policy.keeps(Rule::PeerHeard)
     }
 
-    /// Returns how long the current commit has taken if large saves explain that, and else zero.
+    /// Returns how long the current commit has taken if work explains that, and else zero.
     fn time_commit(&mut self, policy: &Policy, seen: Observation, elapsed: Duration) -> Duration {
-        let earned = Duration::from_millis(seen.large_bytes / DISK_RATE);
+        let earned = time_for(seen.large_bytes) * CREDIT;
         self.credits.push_back((earned, seen.now + earned + CHECKPOINT_DELAY));
         self.credits.retain(|(left, lapses)| !left.is_zero() && seen.now < *lapses);
         if std::mem::replace(&mut self.commit, seen.commit) != seen.commit || seen.commit.is_none()
         {
-            self.syncing = Duration::ZERO;
+            (self.syncing, self.alone) = Default::default();
             return Duration::ZERO;
         }
         self.syncing += elapsed;
+        let is_sound = |(bytes, age)| age < time_for(bytes) || !policy.keeps(Rule::SliceBound);
+        if seen.slice.is_some_and(is_sound) && policy.keeps(Rule::SliceExcuses) {
+            return self.syncing;
+        }
+        self.alone += elapsed;
+        if self.alone > time_for(seen.commit_bytes) + COMMIT_CREDIT
+            && policy.keeps(Rule::CommitBound)
+        {
+            return Duration::ZERO;
+        }
         let credit = self.credits.front_mut().filter(|_| policy.keeps(Rule::SaveExcuses));
         let Some((left, _)) = credit else {
             return Duration::ZERO;
@@ -121,6 +145,11 @@ impl Sender {
         }
         self.syncing
     }
+}
+
+/// Returns the longest that a sound disk takes to write so many bytes.
+fn time_for(bytes: u64) -> Duration {
+    Duration::from_millis(bytes / DISK_RATE)
 }
 
 #[cfg(test)]
@@ -173,7 +202,8 @@ mod tests {
     fn slow_commits_use_up_the_time_of_a_large_save() {
         let mut sender = saved(500);
         assert_eq!([1, 2, 3, 4].map(|number| count(&mut sender, 4, commit(number))), [4, 3, 3, 0]);
-        assert_eq!(count(&mut saved(9000), 200, commit(1)), 60, "up to the bound");
+        let large = Observation { commit_bytes: 1 << 30, ..commit(1) };
+        assert_eq!(count(&mut saved(9000), 200, large), 60, "up to the bound");
         let mut sender = saved(500);
         assert_eq!(count(&mut sender, 306, Observation::default()), 0);
         assert_eq!(count(&mut sender, 9, commit(2)), 2, "the rest has lapsed");
@@ -186,7 +216,25 @@ mod tests {
         assert_eq!([1, 2].map(|number| count(sender, 40, busy(number))), [24, 1]);
         count(sender, 80, Observation::default());
         assert_eq!(sender.overdue, ms(1500));
-        assert_eq!(count(sender, 9, Observation { large_bytes: 1 << 20, ..busy(3) }), 9);
+        let large = |number| Observation { large_bytes: 1 << 20, ..busy(number) };
+        assert_eq!(count(sender, 9, large(3)), 1, "a new save does not start the bound anew");
+        count(sender, 80, Observation::default());
+        assert_eq!(count(sender, 9, large(4)), 9);
+    }
+
+    #[test]
+    fn a_commit_gets_the_time_of_its_own_bytes_and_little_of_earlier_ones() {
+        let sender = &mut saved(60_000);
+        assert_eq!(count(sender, 35, commit(1)), 30);
+        assert_eq!(count(sender, 80, Observation { commit_bytes: 500 * 16_384, ..commit(2) }), 40);
+    }
+
+    #[test]
+    fn a_checkpoint_excuses_a_commit_while_it_writes_as_fast_as_a_sound_disk() {
+        let beside = |age| Observation { slice: Some((500 * 16_384, ms(age))), ..commit(1) };
+        assert_eq!([499, 500].map(|age| count(&mut saved(0), 50, beside(age))), [50, 0]);
+        let sender = &mut saved(60_000);
+        assert_eq!([count(sender, 20, beside(0)), count(sender, 40, commit(1))], [20, 30]);
     }
 
     #[test]

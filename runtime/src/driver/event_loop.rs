@@ -248,6 +248,9 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
     ) -> bool {
         let slot = &mut self.slots[index];
         let Some(state) = &mut slot.state else { return false };
+        if let (Some(shaper), Cow::Owned(state)) = (&self.iteration.shaper, &mut *state) {
+            shaper.trim(state);
+        }
         let mut out = Out::new();
         let event = match alarm {
             Alarm::Timer(timer) => {

@@ -64,6 +64,10 @@ pub trait Shaper<A: Actor>: Send {
         false
     }
 
+    /// Frees memory of an actor's state before one of its timers. The state must stay equal.
+    #[doc(hidden)]
+    fn trim(&self, _: &mut A::State) {}
+
     /// Returns whether to drop a message for an actor of another driver.
     #[doc(hidden)]
     fn drops_remote(&self, _msg: &A::Msg) -> bool {

@@ -1,8 +1,11 @@
-//! Tells other threads which commit is being written, and how large the saves have been.
+//! Tells other threads which commit is being written, how large the saves have been, and what
+//! a checkpoint is writing.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+use super::pressure::Pressure;
 
 /// The size in bytes from which a commit's saves are large.
 const LARGE_BYTES: usize = 1 << 20;
@@ -17,10 +20,16 @@ pub struct Activity(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
+    pressure: Pressure,
     large: Mutex<LargeSave>,
     /// Counts the starts and ends of commits, and so is odd during one.
     edges: AtomicU64,
     large_bytes: AtomicU64,
+    commit_bytes: AtomicU64,
+    /// The longest recent commit of small saves, in microseconds.
+    slowest: AtomicU64,
+    /// The bytes of the checkpoint's current write, and when it began.
+    slice: Mutex<Option<(u64, Instant)>>,
 }
 
 /// The state of the latest large save.
@@ -52,9 +61,37 @@ impl Activity {
         self.0.large_bytes.swap(0, Relaxed)
     }
 
+    /// Returns a live view of whether new writes should wait for a checkpoint.
+    pub fn pressure(&self) -> &Pressure {
+        &self.0.pressure
+    }
+
+    /// Returns the bytes of the latest commit.
+    pub fn commit_bytes(&self) -> u64 {
+        self.0.commit_bytes.load(Relaxed)
+    }
+
+    /// Returns the bytes that a checkpoint is writing now, and for how long it has been.
+    pub fn slice(&self) -> Option<(u64, Duration)> {
+        let slice = *self.0.slice.lock().unwrap_or_else(PoisonError::into_inner);
+        slice.map(|(bytes, began)| (bytes, began.elapsed()))
+    }
+
+    /// Notes that a checkpoint begins to write so many bytes, or has stopped writing.
+    pub(super) fn set_slice(&self, bytes: Option<usize>) {
+        *self.0.slice.lock().unwrap_or_else(PoisonError::into_inner) =
+            bytes.map(|bytes| (bytes as u64, Instant::now()));
+    }
+
+    /// Returns the longest time that a commit of small saves has taken since the last call.
+    pub(super) fn take_slowest(&self) -> Duration {
+        Duration::from_micros(self.0.slowest.swap(0, Relaxed))
+    }
+
     /// Runs a commit of this many bytes.
     pub(super) fn during<T>(&self, bytes: usize, commit: impl FnOnce() -> T) -> T {
-        let is_large = bytes >= LARGE_BYTES;
+        let (is_large, began) = (bytes >= LARGE_BYTES, Instant::now());
+        self.0.commit_bytes.store(bytes as u64, Relaxed);
         if is_large {
             self.0.large_bytes.fetch_add(bytes as u64, Relaxed);
             *self.lock() = LargeSave::Committing;
@@ -64,6 +101,8 @@ impl Activity {
         self.0.edges.fetch_add(1, Relaxed);
         if is_large {
             *self.lock() = LargeSave::Committed(Instant::now());
+        } else {
+            self.0.slowest.fetch_max(began.elapsed().as_micros() as u64, Relaxed);
         }
         result
     }

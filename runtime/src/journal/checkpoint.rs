@@ -1,8 +1,9 @@
 //! The checkpoint thread, which applies journaled writes to LMDB.
 
+use std::cell::Cell;
 use std::mem;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -10,31 +11,29 @@ use chainring_store::OrderedKey;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::file::{Header, JournalFile};
-use super::{FreeSpace, JournalOptions};
+use super::file::{BLOCK, Header, JournalFile};
+use super::plan::Plan;
+use super::slices::Copied;
+use super::{Activity, FreeSpace, JournalOptions, Pressure};
 use crate::allocator::{keep_malloc_memory, release, release_malloc_memory};
 use crate::disk::{Disk, DiskError};
 use crate::store::free_spare_buffers;
-use crate::store::{JournalPosition, LmdbDisk, LmdbStore, UNSLICED};
+use crate::store::{JournalPosition, LmdbDisk, LmdbStore, SliceLimit, UNSLICED};
 
 /// A journal file that fills within this time is enlarged.
 const FAST_FILL: Duration = Duration::from_secs(4);
 /// Interval of the stores' periodic maintenance.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
-/// Range of the limit on the number of writes per journal file. The limit falls towards
-/// `MIN_WRITES` when a large store has little free space.
-const MIN_WRITES: u64 = 16 << 10;
-const MAX_WRITES: u64 = 128 << 10;
-/// Free space that a large store needs per write in a journal file: a new and a replaced page for
-/// each of the two files, doubled as a margin.
-const SPACE_PER_WRITE: u64 = 8 * 4096;
+/// How many times [`JournalOptions::lag`] a write may wait for its journal file to fill.
+const MAX_LAGS: u32 = 64;
+/// Bytes by which a journal file grows between two syncs, behind which records queue.
+const GROWTH_STEP: usize = 4 << 20;
 /// Maximum bytes per LMDB transaction for a checkpoint of mostly deletes, as long as checkpoints
 /// keep up with the journal. It is small because journal syncs queue behind each transaction, while
 /// no client waits for expired keys to be deleted. Other checkpoints use large transactions, since
 /// small transactions write up to 50 % more bytes.
 const DELETE_SLICE: usize = 512 << 10;
-/// How far the journal may run ahead of a large store's checkpoint before commits are throttled, as
-/// a fraction of a journal file.
+/// How far the journal may run ahead of a checkpoint that keeps up, as a fraction of a file.
 const MAX_LEAD: f64 = 0.25;
 
 /// A save that has yet to be applied to LMDB.
@@ -60,14 +59,12 @@ pub(super) struct Shared<K, V> {
     state: Mutex<State<K, V>>,
     /// Wakes the checkpoint thread for urgent work.
     work_ready: Condvar,
-    /// Wakes the disk thread when a checkpoint progresses or fails.
+    /// Wakes the disk thread when a checkpoint ends or fails.
     work_done: Condvar,
-    /// Whether any store is large enough for commits to be throttled.
-    is_large: AtomicBool,
     /// Whether the journal has run far ahead of LMDB since the last checkpoint started.
     is_behind: AtomicBool,
-    /// Number of writes at which a journal file counts as full.
-    max_writes: AtomicU64,
+    pub pressure: Pressure,
+    pub activity: Activity,
 }
 
 struct State<K, V> {
@@ -75,6 +72,9 @@ struct State<K, V> {
     saves: Vec<Option<Save<K, V>>>,
     /// Start of the delay until the next checkpoint; `None` if no save is pending.
     since: Option<Instant>,
+    /// When the newest save was submitted.
+    latest: Instant,
+    plan: Plan,
     /// The number of the newest journal record.
     record: u64,
     /// How many batches of saves have been submitted to the checkpoint thread, and how many it has
@@ -85,14 +85,11 @@ struct State<K, V> {
     left: Option<JournalFile>,
     /// The recycled, empty file that the journal will rotate to next.
     next: Option<JournalFile>,
-    /// Fraction of the full journal file's writes that have been applied to LMDB.
-    progress: f64,
-    /// Number of LMDB transactions committed so far.
-    slices: u64,
     is_awaited: bool,
     /// Whether the disk thread waits for the stores to take the newest format.
     upgrades: bool,
-    ends: bool,
+    /// When the journal was closed.
+    ended: Option<Instant>,
     has_failed: bool,
     /// The checkpoint thread's error, until it is reported.
     error: Option<DiskError>,
@@ -109,33 +106,34 @@ impl<K, V> Shared<K, V> {
             InactiveFile::Full(file) => (Some(file), None),
             InactiveFile::Next(file) => (None, Some(file)),
         };
-        let (is_large, max_writes) = (AtomicBool::new(false), AtomicU64::new(MAX_WRITES));
+        let submitted = saves.iter().any(Option::is_some).into();
         let state = State {
             saves,
             since: Some(Instant::now()),
             record,
-            submitted: 0,
+            submitted,
             applied: 0,
             left,
             next,
-            progress: 0.0,
-            slices: 0,
+            latest: Instant::now(),
+            plan: Plan::default(),
             is_awaited: false,
             upgrades: false,
-            ends: false,
+            ended: None,
             has_failed: false,
             error: None,
         };
         let (work_ready, work_done) = (Condvar::new(), Condvar::new());
-        let is_behind = AtomicBool::new(false);
+        let (is_behind, activity) = (AtomicBool::new(false), Activity::default());
+        let pressure = activity.pressure().clone();
         Shared {
             dir,
             state: Mutex::new(state),
             work_ready,
             work_done,
-            is_large,
             is_behind,
-            max_writes,
+            pressure,
+            activity,
         }
     }
 
@@ -144,9 +142,8 @@ impl<K, V> Shared<K, V> {
         self.check(&mut self.lock())
     }
 
-    /// Queues saves, each with its store's index. Returns a batch number for
-    /// [`wait_for`](Self::wait_for).
-    pub fn submit(&self, saves: impl Iterator<Item = (usize, Save<K, V>)>) -> u64 {
+    /// Queues saves, each with its store's index.
+    pub fn submit(&self, saves: impl Iterator<Item = (usize, Save<K, V>)>) {
         let mut older = Vec::new();
         let mut state = self.lock();
         for (index, mut save) in saves {
@@ -156,20 +153,19 @@ impl<K, V> Shared<K, V> {
             state.saves[index] = Some(save);
             older.push(before);
         }
-        state.since.get_or_insert_with(Instant::now);
+        state.latest = Instant::now();
+        state.since = state.since.or(Some(state.latest));
         state.submitted += 1;
-        let submitted = state.submitted;
         drop(state);
         // Free the replaced saves outside the lock.
         drop(older);
-        submitted
     }
 
-    /// Requests a checkpoint, and waits until it covers the batch with this number.
-    pub fn wait_for(&self, submitted: u64) -> Result<(), DiskError> {
+    /// Requests a checkpoint, and waits until it covers all submitted saves.
+    pub fn flush(&self) -> Result<(), DiskError> {
         self.lock().is_awaited = true;
         self.work_ready.notify_one();
-        self.wait(|state| (state.applied >= submitted).then_some(()))
+        self.wait(|state| (state.applied == state.submitted).then_some(()))
     }
 
     /// Raises all stores to the newest format, and waits until that is durable.
@@ -179,36 +175,15 @@ impl<K, V> Shared<K, V> {
         self.wait(|state| (!state.upgrades).then_some(()))
     }
 
-    pub fn max_writes(&self) -> u64 {
-        self.max_writes.load(Ordering::Relaxed)
+    pub fn plan(&self) -> Plan {
+        self.lock().plan
     }
 
-    /// Throttles a journal commit: if a large store's checkpoint is far behind, blocks until the
-    /// checkpoint commits one more LMDB transaction. `share` is the used fraction of the active
-    /// journal file.
-    pub fn throttle(&self, share: f64) -> Result<(), DiskError> {
-        let is_in_step = |state: &State<K, V>| {
-            state.next.is_some() || share <= MAX_LEAD + (1.0 - MAX_LEAD) * state.progress
-        };
-        let slices = match &*self.lock() {
-            state if is_in_step(state) => return Ok(()),
-            state => state.slices,
-        };
-        self.is_behind.store(true, Ordering::Relaxed);
-        if !self.is_large.load(Ordering::Relaxed) {
-            return Ok(());
+    /// Notes the used fraction of the active journal file.
+    pub fn filled(&self, share: f64) {
+        if self.pressure.filled(share) > MAX_LEAD || self.pressure.is_on() {
+            self.is_behind.store(true, Ordering::Relaxed);
         }
-        self.wait(|state| (is_in_step(state) || state.slices > slices).then_some(()))
-    }
-
-    /// Records that an LMDB transaction has committed, and wakes a throttled disk thread.
-    /// `progress` is the fraction of the full journal file that has been checkpointed.
-    fn advanced(&self, progress: Option<f64>) {
-        let mut state = self.lock();
-        state.slices += 1;
-        state.progress = progress.unwrap_or(state.progress);
-        drop(state);
-        self.work_done.notify_all();
     }
 
     /// Waits for the recycled journal file, and takes it.
@@ -218,15 +193,13 @@ impl<K, V> Shared<K, V> {
 
     /// Hands a full journal file to the checkpoint thread, to be checkpointed and recycled.
     pub fn leave(&self, file: JournalFile) {
-        let mut state = self.lock();
-        (state.left, state.progress) = (Some(file), 0.0);
-        drop(state);
+        self.lock().left = Some(file);
         self.work_ready.notify_one();
     }
 
     /// Asks the checkpoint thread to exit after a last checkpoint.
     pub fn end(&self) {
-        self.lock().ends = true;
+        self.lock().ended = Some(Instant::now());
         self.work_ready.notify_one();
     }
 
@@ -276,6 +249,9 @@ pub(super) struct Checkpointer<K, V> {
     /// When a journal file was last recycled.
     pub switched: Instant,
     pub room: FreeSpace,
+    /// The memory within which checkpoints may grow.
+    pub memory: usize,
+    pub copied: Cell<Copied>,
 }
 
 impl<K, V> Checkpointer<K, V>
@@ -290,13 +266,13 @@ where
         keep_malloc_memory(self.options.most / 4);
         loop {
             let work = self.wait();
-            let (ends, is_under_load) = (work.ends, work.left.is_some());
+            let is_under_load = work.left.is_some();
             match self.checkpoint(work) {
                 Err(error) => return fails.error = Some(error),
-                Ok(()) if ends => return,
+                Ok(false) => return,
                 // The next checkpoint will soon need as much memory.
-                Ok(()) if is_under_load => {}
-                Ok(()) => {
+                Ok(true) if is_under_load => {}
+                Ok(true) => {
                     free_spare_buffers();
                     release_malloc_memory();
                     release();
@@ -310,8 +286,11 @@ where
         let start = Instant::now();
         let mut state = self.shared.lock();
         loop {
-            let is_late = state.since.is_some_and(|since| since.elapsed() >= self.options.lag);
-            let is_asked = state.ends || state.is_awaited || state.left.is_some() || is_late;
+            let (lag, ends) = (self.options.lag, state.ended.is_some());
+            let is_filling = state.plan.waits && state.latest.elapsed() < lag;
+            let lag = if is_filling { lag.saturating_mul(MAX_LAGS) } else { lag };
+            let is_late = state.since.is_some_and(|since| since.elapsed() >= lag);
+            let is_asked = ends || state.is_awaited || state.left.is_some() || is_late;
             let timeout = MAINTENANCE_INTERVAL.saturating_sub(start.elapsed());
             if is_asked || state.upgrades || timeout.is_zero() {
                 let none = state.saves.iter().map(|_| None).collect();
@@ -319,7 +298,7 @@ where
                 if is_asked {
                     (state.since, state.is_awaited) = (None, false);
                 }
-                let State { record, submitted, ends, .. } = *state;
+                let State { record, submitted, .. } = *state;
                 return Work { saves, left: state.left.take(), record, submitted, ends };
             }
             let waited = self.shared.work_ready.wait_timeout(state, timeout);
@@ -327,35 +306,17 @@ where
         }
     }
 
-    fn checkpoint(&mut self, work: Work<K, V>) -> Result<(), DiskError> {
+    /// Does the work, and returns whether the thread goes on.
+    fn checkpoint(&mut self, work: Work<K, V>) -> Result<bool, DiskError> {
         if self.shared.lock().upgrades {
             self.stores.iter_mut().try_for_each(|store| store.upgrade(self.journal))?;
             self.shared.lock().upgrades = false;
             self.shared.work_done.notify_all();
         }
         let is_all = work.saves.iter().any(Option::is_some) || work.left.is_some();
-        let lacked = |(store, save): (&LmdbDisk<K, V>, &Option<Save<K, V>>)| {
-            save.as_ref().map_or(0, |save| save.store.stamp() - store.published().stamp()) as f64
-        };
-        let lacked: Vec<_> = self.stores.iter().zip(&work.saves).map(lacked).collect();
-        let (all, mut done) = (lacked.iter().sum::<f64>().max(1.0), 0.0);
-        let (is_behind, largest) = (&self.shared.is_behind, self.options.most / 4);
-        let was_behind = is_all && is_behind.swap(false, Ordering::Relaxed);
-        let slice = |mostly_deletes: bool| {
-            let is_calm = mostly_deletes && !was_behind && !is_behind.load(Ordering::Relaxed);
-            if is_calm { largest.min(DELETE_SLICE) } else { largest }
-        };
-        for ((store, save), lacked) in self.stores.iter_mut().zip(work.saves).zip(lacked) {
-            if let Some(Save { store: save, record, at_once }) = save {
-                let recorded = JournalPosition { journal: self.journal, record };
-                let slice = |mostly_deletes| if at_once { UNSLICED } else { slice(mostly_deletes) };
-                store.advance(save, Some(recorded), slice, |share| {
-                    let progress = (done + share * lacked) / all;
-                    self.shared.advanced(work.left.is_some().then_some(progress));
-                })?;
-                done += lacked;
-            }
-            store.tend()?;
+        let was_behind = is_all && self.shared.is_behind.swap(false, Ordering::Relaxed);
+        if !self.apply(work.saves, work.left.is_some(), was_behind)? {
+            return Ok(false);
         }
         self.grow_ahead()?;
         // LMDB now has every record of the full journal file, so the file can be recycled.
@@ -370,43 +331,112 @@ where
             drop(state);
             self.shared.work_done.notify_all();
         }
-        Ok(())
+        Ok(!work.ends)
+    }
+
+    /// Applies saves to their stores. `frees_file` says that a full journal file waits for just
+    /// these. Returns `false` if it has left the rest to the next start, as a crash would.
+    fn apply(
+        &mut self,
+        saves: Vec<Option<Save<K, V>>>,
+        frees_file: bool,
+        was_behind: bool,
+    ) -> Result<bool, DiskError> {
+        let Shared { is_behind, pressure, activity, .. } = &*self.shared;
+        let (plan, largest, copied) = (self.shared.plan(), self.options.most / 4, &self.copied);
+        let weight = |(store, save): (&LmdbDisk<K, V>, &Option<Save<K, V>>)| {
+            let (Some(save), from) = (save, store.published().stamp()) else { return 0 };
+            save.store.bytes_since(from) + (save.store.stamp() - from) as usize * BLOCK
+        };
+        let weights: Vec<_> = self.stores.iter().zip(&saves).map(weight).collect();
+        // A file that fills meanwhile needs another checkpoint after this one.
+        let mut rest = weights.iter().sum::<usize>() as f64 * if frees_file { 1.0 } else { 2.0 };
+        if plan.is_large {
+            // These pages may be far more scattered than the last checkpoint's.
+            copied.set(Copied::FIRST);
+        }
+        activity.take_slowest();
+        for ((store, save), weight) in self.stores.iter_mut().zip(saves).zip(weights) {
+            if let Some(Save { store: save, record, at_once }) = save {
+                let slice = |mostly_deletes: bool| {
+                    let is_calm =
+                        mostly_deletes && !was_behind && !is_behind.load(Ordering::Relaxed);
+                    let bytes = if is_calm { largest.min(DELETE_SLICE) } else { largest };
+                    let limit = if at_once {
+                        UNSLICED
+                    } else {
+                        SliceLimit { bytes, copied: copied.get().0 }
+                    };
+                    activity.set_slice(Some(weight.min(limit.bytes)));
+                    limit
+                };
+                let mut before = 0.0;
+                let advanced = |share: f64| {
+                    if let Some((_, took)) = activity.slice().filter(|_| share < 1.0) {
+                        copied.set(copied.get().next(took, activity.take_slowest(), largest));
+                    }
+                    activity.set_slice(None);
+                    let done = (share - mem::replace(&mut before, share)) * weight as f64;
+                    pressure.advanced(done / rest.max(1.0));
+                    rest -= done;
+                    let ended = self.shared.lock().ended.filter(|_| plan.waits);
+                    ended.is_none_or(|ended| ended.elapsed() < self.options.lag / 2)
+                };
+                let recorded = JournalPosition { journal: self.journal, record };
+                if !store.advance(save, Some(recorded), slice, advanced)? {
+                    return Ok(false);
+                }
+            }
+            store.tend()?;
+        }
+        Ok(true)
     }
 
     /// Grows the stores' LMDB memory maps before they fill up, and publishes the free space of the
-    /// largest store, which is the store expected to grow. Also updates the limits for throttling
-    /// commits.
+    /// largest store, which is the store expected to grow. Also plans the next checkpoint.
     pub fn grow_ahead(&self) -> Result<(), DiskError> {
-        let (mut largest, mut is_large, mut writes) = ((0, 0), false, MAX_WRITES);
+        let (usual, mut largest) = (self.options.most, (0, 0));
+        // Space for what longer files hold is taken now, before another program can fill the disk.
+        let waiting = 2 * self.shared.plan().bytes.saturating_sub(usual) as u64;
+        let leaves = self.stores.iter().map(LmdbDisk::leaf_bytes).max().unwrap_or(0);
         for store in &self.stores {
-            let (map, room) = store.grow_ahead()?;
-            largest = largest.max((map, room));
-            if store.is_large() {
-                (is_large, writes) = (true, writes.min(room / SPACE_PER_WRITE));
-            }
+            largest = largest.max(store.keep_free(if store.leaf_bytes() == leaves {
+                waiting
+            } else {
+                0
+            })?);
         }
-        self.shared.is_large.store(is_large, Ordering::Relaxed);
-        self.shared.max_writes.store(writes.max(MIN_WRITES), Ordering::Relaxed);
+        // All commits wait for an upgrade, so none may find a long checkpoint under way.
+        let memory = if self.stores.iter().all(LmdbDisk::is_upgraded) { self.memory } else { 0 };
+        let plan = Plan::new(usual, memory, leaves, largest.1);
+        self.stores.iter().for_each(|store| store.published().size_tables(plan.bytes / 4));
+        self.shared.lock().plan = plan;
         self.room.0.store(largest.1, Ordering::Relaxed);
         Ok(())
     }
 
-    /// Recycles a checkpointed file, and enlarges it if it filled quickly.
+    /// Recycles a checkpointed file. It takes the planned length, or doubles if it filled quickly.
     fn recycle(&mut self, mut file: JournalFile, record: u64) -> Result<JournalFile, DiskError> {
-        let Header { generation, mut size, .. } = file.header;
-        let longer = (2 * size).min(self.options.most);
-        if mem::replace(&mut self.switched, Instant::now()).elapsed() < FAST_FILL && size < longer {
-            match file.fill(size, longer) {
-                Ok(()) => size = longer,
+        let (Header { generation, mut size, .. }, plan) = (file.header, self.shared.plan());
+        let is_fast = mem::replace(&mut self.switched, Instant::now()).elapsed() < FAST_FILL;
+        let wanted =
+            if plan.waits { plan.bytes } else { plan.bytes.min(size << u8::from(is_fast)) };
+        while size < wanted {
+            let longer = wanted.min(size + GROWTH_STEP);
+            self.shared.activity.set_slice(Some(longer - size));
+            if let Err(why) = file.fill(size, longer) {
                 // The journal still works at its old size.
-                Err(why) => {
-                    tracing::warn!(path = %file.path().display(), "the journal cannot grow: {why}");
-                }
+                tracing::warn!(path = %file.path().display(), "the journal cannot grow: {why}");
+                break;
             }
+            size = longer;
         }
+        self.shared.activity.set_slice(None);
+        let size = size.min(wanted);
         let header = Header::generate(self.journal, generation + 2, record, size);
         let header = header.map_err(|why| DiskError::io("generate an id for", file.path(), why))?;
         file.begin(header)?;
+        self.shared.pressure.end();
         Ok(file)
     }
 }
@@ -422,42 +452,5 @@ impl<K, V> Drop for FailsWhenDropped<'_, K, V> {
         (state.has_failed, state.error) = (true, self.error.take());
         drop(state);
         self.shared.work_done.notify_all();
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::thread;
-
-    #[test]
-    fn commits_keep_step_with_a_large_store_and_not_with_a_small_one() {
-        let dir = tempfile::tempdir().unwrap();
-        let header = Header::generate(1, 1, 0, 64 << 10).unwrap();
-        let left = InactiveFile::Full(JournalFile::make(&dir.path().join("odd"), header).unwrap());
-        let shared = Shared::<(), ()>::new(dir.path().into(), Vec::new(), 0, left);
-        // There is no checkpoint thread, so a commit that waited would hang.
-        shared.throttle(MAX_LEAD).unwrap();
-        assert!(!shared.is_behind.load(Ordering::Relaxed));
-        shared.throttle(1.0).unwrap();
-        assert!(shared.is_behind.load(Ordering::Relaxed));
-        shared.is_large.store(true, Ordering::Relaxed);
-        shared.throttle(MAX_LEAD).unwrap();
-        shared.advanced(Some(0.5));
-        shared.throttle(0.6).unwrap();
-        // A commit that is further ahead of the checkpoint waits for one LMDB transaction, not for
-        // the whole checkpoint.
-        shared.is_behind.store(false, Ordering::Relaxed);
-        thread::scope(|scope| {
-            let commit = scope.spawn(|| shared.throttle(0.7));
-            while !shared.is_behind.load(Ordering::Relaxed) && !commit.is_finished() {
-                thread::yield_now();
-            }
-            shared.advanced(Some(0.5));
-            commit.join().unwrap().unwrap();
-        });
-        // A checkpoint failure is reported only if `throttle` actually has to wait.
-        shared.lock().has_failed = true;
-        assert!(shared.throttle(0.6).is_ok() && shared.throttle(0.7).is_err());
     }
 }

@@ -28,7 +28,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
 use super::direct::Direct;
 use crate::disk::{DiskError, check_not_moved};
@@ -172,11 +172,16 @@ impl JournalFile {
         JournalFile { file, direct, path: path.to_path_buf(), header, last: BLOCK, end: BLOCK }
     }
 
-    /// Recycles the file by writing a new header, which invalidates all its records.
+    /// Recycles the file by writing a new header, which invalidates all its records. Only then
+    /// does it give up any length beyond the header's.
     pub fn begin(&mut self, header: Header) -> Result<(), DiskError> {
         let refused = |why| DiskError::io("write to", &self.path, why);
         self.file.write_all_at(&header.to_bytes(), 0).map_err(refused)?;
         self.sync()?;
+        if header.size < self.header.size {
+            // A file may be longer than its header says.
+            let _ = self.file.set_len(header.size as u64);
+        }
         (self.header, self.end) = (header, BLOCK);
         Ok(())
     }
@@ -210,9 +215,9 @@ impl JournalFile {
         self.end == BLOCK
     }
 
-    /// Returns the fraction of the file that is used.
-    pub fn share(&self) -> f64 {
-        self.end as f64 / self.header.size as f64
+    /// Returns the used fraction of the file, or of its first `limit` bytes.
+    pub fn share(&self, limit: usize) -> f64 {
+        self.end as f64 / self.header.size.min(limit) as f64
     }
 
     /// Returns whether a record of this length can still be appended.
@@ -234,18 +239,50 @@ impl JournalFile {
         record[16..RECORD_HEADER].copy_from_slice(&length.to_le_bytes());
         let sum = xxh3_64_with_seed(&record[8..], self.header.salt);
         record[..8].copy_from_slice(&sum.to_le_bytes());
-        let refused = |why| DiskError::io("write to", &self.path, why);
-        let written = match &mut self.direct {
-            Some(direct) => {
-                buffer.resize(start + padded, 0);
-                direct.write(&buffer[start..], self.end as u64)
-            }
-            None => self.file.write_all_at(record, self.end as u64),
-        };
-        written.map_err(refused)?;
+        if self.direct.is_some() {
+            buffer.resize(start + padded, 0);
+        }
+        self.write_at(&buffer[start..], self.end)?;
         self.sync()?;
         self.end += padded;
         Ok(())
+    }
+
+    /// Appends a record of more than a block without holding all of it in memory, and syncs. The
+    /// `pieces` have `length` bytes in all. The first block has the checksum, and is written last.
+    pub fn append_pieces(
+        &mut self,
+        number: u64,
+        length: usize,
+        pieces: impl Iterator<Item = Vec<u8>>,
+    ) -> Result<(), DiskError> {
+        let mut buffer =
+            [&[0; 8][..], &number.to_le_bytes(), &(length as u32).to_le_bytes()].concat();
+        let (mut sum, mut at) = (Xxh3::with_seed(self.header.salt), self.end + BLOCK);
+        sum.update(&buffer[8..]);
+        for piece in pieces {
+            sum.update(&piece);
+            buffer.extend_from_slice(&piece);
+            let whole = buffer.len() / BLOCK * BLOCK;
+            if whole > BLOCK {
+                self.write_at(&buffer[BLOCK..whole], at)?;
+                at += buffer.drain(BLOCK..whole).len();
+            }
+        }
+        buffer[..8].copy_from_slice(&sum.digest().to_le_bytes());
+        self.write_at(&buffer[BLOCK..], at)?;
+        self.write_at(&buffer[..BLOCK], self.end)?;
+        self.sync()?;
+        self.end += (RECORD_HEADER + length).next_multiple_of(BLOCK);
+        Ok(())
+    }
+
+    fn write_at(&mut self, bytes: &[u8], at: usize) -> Result<(), DiskError> {
+        let written = match &mut self.direct {
+            Some(direct) => direct.write(bytes, at as u64),
+            None => self.file.write_all_at(bytes, at as u64),
+        };
+        written.map_err(|why| DiskError::io("write to", &self.path, why))
     }
 
     fn sync(&self) -> Result<(), DiskError> {

@@ -11,6 +11,7 @@ use std::marker::PhantomData;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Instant;
 
 use chainring_store::OrderedKey;
 use heed::types::Bytes;
@@ -31,8 +32,8 @@ use super::rows::{open, row_crc};
 use super::{LmdbStore, Position, decode_key, decode_row};
 use crate::disk::{Disk, DiskError};
 use crate::filesystem::{self, Kind, overwrite_in_place, sync_dir_and_parent};
-pub(crate) use write::UNSLICED;
 use write::apply;
+pub(crate) use write::{SliceLimit, UNSLICED};
 
 /// The name that LMDB gives its file in a directory.
 pub const DATA: &str = "data.mdb";
@@ -60,9 +61,8 @@ const HEADROOM: u64 = 256 << 20;
 const MAP_ALIGN: usize = 64 << 10;
 /// LMDB's id of the transaction that creates a store.
 const FIRST_COMMIT: u64 = 1;
-/// Number of leaf pages above which a store counts as large, meaning that most writes touch
-/// different pages.
-const LARGE_LEAVES: u64 = 8 << 10;
+/// Bytes of rows from which the time of their verification is logged.
+const LOGGED_BYTES: u64 = 64 << 20;
 /// Chunk size for allocating the holes of a sparse file.
 const CHUNK: u64 = 16 << 20;
 /// Maximum number of open LMDB read transactions.
@@ -246,6 +246,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     ) -> Result<Self, DiskError> {
         let path = find(dir)?;
         let owner = own(dir)?.and_data(&path)?;
+        let began = Instant::now();
         let seen = inspect::<K, V>(&path, owner.data(), cluster, kind, options.check)?;
         if filesystem::kind(dir) == Some(Kind::Network) {
             let path = dir.display();
@@ -281,6 +282,12 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             })?;
         let engine = Engine::new(env, tables, path.clone(), owner, seen.checksums.as_deref());
         let engine = engine.map_err(|why| disk_error("read", &path, why))?;
+        if let ((_, _, bytes @ LOGGED_BYTES..), Check::Rows) =
+            (engine.newest().sizes(), options.check)
+        {
+            let (path, mib, took) = (path.display(), bytes >> 20, began.elapsed());
+            tracing::info!(%path, "verified the store's {mib} MiB in {took:.1?}");
+        }
         let base = engine
             .snapshot(Position::default(), Vec::new())
             .map_err(|why| engine_error("read", &engine.path, why))?;
@@ -333,7 +340,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         if save.position == committed {
             return Ok(());
         }
-        self.advance(save, None, |_| UNSLICED, drop)
+        self.advance(save, None, |_| UNSLICED, |_| true).map(drop)
     }
 
     /// Records the journal's id and the current format in the store, if either is missing. This
@@ -343,7 +350,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             return Ok(());
         }
         let recorded = self.recorded.unwrap_or(JournalPosition { journal, record: 0 });
-        self.advance(self.store(), Some(recorded), |_| UNSLICED, drop)
+        self.advance(self.store(), Some(recorded), |_| UNSLICED, |_| true).map(drop)
     }
 
     /// Raises the store's format to [`FORMAT`], after which older releases refuse the store.
@@ -352,21 +359,21 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         self.mark(journal)
     }
 
-    /// Returns whether the store has so many pages that most writes touch different pages.
-    pub(crate) fn is_large(&self) -> bool {
-        self.engine.newest().leaves() > LARGE_LEAVES
+    /// Returns whether the store has the newest format.
+    pub(crate) fn is_upgraded(&self) -> bool {
+        self.format == FORMAT && !self.is_outdated
+    }
+
+    /// Returns the size of the leaf pages, over which random writes spread.
+    pub(crate) fn leaf_bytes(&self) -> u64 {
+        let newest = self.engine.newest();
+        newest.leaves() * newest.page_size() as u64
     }
 
     /// Grows LMDB's memory map before it is full, so that deletes can still be committed if other
-    /// programs fill the disk. Takes at most half of the free disk space. Returns the map's size
-    /// and the number of bytes still available to the store.
-    pub(crate) fn grow_ahead(&self) -> Result<(u64, u64), DiskError> {
-        self.keep_free(0)
-    }
-
-    /// Works like [`grow_ahead`](Self::grow_ahead), and leaves `needed` more bytes for the next
-    /// commit.
-    fn keep_free(&self, needed: u64) -> Result<(u64, u64), DiskError> {
+    /// programs fill the disk. Leaves `needed` more bytes for the next commit, and takes at most
+    /// half of the free disk space. Returns the map's size and the bytes still available.
+    pub(crate) fn keep_free(&self, needed: u64) -> Result<(u64, u64), DiskError> {
         let LmdbStats { map_bytes, used_bytes, free_bytes, .. } = self.stats()?;
         let (path, ahead) = (&self.engine.path, HEADROOM.min(map_bytes / 4) + needed);
         // The file may be longer than the memory map: after a restart, the map reverts to the size

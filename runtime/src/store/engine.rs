@@ -107,6 +107,10 @@ impl Slot {
         }
         self.undo_bytes.store(bytes, Ordering::Relaxed);
         if let Some(view) = &mut *self.write() {
+            // Readers wait meanwhile, so insert the smaller map into the larger.
+            if view.undo.len() < added.len() {
+                std::mem::swap(&mut view.undo, &mut added);
+            }
             view.undo.extend(added);
         }
         Ok(true)
@@ -151,6 +155,8 @@ pub(crate) struct Published {
     /// Incremented whenever another field changes, so that store handles need to poll only this
     /// counter.
     epoch: AtomicU64,
+    /// The size of new memtables.
+    table_bytes: AtomicUsize,
 }
 
 impl Engine {
@@ -312,16 +318,25 @@ impl From<Fault> for EngineError {
 }
 
 impl Batch {
-    fn keys(&self) -> Vec<Box<[u8]>> {
+    fn keys(&self) -> impl Iterator<Item = Box<[u8]>> {
         let of = |span: &Span| span.open().newest().map(|write| Box::from(write.key)).collect();
-        self.writes.iter().flat_map::<Vec<_>, _>(of).collect()
+        self.writes.iter().flat_map::<Vec<_>, _>(of)
     }
 }
 
 impl Published {
     pub(super) fn new(base: Arc<Base>) -> Self {
-        let (read_upto, epoch) = (AtomicU64::new(0), AtomicU64::new(0));
-        Published { newest: Mutex::new(base), read_upto, epoch }
+        let (read_upto, epoch, table_bytes) = Default::default();
+        Published { newest: Mutex::new(base), read_upto, epoch, table_bytes }
+    }
+
+    /// Sets the size of new memtables. A read searches each, so there must be few of them.
+    pub(crate) fn size_tables(&self, bytes: usize) {
+        self.table_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    pub(super) fn table_bytes(&self) -> usize {
+        self.table_bytes.load(Ordering::Relaxed)
     }
 
     pub(super) fn newest(&self) -> Arc<Base> {
@@ -380,13 +395,21 @@ impl Base {
         if let Some(row) = undo.get(key) {
             return Ok(read(row.as_deref()));
         }
-        let mut cache = lock(cache);
-        if let Some(row) = cache.get(hashed) {
+        // Whoever has the cache may be waiting for the disk.
+        let mut cache = cache.try_lock().ok();
+        if let Some(row) = cache.as_ref().and_then(|cache| cache.get(hashed)) {
             return Ok(read(row));
         }
         let row = commit.row(key).map_err(|fault| fault.to_string())?;
-        cache.missed(hashed, row);
+        if let Some(cache) = &mut cache {
+            cache.missed(hashed, row);
+        }
         Ok(read(row))
+    }
+
+    /// Lends the LMDB commit to `look`. Returns `None` after an error, which a read will report.
+    pub(super) fn peek<T>(&self, look: impl FnOnce(&Commit) -> Result<T, Fault>) -> Option<T> {
+        look(&self.slot.read().as_ref()?.commit).ok()
     }
 
     /// Passes the rows of a range to `read`, merged with the newer writes in `tables`.

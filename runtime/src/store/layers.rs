@@ -55,7 +55,7 @@ impl Layers {
             Origin::Disk { published, base } => (base.at, published.epoch()),
             Origin::Memory { at, .. } => (*at, 0),
         };
-        Layers { origin, epoch, below: Vec::new(), top: Memtable::after(at, None) }
+        Layers { origin, epoch, below: Vec::new(), top: Memtable::after(at, FULL, None) }
     }
 
     /// Returns the write position (count and digest) of the bottom layer.
@@ -106,7 +106,11 @@ impl Layers {
     /// Starts a new memtable for the writes after `tip`.
     pub fn begin(&mut self, tip: Position) {
         let whole = self.top.ends_at(tip);
-        let next = Memtable::after(tip, whole.then_some(&self.top));
+        let full = match &self.origin {
+            Origin::Disk { published, .. } => published.table_bytes().max(FULL),
+            Origin::Memory { .. } => FULL,
+        };
+        let next = Memtable::after(tip, full, whole.then_some(&self.top));
         next.inherit(&self.top);
         let table = std::mem::replace(&mut self.top, next);
         if table.start().stamp < tip.stamp && self.base().stamp < tip.stamp {
@@ -148,7 +152,7 @@ impl Layers {
             layer.table.copy(layer.table.start().stamp, layer.upto, &mut bytes);
             upto = layer.upto;
         }
-        let table = Memtable::after(start, None);
+        let table = Memtable::after(start, FULL, None);
         let joined = table.extend(&bytes);
         debug_assert_eq!(joined.map(|position| position.stamp), Some(upto));
         self.below.push(Layer { table, upto });
@@ -183,6 +187,12 @@ impl Layers {
             Span::of(table, from, end.min(upto))
         });
         spans.filter(|span| !span.is_empty()).collect()
+    }
+
+    /// Returns whether a memtable has a write of this key, as of sequence number `tip`.
+    pub fn has_written(&self, key: &[u8], tip: u64) -> bool {
+        let hashed = (key, super::memtable::hash(key));
+        self.tables(tip).any(|(table, upto)| table.find(hashed, upto, |_| ()).is_some())
     }
 
     /// Looks up a key as of sequence number `tip`, and passes its row to `read`. Fails on a disk

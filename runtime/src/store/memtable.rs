@@ -35,7 +35,7 @@ use super::order::{Order, sort_prefix};
 use super::rows::{Direction, Written, layered, lock};
 use super::{MAX_KEY_LEN, Position};
 
-/// Size in bytes at which a memtable is full.
+/// Size in bytes at which a memtable is full, unless checkpoints have grown with the store.
 pub(super) const FULL: usize = 8 << 20;
 
 /// A memtable that outgrows this size allocates its full capacity at once.
@@ -68,6 +68,8 @@ pub(super) struct Memtable {
 
 #[derive(Default)]
 struct Writes {
+    /// Size in bytes at which the memtable is full.
+    full: usize,
     /// The encoded writes, concatenated.
     bytes: Vec<u8>,
     /// End of the last complete write in `bytes`. More bytes follow only if encoding a row failed.
@@ -145,10 +147,11 @@ fn widened(hash: u32) -> u64 {
 }
 
 impl Memtable {
-    /// Creates a memtable for the writes after `start`. If `like` is given, preallocates the index
-    /// for as many writes as that memtable holds.
-    pub fn after(start: Position, like: Option<&Memtable>) -> Arc<Self> {
+    /// Creates a memtable for `full` bytes of writes after `start`. If `like` is given,
+    /// preallocates the index for as many writes as that memtable holds.
+    pub fn after(start: Position, full: usize, like: Option<&Memtable>) -> Arc<Self> {
         let mut writes = Writes::default();
+        writes.full = full;
         if let Some(like) = like.map(Memtable::read) {
             writes.marks.reserve(like.marks.len());
             writes.newest.reserve(like.newest.len(), |_| 0);
@@ -167,7 +170,8 @@ impl Memtable {
     }
 
     pub fn is_full(&self) -> bool {
-        self.read().bytes.len() >= FULL
+        let writes = self.read();
+        writes.bytes.len() >= writes.full
     }
 
     /// Returns how many bytes the writes after `from` and up to `upto` take.
@@ -192,7 +196,7 @@ impl Memtable {
         };
         let is_tip = self.start.stamp + writes.marks.len() as u64 == tip.stamp;
         let writer = Writer { writes, tip };
-        (is_tip && writer.writes.bytes.len() < FULL).then_some(writer)
+        (is_tip && writer.writes.bytes.len() < writer.writes.full).then_some(writer)
     }
 
     /// Sleeps briefly if another thread is waiting for the write lock. The lock is not fair, so a
@@ -327,7 +331,8 @@ impl Writes {
     /// them each time the `Vec` would double.
     fn reserve_space(&mut self) {
         if self.bytes.len() >= SMALL && self.bytes.capacity() < CAPACITY {
-            let mut buffer = lock(&SPARE).pop().unwrap_or_else(|| Vec::with_capacity(CAPACITY));
+            let spare = lock(&SPARE).pop_if(|_| self.full == FULL);
+            let mut buffer = spare.unwrap_or_else(|| Vec::with_capacity(self.full + 2 * SMALL));
             buffer.extend_from_slice(&self.bytes);
             self.bytes = buffer;
         }
@@ -357,7 +362,7 @@ impl Writes {
 
     /// Indexes the write that was just appended after `tip`. `key` is the key's length.
     fn mark(&mut self, tip: Position, key: usize, row_crc: u32) -> Position {
-        let Writes { bytes, end, marks, newest, replaced, first_bytes } = self;
+        let Writes { bytes, end, marks, newest, replaced, first_bytes, .. } = self;
         let key = &bytes[*end + HEAD + 2..][..key];
         let this = Newest { write: marks.len() as u32, at: *end as u32, hash: hash(key) as u32 };
         first_bytes.add(key);
@@ -597,6 +602,18 @@ impl Span {
         self.table.bytes(self.from, self.upto)
     }
 
+    /// Returns the bytes that the span keeps in memory, with the memtable's earlier writes.
+    pub fn held_bytes(&self) -> usize {
+        self.table.bytes(0, self.upto)
+    }
+
+    /// Copies the encoded writes, `length` bytes at a time. Holds no lock between the pieces.
+    pub fn pieces(self, length: usize) -> impl Iterator<Item = Vec<u8>> {
+        let (start, end) = (self.table.bytes(0, self.from), self.held_bytes());
+        let piece = move |at: usize| self.table.read().bytes[at..end.min(at + length)].to_vec();
+        (start..end).step_by(length).map(piece)
+    }
+
     /// Appends the encoded writes to `bytes`.
     pub fn copy(&self, bytes: &mut Vec<u8>) {
         self.table.copy(self.from, self.upto, bytes);
@@ -634,7 +651,7 @@ mod tests {
     fn a_table_in_the_room_of_another_has_its_own_writes_alone() {
         for fill in 0..4_u8 {
             let (table, mut tip) =
-                (Memtable::after(Position::default(), None), Position::default());
+                (Memtable::after(Position::default(), FULL, None), Position::default());
             let key = |number: usize| [fill, (number >> 8) as u8, number as u8];
             let rows = SMALL / 1000 + 50;
             for number in 0..rows {

@@ -18,7 +18,7 @@
 //! - Each tree's recorded depth, page counts and entry count.
 //! - Each row, by the caller's callback, and all rows together by their [`RowSum`].
 //!
-//! One thread per processor checks the rows.
+//! One thread per processor checks the rows, while another reads ahead (module `ahead`).
 //!
 //! Free pages and the unused middle of a page are not checked, since LMDB does not read them.
 //!
@@ -45,6 +45,7 @@
 //! The layout is that of `MDB_page`, `MDB_meta`, `MDB_db` and `MDB_node` in LMDB 0.9's `mdb.c`, on
 //! 64-bit machines in native byte order. `MDB_DUPSORT` is not used.
 
+mod ahead;
 mod checksums;
 mod map;
 mod page;
@@ -192,7 +193,8 @@ pub(super) fn examine(file: &File, depth_to_read: Depth<'_>) -> Result<FileInfo,
     let identity = walk.about(&main.about)?;
     let (mut sum, mut checksums) = (RowSum { rows: main.rows.entries, digest: 0 }, None);
     if let Depth::All(each) = depth_to_read {
-        sum = walk.rows(&main.rows, each)?;
+        let found = walk.counter();
+        sum = ahead::during(file, &newest, &main.rows, found, || walk.rows(&main.rows, each))?;
         walk.free(&newest)?;
         checksums = Some(walk.checksums());
     }

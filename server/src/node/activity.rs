@@ -23,6 +23,8 @@ pub(crate) struct Activity {
     pub is_deaf: AtomicBool,
     /// Whether a long step has ended, and the timers that fell due in it have yet to fire.
     pub lease_is_unknown: AtomicBool,
+    /// Whether the replica's reads often need the disk.
+    pub is_cold: AtomicBool,
     heard: Mutex<Heard>,
     named: Mutex<Named>,
     /// Whether `named` has any command, so that a batch usually need not look.
@@ -42,6 +44,7 @@ impl Activity {
             backlog,
             is_deaf,
             lease_is_unknown,
+            is_cold: AtomicBool::new(false),
             heard,
             named,
             has_names,

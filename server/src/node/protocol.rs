@@ -17,7 +17,7 @@ pub(crate) use actors::{
 pub use has::lack;
 pub(crate) use has::{Has, has};
 pub(crate) use traced::Trace;
-pub(crate) use traffic::Traffic;
+pub(crate) use traffic::{Needs, Traffic, Write};
 
 use crate::config::{Cluster, NodeConfig};
 use chainring_model::chain::Reads;

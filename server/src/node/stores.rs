@@ -11,6 +11,7 @@ use crate::node::chain::ChainProtocol;
 use crate::node::protocol::{ActorConfig, Protocol, Role, StoreOf, WITH_HASH_TAGS, actors};
 use crate::node::ring::RingProtocol;
 use crate::status::me;
+use chainring_commands::limits::Memory;
 use chainring_model::coordinator::View as _;
 use chainring_model::ring::{self, SPANS};
 use chainring_runtime::disk::{DiskError, Disks};
@@ -233,6 +234,7 @@ pub(crate) fn open<P: Protocol>(
     node: &NodeConfig,
     actors: &[(ActorConfig, P::Actor)],
     base: &Path,
+    memory: Memory,
 ) -> Result<DisksOf<P>, StoresError> {
     let dir = node.directory(base);
     let is_new = lacks_standby::<P>(cluster, actors, &dir)?;
@@ -271,7 +273,8 @@ pub(crate) fn open<P: Protocol>(
         }
         disks.push(disk);
     }
-    Ok(Journal::open(&dir.join(JOURNAL), disks, JournalOptions::default())?)
+    let memory = Some(memory.checkpoint_bytes());
+    Ok(Journal::open_within(&dir.join(JOURNAL), disks, JournalOptions::default(), memory)?)
 }
 
 /// Opens the replica's store of a stopped node of a ring, for tests and inspection.
@@ -284,7 +287,7 @@ pub fn ring_replica(
     base: &Path,
 ) -> Result<LmdbStore<ring::Key, ring::Row>, StoresError> {
     let actors = actors::<RingProtocol>(cluster, node);
-    let mut journal = open::<RingProtocol>(cluster, false, node, &actors, base)?;
+    let mut journal = open::<RingProtocol>(cluster, false, node, &actors, base, Memory::LEAST)?;
     let index = actors.iter().position(|(actor, _)| actor.role == Role::Replica);
     // Every node has a replica, and every opened store can be loaded.
     Ok(journal.load(index.unwrap_or_default())?.unwrap_or_else(LmdbStore::in_memory))

@@ -114,7 +114,9 @@ impl Watchdog {
             step,
             commit: self.journal.commit(),
             large_bytes: self.journal.take_large_bytes(),
-            is_carrying: transport.is_carrying_large(),
+            commit_bytes: self.journal.commit_bytes(),
+            slice: self.journal.slice(),
+            is_carrying: transport.is_carrying_large() || self.journal.pressure().is_on(),
             has_backlog: self.activity.backlog.age(now) >= INTERVAL,
             silence: peers.iter().filter_map(|(_, silence)| *silence).min().unwrap_or_default(),
         };

@@ -20,14 +20,18 @@ const PERIOD: u32 = 40;
 pub(super) fn system() -> components::System {
     components::System::new(
         "busy-faults",
-        "2 replicas, 1 coordinator, 1 write; the tail is idle, or has a backlog, long steps or \
-         large saves; at one of 6 times one or all links to it fail, or its disk is slow or hangs",
-        4_101,
+        "2 replicas, 1 coordinator, 1 write; the tail is idle, or has a backlog, long steps, \
+         large saves or a checkpoint; at one of 6 times one or all links to it fail, or its disk \
+         is slow or hangs",
+        6_549,
         |without| Faults(System::new(Timeouts::default(), Duration::from_secs(30), without)),
         &[
             ("a backlog excuses silence", Rule::BacklogApart, REMOVED),
             ("a large save excuses nothing", Rule::SaveExcuses, STAYS),
             ("a large save excuses each commit", Rule::CreditSpent, REMOVED),
+            ("steady saves excuse syncs of 4 s", Rule::CommitBound, REMOVED),
+            ("a checkpoint excuses nothing", Rule::SliceExcuses, STAYS),
+            ("a checkpoint that hangs excuses commits", Rule::SliceBound, REMOVED),
             ("long steps hide a hung disk", Rule::DiskBound, REMOVED),
             ("long steps hide a cut link", Rule::PeerHeard, REMOVED),
             ("a sole coordinator renews a cut member", Rule::ReportedIsIgnored, REMOVED),
@@ -46,6 +50,10 @@ enum Work {
     Steps,
     /// A save of 3 MiB in each period, whose commit takes 550 ms.
     Saves,
+    /// The same with 24 MiB.
+    LargerSaves,
+    /// Transactions of 8 MiB and 200 ms, for which a commit in each period waits 550 ms.
+    Checkpoint,
 }
 
 #[derive(Clone, Copy, Debug, Hash, PartialEq)]
@@ -54,7 +62,7 @@ enum Fault {
     Cut,
     /// Nothing reaches the tail.
     Deaf,
-    /// Each commit takes 550 ms.
+    /// Each commit takes 550 ms, or 4 s where the work would explain that.
     SlowDisk,
     HungDisk,
 }
@@ -76,10 +84,19 @@ impl World {
     }
 
     fn observation(&self) -> Observation {
-        let saving =
-            Some(self.tick % PERIOD).filter(|ticks| self.work == Work::Saves && *ticks < 11);
+        let (bytes, slow) = match self.work {
+            Work::Saves => (Some(3 << 20), 12),
+            Work::LargerSaves => (Some(24 << 20), 81),
+            Work::Checkpoint => (Some(0), 81),
+            Work::None | Work::Backlog | Work::Steps => (None, 12),
+        };
+        let saving = Some(self.tick % PERIOD).filter(|ticks| bytes.is_some() && *ticks < 11);
+        let slice = self.lasted(Fault::SlowDisk).map(|ticks| ticks % slow);
+        let slice = slice.or(self.lasted(Fault::HungDisk)).unwrap_or(self.tick % 4);
         let commit = match self.fault {
-            Some((Fault::SlowDisk, ticks)) => (ticks % 12 < 11).then_some(self.tick - ticks % 12),
+            Some((Fault::SlowDisk, ticks)) => {
+                (ticks % slow < slow - 1).then_some(self.tick - ticks % slow)
+            }
             Some((Fault::HungDisk, _)) => Some(0),
             _ => saving.map(|ticks| self.tick - ticks),
         };
@@ -88,7 +105,9 @@ impl World {
             now: self.cluster.now,
             step: INTERVAL * if self.work == Work::Steps { self.tick % 10 } else { 0 },
             commit: commit.map(u64::from),
-            large_bytes: if saves { 3 << 20 } else { 0 },
+            large_bytes: bytes.filter(|_| saves).unwrap_or(0),
+            commit_bytes: bytes.unwrap_or(0),
+            slice: (self.work == Work::Checkpoint).then_some((8 << 20, INTERVAL * slice)),
             is_carrying: false,
             has_backlog: self.work == Work::Backlog,
             silence: INTERVAL * self.lasted(Fault::Deaf).unwrap_or(0),
@@ -115,7 +134,14 @@ impl Model for Faults {
         let mut cluster = super::World { slow: TAIL, ..self.0.init_states().remove(0) };
         let (write, sender) = (cluster.network.pop(), Sender::default());
         let idle = World { cluster, write, sender, work: Work::None, tick: 0, fault: None };
-        let works = [Work::None, Work::Backlog, Work::Steps, Work::Saves];
+        let works = [
+            Work::None,
+            Work::Backlog,
+            Work::Steps,
+            Work::Saves,
+            Work::LargerSaves,
+            Work::Checkpoint,
+        ];
         works.map(|work| World { work, ..idle.clone() }).into()
     }
 

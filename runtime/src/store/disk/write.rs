@@ -24,7 +24,7 @@ use crate::store::pages::{RECORD, Verified, Verifier};
 use crate::store::{LmdbStore, Position};
 
 /// A transaction size limit that means "unlimited": all writes go into one LMDB transaction.
-pub(crate) const UNSLICED: usize = usize::MAX;
+pub(crate) const UNSLICED: SliceLimit = SliceLimit { bytes: usize::MAX, copied: usize::MAX };
 /// Number of writes above which LMDB's memory map is grown before the commit starts. Remapping in
 /// the middle of the commit would have to copy the old row of every written key into memory.
 const GROW_AHEAD_WRITES: u64 = 16 << 10;
@@ -40,6 +40,15 @@ const MAX_UNDO_BYTES: usize = 1 << 30;
 /// Maximum bytes per LMDB transaction once the memory map is full and cannot grow.
 const FULL_DISK_SLICE: usize = 256 << 10;
 
+/// The size at which an LMDB transaction ends.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) struct SliceLimit {
+    /// The bytes of all pages that it writes.
+    pub bytes: usize,
+    /// The bytes of the existing pages that it copies, each of which may cost a disk operation.
+    pub copied: usize,
+}
+
 /// The result of one committed LMDB transaction, which may cover only part of a save.
 struct Slice {
     commit: u64,
@@ -54,15 +63,17 @@ struct Slice {
 impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     /// Commits a save in one or more LMDB transactions, the last of which stores the journal
     /// position `recorded`. `slice` is told whether most writes are deletes, and returns the
-    /// maximum bytes of pages that the next transaction may change. `advanced` is called after each
-    /// transaction with the fraction completed.
+    /// limit of the next transaction. `advanced` is called after each transaction with the fraction
+    /// completed, and returns whether to go on.
+    ///
+    /// Returns whether the save is complete. If not, the store must be closed.
     pub(crate) fn advance(
         &mut self,
         save: LmdbStore<K, V>,
         recorded: Option<JournalPosition>,
-        slice: impl Fn(bool) -> usize,
-        advanced: impl Fn(f64),
-    ) -> Result<(), DiskError> {
+        slice: impl Fn(bool) -> SliceLimit,
+        mut advanced: impl FnMut(f64) -> bool,
+    ) -> Result<bool, DiskError> {
         let (from, at) = (self.published.newest().at, save.position);
         save.check_descent(&self.published, from)?;
         self.published.read(at.stamp);
@@ -87,7 +98,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             loop {
                 let mut size = slice(mostly_deletes);
                 if unpinned_at.is_some() && size != UNSLICED {
-                    size = size.min(FULL_DISK_SLICE);
+                    size.bytes = size.bytes.min(FULL_DISK_SLICE);
                 }
                 let written = match self.write(&changes[done..], size, recorded) {
                     Ok(written) => written,
@@ -104,7 +115,9 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                     break 'map;
                 }
                 self.prune_recent();
-                advanced(done as f64 / changes.len() as f64);
+                if !advanced(done as f64 / changes.len() as f64) {
+                    return Ok(false);
+                }
             }
             // Unlock the memtables, because growing the memory map reads them too.
             drop(changes);
@@ -119,7 +132,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         }
         self.publish(at, writes)?;
         advanced(1.0);
-        Ok(())
+        Ok(true)
     }
 
     /// Makes all freed pages reusable, so that a commit can continue on a full disk. Returns `full`
@@ -167,11 +180,11 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         }
     }
 
-    /// Commits a prefix of `changes` that touches about `slice` bytes, in one synced transaction.
+    /// Commits a prefix of `changes` that just reaches the limit, in one synced transaction.
     fn write(
         &self,
         changes: &[Frame<'_>],
-        slice: usize,
+        limit: SliceLimit,
         recorded: Option<JournalPosition>,
     ) -> Result<Slice, EngineError> {
         let Engine { env, tables: Tables { rows, about, main }, .. } = &*self.engine;
@@ -190,7 +203,8 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             let is_short = length < newest.page_size() / 2;
             bytes += length.saturating_sub(old.filter(|_| is_short).map_or(0, <[u8]>::len));
             taken += 1;
-            if bytes + verifier.verified.len() * newest.page_size() >= slice {
+            let copied = verifier.verified.len() * newest.page_size();
+            if bytes + copied >= limit.bytes || copied >= limit.copied {
                 break;
             }
         }
@@ -221,7 +235,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     /// Publishes the newest commit, which contains `writes`, so that store handles can switch to
     /// reading from it.
     fn publish(&mut self, at: Position, mut writes: Vec<Span>) -> Result<(), DiskError> {
-        while writes.iter().map(Span::bytes).sum::<usize>() > CACHED_BYTES {
+        while writes.iter().map(Span::held_bytes).sum::<usize>() > CACHED_BYTES {
             writes.remove(0);
         }
         let base = self.engine.snapshot(at, writes);

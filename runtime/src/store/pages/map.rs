@@ -68,6 +68,17 @@ impl Map {
         })
     }
 
+    /// Returns whether a page is in the page cache, or the system does not say.
+    pub fn is_resident(&self, page: u64) -> Result<bool, Fault> {
+        let (start, mut state) = (self.bytes(page, 1)?.as_ptr(), 1);
+        // SAFETY: the call reads no memory, and writes one byte for a range within one page.
+        #[allow(unsafe_code)]
+        unsafe {
+            libc::mincore(start.cast_mut().cast(), 1, &raw mut state)
+        };
+        Ok(state & 1 == 1)
+    }
+
     /// Returns a tree page, which must be of type `kind`.
     pub fn page(&self, number: u64, kind: u16) -> Result<Nodes<'_>, Fault> {
         Nodes::of(number, self.bytes(number, self.page_size)?, kind)

@@ -29,6 +29,7 @@ use super::{
     ABOUT, BRANCH, Fault, LEAF, MAX_DEPTH, META_END, Meta, OVERFLOW, OVERFLOW_VALUE, PAGE_HEADER,
     ROWS, TREE, Tree, bad_page, damaged, meta, metas, u16_at, u32_at, u64_at,
 };
+use crate::filesystem::read_ahead;
 use crate::store::rows::{Direction, Row, ScanMode, open};
 
 /// Maximum bytes of LMDB's free list to verify. Only the oldest part is verified, which LMDB uses
@@ -209,6 +210,32 @@ impl Commit {
             }
         }
         self.verify_seek(key, &leaf, at).map(|()| None)
+    }
+
+    /// Returns whether the pages from the root to a key's row are in memory.
+    pub fn is_resident(&self, key: &[u8]) -> Result<bool, Fault> {
+        let root = PageRef::root(&self.rows, self.checksums.as_deref());
+        let Some(mut known) = root else { return Ok(true) };
+        for _ in 1..self.rows.depth.min(MAX_DEPTH) {
+            let branch = self.map.page(known.page, BRANCH)?;
+            known = known.child(&branch, branch.child_for(key)?)?;
+            if !self.map.is_resident(known.page)? {
+                return Ok(false);
+            }
+        }
+        let leaf = self.map.page(known.page, LEAF)?;
+        let (at, true) = leaf.search(key)? else { return Ok(true) };
+        let node = leaf.node(at)?;
+        Ok(node.flags & OVERFLOW_VALUE == 0 || self.map.is_resident(u64_at(node.data, 0))?)
+    }
+
+    /// Asks the disk for a key's leaf, without waiting for it.
+    pub fn request_leaf(&self, key: &[u8]) -> Result<(), Fault> {
+        let size = self.map.page_size as u64;
+        if let Some(leaf) = self.descend(key, |_, _, _| Ok(()))? {
+            read_ahead(&self.map.file, leaf.page * size, size);
+        }
+        Ok(())
     }
 
     /// Verifies the branches above a leaf if the search for `key` has ended at the leaf's edge.

@@ -154,10 +154,21 @@ impl<'a> Walk<'a> {
         self.shared.checksums.iter().map(|checksum| checksum.load(Relaxed)).collect()
     }
 
+    /// Returns a live count of the pages found so far.
+    pub fn counter(&self) -> impl Fn() -> u64 + Send + use<> {
+        let shared = Arc::clone(&self.shared);
+        move || shared.seen.iter().map(|word| u64::from(word.load(Relaxed).count_ones())).sum()
+    }
+
+    /// Returns a bit for each page found so far.
+    pub fn seen(&self) -> impl Iterator<Item = u64> {
+        self.shared.seen.iter().map(|word| word.load(Relaxed))
+    }
+
     /// Returns the highest page number found in a tree or in the free list.
     pub fn highest(&self) -> u64 {
-        let words = self.shared.seen.iter().map(|word| word.load(Relaxed));
-        let bits = (0..).zip(words).filter_map(|(at, word)| Some((at, word.checked_ilog2()?)));
+        let bits =
+            (0..).zip(self.seen()).filter_map(|(at, word)| Some((at, word.checked_ilog2()?)));
         bits.map(|(at, bit): (u64, u32)| 64 * at + u64::from(bit)).max().unwrap_or(1)
     }
 

@@ -2,13 +2,15 @@
 //! probes, and decides which messages to delay or drop.
 
 use super::ChainProtocol;
+use super::machine::table;
+use super::observe::Snapshot;
 use crate::config::NodeConfig;
-use crate::node::protocol::{StoreOf, Traffic};
-use chainring_commands::long_string_len;
+use crate::node::protocol::{Needs, StoreOf, Traffic, Write};
+use chainring_commands::{first_rows, long_string_len, read_with};
 use chainring_model::busy::{Heard, Policy};
 use chainring_model::chain::{self, ChainState, Reads, ReplicaState, Report};
 use chainring_model::coordinator::{self, msg::Ask};
-use chainring_model::kv::{OpId, Table};
+use chainring_model::kv::{Key, OpId, Table};
 use chainring_runtime::driver::RequestId;
 use chainring_runtime::transport::Purpose;
 use stateright::actor::Id;
@@ -22,6 +24,9 @@ const PACED_BYTES: usize = 32 << 10;
 /// Maximum time by which busy messages postpone the retry of a large request. A head with a full
 /// window drops requests, and may stay busy with other clients' writes.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// The most bytes of a run, and of its replies, for which rows are read ahead.
+const PREFETCHED_BYTES: usize = 512 << 10;
 
 impl Traffic for ChainProtocol {
     const MOVES_OLD_VALUE: bool = false;
@@ -53,6 +58,37 @@ impl Traffic for ChainProtocol {
     fn replica_store(state: &Self::State) -> Option<&StoreOf<Self>> {
         let ChainState::Replica(replica) = state else { return None };
         Some(&replica.store)
+    }
+
+    fn release_stored(state: &mut Self::State) {
+        if let ChainState::Replica(replica) = state {
+            replica.store.release_stored();
+        }
+    }
+
+    /// Picks a replica's note to itself that an entry is synced. Without it nothing commits,
+    /// wherever the replica is in the chain, and yet it answers its neighbours.
+    fn write(src: Id, dst: Id, msg: &chain::Msg) -> Option<Write> {
+        chain::encoding::is_synced(src, dst, msg).then_some(Write { bytes: 0, may_be_lost: false })
+    }
+
+    fn needs(msg: &chain::Msg) -> Option<Needs<Self>> {
+        let chain::Msg::Request(request) = msg else { return None };
+        let (batch, bytes) = (request.op.batch()?, request.op.bytes());
+        let (mut keys, mut runs) = (Vec::new(), Vec::new());
+        let mut add = |of, key: &[u8]| keys.push(chain::Key::Data(Key::of(table(of), key.into())));
+        for run in batch.runs.iter().filter(|run| run.len() <= PREFETCHED_BYTES) {
+            if first_rows(run, &mut add) {
+                runs.push(run.clone());
+            }
+        }
+        let has_trial = !runs.is_empty();
+        let trial = move |store: &StoreOf<Self>| {
+            let (store, view) = (store.clone(), chain::View::new(0, Vec::new()));
+            let rows = Snapshot { store, committed: 0, last: 0, keys: 0, view };
+            runs.iter().for_each(|run| drop(read_with(None, run, &rows, PREFETCHED_BYTES)));
+        };
+        Some(Needs { keys, trial: has_trial.then(|| Box::new(trial) as _), bytes })
     }
 
     fn value<'a>(key: &'a chain::Key, row: &chain::Row) -> Option<(&'a [u8], usize)> {

@@ -22,9 +22,9 @@ use tokio::time::{MissedTickBehavior, interval};
 /// Interval between checks of the free space.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Free bytes below which a disk is nearly full. Acknowledged writes reach the stores within four
-/// seconds, and all nodes learn of a full disk within one more second. The reserve must hold the
-/// writes of those five seconds, and the deletes that follow.
+/// Free bytes below which a disk is nearly full. With so little room, acknowledged writes reach the
+/// stores within four seconds, and all nodes learn of a full disk within one more second. The
+/// reserve must hold the writes of those five seconds, and the deletes that follow.
 const MIN_FREE_BYTES: u64 = 256 << 20;
 
 /// Checks and announces the free space periodically, until the node stops.

@@ -11,6 +11,25 @@ use stateright::actor::Id;
 use std::ops::Range;
 use std::time::Duration;
 
+/// A message to a replica without which a client's write cannot finish.
+pub(crate) struct Write {
+    /// The length of its value.
+    pub bytes: usize,
+    /// Whether it is sent again, at little cost, if it is dropped.
+    pub may_be_lost: bool,
+}
+
+/// What a replica will read to handle a request.
+pub(crate) struct Needs<P: Protocol> {
+    pub keys: Vec<P::Key>,
+    pub trial: Option<Trial<P>>,
+    /// The size of the request.
+    pub bytes: usize,
+}
+
+/// Reads the rows that only executing a request can find, and discards the result.
+type Trial<P> = Box<dyn FnOnce(&StoreOf<P>) + Send>;
+
 /// Pure functions that classify a protocol's messages and rows, for size hints, liveness probes and
 /// traffic shaping.
 pub(crate) trait Traffic: Protocol {
@@ -28,6 +47,15 @@ pub(crate) trait Traffic: Protocol {
 
     /// Returns the store, if `state` is a replica's.
     fn replica_store(state: &Self::State) -> Option<&StoreOf<Self>>;
+
+    /// Makes a replica's store let go of the writes that a checkpoint has stored.
+    fn release_stored(state: &mut Self::State);
+
+    /// Describes a message to a replica, if delaying it slows clients' writes down.
+    fn write(src: Id, dst: Id, msg: &Self::Msg) -> Option<Write>;
+
+    /// Lists what a replica will read for a message, if that is a client's request.
+    fn needs(msg: &Self::Msg) -> Option<Needs<Self>>;
 
     /// Returns the key and the length of the value in a row, if it has one.
     fn value<'a>(key: &'a Self::Key, row: &Self::Row) -> Option<(&'a [u8], usize)>;

@@ -3,7 +3,7 @@
 
 use super::RingProtocol;
 use crate::config::NodeConfig;
-use crate::node::protocol::{StoreOf, Traffic};
+use crate::node::protocol::{Needs, StoreOf, Traffic, Write};
 use chainring_model::busy::{Heard, Policy};
 use chainring_model::ring::encoding::Message;
 use chainring_model::ring::promises::Arrival;
@@ -12,6 +12,9 @@ use chainring_runtime::transport::Purpose;
 use stateright::actor::Id;
 use std::ops::Range;
 use std::time::Duration;
+
+/// The length of a value that costs little to send again.
+const SHORT_BYTES: usize = 64 << 10;
 
 impl Traffic for RingProtocol {
     const MOVES_OLD_VALUE: bool = true;
@@ -41,6 +44,32 @@ impl Traffic for RingProtocol {
     fn replica_store(state: &Self::State) -> Option<&StoreOf<Self>> {
         let RingState::Node(node) = state else { return None };
         Some(&node.store)
+    }
+
+    fn release_stored(state: &mut Self::State) {
+        if let RingState::Node(node) = state {
+            node.store.release_stored();
+        }
+    }
+
+    fn write(_: Id, _: Id, msg: &ring::Msg) -> Option<Write> {
+        let bytes = match msg {
+            ring::Msg::Prepare(_) => 0,
+            ring::Msg::Accept(accept) => length(&accept.content),
+            _ => return None,
+        };
+        Some(Write { bytes, may_be_lost: bytes <= SHORT_BYTES })
+    }
+
+    fn needs(msg: &ring::Msg) -> Option<Needs<Self>> {
+        let (key, bytes) = match msg {
+            ring::Msg::Read(read) => (&read.key, 0),
+            ring::Msg::Prepare(prepare) => (&prepare.key, 0),
+            ring::Msg::Accept(accept) => (&accept.key, length(&accept.content)),
+            _ => return None,
+        };
+        let keys = vec![ring::Key::Register(ring::place::position(key), key.clone())];
+        Some(Needs { keys, trial: None, bytes: bytes + key.len() })
     }
 
     fn value<'a>(key: &'a ring::Key, row: &ring::Row) -> Option<(&'a [u8], usize)> {

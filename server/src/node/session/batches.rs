@@ -20,6 +20,7 @@ use futures_util::future::OptionFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
@@ -41,6 +42,9 @@ const QUEUES: [(Option<Reads>, usize); 6] = [
     (Some(Reads::Tail), 64),
     (Some(Reads::Eventual), 64),
 ];
+
+/// The maximum number of batches in flight for a queue of reads, while they often need the disk.
+const COLD_READS: usize = 256;
 
 /// The index in [`QUEUES`] for persistent writes, which have no deadline once they are sent.
 const PERSISTENT: usize = 2;
@@ -101,6 +105,9 @@ pub(crate) async fn gather<P: Traffic>(
         }
         for (number, queue) in queues.iter_mut().enumerate().filter(|it| !it.1.runs.is_empty()) {
             let (reads, max) = QUEUES[number];
+            // A batch waits for all of its rows, so reads from a cold store travel apart.
+            let is_apart = reads.is_some() && activity.is_cold.load(Relaxed);
+            let max = if is_apart { COLD_READS } else { max };
             if number == PERSISTENT && queue.in_flight < max {
                 // Drop the commands of closed connections, so that a blocking pop does not remove
                 // an element that no client will receive.
@@ -108,7 +115,10 @@ pub(crate) async fn gather<P: Traffic>(
             }
             while queue.in_flight < max && !queue.runs.is_empty() {
                 queue.in_flight += 1;
-                let (op, batch) = take_batch(&mut queue.runs);
+                let (op, batch) = match is_apart && queue.in_flight < max {
+                    true => take_batch(&mut queue.runs.drain(..1).collect()),
+                    false => take_batch(&mut queue.runs),
+                };
                 let reads = reads.unwrap_or_default();
                 let outcome = client.invoke(Batch::chain_key(), op, reads, number == PERSISTENT);
                 in_flight.push(async move { (number, batch, outcome.await) });

@@ -1,0 +1,77 @@
+//! Decides how many writes a checkpoint takes.
+//!
+//! LMDB writes a whole page for a changed row, so random writes are cheap only if several of them
+//! share each leaf. A journal file therefore grows to half the size of the largest store's leaves.
+
+/// How many times its usual length a journal file may take. A start reads both files, and two of
+/// 256 MiB take under five seconds at a cloud volume's 125 MB a second.
+const MAX_GROWTH: usize = 8;
+/// Memory for each byte of a file: the writes of both files, their indexes, and the sorted keys.
+const MEMORY_PER_BYTE: usize = 4;
+/// Free space for each byte of a file: both files and their rows in LMDB, with a margin.
+const SPACE_PER_BYTE: u64 = 16;
+
+/// The most writes in a file of the usual length, and the least to which a lack of space lowers it.
+const USUAL_WRITES: u64 = 128 << 10;
+const MIN_WRITES: u64 = 16 << 10;
+/// Free space that a large store needs per write in a journal file: a new and a replaced page for
+/// each of the two files, doubled as a margin.
+const SPACE_PER_WRITE: u64 = 8 * 4096;
+
+/// The size of checkpoints.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct Plan {
+    /// The bytes and the number of writes at which a journal file counts as full.
+    pub bytes: usize,
+    pub writes: u64,
+    /// Whether a store has so many leaves that most writes touch different ones.
+    pub is_large: bool,
+    /// Whether a checkpoint waits for a full file while writes keep coming.
+    pub waits: bool,
+}
+
+impl Plan {
+    /// Plans for files of the `usual` length, and a store with these bytes of `leaves` and `room`.
+    pub fn new(usual: usize, memory: usize, leaves: u64, room: u64) -> Self {
+        let is_large = leaves > usual as u64;
+        let allowed = (memory / MEMORY_PER_BYTE).min((room / SPACE_PER_BYTE) as usize);
+        let wanted = ((leaves / 2) as usize).min(allowed).clamp(usual, usual * MAX_GROWTH);
+        let quarters = wanted / (usual / 4);
+        let mut writes = USUAL_WRITES / 4 * quarters as u64;
+        // No checkpoint copies more than all leaves.
+        if is_large && room < 4 * leaves {
+            writes = writes.min(room / SPACE_PER_WRITE).max(MIN_WRITES);
+        }
+        let bytes = (usual / 4 * quarters).next_multiple_of(super::file::BLOCK);
+        Plan { bytes, writes, is_large, waits: is_large && memory > 0 && has_room(usual, room) }
+    }
+}
+
+/// Returns whether writes may wait for long, although the free space does not count them yet.
+fn has_room(usual: usize, room: u64) -> bool {
+    room / SPACE_PER_BYTE >= 2 * usual as u64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn checkpoints_grow_with_the_store_within_memory_space_and_replay() {
+        for ((memory, leaves, room), expected) in [
+            ((4096, 32, 99_999), (32, 128, false)),
+            ((4096, 33, 99_999), (32, 128, true)),
+            ((4096, 150, 99_999), (72, 288, true)),
+            ((4096, 9000, 99_999), (256, 1024, true)),
+            ((256, 9000, 99_999), (64, 256, true)),
+            ((96, 9000, 99_999), (32, 128, true)),
+            ((0, 9000, 99_999), (32, 128, false)),
+            ((4096, 500, 2048), (128, 512, true)),
+            ((4096, 9000, 2048), (128, 64, true)),
+            ((4096, 9000, 300), (32, 16, false)),
+        ] {
+            let plan = Plan::new(32 << 20, memory << 20, leaves << 20, room << 20);
+            assert_eq!((plan.bytes >> 20, plan.writes >> 10, plan.waits), expected);
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! Tells when new writes must wait for a checkpoint.
+//!
+//! Once both journal files are full, every commit waits, and with it every heartbeat. So the space
+//! of the active file is handed out in step with the checkpoint of the other one.
+
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+/// The part of the free space that is handed out at once: for a large store, for a small one, whose
+/// checkpoints are short, and after a pause of [`MAX_PAUSE`].
+const LARGE_LEAD: f64 = 0.125;
+const SMALL_LEAD: f64 = 0.75;
+const LATER_LEAD: f64 = 1.0 / 64.0;
+/// The part of the rest that is kept for writes which are under way.
+const RESERVE: f64 = 0.08;
+
+/// The longest that writes wait. If the checkpoint has made no progress in that time, they go on
+/// until it does. So a disk that hangs still fills its journal, and is seen to have failed.
+const MAX_PAUSE: Duration = Duration::from_secs(2);
+
+/// A live view of whether a journal is ahead of its checkpoint.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct Pressure(Arc<Shared>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    is_ahead: AtomicBool,
+    /// `None` while the other file is empty.
+    pace: Mutex<Option<Pace>>,
+}
+
+#[derive(Debug, Default)]
+struct Pace {
+    /// The used fraction of the active file, and the finished fraction of the checkpoint.
+    share: f64,
+    progress: f64,
+    /// The share that was allowed at some earlier progress.
+    start: (f64, f64),
+    /// When writes began to wait, and the progress at that time.
+    paused: Option<(Instant, f64)>,
+    is_stalled: bool,
+}
+
+impl Pressure {
+    /// Returns whether new writes should wait.
+    #[inline]
+    pub fn is_on(&self) -> bool {
+        self.0.is_ahead.load(Relaxed) && self.is_on_at(Instant::now())
+    }
+
+    fn is_on_at(&self, now: Instant) -> bool {
+        self.update(|pace| {
+            let Some(pace) = pace.as_mut().filter(|pace| pace.is_ahead()) else { return };
+            let (since, progress) = *pace.paused.get_or_insert((now, pace.progress));
+            if now >= since + MAX_PAUSE {
+                pace.is_stalled = progress == pace.progress;
+                pace.restart(LATER_LEAD);
+            }
+        })
+    }
+
+    /// Notes that the other file is full, while this `share` of the active one is used.
+    pub(super) fn begin(&self, share: f64, is_large: bool) {
+        let lead = if is_large { LARGE_LEAD } else { SMALL_LEAD };
+        self.update(|pace| pace.insert(Pace { share, ..Pace::default() }).restart(lead));
+    }
+
+    /// Notes the used `share` of the active file. Returns how far that is ahead of the checkpoint.
+    pub(super) fn filled(&self, share: f64) -> f64 {
+        let mut lead = 0.0;
+        self.update(|pace| {
+            let Some(pace) = pace else { return };
+            (pace.share, lead) = (share, share - pace.progress);
+        });
+        lead
+    }
+
+    /// Notes that the checkpoint has done this `part` of what it had left.
+    pub(super) fn advanced(&self, part: f64) {
+        self.update(|pace| {
+            let Some(pace) = pace else { return };
+            pace.progress += (1.0 - pace.progress) * part;
+            if std::mem::take(&mut pace.is_stalled) {
+                pace.restart(LATER_LEAD);
+            }
+        });
+    }
+
+    /// Notes that the other file is empty again.
+    pub(super) fn end(&self) {
+        self.update(|pace| *pace = None);
+    }
+
+    /// Makes a change, and returns whether the journal is ahead after it.
+    fn update(&self, change: impl FnOnce(&mut Option<Pace>)) -> bool {
+        let mut pace = self.0.pace.lock().unwrap_or_else(PoisonError::into_inner);
+        change(&mut pace);
+        let is_ahead = pace.as_ref().is_some_and(Pace::is_ahead);
+        if let Some(pace) = pace.as_mut().filter(|_| !is_ahead) {
+            pace.paused = None;
+        }
+        self.0.is_ahead.store(is_ahead, Relaxed);
+        is_ahead
+    }
+}
+
+impl Pace {
+    fn is_ahead(&self) -> bool {
+        let (share, progress) = self.start;
+        let done = (self.progress - progress) / (1.0 - progress).max(f64::EPSILON);
+        !self.is_stalled && self.share > share + (1.0 - share) * (1.0 - RESERVE) * done
+    }
+
+    /// Spreads the space that is left over the work that is left.
+    fn restart(&mut self, lead: f64) {
+        self.start = (self.share + (1.0 - self.share).max(0.0) * lead, self.progress);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn space_is_handed_out_in_step_with_the_checkpoint() {
+        let pressure = Pressure::default();
+        let is_on = |share| (pressure.filled(share), pressure.is_on()).1;
+        for (used, is_large, progress, allowed) in [
+            (0.0, true, 0.0, 0.12),
+            (0.0, true, 0.5, 0.52),
+            (0.0, true, 1.0, 0.925),
+            (0.0, false, 0.0, 0.745),
+            (0.8, true, 0.5, 0.9),
+        ] {
+            pressure.begin(used, is_large);
+            pressure.advanced(progress);
+            assert_eq!([allowed, allowed + 0.01].map(is_on), [false, true], "{allowed}");
+            pressure.end();
+            assert!(!is_on(1.0));
+        }
+    }
+
+    #[test]
+    fn a_pause_is_bounded_and_nothing_waits_for_a_checkpoint_that_hangs() {
+        let (pressure, start) = (Pressure::default(), Instant::now());
+        let is_on = |share, seconds| {
+            pressure.filled(share);
+            pressure.is_on_at(start + Duration::from_secs(seconds))
+        };
+        pressure.begin(0.0, true);
+        assert!(is_on(0.5, 0));
+        pressure.advanced(0.01);
+        assert_eq!([is_on(0.5, 1), is_on(0.5, 2), is_on(0.6, 2)], [true, false, true]);
+        assert_eq!([is_on(0.6, 3), is_on(0.6, 4), is_on(0.8, 4)], [true, false, false]);
+        pressure.advanced(0.01);
+        assert_eq!([is_on(0.8, 5), is_on(0.9, 5)], [false, true]);
+    }
+}
