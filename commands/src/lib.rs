@@ -126,7 +126,7 @@ pub use table::{all, lookup};
 pub use {
     compat::{Clock, execute_at, read_at},
     dictionary::hash::of_name as field_hash,
-    entry::{execute_with, read_with},
+    entry::{execute_with, read_with, trial_read},
     error::NO_TIME,
     fact::Fact,
     first_rows::first_rows,

@@ -13,7 +13,8 @@
 //! allocate disk space. Files grow when they are recycled, if they fill within seconds or a store
 //! is large (module `plan`). A save that fits in neither file bypasses the journal: its commit
 //! waits for a checkpoint of the earlier saves, and then for its own, which is one
-//! LMDB transaction. So a save of any size is durable whole or not at all.
+//! LMDB transaction. So a save of any size is durable whole or not at all. Beside a large store
+//! that wait is long, so a large record first tries to extend the active file.
 //!
 //! # When stores are slower than the journal
 //!
@@ -98,6 +99,8 @@ use slices::Copied;
 const MIN_FILE_SIZE: usize = 64 << 10;
 /// Length above which a record is written in pieces, unless the journal's files are short.
 const LONG_RECORD: usize = 4 << 20;
+/// Length from which a record extends the active file rather than wait for a long checkpoint.
+const EXTENDING_RECORD: usize = 512 << 10;
 /// How often a commit that waits for a checkpoint's progress looks again.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Size of the header that precedes each store's writes in a record. It holds the store's index and
@@ -269,7 +272,7 @@ where
         checkpointer.grow_ahead()?;
         if is_other_full {
             let plan = shared.plan();
-            shared.pressure.begin(file.share(plan.bytes), plan.is_large);
+            shared.pressure.begin(file.share(), plan.is_large);
         }
         let checkpointer = thread::Builder::new()
             .name("stores".to_string())
@@ -384,7 +387,7 @@ where
     /// Returns how full the active journal file is, by its bytes or by its number of writes.
     fn share(&self, plan: Plan) -> f64 {
         let writes = self.stores.iter().map(|index| index.at.stamp - index.switched);
-        self.file.share(plan.bytes).max(writes.sum::<u64>() as f64 / plan.writes as f64)
+        self.file.share().max(writes.sum::<u64>() as f64 / plan.writes as f64)
     }
 
     /// Appends the saves' new writes as one record, rotating to the other journal file if needed.
@@ -401,8 +404,21 @@ where
         let start = self.record.as_ptr().addr().wrapping_neg() % BLOCK;
         self.record.resize(start + RECORD_HEADER, 0);
         let mut full = None;
-        if !self.file.fits(length) || self.share(plan) >= 1.0 || self.has_unlisted_store {
-            if length > plan.bytes {
+        // A large record must also leave space for the small ones after it.
+        if length >= EXTENDING_RECORD
+            && !self.file.fits(2 * length)
+            && !self.shared.next_fits(length)
+        {
+            self.file.extend(length, plan.extended)?;
+        }
+        // A file that is longer than planned ends early only if that takes no wait.
+        let ends_early = self.file.used() >= plan.bytes && self.shared.next_fits(length);
+        if !self.file.fits(length)
+            || self.share(plan) >= 1.0
+            || ends_early
+            || self.has_unlisted_store
+        {
+            if length > plan.bytes && !self.shared.next_fits(length) {
                 return Ok(false);
             }
             let next = self.shared.next()?;

@@ -168,7 +168,7 @@ use crate::disk::{DiskError, Failed};
 
 pub use crate::compat::StoreFailed;
 pub use disk::{Check, DATA, FORMAT, LmdbDisk, LmdbOptions, LmdbStats, whose};
-pub(crate) use disk::{SliceLimit, UNSLICED};
+pub(crate) use disk::{SliceLimit, UNSLICED, growth_limit};
 pub(crate) use engine::Published;
 pub use identity::Identity;
 pub(crate) use integrity::{JournalPosition, NewestFile};

@@ -75,6 +75,10 @@ impl<Msg> Backlog<Msg> {
                 Some(id) => self.requests.push_back((id, waiting)),
                 None => self.urgent.push_back(waiting),
             }
+        } else if waiting.is_fetched
+            && let Some((_, copy)) = self.requests.iter_mut().rfind(|it| Some(it.0) == request)
+        {
+            copy.is_fetched = true;
         }
         true
     }
@@ -107,5 +111,20 @@ impl<Msg> Backlog<Msg> {
     /// Returns when [`Self::pop`] has to be called next.
     pub fn due(&self) -> Option<Duration> {
         self.is_open.then_some(if self.is_holding { self.hold_until } else { Duration::ZERO })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_retry_that_takes_the_place_of_a_fetched_request_counts_as_fetched() {
+        let (mut backlog, src) = (Backlog::new(&DriverConfig::default()), 0_usize.into());
+        for (seq, is_fetched) in [(1, false), (2, false), (1, true), (1, false)] {
+            let waiting = Waiting { is_fetched, ..Waiting::new(0, src, Box::new(()), 0) };
+            assert!(backlog.push(waiting, Some((src, 0, seq))));
+        }
+        assert!(backlog.requests.iter().map(|it| it.1.is_fetched).eq([true, false]));
     }
 }

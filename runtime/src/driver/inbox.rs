@@ -32,6 +32,14 @@ pub(super) struct Waiting<Msg> {
     pub msg: Box<Msg>,
     /// Size in memory if the message came from the network, or else 0.
     pub bytes: usize,
+    /// Whether the shaper has fetched its rows.
+    pub is_fetched: bool,
+}
+
+impl<Msg> Waiting<Msg> {
+    pub fn new(index: usize, src: Id, msg: Box<Msg>, bytes: usize) -> Self {
+        Waiting { index, src, msg, bytes, is_fetched: false }
+    }
 }
 
 /// The queue that the event loop shares with all [`Inbox`] handles.
@@ -175,7 +183,7 @@ impl<Msg> Inbox<Msg> {
             return false;
         }
         queue.bytes += bytes;
-        queue.waiting.push_back(Waiting { index, src, msg, bytes });
+        queue.waiting.push_back(Waiting::new(index, src, msg, bytes));
         if queue.loop_waker.is_some() {
             wake_loop(queue);
         }

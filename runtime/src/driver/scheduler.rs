@@ -102,7 +102,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
     /// Delivers the in-flight message with this index, and removes it if `is_last`.
     fn deliver_chosen(&mut self, message: usize, is_last: bool, now: Duration) {
         let Waiting { index, src, msg, .. } = &self.in_flight[message];
-        let waiting = Waiting { index: *index, src: *src, msg: msg.clone(), bytes: 0 };
+        let waiting = Waiting::new(*index, *src, msg.clone(), 0);
         if is_last {
             self.in_flight.remove(message);
         }

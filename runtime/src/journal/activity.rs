@@ -56,6 +56,11 @@ impl Activity {
         Some(self.0.edges.load(Relaxed)).filter(|edges| edges % 2 == 1)
     }
 
+    /// Returns how many commits have ended.
+    pub fn commits(&self) -> u64 {
+        self.0.edges.load(Relaxed) / 2
+    }
+
     /// Returns the bytes of the large saves whose commits have begun since the last call.
     pub fn take_large_bytes(&self) -> u64 {
         self.0.large_bytes.swap(0, Relaxed)
@@ -81,6 +86,13 @@ impl Activity {
     pub(super) fn set_slice(&self, bytes: Option<usize>) {
         *self.0.slice.lock().unwrap_or_else(PoisonError::into_inner) =
             bytes.map(|bytes| (bytes as u64, Instant::now()));
+    }
+
+    /// Corrects the bytes of the checkpoint's current write.
+    pub(super) fn resize_slice(&self, bytes: usize) {
+        if let Some(slice) = &mut *self.0.slice.lock().unwrap_or_else(PoisonError::into_inner) {
+            slice.0 = bytes as u64;
+        }
     }
 
     /// Returns the longest time that a commit of small saves has taken since the last call.

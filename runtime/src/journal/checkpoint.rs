@@ -17,8 +17,8 @@ use super::slices::Copied;
 use super::{Activity, FreeSpace, JournalOptions, Pressure};
 use crate::allocator::{keep_malloc_memory, release, release_malloc_memory};
 use crate::disk::{Disk, DiskError};
-use crate::store::free_spare_buffers;
 use crate::store::{JournalPosition, LmdbDisk, LmdbStore, SliceLimit, UNSLICED};
+use crate::store::{free_spare_buffers, growth_limit};
 
 /// A journal file that fills within this time is enlarged.
 const FAST_FILL: Duration = Duration::from_secs(4);
@@ -184,6 +184,11 @@ impl<K, V> Shared<K, V> {
         if self.pressure.filled(share) > MAX_LEAD || self.pressure.is_on() {
             self.is_behind.store(true, Ordering::Relaxed);
         }
+    }
+
+    /// Returns whether the recycled file is ready, and has space for a record and a list of stores.
+    pub fn next_fits(&self, length: usize) -> bool {
+        self.lock().next.as_ref().is_some_and(|next| next.fits(length + BLOCK))
     }
 
     /// Waits for the recycled journal file, and takes it.
@@ -367,12 +372,14 @@ where
                     } else {
                         SliceLimit { bytes, copied: copied.get().0 }
                     };
-                    activity.set_slice(Some(weight.min(limit.bytes)));
+                    activity.set_slice(Some(weight.min(limit.bytes).min(limit.copied)));
                     limit
                 };
                 let mut before = 0.0;
                 let advanced = |share: f64| {
-                    if let Some((_, took)) = activity.slice().filter(|_| share < 1.0) {
+                    let (bytes, took) = activity.slice().unwrap_or_default();
+                    pressure.wrote(bytes, took);
+                    if share < 1.0 {
                         copied.set(copied.get().next(took, activity.take_slowest(), largest));
                     }
                     activity.set_slice(None);
@@ -383,7 +390,8 @@ where
                     ended.is_none_or(|ended| ended.elapsed() < self.options.lag / 2)
                 };
                 let recorded = JournalPosition { journal: self.journal, record };
-                if !store.advance(save, Some(recorded), slice, advanced)? {
+                let sized = |bytes| activity.resize_slice(bytes);
+                if !store.advance(save, Some(recorded), slice, sized, advanced)? {
                     return Ok(false);
                 }
             }
@@ -408,7 +416,7 @@ where
         }
         // All commits wait for an upgrade, so none may find a long checkpoint under way.
         let memory = if self.stores.iter().all(LmdbDisk::is_upgraded) { self.memory } else { 0 };
-        let plan = Plan::new(usual, memory, leaves, largest.1);
+        let plan = Plan::new(usual, memory, leaves, largest.1, growth_limit(&self.shared.dir, 0));
         self.stores.iter().for_each(|store| store.published().size_tables(plan.bytes / 4));
         self.shared.lock().plan = plan;
         self.room.0.store(largest.1, Ordering::Relaxed);
@@ -427,6 +435,7 @@ where
             if let Err(why) = file.fill(size, longer) {
                 // The journal still works at its old size.
                 tracing::warn!(path = %file.path().display(), "the journal cannot grow: {why}");
+                size = file.header.size;
                 break;
             }
             size = longer;

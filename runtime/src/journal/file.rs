@@ -22,7 +22,6 @@
 
 use std::fs::{File, OpenOptions, Permissions};
 use std::io;
-use std::ops::Range;
 use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -83,8 +82,7 @@ pub(super) struct Header {
 /// A record with a valid checksum.
 pub(super) struct Record {
     pub number: u64,
-    /// Byte range of the content in the file.
-    pub content: Range<usize>,
+    pub content: Vec<u8>,
 }
 
 impl Header {
@@ -178,12 +176,25 @@ impl JournalFile {
         let refused = |why| DiskError::io("write to", &self.path, why);
         self.file.write_all_at(&header.to_bytes(), 0).map_err(refused)?;
         self.sync()?;
-        if header.size < self.header.size {
+        if self.file.metadata().is_ok_and(|file| file.len() > header.size as u64) {
             // A file may be longer than its header says.
             let _ = self.file.set_len(header.size as u64);
         }
         (self.header, self.end) = (header, BLOCK);
         Ok(())
+    }
+
+    /// Adds space for a record, unless the file would exceed `most` bytes or the disk is full. The
+    /// space is durable before the header names it, and the header before a record uses it.
+    pub fn extend(&mut self, length: usize, most: usize) -> Result<(), DiskError> {
+        let size = self.header.size + length.next_multiple_of(BLOCK);
+        if size > most || self.fill(self.header.size, size).is_err() {
+            return Ok(());
+        }
+        self.header.size = size;
+        let written = self.file.write_all_at(&self.header.to_bytes(), 0);
+        written.map_err(|why| DiskError::io("write to", &self.path, why))?;
+        self.sync()
     }
 
     /// Extends the file by writing zeros, so that later writes need not allocate. On failure the
@@ -215,9 +226,14 @@ impl JournalFile {
         self.end == BLOCK
     }
 
-    /// Returns the used fraction of the file, or of its first `limit` bytes.
-    pub fn share(&self, limit: usize) -> f64 {
-        self.end as f64 / self.header.size.min(limit) as f64
+    /// Returns the bytes in use.
+    pub fn used(&self) -> usize {
+        self.end
+    }
+
+    /// Returns the used fraction of the file.
+    pub fn share(&self) -> f64 {
+        self.end as f64 / self.header.size as f64
     }
 
     /// Returns whether a record of this length can still be appended.
@@ -297,29 +313,24 @@ impl JournalFile {
         check_not_moved(&self.file, &self.path)
     }
 
-    /// Reads the whole file.
-    pub fn bytes(&self) -> Result<Vec<u8>, DiskError> {
-        let mut bytes = vec![0; self.header.size];
-        let read = self.file.read_exact_at(&mut bytes, 0);
-        read.map_err(|why| DiskError::io("read", &self.path, why))?;
-        Ok(bytes)
-    }
-
-    /// Parses the file's `bytes` into records, and moves the append offset past them.
+    /// Passes `each` the records one at a time, and moves the append offset past them.
     ///
     /// An invalid record marks the end of the log. A valid record after that point means
     /// corruption, since each record is synced before the next is written.
-    pub fn records(&mut self, bytes: &[u8]) -> Result<Vec<Record>, DiskError> {
-        let mut records: Vec<Record> = Vec::new();
-        let mut at = BLOCK;
-        while let Some(record) = self.record(bytes, at)
-            && records.last().is_none_or(|last| last.number + 1 == record.number)
+    pub fn records(
+        &mut self,
+        mut each: impl FnMut(Record) -> Result<(), DiskError>,
+    ) -> Result<(), DiskError> {
+        let (mut at, mut next) = (BLOCK, None);
+        while let Some(record) = self.record(at)?
+            && next.is_none_or(|next| next == record.number)
         {
-            (self.last, at) = (at, record.content.end.next_multiple_of(BLOCK));
-            records.push(record);
+            (self.last, next) = (at, Some(record.number + 1));
+            at += (RECORD_HEADER + record.content.len()).next_multiple_of(BLOCK);
+            each(record)?;
         }
-        for behind in (at..bytes.len()).step_by(BLOCK) {
-            if let Some(Record { number, .. }) = self.record(bytes, behind) {
+        for behind in (at..self.header.size).step_by(BLOCK) {
+            if let Some(Record { number, .. }) = self.record(behind)? {
                 let what = format!(
                     "the record at byte {at} is invalid, but record {number} follows at byte \
                      {behind}"
@@ -328,20 +339,28 @@ impl JournalFile {
             }
         }
         self.end = at;
-        Ok(records)
+        Ok(())
     }
 
-    fn record(&self, bytes: &[u8], at: usize) -> Option<Record> {
-        let (sum, rest) = bytes.get(at..)?.split_first_chunk()?;
-        let number = u64::from_le_bytes(*rest.first_chunk()?);
-        let length = u32::from_le_bytes(*rest.get(8..)?.first_chunk()?) as usize;
-        let covered = rest.get(..RECORD_HEADER - 8 + length)?;
-        // Check the record number before the checksum, to avoid hashing most blocks that only hold
-        // stale data.
+    fn record(&self, at: usize) -> Result<Option<Record>, DiskError> {
+        let refused = |why| DiskError::io("read", &self.path, why);
+        let Some(left) = self.header.size.checked_sub(at + RECORD_HEADER) else { return Ok(None) };
+        // The length has four bytes, so the rest of its word stays zero.
+        let mut words = [[0; 8]; 3];
+        let header = &mut words.as_flattened_mut()[..RECORD_HEADER];
+        self.file.read_exact_at(header, at as u64).map_err(refused)?;
+        let [expected, number, length] = words.map(u64::from_le_bytes);
+        // Most blocks that only hold stale data fail this check, and need not be hashed.
         let may_be = (1..MAX_RECORDS).contains(&number.wrapping_sub(self.header.after));
-        let is_whole = || xxh3_64_with_seed(covered, self.header.salt) == u64::from_le_bytes(*sum);
-        let content = at + RECORD_HEADER..at + RECORD_HEADER + length;
-        (may_be && is_whole()).then_some(Record { number, content })
+        if !may_be || length > left as u64 {
+            return Ok(None);
+        }
+        let mut content = vec![0; length as usize];
+        self.file.read_exact_at(&mut content, (at + RECORD_HEADER) as u64).map_err(refused)?;
+        let mut sum = Xxh3::with_seed(self.header.salt);
+        sum.update(&words.as_flattened()[8..RECORD_HEADER]);
+        sum.update(&content);
+        Ok((sum.digest() == expected).then_some(Record { number, content }))
     }
 
     /// Writes the header and the last record again, and syncs them.
@@ -373,5 +392,28 @@ mod tests {
         ] {
             assert_eq!(Header::from_bytes(&header.to_bytes()), None);
         }
+    }
+
+    #[test]
+    fn an_extended_file_keeps_its_records_and_gives_the_space_back_when_recycled() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, header) =
+            (dir.path().join("odd"), Header::generate(1, 1, 0, 2 * BLOCK).unwrap());
+        let mut file = JournalFile::make(&path, header).unwrap();
+        file.append(1, &mut vec![1; RECORD_HEADER + 5], 0).unwrap();
+        for (most, fits) in [(4 * BLOCK, false), (5 * BLOCK, true)] {
+            file.extend(9000, most).unwrap();
+            assert_eq!(file.fits(9000), fits);
+        }
+        file.append(2, &mut vec![2; RECORD_HEADER + 8980], 0).unwrap();
+        let mut found = Vec::new();
+        let each = |record: Record| {
+            found.push(record.content);
+            Ok(())
+        };
+        JournalFile::open(&path).unwrap().records(each).unwrap();
+        assert_eq!(found, [vec![1; 5], vec![2; 8980]]);
+        file.begin(header).unwrap();
+        assert_eq!(path.metadata().unwrap().len(), 2 * BLOCK as u64);
     }
 }

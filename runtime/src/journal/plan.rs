@@ -24,6 +24,8 @@ pub(super) struct Plan {
     /// The bytes and the number of writes at which a journal file counts as full.
     pub bytes: usize,
     pub writes: u64,
+    /// The length up to which large records may extend the active file, or 0.
+    pub extended: usize,
     /// Whether a store has so many leaves that most writes touch different ones.
     pub is_large: bool,
     /// Whether a checkpoint waits for a full file while writes keep coming.
@@ -32,9 +34,11 @@ pub(super) struct Plan {
 
 impl Plan {
     /// Plans for files of the `usual` length, and a store with these bytes of `leaves` and `room`.
-    pub fn new(usual: usize, memory: usize, leaves: u64, room: u64) -> Self {
+    /// That includes its free pages, whereas a journal can use only the free bytes of the `disk`.
+    pub fn new(usual: usize, memory: usize, leaves: u64, room: u64, disk: u64) -> Self {
         let is_large = leaves > usual as u64;
-        let allowed = (memory / MEMORY_PER_BYTE).min((room / SPACE_PER_BYTE) as usize);
+        let space = (room.min(disk) / SPACE_PER_BYTE) as usize;
+        let allowed = (memory / MEMORY_PER_BYTE).min(space);
         let wanted = ((leaves / 2) as usize).min(allowed).clamp(usual, usual * MAX_GROWTH);
         let quarters = wanted / (usual / 4);
         let mut writes = USUAL_WRITES / 4 * quarters as u64;
@@ -43,7 +47,10 @@ impl Plan {
             writes = writes.min(room / SPACE_PER_WRITE).max(MIN_WRITES);
         }
         let bytes = (usual / 4 * quarters).next_multiple_of(super::file::BLOCK);
-        Plan { bytes, writes, is_large, waits: is_large && memory > 0 && has_room(usual, room) }
+        let waits = is_large && memory > 0 && has_room(usual, room);
+        let extended =
+            if waits { bytes + (memory / 2).min(space).min(usual * MAX_GROWTH) } else { 0 };
+        Plan { bytes, writes, extended, is_large, waits }
     }
 }
 
@@ -70,8 +77,16 @@ mod tests {
             ((4096, 9000, 2048), (128, 64, true)),
             ((4096, 9000, 300), (32, 16, false)),
         ] {
-            let plan = Plan::new(32 << 20, memory << 20, leaves << 20, room << 20);
+            let plan = Plan::new(32 << 20, memory << 20, leaves << 20, room << 20, u64::MAX);
             assert_eq!((plan.bytes >> 20, plan.writes >> 10, plan.waits), expected);
+        }
+    }
+
+    #[test]
+    fn free_pages_of_a_store_are_no_space_for_the_journal() {
+        for (disk, expected) in [(0, (32, 32)), (1024, (64, 128)), (99_999, (256, 512))] {
+            let plan = Plan::new(32 << 20, 4 << 30, 9 << 30, 99 << 30, disk << 20);
+            assert_eq!((plan.bytes >> 20, plan.extended >> 20), expected);
         }
     }
 }

@@ -19,6 +19,16 @@ const RESERVE: f64 = 0.08;
 /// until it does. So a disk that hangs still fills its journal, and is seen to have failed.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 
+/// The bytes a second that a checkpoint must write while writes wait: a twelfth of 3,000 IOPS.
+const MIN_RATE: f64 = (1 << 20) as f64;
+/// The time that any transaction may take, however small it is.
+const MIN_TIME: Duration = Duration::from_millis(500);
+/// How far checkpoints may fall behind that rate in all. Beyond it they count as hung.
+const MAX_DEFICIT: Duration = Duration::from_secs(10);
+/// The time of pressure after which it is logged, and without it after which it has ended.
+const LASTING: Duration = Duration::from_secs(10);
+const OVER: Duration = Duration::from_secs(300);
+
 /// A live view of whether a journal is ahead of its checkpoint.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
@@ -29,6 +39,20 @@ struct Shared {
     is_ahead: AtomicBool,
     /// `None` while the other file is empty.
     pace: Mutex<Option<Pace>>,
+    /// Whether the journal has been ahead since the last transaction.
+    was_ahead: AtomicBool,
+    is_too_slow: AtomicBool,
+    history: Mutex<History>,
+}
+
+/// What outlasts a checkpoint.
+#[derive(Debug, Default)]
+struct History {
+    /// The time by which transactions have missed [`MIN_RATE`]. Only faster ones lower it.
+    deficit: Duration,
+    /// The time of the recent transactions for which writes waited, and the end of the last.
+    waited: Duration,
+    last: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -88,6 +112,33 @@ impl Pressure {
         });
     }
 
+    /// Notes that a transaction of a checkpoint `took` so long for its `bytes`.
+    pub(super) fn wrote(&self, bytes: u64, took: Duration) {
+        let mut history = self.0.history.lock().unwrap_or_else(PoisonError::into_inner);
+        let History { deficit, waited, last } = &mut *history;
+        let allowed = Duration::from_secs_f64(bytes as f64 / MIN_RATE);
+        *deficit = deficit.saturating_sub(allowed.saturating_sub(took));
+        if self.0.was_ahead.swap(false, Relaxed) {
+            // One stall, as of the whole machine, is not a rate.
+            let late = took.saturating_sub(allowed.max(MIN_TIME)).min(MAX_PAUSE);
+            *deficit = (*deficit + late).min(MAX_DEFICIT * 2);
+            if last.replace(Instant::now()).is_some_and(|last| last.elapsed() > OVER) {
+                *waited = Duration::ZERO;
+            }
+            if *waited < LASTING && *waited + took >= LASTING {
+                tracing::info!("writes are waiting for checkpoints: this node's disk limits them");
+            }
+            *waited += took;
+        }
+        let is_too_slow = *deficit > MAX_DEFICIT;
+        if !self.0.is_too_slow.swap(is_too_slow, Relaxed) && is_too_slow {
+            tracing::warn!(
+                "checkpoints write less than 1 MiB a second, so this node will count as failed \
+                 when its journal is full. Check its disk"
+            );
+        }
+    }
+
     /// Notes that the other file is empty again.
     pub(super) fn end(&self) {
         self.update(|pace| *pace = None);
@@ -98,6 +149,8 @@ impl Pressure {
         let mut pace = self.0.pace.lock().unwrap_or_else(PoisonError::into_inner);
         change(&mut pace);
         let is_ahead = pace.as_ref().is_some_and(Pace::is_ahead);
+        self.0.was_ahead.fetch_or(is_ahead, Relaxed);
+        let is_ahead = is_ahead && !self.0.is_too_slow.load(Relaxed);
         if let Some(pace) = pace.as_mut().filter(|_| !is_ahead) {
             pace.paused = None;
         }
@@ -156,5 +209,22 @@ mod tests {
         assert_eq!([is_on(0.6, 3), is_on(0.6, 4), is_on(0.8, 4)], [true, false, false]);
         pressure.advanced(0.01);
         assert_eq!([is_on(0.8, 5), is_on(0.9, 5)], [false, true]);
+    }
+
+    #[test]
+    fn nothing_waits_for_checkpoints_that_stay_too_slow_until_they_are_faster() {
+        let pressure = Pressure::default();
+        for (checkpoints, millis, is_on) in
+            [(99, 450, true), (7, 1900, true), (1, 1900, false), (99, 500, false), (3, 40, true)]
+        {
+            for _ in 0..checkpoints {
+                pressure.end();
+                pressure.begin(0.0, true);
+                pressure.filled(0.5);
+                pressure.wrote(512 << 10, Duration::from_millis(millis));
+                pressure.advanced(0.01);
+            }
+            assert_eq!(pressure.is_on(), is_on, "{checkpoints} of {millis} ms");
+        }
     }
 }

@@ -340,7 +340,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         if save.position == committed {
             return Ok(());
         }
-        self.advance(save, None, |_| UNSLICED, |_| true).map(drop)
+        self.advance(save, None, |_| UNSLICED, drop, |_| true).map(drop)
     }
 
     /// Records the journal's id and the current format in the store, if either is missing. This
@@ -350,7 +350,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
             return Ok(());
         }
         let recorded = self.recorded.unwrap_or(JournalPosition { journal, record: 0 });
-        self.advance(self.store(), Some(recorded), |_| UNSLICED, |_| true).map(drop)
+        self.advance(self.store(), Some(recorded), |_| UNSLICED, drop, |_| true).map(drop)
     }
 
     /// Raises the store's format to [`FORMAT`], after which older releases refuse the store.
@@ -739,7 +739,7 @@ fn allocate(file: &File, at: u64, length: u64) -> Result<(), Errno> {
 
 /// Returns how many bytes a file of this length can grow, given the free disk space and the file
 /// size limit. A file system that reports no size counts as unlimited.
-fn growth_limit(path: &Path, length: u64) -> u64 {
+pub(crate) fn growth_limit(path: &Path, length: u64) -> u64 {
     let disk = rustix::fs::statvfs(path).ok().filter(|disk| disk.f_blocks > 0);
     let disk = disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
     let limit = getrlimit(Resource::Fsize).current.unwrap_or(u64::MAX);

@@ -5,7 +5,8 @@ mod writes;
 
 use super::activity::Activity;
 use super::protocol::Traffic;
-use chainring_model::ring::promises::Promises;
+use super::round_trips::RoundTrips;
+use chainring_model::shaping::Shaping;
 use chainring_runtime::driver::{RequestId, Shaper};
 use chainring_runtime::journal;
 use prefetch::Prefetch;
@@ -62,71 +63,44 @@ impl Heartbeats {
 }
 
 /// Drops and delays messages according to the protocol's [`Traffic`] rules.
-pub(crate) struct NodeShaper<P: Traffic>(
-    Heartbeats,
-    Arc<Activity>,
-    Promises<Envelope<Box<P::Msg>>>,
-    ForDisk<P>,
-);
-
-/// The messages that wait for this node's disk.
-struct ForDisk<P: Traffic> {
+pub(crate) struct NodeShaper<P: Traffic> {
+    heartbeats: Heartbeats,
+    activity: Arc<Activity>,
+    round_trips: Arc<RoundTrips>,
+    shaping: P::Shaping,
     writes: Writes<Envelope<Box<P::Msg>>>,
     reads: Prefetch<P>,
-    /// When the loop last asked for them.
+    /// When the loop last asked for held messages.
     polled: Duration,
-}
-
-impl<P: Traffic> ForDisk<P> {
-    #[inline]
-    fn hold(
-        &mut self,
-        state: &P::State,
-        sent: Envelope<Box<P::Msg>>,
-        now: Duration,
-    ) -> Option<Envelope<Box<P::Msg>>> {
-        let Some(store) = P::replica_store(state) else { return Some(sent) };
-        if let Some(write) = P::write(sent.src, sent.dst, &sent.msg)
-            && self.writes.pressure.is_on()
-        {
-            return self.writes.hold(sent, write);
-        }
-        if self.reads.is_cold(now) { self.reads.hold(store, sent) } else { Some(sent) }
-    }
-
-    fn due(&self) -> Option<Duration> {
-        let reads = (!self.reads.is_empty()).then_some(READ_POLL);
-        Some(self.polled + reads.or((!self.writes.is_empty()).then_some(WRITE_POLL))?)
-    }
-
-    #[inline]
-    fn release(&mut self, now: Duration) -> Option<Envelope<Box<P::Msg>>> {
-        self.polled = now;
-        self.due()?;
-        self.writes.release().or_else(|| self.reads.release())
-    }
 }
 
 impl<P: Traffic> NodeShaper<P> {
     pub fn new(
         heartbeats: &Heartbeats,
         activity: &Arc<Activity>,
+        round_trips: &Arc<RoundTrips>,
         journal: &journal::Activity,
     ) -> Self {
-        let (writes, reads) =
-            (Writes::new(journal.pressure().clone()), Prefetch::new(Arc::clone(activity)));
-        let for_disk = ForDisk { writes, reads, polled: Duration::ZERO };
-        NodeShaper(heartbeats.clone(), Arc::clone(activity), Promises::new(None), for_disk)
+        NodeShaper {
+            heartbeats: heartbeats.clone(),
+            activity: Arc::clone(activity),
+            round_trips: Arc::clone(round_trips),
+            shaping: P::Shaping::default(),
+            writes: Writes::new(journal.clone()),
+            reads: Prefetch::new(Arc::clone(activity)),
+            polled: Duration::ZERO,
+        }
     }
 }
 
 impl<P: Traffic> Shaper<P::Actor> for NodeShaper<P> {
-    fn drops(&self, _: Id, msg: &P::Msg) -> bool {
-        P::is_heartbeat(msg) && !self.0.passes()
-    }
-
-    fn drops_remote(&self, msg: &P::Msg) -> bool {
-        P::asks_for_lease(msg) && self.1.is_deaf.load(Relaxed)
+    fn sends(&mut self, sent: Envelope<&P::Msg>, local: &[Id], now: Duration) -> bool {
+        if P::is_heartbeat(sent.msg) {
+            let is_deaf = P::asks_for_lease(sent.msg) && self.activity.is_deaf.load(Relaxed);
+            return self.heartbeats.passes() && (!is_deaf || local.contains(&sent.dst));
+        }
+        self.shaping.on_send(sent, now);
+        true
     }
 
     fn hold(
@@ -135,25 +109,57 @@ impl<P: Traffic> Shaper<P::Actor> for NodeShaper<P> {
         sent: Envelope<Box<P::Msg>>,
         now: Duration,
     ) -> Option<Box<P::Msg>> {
-        if P::ignores(&self.1.policy, state, sent.src, &sent.msg) {
+        if P::asks_for_lease(&sent.msg)
+            && P::ignores(&self.activity.policy, state, sent.src, &sent.msg)
+        {
             return None;
         }
-        let sent = self.3.hold(state, sent, now)?;
-        let Some(promise) = P::promise(state, &sent.msg) else { return Some(sent.msg) };
-        self.2.hold(sent.src, promise, sent, now).map(|sent| sent.msg)
+        let Envelope { src, dst, .. } = sent;
+        let msg = self.shaping.hold(state, sent, &*self.round_trips, now)?;
+        match P::replica_store(state).and_then(|_| P::write(src, dst, &msg)) {
+            Some(write) if self.writes.must_wait() => {
+                self.writes.hold(Envelope { src, dst, msg }, write).map(|sent| sent.msg)
+            }
+            _ => Some(msg),
+        }
     }
 
-    fn held_until(&self) -> Option<Duration> {
-        let promise = P::SERVES_BY_QUORUM.then(|| self.2.due()).flatten();
-        promise.into_iter().chain(self.3.due()).min()
+    fn fetch(
+        &mut self,
+        state: &P::State,
+        sent: Envelope<Box<P::Msg>>,
+        now: Duration,
+    ) -> Option<Box<P::Msg>> {
+        match P::replica_store(state) {
+            Some(_) if self.reads.has_copy(&sent.msg) => None,
+            Some(store) if self.reads.is_cold(now) => {
+                self.reads.hold(store, sent).map(|sent| sent.msg)
+            }
+            _ => Some(sent.msg),
+        }
     }
 
-    fn next_held(&mut self, now: Duration) -> Option<Envelope<Box<P::Msg>>> {
-        self.3.release(now).or_else(|| P::SERVES_BY_QUORUM.then(|| self.2.release(now))?)
+    fn next_fetched(&mut self) -> Option<(Envelope<Box<P::Msg>>, usize)> {
+        self.reads.release()
     }
 
     fn trim(&self, state: &mut P::State) {
         P::release_stored(state);
+    }
+
+    fn held_until(&self) -> Option<Duration> {
+        let reads = (!self.reads.is_empty()).then_some(READ_POLL);
+        let poll = reads.or((!self.writes.is_empty()).then_some(WRITE_POLL));
+        self.shaping.due().into_iter().chain(poll.map(|poll| self.polled + poll)).min()
+    }
+
+    fn next_held<'a>(
+        &mut self,
+        states: &dyn Fn(Id) -> Option<&'a P::State>,
+        now: Duration,
+    ) -> Option<Envelope<Box<P::Msg>>> {
+        self.polled = now;
+        self.shaping.release(states, &*self.round_trips, now).or_else(|| self.writes.release(now))
     }
 
     fn may_take_long(&self, state: &P::State, msg: &P::Msg) -> bool {
@@ -164,13 +170,17 @@ impl<P: Traffic> Shaper<P::Actor> for NodeShaper<P> {
         P::request(msg)
     }
 
-    fn postpone(
-        &self,
-        state: &P::State,
+    fn on_due(
+        &mut self,
+        actor @ (_, state): (Id, &P::State),
         timer: &P::Timer,
         set: Range<Duration>,
+        now: Duration,
     ) -> Option<Duration> {
-        P::postpone(&self.1.policy, &self.1.heard(), state, *timer, set)
+        let NodeShaper { activity, round_trips, shaping, .. } = self;
+        let busy = P::postpone(&activity.policy, &activity.heard(), state, *timer, set.clone());
+        busy.filter(|until| *until > now)
+            .or_else(|| shaping.postpone(actor, *timer, set, &**round_trips, now))
     }
 
     fn repeats(&self, earlier: &P::Msg, later: &P::Msg) -> bool {

@@ -63,8 +63,8 @@ struct Slice {
 impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
     /// Commits a save in one or more LMDB transactions, the last of which stores the journal
     /// position `recorded`. `slice` is told whether most writes are deletes, and returns the
-    /// limit of the next transaction. `advanced` is called after each transaction with the fraction
-    /// completed, and returns whether to go on.
+    /// limit of the next transaction. `sized` is told the bytes that it turns out to write.
+    /// `advanced` is called after it with the fraction completed, and returns whether to go on.
     ///
     /// Returns whether the save is complete. If not, the store must be closed.
     pub(crate) fn advance(
@@ -72,6 +72,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         save: LmdbStore<K, V>,
         recorded: Option<JournalPosition>,
         slice: impl Fn(bool) -> SliceLimit,
+        sized: impl Fn(usize),
         mut advanced: impl FnMut(f64) -> bool,
     ) -> Result<bool, DiskError> {
         let (from, at) = (self.published.newest().at, save.position);
@@ -100,7 +101,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 if unpinned_at.is_some() && size != UNSLICED {
                     size.bytes = size.bytes.min(FULL_DISK_SLICE);
                 }
-                let written = match self.write(&changes[done..], size, recorded) {
+                let written = match self.write(&changes[done..], size, recorded, &sized) {
                     Ok(written) => written,
                     Err(EngineError::Lmdb(heed::Error::Mdb(MdbError::MapFull))) => break,
                     Err(why) => return Err(disk_error("write to", &self.engine.path, why)),
@@ -144,7 +145,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         };
         reopen_readers(self)?;
         // LMDB reuses the pages that a transaction has freed only after one more transaction.
-        match self.write(&[], UNSLICED, self.recorded) {
+        match self.write(&[], UNSLICED, self.recorded, drop) {
             Ok(empty) => self.note(empty)?,
             Err(EngineError::Lmdb(heed::Error::Mdb(MdbError::MapFull))) => return Err(full),
             Err(why) => return Err(disk_error("write to", self.path(), why)),
@@ -186,6 +187,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
         changes: &[Frame<'_>],
         limit: SliceLimit,
         recorded: Option<JournalPosition>,
+        sized: impl Fn(usize),
     ) -> Result<Slice, EngineError> {
         let Engine { env, tables: Tables { rows, about, main }, .. } = &*self.engine;
         let newest = self.engine.newest();
@@ -208,6 +210,7 @@ impl<K: OrderedKey, V: Serialize + DeserializeOwned> LmdbDisk<K, V> {
                 break;
             }
         }
+        sized(bytes + verifier.verified.len() * newest.page_size());
         let recorded = if taken == changes.len() { recorded } else { self.recorded };
         let mut txn = env.write_txn()?;
         apply(&mut txn, *rows, &writes)?;

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use super::walk::Walk;
 use super::{Meta, Tree};
 use crate::filesystem::read_ahead;
+use crate::memory;
 
 /// The number of pages from which a store is read ahead.
 const MANY_PAGES: u64 = 4096;
@@ -59,10 +60,8 @@ fn used_groups(file: &File, meta: &Meta) -> Vec<u64> {
     let mut free = Walk::new(file, meta);
     // The verification reports a damaged list.
     let _ = free.free(meta);
-    // SAFETY: the call has no preconditions.
-    #[allow(unsafe_code)]
-    let memory = usize::try_from(unsafe { libc::sysconf(libc::_SC_PHYS_PAGES) }).unwrap_or(0);
+    let memory = memory::of_machine().into_iter().chain(memory::of_cgroup()).min().unwrap_or(0);
     let groups = (0..).zip(free.seen().flat_map(|word| [word as u32, (word >> 32) as u32]));
     let used = groups.filter(|(_, free)| free.count_zeros() > FEW_USED);
-    used.map(|(group, _)| group).take(memory / 2 / 32).collect()
+    used.map(|(group, _)| group).take((memory / 2 / 32 / meta.page_size as u64) as usize).collect()
 }

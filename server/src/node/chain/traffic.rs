@@ -6,11 +6,12 @@ use super::machine::table;
 use super::observe::Snapshot;
 use crate::config::NodeConfig;
 use crate::node::protocol::{Needs, StoreOf, Traffic, Write};
-use chainring_commands::{first_rows, long_string_len, read_with};
+use chainring_commands::{first_rows, long_string_len, trial_read};
 use chainring_model::busy::{Heard, Policy};
-use chainring_model::chain::{self, ChainState, Reads, ReplicaState, Report};
+use chainring_model::chain::{self, ChainState, GatewayState, Reads, ReplicaState, Report};
 use chainring_model::coordinator::{self, msg::Ask};
 use chainring_model::kv::{Key, OpId, Table};
+use chainring_model::shaping::ChainShaping;
 use chainring_runtime::driver::RequestId;
 use chainring_runtime::transport::Purpose;
 use stateright::actor::Id;
@@ -25,10 +26,15 @@ const PACED_BYTES: usize = 32 << 10;
 /// window drops requests, and may stay busy with other clients' writes.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// The most bytes of a run, and of its replies, for which rows are read ahead.
+/// The same for each byte and link, if the retry would cross the network: a second for 8 MB.
+const RETRY_DELAY_PER_BYTE: Duration = Duration::from_nanos(125);
+
+/// The most bytes of a run for which rows are read ahead.
 const PREFETCHED_BYTES: usize = 512 << 10;
 
 impl Traffic for ChainProtocol {
+    type Shaping = ChainShaping;
+
     const MOVES_OLD_VALUE: bool = false;
     const SERVES_BY_QUORUM: bool = false;
 
@@ -86,7 +92,7 @@ impl Traffic for ChainProtocol {
         let trial = move |store: &StoreOf<Self>| {
             let (store, view) = (store.clone(), chain::View::new(0, Vec::new()));
             let rows = Snapshot { store, committed: 0, last: 0, keys: 0, view };
-            runs.iter().for_each(|run| drop(read_with(None, run, &rows, PREFETCHED_BYTES)));
+            runs.iter().for_each(|run| trial_read(run, &rows));
         };
         Some(Needs { keys, trial: has_trial.then(|| Box::new(trial) as _), bytes })
     }
@@ -120,8 +126,15 @@ impl Traffic for ChainProtocol {
         timer: Self::Timer,
         set: Range<Duration>,
     ) -> Option<Duration> {
-        let is_retry = matches!(timer, chain::Timer::Retry(_));
-        let bound = if is_retry { MAX_RETRY_DELAY } else { policy.bound };
+        let bound = match (state, timer) {
+            (ChainState::Gateway(GatewayState { view, lanes, .. }), chain::Timer::Retry(lane)) => {
+                let bytes = lanes.get(&lane)?.pending.as_ref()?.1.bytes();
+                let links = if view.head() == Some(policy.own) { 0 } else { view.chain.len() };
+                let transfers = RETRY_DELAY_PER_BYTE * bytes as u32 * links as u32;
+                MAX_RETRY_DELAY + transfers.min(policy.bound)
+            }
+            _ => policy.bound,
+        };
         Policy { bound, ..*policy }.postpone_in_chain(heard, state, timer, set)
     }
 

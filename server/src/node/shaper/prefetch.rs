@@ -6,9 +6,11 @@
 use crate::mutex::lock;
 use crate::node::activity::Activity;
 use crate::node::protocol::{Needs, Protocol, StoreOf, Traffic};
+use chainring_runtime::driver::RequestId;
 use chainring_runtime::store::major_faults;
 use stateright::actor::Envelope;
 use std::cell::Cell;
+use std::collections::HashSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -49,6 +51,7 @@ pub(super) struct Prefetch<P: Traffic> {
     /// The threads for requests that may need the disk, and for those that do.
     pools: [Pool; 2],
     fetched: (Sender<Fetched<P>>, Receiver<Fetched<P>>),
+    held: HashSet<RequestId>,
     bytes: usize,
 }
 
@@ -63,12 +66,19 @@ impl<P: Traffic> Prefetch<P> {
             cold_until,
             pools,
             fetched: channel(),
+            held: HashSet::new(),
             bytes,
         }
     }
 
     pub fn is_empty(&self) -> bool {
         self.bytes == 0
+    }
+
+    /// Returns whether the same request is being held.
+    #[inline]
+    pub fn has_copy(&self, msg: &P::Msg) -> bool {
+        !self.is_empty() && P::request(msg).is_some_and(|id| self.held.contains(&id))
     }
 
     #[inline]
@@ -103,6 +113,7 @@ impl<P: Traffic> Prefetch<P> {
             return Some(sent);
         }
         self.bytes += bytes;
+        self.held.extend(P::request(&sent.msg));
         let (store, fetched) = (store.checkpointed(), self.fetched.0.clone());
         pool.run(Box::new(move || {
             // A damaged row stops the actor when it reads that row itself.
@@ -115,12 +126,15 @@ impl<P: Traffic> Prefetch<P> {
         None
     }
 
-    /// Returns a message whose rows have been read.
-    pub fn release(&mut self) -> Option<Sent<P>> {
+    /// Returns a message whose rows have been read, and its size.
+    pub fn release(&mut self) -> Option<(Sent<P>, usize)> {
         let (sent, bytes, faults) = self.fetched.1.try_recv().ok()?;
         self.bytes -= bytes;
         self.misses += faults;
-        Some(sent)
+        if let Some(id) = P::request(&sent.msg) {
+            self.held.remove(&id);
+        }
+        Some((sent, bytes))
     }
 }
 
