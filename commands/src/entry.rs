@@ -166,7 +166,26 @@ pub(crate) fn read_in(
     room: usize,
     register: Option<Option<&[u8]>>,
 ) -> Vec<u8> {
-    let Some(run) = Run::decode(run) else { return Vec::new() };
+    Run::decode(run).map_or_else(Vec::new, |run| read_run(inputs, &run, rows, room, register))
+}
+
+/// Reads a brief run only to touch its rows, and gives up at replies of 128 KiB.
+#[doc(hidden)]
+pub fn trial_read(run: &[u8], rows: &dyn Rows) {
+    const BYTES: usize = 128 << 10;
+    let Some(mut run) = Run::decode(run) else { return };
+    let Some(limits) = &mut run.header.limits else { return };
+    limits.command_bytes = limits.command_bytes.min(BYTES);
+    read_run(None, &run, rows, BYTES, None);
+}
+
+fn read_run(
+    inputs: Option<&Inputs>,
+    run: &Run,
+    rows: &dyn Rows,
+    room: usize,
+    register: Option<Option<&[u8]>>,
+) -> Vec<u8> {
     let mut out = Vec::with_capacity(room.min(run.items.len() * USUAL_ANSWER));
     let mut context = Context::new(rows, None, &run.header, &run.scripts);
     (context.register, context.inputs) = (register, inputs);
@@ -178,7 +197,7 @@ pub(crate) fn read_in(
         }
         context.start_item(true);
         let most = answer_bytes(&context, READ_REPLY_BYTES);
-        let outcome = answer(&mut context, &run, item, &mut out, start + most);
+        let outcome = answer(&mut context, run, item, &mut out, start + most);
         if let Err(error) = &outcome {
             out.truncate(start);
             match error {

@@ -39,6 +39,7 @@ mod entry;
 mod error;
 mod fact;
 mod families;
+mod first_rows;
 pub mod glob;
 #[cfg(test)]
 #[path = "../../tests/golden/lines.rs"]
@@ -125,9 +126,10 @@ pub use table::{all, lookup};
 pub use {
     compat::{Clock, execute_at, read_at},
     dictionary::hash::of_name as field_hash,
-    entry::{execute_with, read_with},
+    entry::{execute_with, read_with, trial_read},
     error::{NO_TIME, NODE_FAILED},
     fact::Fact,
+    first_rows::first_rows,
     interrupts::{Interrupts, KillSwitch},
     layout::{LATEST_FIELD_DEADLINE, long_string_len},
     level::Level,

@@ -85,6 +85,11 @@ impl Memory {
         (self.command_bytes() / 2).min(32 << 20)
     }
 
+    /// Returns the bytes within which a large store's checkpoints grow.
+    pub fn checkpoint_bytes(self) -> usize {
+        usize::try_from((u64::from(self.0) << 20) / 4).unwrap_or(usize::MAX)
+    }
+
     /// Names the setting in an error.
     pub(crate) fn setting(self) -> String {
         format!("`memory` in [limits] is {} MiB at the smallest node", self.0)

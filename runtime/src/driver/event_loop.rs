@@ -126,6 +126,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         // messages between local actors are handled ahead of the new batch.
         self.release();
         self.inbox.take(&mut self.iteration.queue, self.batch, &mut self.stopped);
+        self.queue_fetched();
         self.end_stopped();
         let is_beside_step = self.backlog.actor.is_some_and(|index| !self.slots.has(index));
         self.backlog.is_open |= is_beside_step;
@@ -212,6 +213,16 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         })
     }
 
+    /// Queues the messages whose rows the shaper has fetched.
+    fn queue_fetched(&mut self) {
+        while let Some((Envelope { src, dst, msg }, bytes)) =
+            self.iteration.shaper.as_mut().and_then(|shaper| shaper.next_fetched())
+            && let Some(index) = self.iteration.index(dst)
+        {
+            self.iteration.queue.push_back(Waiting { index, src, msg, bytes, is_fetched: true });
+        }
+    }
+
     /// Drops the state and timers of actors that were asked to stop.
     fn end_stopped(&mut self) {
         for slot in self.slots.iter_mut() {
@@ -248,6 +259,9 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
     ) -> bool {
         let slot = &mut self.slots[index];
         let Some(state) = &mut slot.state else { return false };
+        if let (Some(shaper), Cow::Owned(state)) = (&self.iteration.shaper, &mut *state) {
+            shaper.trim(state);
+        }
         let mut out = Out::new();
         let event = match alarm {
             Alarm::Timer(timer) => {
@@ -311,16 +325,20 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
             if let Some(Envelope { src, dst, msg }) =
                 shaper.and_then(|it| it.next_held(&states, now))
             {
-                return Some(Waiting { index: self.iteration.index(dst)?, src, msg, bytes: 0 });
+                return Some(Waiting::new(self.iteration.index(dst)?, src, msg, 0));
             }
-            let waiting @ Waiting { index, src, bytes, .. } = self.next_queued(now)?;
+            let waiting @ Waiting { index, src, bytes, is_fetched, .. } = self.next_queued(now)?;
             let ActorSlot { id, state, .. } = &self.slots[index];
             let Some((shaper, state)) = self.iteration.shaper.as_mut().zip(state.as_deref()) else {
                 return Some(waiting);
             };
-            if let Some(msg) = shaper.hold(state, Envelope { src, dst: *id, msg: waiting.msg }, now)
-            {
-                return Some(Waiting { index, src, msg, bytes });
+            let sent = |msg| Envelope { src, dst: *id, msg };
+            let msg = match is_fetched {
+                true => Some(waiting.msg),
+                false => shaper.fetch(state, sent(waiting.msg), now),
+            };
+            if let Some(msg) = msg.and_then(|msg| shaper.hold(state, sent(msg), now)) {
+                return Some(Waiting::new(index, src, msg, bytes));
             }
         }
     }
@@ -413,7 +431,7 @@ impl<A: Actor + 'static, O: Outbox<A::Msg>> Loop<A, O> {
         self.held.release(iteration.durable, |Outgoing { src, dst, msg, .. }| {
             released += 1;
             match iteration.index(dst) {
-                Some(index) => iteration.queue.push_back(Waiting { index, src, msg, bytes: 0 }),
+                Some(index) => iteration.queue.push_back(Waiting::new(index, src, msg, 0)),
                 None => outbox.send(src, dst, *msg),
             }
         });

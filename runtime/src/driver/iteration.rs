@@ -97,7 +97,7 @@ impl<A: Actor> Iteration<A> {
         let after = if waits { saved } else { 0 };
         match self.index(dst) {
             Some(index) if after == 0 => {
-                self.queue.push_back(Waiting { index, src, msg, bytes: 0 });
+                self.queue.push_back(Waiting::new(index, src, msg, 0));
             }
             _ => {
                 let latest = self.outgoing.iter_mut().rev().take(SUPERSEDE_LOOKBACK);

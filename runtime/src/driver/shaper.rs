@@ -64,11 +64,32 @@ pub trait Shaper<A: Actor>: Send {
         false
     }
 
+    /// Frees memory of an actor's state before one of its timers. The state must stay equal.
+    #[doc(hidden)]
+    fn trim(&self, _: &mut A::State) {}
+
     /// Returns whether a message leaves that an actor of this driver sends. `local` are the
     /// driver's actors.
     #[doc(hidden)]
     fn sends(&mut self, sent: Envelope<&A::Msg>, _local: &[Id], _now: Duration) -> bool {
         !self.drops(sent.src, sent.msg)
+    }
+
+    /// Works like [`hold`](Self::hold) and before it, for a message whose rows are on the disk.
+    #[doc(hidden)]
+    fn fetch(
+        &mut self,
+        _: &A::State,
+        msg: Envelope<Box<A::Msg>>,
+        _now: Duration,
+    ) -> Option<Box<A::Msg>> {
+        Some(msg.msg)
+    }
+
+    /// Gives back a message and its size. It queues like a new one, but is not fetched again.
+    #[doc(hidden)]
+    fn next_fetched(&mut self) -> Option<(Envelope<Box<A::Msg>>, usize)> {
+        None
     }
 
     /// Returns an incoming message, drops it, or keeps it for [`next_held`](Self::next_held). The

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::io;
-use std::ops::Range;
 use std::path::Path;
 use std::slice;
 
@@ -55,42 +54,44 @@ pub(super) fn name(stores: impl ExactSizeIterator<Item = (Identity, u64)>, recor
 
 /// The parsed contents of a journal file.
 struct Generation {
-    bytes: Vec<u8>,
     /// Numbers of the file's first and last records.
     first: u64,
     last: u64,
     names: Vec<StoreEntry>,
-    /// One entry for each store's writes in each record: the record number, the store's index, and
-    /// the range of the writes in `bytes`.
-    parts: Vec<(u64, usize, Range<usize>)>,
+    /// The writes to replay, each with its record's number and its store's index.
+    parts: Vec<(u64, usize, Vec<u8>)>,
 }
 
 impl Generation {
-    /// Parses a file. Returns `None` if it has no records.
-    fn read(file: &mut JournalFile) -> Result<Option<Self>, DiskError> {
-        let bytes = file.bytes()?;
-        let records = file.records(&bytes)?;
-        let (Some(first), Some(last)) = (records.first(), records.last()) else { return Ok(None) };
-        let (first, last) = (first.number, last.number);
-        let damaged = |number| DiskError::Damaged {
-            path: file.path().to_path_buf(),
-            what: format!("record {number} has a valid checksum but cannot be decoded"),
-        };
-        let (mut names, mut parts) = (Vec::new(), Vec::new());
-        for Record { number, content } in &records {
-            let mut at = content.start;
-            if *number == first {
-                names =
-                    read_names(&bytes[content.clone()], &mut at).ok_or_else(|| damaged(first))?;
+    /// Parses a file, and keeps the writes that `stores` lack. Returns `None` if it has no records.
+    fn read<K, V>(
+        file: &mut JournalFile,
+        stores: &[LmdbDisk<K, V>],
+    ) -> Result<Option<Self>, DiskError> {
+        let path = file.path().to_path_buf();
+        let (mut first, mut last, mut names, mut parts) = (None, 0, Vec::new(), Vec::new());
+        file.records(|Record { number, content }| {
+            let damaged = || DiskError::Damaged {
+                path: path.clone(),
+                what: format!("record {number} has a valid checksum but cannot be decoded"),
+            };
+            let mut at = 0;
+            if *first.get_or_insert(number) == number {
+                names = read_names(&content, &mut at).ok_or_else(damaged)?;
             }
-            while at < content.end {
-                let part = read_part(&bytes[at..content.end]);
-                let (index, length) = part.ok_or_else(|| damaged(*number))?;
-                parts.push((*number, index, at + PART_HEADER..at + PART_HEADER + length));
+            while at < content.len() {
+                let (index, length) = read_part(&content[at..]).ok_or_else(damaged)?;
                 at += PART_HEADER + length;
+                let identity = names.get(index).map(|named| named.identity);
+                if stores.iter().any(|it| Some(it.identity()) == identity && contains(it) < number)
+                {
+                    parts.push((number, index, content[at - length..at].to_vec()));
+                }
             }
-        }
-        Ok(Some(Generation { first, last, names, parts, bytes }))
+            last = number;
+            Ok(())
+        })?;
+        Ok(first.map(|first| Generation { first, last, names, parts }))
     }
 
     /// Discards the entries and writes of all stores except `store`, whose index becomes zero.
@@ -170,7 +171,8 @@ where
     let (mut older, mut newer) = open(dir)?;
     let journal = newer.header.journal;
     check_journal_id(&stores, journal, dir)?;
-    let generations = read(&mut older, &mut newer, &stores, Generation::read)?;
+    let generations =
+        read(&mut older, &mut newer, &stores, |file| Generation::read(file, &stores))?;
     let number = check(&stores, &generations, dir)?;
     let (file, other) = match newer.is_empty() {
         true => (older, InactiveFile::Next(newer)),
@@ -210,12 +212,7 @@ pub fn stores_of(dir: &Path) -> Result<usize, DiskError> {
     if !dir.exists() {
         return Ok(0);
     }
-    let (mut older, mut newer) = open(dir)?;
-    let generation = match Generation::read(&mut newer)? {
-        Some(generation) => generation,
-        None => Generation::read(&mut older)?.ok_or_else(|| nothing_in(&older))?,
-    };
-    Ok(generation.names.len())
+    Ok(stores(dir)?.len())
 }
 
 /// Returns one store with its journaled writes replayed. Writes nothing, and needs no other store.
@@ -234,7 +231,7 @@ where
     let (journal, stores) = (newer.header.journal, slice::from_ref(disk));
     check_journal_id(stores, journal, dir)?;
     let generations = read(&mut older, &mut newer, stores, |file| {
-        Generation::read(file)
+        Generation::read(file, stores)
             .map(|generation| generation.map(|generation| generation.of(disk.identity())))
     })?;
     let number = check(stores, &generations, dir)?;
@@ -245,9 +242,9 @@ where
 /// Reads the ids of the stores that the journal in `dir` lists.
 pub(super) fn stores(dir: &Path) -> Result<Vec<Identity>, DiskError> {
     let (mut older, mut newer) = open(dir)?;
-    let generation = match Generation::read(&mut newer)? {
+    let generation = match Generation::read::<(), ()>(&mut newer, &[])? {
         Some(generation) => generation,
-        None => Generation::read(&mut older)?.ok_or_else(|| nothing_in(&older))?,
+        None => Generation::read::<(), ()>(&mut older, &[])?.ok_or_else(|| nothing_in(&older))?,
     };
     Ok(generation.names.iter().map(|named| named.identity).collect())
 }
@@ -408,7 +405,7 @@ where
             generation.parts.iter().filter(|(number, at, _)| *at == index && *number > record);
         let parts: Vec<_> = parts.collect();
         for (number, _, writes) in parts {
-            if !store.replay(&generation.bytes[writes.clone()]) {
+            if !store.replay(writes) {
                 let what = format!("record {number} has a valid checksum but cannot be decoded");
                 return Err(DiskError::Damaged { path: dir.to_path_buf(), what });
             }

@@ -1,16 +1,26 @@
 //! Traffic shaping: deliberately drops or delays some messages of a node's actors.
 
+mod prefetch;
+mod writes;
+
 use super::activity::Activity;
 use super::protocol::Traffic;
 use super::round_trips::RoundTrips;
 use chainring_model::shaping::Shaping;
 use chainring_runtime::driver::{RequestId, Shaper};
+use chainring_runtime::journal;
+use prefetch::Prefetch;
 use stateright::actor::{Envelope, Id};
 use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
+use writes::Writes;
+
+/// How often the loop looks whether a held write may go on, and whether rows have been read.
+const WRITE_POLL: Duration = Duration::from_millis(2);
+const READ_POLL: Duration = Duration::from_micros(200);
 
 /// A switch that suppresses a replica's heartbeats and join requests once its node starts to leave
 /// the chain at shutdown.
@@ -58,6 +68,10 @@ pub(crate) struct NodeShaper<P: Traffic> {
     activity: Arc<Activity>,
     round_trips: Arc<RoundTrips>,
     shaping: P::Shaping,
+    writes: Writes<Envelope<Box<P::Msg>>>,
+    reads: Prefetch<P>,
+    /// When the loop last asked for held messages.
+    polled: Duration,
 }
 
 impl<P: Traffic> NodeShaper<P> {
@@ -65,12 +79,16 @@ impl<P: Traffic> NodeShaper<P> {
         heartbeats: &Heartbeats,
         activity: &Arc<Activity>,
         round_trips: &Arc<RoundTrips>,
+        journal: &journal::Activity,
     ) -> Self {
         NodeShaper {
             heartbeats: heartbeats.clone(),
             activity: Arc::clone(activity),
             round_trips: Arc::clone(round_trips),
             shaping: P::Shaping::default(),
+            writes: Writes::new(journal.clone()),
+            reads: Prefetch::new(Arc::clone(activity)),
+            polled: Duration::ZERO,
         }
     }
 }
@@ -96,11 +114,43 @@ impl<P: Traffic> Shaper<P::Actor> for NodeShaper<P> {
         {
             return None;
         }
-        self.shaping.hold(state, sent, &*self.round_trips, now)
+        let Envelope { src, dst, .. } = sent;
+        let msg = self.shaping.hold(state, sent, &*self.round_trips, now)?;
+        match P::replica_store(state).and_then(|_| P::write(src, dst, &msg)) {
+            Some(write) if self.writes.must_wait() => {
+                self.writes.hold(Envelope { src, dst, msg }, write).map(|sent| sent.msg)
+            }
+            _ => Some(msg),
+        }
+    }
+
+    fn fetch(
+        &mut self,
+        state: &P::State,
+        sent: Envelope<Box<P::Msg>>,
+        now: Duration,
+    ) -> Option<Box<P::Msg>> {
+        match P::replica_store(state) {
+            Some(_) if self.reads.has_copy(&sent.msg) => None,
+            Some(store) if self.reads.is_cold(now) => {
+                self.reads.hold(store, sent).map(|sent| sent.msg)
+            }
+            _ => Some(sent.msg),
+        }
+    }
+
+    fn next_fetched(&mut self) -> Option<(Envelope<Box<P::Msg>>, usize)> {
+        self.reads.release()
+    }
+
+    fn trim(&self, state: &mut P::State) {
+        P::release_stored(state);
     }
 
     fn held_until(&self) -> Option<Duration> {
-        self.shaping.due()
+        let reads = (!self.reads.is_empty()).then_some(READ_POLL);
+        let poll = reads.or((!self.writes.is_empty()).then_some(WRITE_POLL));
+        self.shaping.due().into_iter().chain(poll.map(|poll| self.polled + poll)).min()
     }
 
     fn next_held<'a>(
@@ -108,7 +158,8 @@ impl<P: Traffic> Shaper<P::Actor> for NodeShaper<P> {
         states: &dyn Fn(Id) -> Option<&'a P::State>,
         now: Duration,
     ) -> Option<Envelope<Box<P::Msg>>> {
-        self.shaping.release(states, &*self.round_trips, now)
+        self.polled = now;
+        self.shaping.release(states, &*self.round_trips, now).or_else(|| self.writes.release(now))
     }
 
     fn may_take_long(&self, state: &P::State, msg: &P::Msg) -> bool {

@@ -22,6 +22,7 @@ use futures_util::future::OptionFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
@@ -43,6 +44,9 @@ const QUEUES: [(Option<Reads>, usize); 6] = [
     (Some(Reads::Tail), 64),
     (Some(Reads::Eventual), 64),
 ];
+
+/// The maximum number of batches in flight for a queue of reads, while they often need the disk.
+const COLD_READS: usize = 256;
 
 /// On a long link, a queue of writes sends this many batches in a round trip beyond its maximum,
 /// until it has [`MAX_ON_LONG_LINK`] in flight.
@@ -122,6 +126,9 @@ pub(crate) async fn gather<P: Traffic>(
         }
         for (number, queue) in queues.iter_mut().enumerate().filter(|it| !it.1.runs.is_empty()) {
             let (reads, max) = QUEUES[number];
+            // A batch waits for all of its rows, so reads from a cold store travel apart.
+            let is_apart = reads.is_some() && activity.is_cold.load(Relaxed);
+            let max = if is_apart { COLD_READS } else { max };
             if number == PERSISTENT && queue.in_flight < max {
                 // Drop the commands of closed connections, so that a blocking pop does not remove
                 // an element that no client will receive.
@@ -131,7 +138,10 @@ pub(crate) async fn gather<P: Traffic>(
                 || number < PERSISTENT && queue.due(round_trip).is_some_and(|due| due <= now)
             {
                 (queue.in_flight, queue.sent) = (queue.in_flight + 1, Some(now));
-                let (op, batch) = take_batch(&mut queue.runs);
+                let (op, batch) = match is_apart && queue.in_flight < max {
+                    true => take_batch(&mut queue.runs.drain(..1).collect()),
+                    false => take_batch(&mut queue.runs),
+                };
                 let reads = reads.unwrap_or_default();
                 let outcome = client.invoke(Batch::chain_key(), op, reads, number == PERSISTENT);
                 in_flight.push(async move { (number, batch, outcome.await) });
