@@ -254,6 +254,7 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
     let network = args.simulated.network;
     let mut nodes =
         Nodes::start_staggered(&plan, dir, how(args)?, seed, args.pairs.is_none(), network, pause)?;
+    await_level(&nodes)?;
     let start = Instant::now();
     let mut workloads = args.workload.clone();
     workloads.sort_unstable();
@@ -290,6 +291,22 @@ fn torture(args: &TortureArgs, seed: u64, dir: &Path) -> Result<Run, String> {
         None
     });
     Ok(Run { workloads, seen, histories, acts: nemesis.acts, views, healed, replayed, complaints })
+}
+
+/// Waits until a new cluster has raised its feature level, without which it refuses some commands.
+fn await_level(nodes: &Nodes) -> Result<(), String> {
+    let is_raised = |answer: &status::Answer<serde_json::Value>| {
+        let health = answer.as_ref().map(|status| &status["health"]);
+        health.is_ok_and(|it| it["feature_level"] == it["supported_feature_level"])
+    };
+    let start = Instant::now();
+    while !status::ask_each(&nodes.cluster)?.iter().all(is_raised) {
+        if start.elapsed() >= HEAL {
+            return Err("the new nodes did not agree on a feature level: see their logs".into());
+        }
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    Ok(())
 }
 
 /// Waits until `status` says HEALTHY and clients are answered. Returns how long that took.
