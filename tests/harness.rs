@@ -201,7 +201,12 @@ impl Cluster {
 
     /// Starts three nodes on a simulated network, which is written as for `--network`.
     pub fn on_network(protocol: Protocol, network: &str) -> (Self, Links) {
-        let mut cluster = Self::create(Setup { protocol, ..Setup::default() });
+        Self::set_up_on(Setup { protocol, ..Setup::default() }, network)
+    }
+
+    /// Works like [`Self::set_up`] on such a network.
+    pub fn set_up_on(setup: Setup<'_>, network: &str) -> (Self, Links) {
+        let mut cluster = Self::create(setup);
         let links = Links::over(Some(network.parse().expect("a network")), 1).expect("a thread");
         let file = chainring::config::Cluster::read(&cluster.file()).expect("a file of ours");
         links.lay(&file).expect("free ports");

@@ -1,4 +1,4 @@
-//! An upgrade under load from an earlier release, one node at a time.
+//! An upgrade under load from an earlier release, one node at a time, at a round trip of 30 ms.
 //!
 //! `.ci/upgrade` builds each release, names it in `CHAINRING_PREVIOUS`, and runs these tests.
 
@@ -69,7 +69,8 @@ fn is_upgraded_under_load_and_can_go_back(protocol: Protocol) {
     let installed = dir.path().join("chainring");
     symlink(&previous, &installed).unwrap();
     let (options, program) = (&["--nodes", "3"], Some(installed.as_path()));
-    let mut cluster = Cluster::set_up(Setup { protocol, options, program, ..Setup::default() });
+    let setup = Setup { protocol, options, program, ..Setup::default() };
+    let (mut cluster, _links) = Cluster::set_up_on(setup, "regions");
     let old_level = supported_level(&cluster);
     until_level(&cluster, old_level);
     answer::<()>(|| cluster.connect(0).set_ex("lasting", 1, 3600));
