@@ -78,6 +78,9 @@ impl Settings {
             .send_window(u64::MAX) // the queues bound what is written
             .datagram_receive_buffer_size(Some(DATAGRAM_BUFFER))
             .datagram_send_buffer_size(DATAGRAM_BUFFER)
+            // Only time shows a loss, as in RFC 8985: quinn cannot undo its reaction to reordering.
+            .packet_threshold(u32::MAX)
+            .time_threshold(1.25)
             .initial_rtt(Duration::from_millis(50))
             .ack_frequency_config(Some(acks))
             .mtu_discovery_config(Some(discovery))
@@ -91,7 +94,7 @@ pub fn endpoint(server: ServerConfig) -> Endpoint {
     let mut config = EndpointConfig::default();
     config.cid_generator(|| Box::new(MarkedIds)).grease_quic_bit(false).supported_versions(vec![1]);
     config.max_udp_payload_size(LARGEST_DATAGRAM as u16).expect("QUIC allows any UDP payload");
-    Endpoint::new(Arc::new(config), Some(Arc::new(server)), true, None)
+    Endpoint::new(Arc::new(config), Some(Arc::new(server)), true, cfg!(test).then_some([1; 32]))
 }
 
 struct MarkedIds;

@@ -68,9 +68,10 @@ pub(super) struct Link {
     /// The same for long packets. The time also moves while no message is overdue.
     progress: (u64, Instant),
     owed: Option<OwedAck>,
-    /// Whether a datagram or a ping waits, and how many more packets may be exempt.
+    /// Whether a datagram waits, and how many more packets may be exempt.
     has_urgent: bool,
     exemptions: u32,
+    pings: u32,
     /// The free space for datagrams when none waits.
     datagram_space: usize,
     /// Packets that the socket has not taken, and the size of each.
@@ -152,6 +153,7 @@ impl Link {
             progress: (0, now),
             owed: None,
             has_urgent: false,
+            pings: 0,
             exemptions: EXEMPT_PACKETS,
             unsent: None,
             loss: Loss { at: now, total: (0, 0), recent: (0.0, 0.0) },
@@ -339,6 +341,10 @@ impl Link {
         }
         let to = self.connection.remote_address();
         self.unsent.take_if(|(packets, size)| io.host.send_segments(packets, *size, to));
+        for _ in 0..std::mem::take(&mut self.pings) {
+            self.connection.ping();
+            self.send_exempt(io);
+        }
         while self.has_urgent && self.exemptions > 0 {
             self.exemptions -= 1;
             self.send_exempt(io);
@@ -378,10 +384,11 @@ impl Link {
         if (is_needed || self.peer.is_none()) && now > progressed + self.settings.patience {
             self.close(now);
         } else if is_needed && now > self.acked.1 + pause {
-            self.connection.ping();
-            self.has_urgent = true;
+            // quinn deducts an acknowledgement's delay only down to the shortest round trip that it
+            // has seen. So a new connection asks for some that are not delayed.
+            self.pings = if is_idle && now < self.since + LOSS_MEMORY { ACK_EVERY } else { 1 };
         }
-        self.is_touched |= self.has_urgent;
+        self.is_touched |= self.has_urgent || self.pings > 0;
     }
 
     pub fn close(&mut self, now: Instant) {

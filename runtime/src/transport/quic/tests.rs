@@ -108,6 +108,8 @@ struct Pair {
     now: Instant,
     delay: Duration,
     loss: f64,
+    /// Whether some packets are delayed, so that others overtake them.
+    reorders: bool,
     longest: usize,
     rng: fastrand::Rng,
     offered: usize,
@@ -116,6 +118,7 @@ struct Pair {
 
 impl Pair {
     fn new() -> Pair {
+        fastrand::seed(1);
         let (now, rng) = (Instant::now(), fastrand::Rng::with_seed(1));
         let nodes = [0, 1].map(|id| Node::new(id, 1, 7, now));
         Pair {
@@ -123,6 +126,7 @@ impl Pair {
             now,
             delay: 15 * MS,
             loss: 0.0,
+            reorders: false,
             longest: 1472,
             rng,
             offered: 0,
@@ -176,7 +180,9 @@ impl Pair {
                 self.overflowed += packet.len();
             } else if packet.len() <= self.longest && self.rng.f64() >= self.loss {
                 *free_at = now.max(*free_at) + Duration::from_micros(packet.len() as u64);
-                arriving.push_back((*free_at + self.delay, packet));
+                let late = 6 * MS * u32::from(self.reorders && self.rng.u8(..10) == 0);
+                let at = *free_at + self.delay + late;
+                arriving.insert(arriving.partition_point(|it| it.0 <= at), (at, packet));
             }
         }
         let due = arriving.drain(..arriving.partition_point(|(at, _)| *at <= now));
@@ -255,6 +261,14 @@ fn two_senders_with_full_windows_acknowledge_each_other() {
 }
 
 #[test]
+fn reordering_is_not_taken_for_congestion() {
+    let mut pair = Pair { reorders: true, ..Pair::connected() };
+    pair.send(0, Stream::Long, &[(1, 3_000_000)]);
+    let millis = pair.until((1, 3_000_000), |_| ());
+    assert!(millis < 5000, "{millis}");
+}
+
+#[test]
 fn a_resent_log_keeps_its_order() {
     let (mut pair, log) = (Pair::connected(), [(1, 500), (2, 500), (3, 500)]);
     for part in [&log[1..], &log[1..], &log] {
@@ -300,9 +314,10 @@ fn a_path_that_narrows_gets_shorter_packets_and_then_the_earlier_transport() {
     pair.nodes.iter().for_each(|node| node.socket.has_session.set(true));
     pair.send(0, Stream::Short, &[(1, 50_000)]);
     assert!(pair.until((1, 50_000), |_| ()) < 1500);
+    pair.run(6000);
     pair.longest = 1100;
     pair.send(0, Stream::Short, &[(2, 50_000)]);
-    pair.run(12_000);
+    pair.run(6500);
     assert_eq!(pair.routes(), [Route::Compat; 2]);
     pair.longest = 1472;
     pair.run(1200);
@@ -379,8 +394,8 @@ fn records_survive_any_cut_and_those_beyond_a_limit_are_skipped() {
 fn bytes_are_what_they_were() {
     let (mut lines, credentials) = (Lines::default(), Credentials::of(&keys(&[1]), 7).remove(0));
     lines.add("ALPN", tls::ALPN);
-    lines.add("first connection id", &credentials.first_id(2));
-    lines.add("public key", &credentials.signer.public_key().unwrap());
+    lines.add("first-connection-id", &credentials.first_id(2));
+    lines.add("public-key", &credentials.signer.public_key().unwrap());
     lines.add("Identity", &Identity { actor: 300.into(), boot_id: 2, generation: 3 }.to_bytes());
     lines.add("record", &record(9, 3));
     lines.assert_pinned("quic");
