@@ -109,6 +109,8 @@ fn a_promise_waits_a_round_trip_longer_for_a_quorum() {
     let (mut this, (accepted, voted, content)) = (RingShaping::default(), Default::default());
     let promise = Promise { id: id(), ballot: ballot(OWN, 1), accepted, voted, content };
     assert!(!this.passes(Msg::Promise(promise), 40, 0));
+    assert!(this.passes(rivals_prepare(2), 40, 0) && !this.passes(invoke(Op::Delete), 40, 0));
+    assert_eq!([0, 80].map(|now| this.releases(now).1), [Some(ms(5)), Some(ms(240))]);
     assert_eq!([239, 240].map(|now| this.releases(now)), [(false, Some(ms(240))), (true, None)]);
 }
 
