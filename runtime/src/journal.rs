@@ -272,7 +272,7 @@ where
         checkpointer.grow_ahead()?;
         if is_other_full {
             let plan = shared.plan();
-            shared.pressure.begin(file.share(), plan.is_large);
+            shared.activity.pressure().begin(file.share(), plan.is_large);
         }
         let checkpointer = thread::Builder::new()
             .name("stores".to_string())
@@ -353,7 +353,7 @@ where
         }
         let new = saves.iter().map(|(index, save)| save.bytes_since(self.stores[*index].at.stamp));
         let bytes = new.sum();
-        while self.throttles && self.shared.pressure.is_on() {
+        while self.throttles && self.shared.activity.pressure().is_on() {
             self.shared.check_running()?;
             thread::sleep(POLL_INTERVAL);
         }
@@ -454,7 +454,7 @@ where
         // Recycle the old journal file only after the new file's first record is durable, so that
         // recovery always finds a record that lists the stores.
         if let Some(full) = full {
-            self.shared.pressure.begin(self.share(plan), plan.is_large);
+            self.shared.activity.pressure().begin(self.share(plan), plan.is_large);
             self.shared.leave(full);
         }
         Ok(is_recorded)

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use super::file::{BLOCK, Header, JournalFile};
 use super::plan::Plan;
 use super::slices::Copied;
-use super::{Activity, FreeSpace, JournalOptions, Pressure};
+use super::{Activity, FreeSpace, JournalOptions};
 use crate::allocator::{keep_malloc_memory, release, release_malloc_memory};
 use crate::disk::{Disk, DiskError};
 use crate::store::{JournalPosition, LmdbDisk, LmdbStore, SliceLimit, UNSLICED};
@@ -63,7 +63,6 @@ pub(super) struct Shared<K, V> {
     work_done: Condvar,
     /// Whether the journal has run far ahead of LMDB since the last checkpoint started.
     is_behind: AtomicBool,
-    pub pressure: Pressure,
     pub activity: Activity,
 }
 
@@ -125,16 +124,7 @@ impl<K, V> Shared<K, V> {
         };
         let (work_ready, work_done) = (Condvar::new(), Condvar::new());
         let (is_behind, activity) = (AtomicBool::new(false), Activity::default());
-        let pressure = activity.pressure().clone();
-        Shared {
-            dir,
-            state: Mutex::new(state),
-            work_ready,
-            work_done,
-            is_behind,
-            pressure,
-            activity,
-        }
+        Shared { dir, state: Mutex::new(state), work_ready, work_done, is_behind, activity }
     }
 
     /// Fails if the checkpoint thread has stopped.
@@ -181,7 +171,8 @@ impl<K, V> Shared<K, V> {
 
     /// Notes the used fraction of the active journal file.
     pub fn filled(&self, share: f64) {
-        if self.pressure.filled(share) > MAX_LEAD || self.pressure.is_on() {
+        let pressure = self.activity.pressure();
+        if pressure.filled(share) > MAX_LEAD || pressure.is_on() {
             self.is_behind.store(true, Ordering::Relaxed);
         }
     }
@@ -347,7 +338,8 @@ where
         frees_file: bool,
         was_behind: bool,
     ) -> Result<bool, DiskError> {
-        let Shared { is_behind, pressure, activity, .. } = &*self.shared;
+        let Shared { is_behind, activity, .. } = &*self.shared;
+        let pressure = activity.pressure();
         let (plan, largest, copied) = (self.shared.plan(), self.options.most / 4, &self.copied);
         let weight = |(store, save): (&LmdbDisk<K, V>, &Option<Save<K, V>>)| {
             let (Some(save), from) = (save, store.published().stamp()) else { return 0 };
@@ -445,7 +437,7 @@ where
         let header = Header::generate(self.journal, generation + 2, record, size);
         let header = header.map_err(|why| DiskError::io("generate an id for", file.path(), why))?;
         file.begin(header)?;
-        self.shared.pressure.end();
+        self.shared.activity.pressure().end();
         Ok(file)
     }
 }
