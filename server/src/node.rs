@@ -387,9 +387,7 @@ impl<P: Operate> Running<P> {
         let level = NodeLevel::open(&node.directory(base)).map_err(StoresError::Disk)?;
         let (deadline, memory) = (tuning.deadline(cluster), members.memory);
         let configs = actors_with::<P>(cluster, node, deadline, Some(memory));
-        let mut server_options = server_options::of(cluster, tuning, node, base, configs.len())?;
-        server_options.limits.exchange_time = deadline;
-        server_options.limits.drain_time += tuning.busy() * 2 / 3; // see `Stopping::drained`
+        let server_options = server_options::of(cluster, tuning, node, base, configs.len())?;
         let hash_tags = placement::hash_tags(cluster, tuning, node, base)?;
         let http = http::Port::open(tuning.http.unwrap_or_default(), node.id).await?;
         let (configs, disks) = open_stores::<P>(&members, hash_tags, configs, base).await?;
@@ -432,9 +430,8 @@ impl<P: Operate> Running<P> {
 
         let (attached, mut receiver) = endpoint.attach(members.book.clone(), Arc::clone(&routes));
         let transport_ref = transport.get_or_init(|| attached);
-        post.get_or_init(|| {
-            Mutex::new(Router::new(routes.clone(), transport_ref.post_by(P::purpose)))
-        });
+        let router = Router::new(routes.clone(), transport_ref.post_by(P::purpose));
+        post.get_or_init(|| Mutex::new(router));
         let large = receiver.carry_large(transport_ref, P::purpose)?;
         let mut beside = members.run(&transport);
         admit(&members, || _ = receiver.turn()).await?;

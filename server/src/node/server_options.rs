@@ -30,12 +30,18 @@ pub(super) fn of(
     if is_open && !users.is_empty() && !node.resp.ip().is_loopback() {
         warn!(resp = %node.resp, "passwords cross the network in plaintext: see [tls]");
     }
-    Ok(ServerOptions { limits: limits(cluster, stores), guard: Authenticator::of(users), tls })
+    Ok(ServerOptions {
+        limits: limits(cluster, tuning, stores),
+        guard: Authenticator::of(users),
+        tls,
+    })
 }
 
 /// Returns the configured limits, with fewer connections if file descriptors are short.
-fn limits(cluster: &Cluster, stores: usize) -> Limits {
+fn limits(cluster: &Cluster, tuning: &Tuning, stores: usize) -> Limits {
     let mut limits = cluster.door.limits();
+    limits.exchange_time = tuning.deadline(cluster);
+    limits.drain_time += tuning.busy() * 2 / 3; // see `Stopping::drained`
     let files = descriptors::raise();
     limits.connections = descriptors::connections(limits.connections, stores, files);
     if limits.connections < cluster.door.connections as usize {
