@@ -1,5 +1,6 @@
 //! Nodes that are far apart, on links that lose nothing.
 
+use crate::batches::client::Client;
 use crate::harness::{Cluster, Protocol, Setup, answer, eventually, role_of, run};
 use crate::lossy::relayed;
 use chainring::local::links::Links;
@@ -30,12 +31,6 @@ fn distant(protocol: Protocol, round_trip_ms: u64) -> (Cluster, Links) {
     (cluster, links)
 }
 
-fn info(cluster: &Cluster, node: usize, name: &str) -> usize {
-    let text: String = redis::cmd("INFO").query(&mut cluster.connect(node)).unwrap();
-    let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-    line.expect("a field of INFO").trim().parse().unwrap()
-}
-
 fn assert_replays(mut cluster: Cluster) {
     cluster.stop();
     let files = [0, 1, 2].map(|node| cluster.trace_file(node));
@@ -50,7 +45,9 @@ fn a_distant_chain_sends_entries_and_a_learners_rows_about_once() {
     const CLIENTS: usize = 32;
     const WRITES: usize = 4;
     let (mut cluster, _links) = distant(Protocol::Chain, 80);
-    let sent = |cluster: &Cluster| info(cluster, 0, "bytes_sent") + info(cluster, 1, "bytes_sent");
+    let sent = |cluster: &Cluster| {
+        Client::of(cluster, 0).info("bytes_sent") + Client::of(cluster, 1).info("bytes_sent")
+    };
     let write = |cluster: &Cluster| {
         scope(|threads| {
             for client in 0..CLIENTS {

@@ -164,12 +164,7 @@ fn check_cuts(
     states: &[State],
     syncs_count: bool,
 ) -> usize {
-    // An unoptimized build can check a sample.
-    let step = std::env::var("CUT_STEP").ok().and_then(|n| n.parse().ok()).unwrap_or(1);
     power::each_cut(before, events, syncs_count, |cut| {
-        if !cut.number.is_multiple_of(step) {
-            return;
-        }
         let dir = power::quick_dir();
         for name in ["journal", "replica", "gateway"] {
             fs::create_dir(dir.path().join(name)).unwrap();
