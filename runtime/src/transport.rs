@@ -250,13 +250,15 @@ impl Endpoint {
     /// forward secrecy. Messages of up to 64 KiB then usually keep their order.
     ///
     /// This has no effect without a key, or with an [`mtu`](TransportConfig::mtu) below 1,200. A
-    /// peer that does not speak QUIC is reached without it, from about a second after first contact.
+    /// peer that does not speak QUIC is reached without it, from about a second after first
+    /// contact.
     #[must_use]
     pub fn with_quic(self) -> Self {
         Self { dials_quic: true, ..self.accepting_quic() }
     }
 
-    /// Works like [`Self::with_quic`] from when a peer connects or [`Transport::start_quic`] is called.
+    /// Works like [`Self::with_quic`] from when a peer connects or [`Transport::start_quic`] is
+    /// called.
     #[doc(hidden)]
     #[must_use]
     pub fn accepting_quic(self) -> Self {

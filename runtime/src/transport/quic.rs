@@ -4,8 +4,8 @@
 //! have the cluster key, and says who they are ([`tls`]). A broken connection loses its messages,
 //! as any network may.
 //!
-//! - Messages are [records](records) on a few long-lived [streams](Stream), so that long messages
-//!   do not hold up short ones. Each stream has a bounded [queue](queue).
+//! - Messages are [`records`] on a few long-lived [streams](Stream), so that long messages
+//!   do not hold up short ones. Each stream has a bounded [`queue`].
 //! - Urgent messages are QUIC datagrams (RFC 9221). They pass all queues, and up to a low rate also
 //!   the congestion window ([`congestion`]).
 //!
@@ -176,7 +176,7 @@ impl Quic {
     pub fn submit(&mut self, to: SocketAddr, batch: &mut Batch, host: &dyn Host, now: Instant) {
         let links = self.peers.values().flat_map(|peer| &peer.links);
         let free = self.settings.kept.saturating_sub(links.map(|link| link.queued).sum());
-        match self.peers.get_mut(&normalize(to)).and_then(Peer::current_mut) {
+        match self.link_to(to) {
             Some(link) => link.submit(batch, free, host, now),
             None => add(&host.counters().no_link, 1),
         }
@@ -185,15 +185,14 @@ impl Quic {
 
     /// Queues the record of a large message. The caller bounds their memory.
     pub fn submit_large(&mut self, to: SocketAddr, record: Bytes, now: Instant) {
-        if let Some(link) = self.peers.get_mut(&normalize(to)).and_then(Peer::current_mut) {
+        if let Some(link) = self.link_to(to) {
             link.submit_large(record, now);
         }
     }
 
     /// Queues one of the transport's own messages. Returns `false` if there is no connection.
     pub fn submit_datagram(&mut self, to: SocketAddr, kind: Kind, body: &[u8]) -> bool {
-        let link = self.peers.get_mut(&normalize(to)).and_then(Peer::current_mut);
-        link.is_some_and(|link| link.submit_datagram(kind, body))
+        self.link_to(to).is_some_and(|link| link.submit_datagram(kind, body))
     }
 
     /// Sends what congestion control allows.
@@ -260,6 +259,10 @@ impl Quic {
             self.maintain(host, now);
         }
         self.flush(host, now);
+    }
+
+    fn link_to(&mut self, to: SocketAddr) -> Option<&mut Link> {
+        self.peers.get_mut(&normalize(to)).and_then(Peer::current_mut)
     }
 
     fn due(&self) -> Option<Instant> {

@@ -94,7 +94,8 @@ impl<Msg> Receiver<Msg> {
         self.shared.socket.try_clone()
     }
 
-    /// Returns whether the [`Transport`](super::Transport) was dropped. [`turn`](Self::turn) still works after that.
+    /// Returns whether the [`Transport`](super::Transport) was dropped. [`turn`](Self::turn) still
+    /// works after that.
     pub fn is_over(&self) -> bool {
         self.stop.load(Ordering::Relaxed)
     }

@@ -96,7 +96,8 @@ impl Host for SharedSocket {
     }
 
     fn send_segments(&self, contents: &[u8], size: usize, to: SocketAddr) -> bool {
-        // A socket counts as writable while half of its buffer is free. Urgent packets get the rest.
+        // A socket counts as writable while half of its buffer is free. Urgent packets get the
+        // rest.
         let mut socket = [PollFd::new(&self.socket, PollFlags::OUT)];
         if poll(&mut socket, Some(&Timespec::default())) == Ok(0) {
             return false;

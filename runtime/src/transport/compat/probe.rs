@@ -1,9 +1,9 @@
 //! Wire format of the probes and probe replies (*echoes*) used for MTU discovery and flow control
 //! on a [path](super::path).
 //!
-//! So that Chainring 0.1.0 ignores them, probes and replies have the usual [header](crate::transport::wire)
-//! and look like an acknowledgement with an unknown nonce. Long probes look like an oversized
-//! greeting.
+//! So that Chainring 0.1.0 ignores them, probes and replies have the usual
+//! [header](crate::transport::wire) and look like an acknowledgement with an unknown nonce. Long
+//! probes look like an oversized greeting.
 //!
 //! | bytes | meaning |
 //! |---|---|

@@ -4,8 +4,8 @@
 //! fragments are appended, and out-of-order fragments wait in a map. Memory is bounded per peer and
 //! in total. A fragment beyond the bound is not acknowledged, so its sender retransmits it.
 //!
-//! A [large](crate::transport::large) message reserves its whole length at once, so that it is never moved.
-//! Its pages are still touched only as its fragments arrive.
+//! A [large](crate::transport::large) message reserves its whole length at once, so that it is
+//! never moved. Its pages are still touched only as its fragments arrive.
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::net::SocketAddr;

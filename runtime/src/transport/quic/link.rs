@@ -28,6 +28,9 @@ use crate::transport::wire::{Kind, LARGEST_DATAGRAM, Rejection};
 const IDLE_PING: Duration = Duration::from_secs(1);
 const BUSY_PING: Duration = Duration::from_millis(100);
 
+/// How long a new connection asks for undelayed acknowledgements, to measure its round trip.
+const WARM_UP: Duration = Duration::from_secs(10);
+
 /// The time without an acknowledgement after which a peer counts as unresponsive.
 const UNRESPONSIVE: Duration = Duration::from_secs(2);
 
@@ -71,6 +74,7 @@ pub(super) struct Link {
     /// Whether a datagram waits, and how many more packets may be exempt.
     has_urgent: bool,
     exemptions: u32,
+    /// How many pings the next transmission sends.
     pings: u32,
     /// The free space for datagrams when none waits.
     datagram_space: usize,
@@ -168,8 +172,8 @@ impl Link {
         self.peer.is_some() && !self.is_closed()
     }
 
-    /// Returns whether the connection need not be replaced. quinn does not repeat a lost request for
-    /// quick acknowledgements, without which each loss takes longer to repair.
+    /// Returns whether the connection need not be replaced. quinn does not repeat a lost request
+    /// for quick acknowledgements, without which each loss takes longer to repair.
     pub fn is_adequate(&self, now: Instant) -> bool {
         let is_tuned = || self.connection.stats().frame_rx.ack_frequency > 0;
         self.is_open() && (now < self.since + UNRESPONSIVE || is_tuned())
@@ -386,7 +390,7 @@ impl Link {
         } else if is_needed && now > self.acked.1 + pause {
             // quinn deducts an acknowledgement's delay only down to the shortest round trip that it
             // has seen. So a new connection asks for some that are not delayed.
-            self.pings = if is_idle && now < self.since + LOSS_MEMORY { ACK_EVERY } else { 1 };
+            self.pings = if is_idle && now < self.since + WARM_UP { ACK_EVERY } else { 1 };
         }
         self.is_touched |= self.has_urgent || self.pings > 0;
     }
