@@ -188,7 +188,9 @@ fn acknowledgement_time<S>(
 fn reply_time<S>(state: &GatewayState<S>, lane: u32, network: &impl Network) -> Option<Duration> {
     let GatewayState { view, lanes, .. } = state;
     if lanes.get(&lane)?.pending.as_ref()?.1.is_read() {
-        return Some(network.link(view.tail()?)?.answer_time(2));
+        // A read does not queue behind large values, since it takes another stream.
+        let link = Link { queue_delay: Duration::ZERO, ..network.link(view.tail()?)? };
+        return Some(link.answer_time(2));
     }
     let link = network.link(view.head()?)?;
     let link = Link { round_trip: network.round_trip(view.members()), ..link };

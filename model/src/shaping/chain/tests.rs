@@ -106,9 +106,31 @@ fn a_resend_waits_for_the_rest_of_the_chain_until_the_successor_is_silent() {
     }
 }
 
+/// The usual links, with this delay in each queue.
+struct Queued(Duration);
+
+impl Network for Queued {
+    fn link(&self, actor: Id) -> Option<Link> {
+        LINKS.link(actor).map(|link| Link { queue_delay: self.0, ..link })
+    }
+
+    fn share_node(&self, own: Id, actor: Id) -> bool {
+        LINKS.share_node(own, actor)
+    }
+
+    fn farthest(&self) -> Duration {
+        LINKS.farthest()
+    }
+
+    fn reads_ahead(&self) -> bool {
+        LINKS.reads_ahead()
+    }
+}
+
 #[test]
 fn a_retry_waits_for_the_whole_path_of_its_request() {
-    for (op, wait) in [(Op::Get, 140), (write(2000).op, 246), (write(1 << 20).op, 1440)] {
+    let (small, large) = (write(2000).op, write(1 << 20).op);
+    for (op, wait, behind_queue) in [(Op::Get, 140, 140), (small, 246, 746), (large, 1440, 1940)] {
         let mut store = Disk::default();
         Gateway::init(&mut store);
         let gateway = Gateway::new(6.into(), None, view(), Timeouts::default());
@@ -116,6 +138,8 @@ fn a_retry_waits_for_the_whole_path_of_its_request() {
         let invoke = Invoke { id: write(0).id, key: "k".into(), op, reads: Reads::Any };
         gateway.hears(6, Msg::Invoke(invoke));
         assert_eq!(ChainShaping::default().wait(5, &gateway.state, Timer::Retry(0), 7), Some(wait));
+        let ChainState::Gateway(state) = &gateway.state else { unreachable!() };
+        assert_eq!(reply_time(state, 0, &Queued(ms(500))), Some(ms(behind_queue)));
     }
 }
 
