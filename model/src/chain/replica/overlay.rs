@@ -5,7 +5,8 @@
 //! oldest. So nothing has to be rebuilt after a start, a truncation or a change of head. A read
 //! sees the committed rows alone, and notes whether the window writes anything that it has read.
 //!
-//! Scans lend their rows from the store. A scan that returns rows is such a scan with a copy.
+//! Lookups and scans lend their rows from the store. Those that return rows only add a copy, so
+//! each rule is written once.
 
 use super::ReplicaState;
 use crate::chain::{Key, Row, Window};
@@ -41,10 +42,7 @@ pub(super) struct Committed<'a, S> {
 
 impl<S: Store<Key, Row>> Rows for ReplicaState<S> {
     fn get(&self, key: &kv::Key) -> Option<(u64, Value)> {
-        let Row::Data { index, value } = self.store.get(&Key::Data(key.clone()))? else {
-            return None;
-        };
-        Some((index, value))
+        copy_row(self, key)
     }
 
     fn get_with(&self, table: Table, key: &[u8], each: &mut dyn FnMut(u64, &[u8])) {
@@ -95,8 +93,7 @@ impl<'a, S> Committed<'a, S> {
 
 impl<S: Store<Key, Row>> Rows for Committed<'_, S> {
     fn get(&self, key: &kv::Key) -> Option<(u64, Value)> {
-        self.note(1, |window| window.is_dirty(key));
-        self.state.get(key)
+        copy_row(self, key)
     }
 
     fn scan(&self, range: Range<'_>, order: Order, limit: usize) -> Vec<Found> {
@@ -132,10 +129,7 @@ impl<S: Store<Key, Row>> Rows for Committed<'_, S> {
 
 impl<S: Store<Key, Row>> Rows for Overlaid<'_, S> {
     fn get(&self, key: &kv::Key) -> Option<(u64, Value)> {
-        match newest_write(self.window, key) {
-            Some((index, value)) => Some((index, value?.clone())),
-            None => self.state.get(key),
-        }
+        copy_row(self, key)
     }
 
     fn get_with(&self, table: Table, key: &[u8], each: &mut dyn FnMut(u64, &[u8])) {
@@ -176,6 +170,13 @@ impl<S: Store<Key, Row>> Rows for Overlaid<'_, S> {
     fn keys(&self) -> u64 {
         self.window.effects().next_back().map_or(self.state.keys, |(_, effects)| effects.keys)
     }
+}
+
+/// Copies the row at a key.
+fn copy_row(rows: &dyn Rows, key: &kv::Key) -> Option<(u64, Value)> {
+    let mut found = None;
+    rows.get_with(key.table(), key, &mut |index, value| found = Some((index, value.into())));
+    found
 }
 
 /// Copies the first `limit` rows of a range.
