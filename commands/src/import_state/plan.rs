@@ -7,13 +7,22 @@ use super::ImportState;
 pub struct History {
     /// The ID of its own log.
     pub id: String,
+    /// How many bytes it has of that. A replica may have fewer than the cluster.
+    pub offset: u64,
     /// The ID of its log before a failover or a restart, and how many bytes it has of that.
     pub previous: Option<(String, u64)>,
 }
 
 impl History {
-    /// Says whether a chain has imported nothing that the source has lost.
+    /// Says whether a chain has imported nothing that the source lacks.
     fn includes(&self, chain: &ImportState) -> bool {
+        let is_ahead = self.id == chain.log_id() && chain.offset() > Some(self.offset);
+        self.continues(chain) && !is_ahead
+    }
+
+    /// Says whether the source's log begins with all that a chain has imported, or will once the
+    /// source has caught up.
+    fn continues(&self, chain: &ImportState) -> bool {
         let is_prefix = |(id, end): &(String, u64)| {
             id == chain.log_id() && chain.offset().is_some_and(|offset| offset <= *end)
         };
@@ -52,7 +61,7 @@ pub fn still_owns(chains: &[ImportState], positions: &[Vec<u8>]) -> bool {
 /// Returns the chain that is furthest behind, if the import can be resumed at its place.
 pub fn resume<'a>(chains: &'a [ImportState], source: &History) -> Option<&'a ImportState> {
     let can_resume = |chain: &ImportState| {
-        chain.active_guard().is_some() && chain.offset().is_some() && source.includes(chain)
+        chain.active_guard().is_some() && chain.offset().is_some() && source.continues(chain)
     };
     chains.iter().min_by_key(|chain| chain.offset()).filter(|_| chains.iter().all(can_resume))
 }

@@ -17,10 +17,17 @@ use world::{Action, ClientWrite, Event, Rule, Setup, World};
 const KEPT: &str = "no write of a client is undone";
 const EQUAL: &str = "a finished move has the source's data";
 const FINAL: &str = "a finished move is final";
-const ONLY_COPY: &str = "an empty source deletes nothing";
+const ONLY_COPY: &str = "a source that lacks writes deletes nothing";
 
-const BASE: Setup =
-    Setup { chains: 1, writes: &[], clients: &[], expires: false, fails: false, lacks: None };
+const BASE: Setup = Setup {
+    chains: 1,
+    writes: &[],
+    clients: &[],
+    expires: false,
+    replaces: false,
+    fails: false,
+    lacks: None,
+};
 
 /// Returns the models with their mutants.
 pub(super) fn systems() -> Vec<System> {
@@ -39,12 +46,14 @@ pub(super) fn systems() -> Vec<System> {
         ),
         System::new(
             "import-expiry",
-            "1 chain and 2 starts of importers; a client's SET; the source renews or expires a key",
-            6495,
+            "1 chain and 2 starts of importers with --replace; a client's SET; the source renews or \
+             expires a key",
+            6617,
             |lacks| Setup {
                 writes: &[Write::Persist],
                 clients: &[ClientWrite::Set],
                 expires: true,
+                replaces: true,
                 lacks,
                 ..BASE
             },
@@ -55,13 +64,14 @@ pub(super) fn systems() -> Vec<System> {
         ),
         System::new(
             "import-sources",
-            "2 chains and 2 starts of importers; the source writes, and fails over or restarts \
-             empty",
-            4543,
+            "2 chains and 2 starts of importers; the source writes, and fails over, restarts \
+             empty or leaves a lagging replica",
+            5281,
             |lacks| Setup { chains: 2, writes: &[Write::Increment], fails: true, lacks, ..BASE },
             &[
                 ("any source may replace an import", Rule::ChecksLog, ONLY_COPY),
-                ("a promoted source has all writes", Rule::ChecksOffset, EQUAL),
+                ("a promoted source has all writes", Rule::ChecksOffset, ONLY_COPY),
+                ("a replica has all writes", Rule::ChecksLag, ONLY_COPY),
                 ("a chain that is ahead skips nothing", Rule::SkipsApplied, EQUAL),
             ],
         ),
@@ -96,6 +106,7 @@ impl Model for Setup {
             Action::Client(write) => format!("a client sends {}", write.command()),
             Action::Source(write) => format!("the source logs {}", write.command()),
             Action::FailOver(kept) => format!("a replica with {kept} writes replaces the source"),
+            Action::LosePrimary(kept) => format!("only a replica with {kept} writes is left"),
             Action::Restart => "the source restarts empty".into(),
             Action::Wait => "the key's deadline and the import's lease pass".into(),
             Action::Sweep => "the chain deletes due keys".into(),

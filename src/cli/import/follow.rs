@@ -128,7 +128,7 @@ impl Follower<'_> {
         let Replica { stream, mut place, snapshot } = replica::attach(self.source, known)?;
         // A server changes its ID for its first replica, and may have restarted meanwhile.
         let previous = history.previous.filter(|_| history.id == place.id);
-        let history = History { id: place.id.clone(), previous };
+        let history = History { id: place.id.clone(), offset: place.log.offset, previous };
         let spool = Spool::start(stream).map_err(|error| error.to_string())?;
         if let Some(file) = snapshot {
             self.snapshots += 1;
@@ -163,8 +163,9 @@ impl Follower<'_> {
                 if states[0].position.is_empty() { replace } else { "" },
             ),
             Err(Obstacle::OtherSource) => (
-                "the cluster has imported writes that this source lacks. If the source has \
-                 restarted or failed over and lost data, the cluster may have the only copy",
+                "the cluster has imported writes that this source lacks. If the source is a \
+                 replica, name its primary. If it has restarted or failed over and lost data, the \
+                 cluster may have the only copy",
                 "",
             ),
         };

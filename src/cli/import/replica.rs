@@ -54,7 +54,8 @@ pub enum Refusal {
 pub fn history(server: &Server) -> History {
     let end = server.number("second_repl_offset").and_then(|next| next.checked_sub(1));
     let id = server.field("master_replid").unwrap_or_default();
-    History { id, previous: server.field("master_replid2").zip(end) }
+    let offset = server.number("master_repl_offset").unwrap_or(u64::MAX);
+    History { id, offset, previous: server.field("master_replid2").zip(end) }
 }
 
 /// Finds out whether `PSYNC` is allowed, with a call that is too wrong to start a snapshot. Before

@@ -32,17 +32,34 @@ pub(super) struct Source {
     pub history: History,
     /// An offset is a number of these writes.
     pub log: Vec<Write>,
+    /// Whether this is a replica whose primary has died.
+    pub is_replica: bool,
 }
 
 impl Source {
     pub fn new(id: &str) -> Self {
-        Source { history: History { id: id.into(), previous: None }, log: Vec::new() }
+        let history = History { id: id.into(), ..History::default() };
+        Source { history, log: Vec::new(), is_replica: false }
+    }
+
+    /// Appends a write to the log.
+    pub fn write(&mut self, write: Write) {
+        self.log.push(write);
+        self.history.offset += 1;
+    }
+
+    /// Leaves only a replica that has the first `kept` writes.
+    pub fn lose_primary(&mut self, kept: usize) {
+        self.log.truncate(kept);
+        (self.history.offset, self.is_replica) = (kept as u64, true);
     }
 
     /// Promotes a replica that has the first `kept` writes.
     pub fn fail_over(&mut self, kept: usize) {
         self.log.truncate(kept);
-        self.history = History { id: PROMOTED.into(), previous: Some((FIRST.into(), kept as u64)) };
+        let offset = kept as u64;
+        self.history =
+            History { id: PROMOTED.into(), offset, previous: Some((FIRST.into(), offset)) };
     }
 
     /// Returns the key's value, and whether it has a deadline.

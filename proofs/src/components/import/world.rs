@@ -2,7 +2,7 @@
 
 use super::chain::Chain;
 use super::source::{EMPTY, FIRST, Source, Write};
-use chainring_commands::import_state::plan::{self, History, Load};
+use chainring_commands::import_state::plan::{self, History, Load, Obstacle};
 use chainring_commands::import_state::{COMPLETE, ImportState, LEASE};
 use std::collections::VecDeque;
 
@@ -24,6 +24,7 @@ pub(super) enum Rule {
     MarksFinish,
     ChecksLog,
     ChecksOffset,
+    ChecksLag,
     SkipsApplied,
 }
 
@@ -35,6 +36,8 @@ pub(super) struct Setup {
     pub clients: &'static [ClientWrite],
     /// Whether time passes.
     pub expires: bool,
+    /// Whether importers have `--replace`, unless a move has finished.
+    pub replaces: bool,
     /// Whether the source may fail once.
     pub fails: bool,
     pub lacks: Option<Rule>,
@@ -69,6 +72,7 @@ pub(super) enum Action {
     Client(ClientWrite),
     Source(Write),
     FailOver(usize),
+    LosePrimary(usize),
     Restart,
     Wait,
     Sweep,
@@ -100,6 +104,8 @@ struct Importer {
     requests: VecDeque<(usize, String, String)>,
     /// The source's key at the last check.
     checked: Option<(u8, bool)>,
+    /// Whether a chain had writes that the source lacked when the importer attached.
+    lacks_writes: bool,
 }
 
 impl Importer {
@@ -164,7 +170,7 @@ impl World {
     }
 
     pub fn actions(&self, setup: &Setup) -> Vec<Action> {
-        let (mut all, Source { history, log }) = (Vec::new(), &self.source);
+        let (mut all, Source { history, log, is_replica }) = (Vec::new(), &self.source);
         for (at, importer) in self.importers.iter().enumerate() {
             let is_new = at == usize::from(self.starts);
             if self.starts < STARTS && importer.as_ref().map_or(is_new, |it| it.requests.is_empty())
@@ -175,7 +181,7 @@ impl World {
                 Some((chain, it, _)) => Some(Action::Send(at, format!("{it} to chain {chain}"))),
                 None if importer.log_id != history.id => None,
                 None if importer.offset < log.len() => Some(Action::Read(at)),
-                None => Some(Action::Finish(at)),
+                None => (!is_replica).then_some(Action::Finish(at)),
             }));
         }
         // All else matters only once an import has begun.
@@ -185,12 +191,13 @@ impl World {
         if !self.has_client_written {
             all.extend(setup.clients.iter().copied().map(Action::Client));
         }
-        if log.is_empty() && history.id != EMPTY {
+        if log.is_empty() && history.id != EMPTY && !is_replica {
             let writes = if self.now == LATE { &[Write::Expire] } else { setup.writes };
             all.extend(writes.iter().copied().map(Action::Source));
         }
-        if setup.fails && history.id == FIRST {
+        if setup.fails && history.id == FIRST && !is_replica {
             all.extend((0..=log.len()).map(Action::FailOver).chain([Action::Restart]));
+            all.extend((0..log.len()).map(Action::LosePrimary));
         }
         if setup.expires {
             all.push(if self.now == EARLY { Action::Wait } else { Action::Sweep });
@@ -220,8 +227,9 @@ impl World {
                 self.has_client_written = !reply.starts_with('-');
                 self.acknowledged = self.has_client_written.then_some(write);
             }
-            Action::Source(write) => self.source.log.push(write),
+            Action::Source(write) => self.source.write(write),
             Action::FailOver(kept) => self.source.fail_over(kept),
+            Action::LosePrimary(kept) => self.source.lose_primary(kept),
             Action::Restart => self.source = Source::new(EMPTY),
             Action::Wait => self.now = LATE,
             Action::Sweep => _ = self.chains[0].run(self.now, &[], lost(Rule::NotesExpiry, b"gi")),
@@ -238,7 +246,9 @@ impl World {
         if is_replaced && setup.keeps(Rule::ChecksOwner) {
             return Some(Event::Refused);
         }
+        let value = self.source.key().map(|(value, _)| value);
         let mut importer = Importer {
+            lacks_writes: setup.fails && self.chains.iter().any(|chain| chain.value() > value),
             start: self.starts,
             sent: before.map_or(0, |_| 1),
             positions: states.iter().map(|state| state.position.clone()).collect(),
@@ -248,7 +258,10 @@ impl World {
         };
         let mut history = self.source.history.clone();
         match (setup.lacks, &mut history.previous) {
-            (Some(Rule::ChecksLog), _) => history = History { id: FIRST.into(), previous: None },
+            (Some(Rule::ChecksLog), _) => {
+                history = History { id: FIRST.into(), offset: u64::MAX, previous: None };
+            }
+            (Some(Rule::ChecksLag), _) => history.offset = u64::MAX,
             (Some(Rule::ChecksOffset), Some((_, end))) => *end = u64::MAX,
             _ => {}
         }
@@ -259,8 +272,13 @@ impl World {
             return Some(Event::Resumed);
         }
         let has_data = self.chains.iter().any(|chain| chain.value().is_some());
-        let Ok(load) = plan::load(&states, &history, has_data) else { return Some(Event::Refused) };
-        importer.send_to_all("BEGIN EXCLUSIVE", id);
+        let load = match plan::load(&states, &history, has_data) {
+            Ok(load) => load,
+            Err(Obstacle::OtherData) if setup.replaces && importer.sent == 0 => Load::Beside,
+            Err(_) => return Some(Event::Refused),
+        };
+        let kind = if load == Load::Beside { "SHARED" } else { "EXCLUSIVE" };
+        importer.send_to_all(&format!("BEGIN {kind}"), id);
         if load == Load::Again {
             ["LOCK", "CLEAR", "UNLOCK"]
                 .iter()
@@ -297,7 +315,7 @@ impl World {
         }
         let event = match chain.value() != before {
             true if self.is_finished => Some(Event::ChangedFinished),
-            true if importer.log_id == EMPTY => Some(Event::DeletedOnlyCopy),
+            true if importer.lacks_writes && name == "CLEAR" => Some(Event::DeletedOnlyCopy),
             _ => None,
         };
         if name == "END" && importer.requests.is_empty() {
