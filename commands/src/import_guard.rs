@@ -62,7 +62,8 @@ impl Context<'_> {
             return Ok(None);
         }
         let is_over = |it: &ImportState| {
-            it.has_other_data && it.guard.is_some() && it.active_guard().is_none()
+            let has_failed = it.failure().is_some() && it.has_client_writes();
+            it.has_other_data && it.guard.is_some() && (it.is_finished() || has_failed)
         };
         let import = self.load_import()?.filter(|import| !is_over(import));
         // A write of this entry may yet be undone.
@@ -139,15 +140,17 @@ impl Context<'_> {
 
     fn record_write(&mut self, db: u8, key: &[u8], change: [Option<&Value>; 2]) -> Result<()> {
         let Some(import) = self.open_import()? else { return Ok(()) };
-        let Some(guard @ Guard { object, .. }) = import.active_guard() else { return Ok(()) };
+        let Some(guard) = import.guard.filter(|_| !import.is_finished()) else { return Ok(()) };
+        // Also after a failure, so that no later import overwrites the key.
+        if self.writer == Writer::Client && !guard.has_client_keys {
+            self.note_client_write()?;
+            let guard = Some(Guard { has_client_keys: true, ..guard });
+            self.save_import(Some(&ImportState { guard, has_other_data: true, ..import }))?;
+        }
+        let Guard { object, failure: None, .. } = guard else { return Ok(()) };
         if !self.is_recorded(&object, db, key)? {
             if self.writer != Writer::Client {
                 return Ok(());
-            }
-            if !guard.has_client_keys {
-                self.note_client_write()?;
-                let guard = Some(Guard { has_client_keys: true, ..guard });
-                self.save_import(Some(&ImportState { guard, has_other_data: true, ..import }))?;
             }
             let row = element_row(&object, &main_key(db, key));
             self.buffer.write(Table::Parts, &row, Some(Bytes::default()))?;

@@ -52,7 +52,7 @@ pub struct ImportState {
 pub struct Guard {
     /// The object whose element rows list the keys that clients have written.
     pub(crate) object: Object,
-    /// Whether there is any such key.
+    /// Whether a client has written any key. This is also noted after a failure.
     pub has_client_keys: bool,
     /// Whether the import began beside other data.
     pub is_shared: bool,

@@ -61,14 +61,18 @@ fn write(context: &mut Context, spec: &Spec, words: &[&[u8]]) -> Result {
         context.note_client_write()?;
     }
     // A client relies on its `SREM` or `SADD` even if that has found nothing to change.
-    if !context.has_no_import
-        && !matches!(reply, Reply::Nil)
-        && !spec.needs_read(words)
-        && has_one_key()
-    {
+    if !context.has_no_import && !is_nothing(&reply) && has_one_key() {
         spec.keys(words).try_for_each(|at| context.note_write(context.db, words[at], [None; 2]))?;
     }
     Ok(reply)
+}
+
+/// Whether this is the reply of a refused write, or of a pop that has found nothing.
+fn is_nothing(reply: &Reply) -> bool {
+    match reply {
+        Reply::Array(items) | Reply::Set(items) => items.is_empty(),
+        _ => matches!(reply, Reply::Nil | Reply::NilArray),
+    }
 }
 
 /// Runs `action`. If that fails or panics, its writes are dropped, but the keys that it found

@@ -299,4 +299,4 @@ pub(crate) fn deleted_row(db: u8, key: &[u8]) -> [u8; 3] {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -136,11 +136,14 @@ fn srem(context: &mut Context, words: &[&[u8]]) -> Result {
 fn smove(context: &mut Context, words: &[&[u8]]) -> Result {
     let Some(mut source) = open(context, words[1])? else { return Ok(Reply::Integer(0)) };
     if words[1] == words[2] {
+        context.note_write(context.db, words[2], [None; 2])?;
         return has(context, Some(&source), words[3]);
     }
     let destination = Dictionary::open_or_new(context, words[2], Kind::Set)?;
     let moved = source.remove_all(context, &words[3..], "srem")?;
     if moved > 0 {
+        // The client relies on the member even if the destination had it already.
+        context.note_write(context.db, words[2], [None; 2])?;
         add(context, destination, &words[3..])?;
     }
     Ok(Reply::count(moved))

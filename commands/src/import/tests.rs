@@ -1,7 +1,9 @@
 //! Tests `IMPORT` beside clients and expiry.
 
-use crate::import_state::ImportState;
-use crate::testing::{Store, show};
+use crate::import_state::{ImportState, ROW};
+use crate::layout::ELEMENT;
+use crate::layout::tests::growth;
+use crate::testing::{Store, show, split};
 use crate::{Level, Rows, RunWriter, Table};
 
 const EXPIRED: &str = "-LAPSED an imported key has expired while the import was interrupted";
@@ -108,6 +110,10 @@ fn a_batch_that_uses_a_key_of_a_client_is_undone_and_ends_the_import() {
         ("GEORADIUS none 1 1 1 km STORE absent", "0 3 SET absent v"),
         ("BITOP OR absent none", "0 3 SET absent v"),
         ("SADD t a", "0 2 DEL t"),
+        ("SMOVE t t a", "0 3 SREM t a"),
+        ("SMOVE t same a", "0 3 SREM same a"),
+        ("GETEX s PERSIST", "0 3 EXPIRE s 9"),
+        ("BITFIELD s SET u8 0 49", "0 3 SET s 2"),
         ("SPOP t", "0 3 SUNIONSTORE u t"),
         ("RENAME s r", "0 2 DEL r"),
         ("RENAME s r", "0 2 INCR s"),
@@ -123,13 +129,54 @@ fn a_batch_that_uses_a_key_of_a_client_is_undone_and_ends_the_import() {
         (library, "0 2 FUNCTION FLUSH"),
     ] {
         let mut store = begun();
-        store.check(&[("IMPORT APPLY k a b 0 0 3 SET s 1 0 4 SADD t a b", "[]")]);
+        store.check(&[("IMPORT APPLY k a b 0 0 3 SET s 1 0 4 SADD t a b 0 3 SADD same a", "[]")]);
         assert!(!store.run(client).starts_with('-'), "{client}");
         store.check(&[("IMPORT APPLY k b c 0 0 2 INCR other 9 3 SET s 1", "[]")]);
         let reply = store.run(&format!("IMPORT APPLY k c d 0 0 2 INCR other {source}"));
         assert!(reply.starts_with(CONFLICT), "{client}, {source}: {reply}");
         store.check(&[("GET other", r#""1""#), ("IMPORT END k c 'd log complete'", CONFLICT)]);
         assert_eq!(store.element_rows(), 0);
+    }
+}
+
+#[test]
+fn every_command_that_changes_a_key_tells_the_import() {
+    let (plain, mut importing) = (growth::store(400), growth::store(400));
+    importing.check(&[("IMPORT BEGIN k '' a SHARED", "OK")]);
+    let several_streams = "XREADGROUP GROUP new c COUNT 1 STREAMS x x > >";
+    let mut writers = 0;
+    for line in growth::lines(growth::BOUNDED).chain([several_streams]) {
+        let mut run = RunWriter::new(&plain.header);
+        run.command(0, split(line), false, 0);
+        let writes = |store: &Store| store.effects(&[run.as_bytes()]).writes;
+        if writes(&plain).iter().any(|it| it.0 != Table::Parts || it.1[0] == ELEMENT) {
+            let row =
+                writes(&importing).into_iter().find(|it| it.0 == Table::Parts && *it.1 == *ROW);
+            let import = row.and_then(|it| ImportState::decode(&it.2?));
+            assert!(import.is_some_and(|it| it.has_client_writes()), "{line}");
+            writers += 1;
+        }
+    }
+    assert!(writers > 90, "only {writers} commands have written");
+}
+
+#[test]
+fn a_write_after_a_failure_is_not_overwritten_by_the_next_import() {
+    let refusal = "-CONFLICT clients have written during an unfinished import";
+    for kind in ["EXCLUSIVE", "SHARED"] {
+        for (client, reply) in [("GET n", "OK"), ("SET n 2", refusal)] {
+            let mut store = Store::newest();
+            store.check(&[
+                (&format!("IMPORT BEGIN k '' a {kind}"), "OK"),
+                ("IMPORT APPLY k a b 0 0 3 SET n 1 0 5 SET s v PXAT 50", "[]"),
+            ]);
+            store.advance(super::LEASE + 1);
+            store.element_rows();
+            store.check(&[("IMPORT APPLY k b c 0", EXPIRED)]);
+            store.run(client);
+            store.check(&[("IMPORT BEGIN k b c SHARED", reply)]);
+            assert_eq!(store.element_rows(), 0);
+        }
     }
 }
 
@@ -154,7 +201,8 @@ fn a_script_is_no_read_if_the_import_has_to_know_of_its_write() {
 fn reads_and_refused_writes_leave_a_key_to_the_import() {
     let mut store = begun();
     store.check(&[("IMPORT APPLY k a b 0 0 3 SET s v", "[]")]);
-    for line in ["GET s", "SET s w NX", "INCR s", "COPY s t", "LPOP l", "BLPOP l 0"] {
+    let pops = ["LPOP l", "LPOP l 2", "BLPOP l 0", "SPOP l 2", "ZPOPMIN l", "LMPOP 1 l LEFT"];
+    for line in ["GET s", "SET s w NX", "INCR s", "COPY s t"].into_iter().chain(pops) {
         store.run(line);
     }
     store.check(&[("IMPORT APPLY k b c 0 0 2 DEL s 0 3 RPUSH l a", "[]")]);

@@ -2,7 +2,7 @@
 
 mod conversion;
 mod costs;
-mod growth;
+pub(crate) mod growth;
 
 use super::*;
 use crate::testing::Store;

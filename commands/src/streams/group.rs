@@ -156,6 +156,7 @@ impl<'a> Group<'a> {
     /// Writes the group and the consumers that were read. As in Redis, this wakes no blocked reader
     /// and aborts no `WATCH`: the stream's main row stays as it is.
     pub fn save(&self, context: &mut Context) -> Result<()> {
+        context.note_write(context.db, &self.stream.rows.key, [None; 2])?;
         for (number, consumer) in &self.loaded {
             let row = self.row(CONSUMER, &number.to_be_bytes());
             context.put_element(&self.stream.rows, &row, consumer.encode())?;

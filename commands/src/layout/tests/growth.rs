@@ -7,7 +7,7 @@ use crate::testing::{Store, split};
 use std::collections::BTreeSet;
 
 /// Requests that touch little of the keys that [`store`] makes. Those with `!` get an error.
-const BOUNDED: &str = "
+pub(crate) const BOUNDED: &str = "
     GET k1; SET k1 a; SET b a NX; SET b a IFEQ y; SET l a; SETNX b a; SETEX h 9 a; PSETEX z 9 a
     GETSET k1 a; GETDEL k1; GETEX k1 EX 9; MGET k1 l; MSET k1 a s b; MSETNX b a; STRLEN b
     APPEND b a; GETRANGE b 9 20; SUBSTR b -9 -1; SETRANGE b 9 a; LCS k1 k2; !GET l; !LLEN b
@@ -74,7 +74,7 @@ const GROWING: &str = "
 /// Commands that take or return whole libraries, or that only an importer sends.
 const UNMEASURED: [&str; 4] = ["function|load", "function|dump", "function|restore", "import|"];
 
-fn store(size: usize) -> Store {
+pub(crate) fn store(size: usize) -> Store {
     let mut store = Store::newest();
     store.run_words(&["SET", "b", &"x".repeat(100 * size), "EX", "99"]);
     store.fill("MSET", 0..size / 10, |n| format!("k{n} {n}"));
@@ -98,7 +98,7 @@ fn store(size: usize) -> Store {
     store
 }
 
-fn lines(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn lines(text: &str) -> impl Iterator<Item = &str> {
     text.split([';', '\n']).map(str::trim).filter(|line| !line.is_empty())
 }
 
