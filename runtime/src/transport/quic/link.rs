@@ -28,6 +28,15 @@ use crate::transport::wire::{Kind, LARGEST_DATAGRAM, Rejection};
 const IDLE_PING: Duration = Duration::from_secs(1);
 const BUSY_PING: Duration = Duration::from_millis(100);
 
+/// An idle connection checks that its path still carries long packets if none was acknowledged for
+/// this long. It ends after so many unanswered probes, which is about as soon as a busy one does.
+const PROBE_AFTER: Duration = Duration::from_secs(2);
+const PROBE_INTERVAL: Duration = Duration::from_millis(180);
+const PROBES: u32 = 15;
+
+/// Such a probe: a datagram that nearly fills QUIC's smallest packet. No [`Kind`] has the number 0.
+const PROBE: &[u8] = &[0; 1160];
+
 /// How long a new connection asks for undelayed acknowledgements, to measure its round trip.
 const WARM_UP: Duration = Duration::from_secs(10);
 
@@ -70,6 +79,8 @@ pub(super) struct Link {
     acked: (u64, Instant),
     /// The same for long packets. The time also moves while no message is overdue.
     progress: (u64, Instant),
+    /// The number of probes since a long packet was last acknowledged, and when the next is due.
+    probes: (u32, Instant),
     owed: Option<OwedAck>,
     /// Whether a datagram waits, and how many more packets may be exempt.
     has_urgent: bool,
@@ -155,6 +166,7 @@ impl Link {
             is_heard: false,
             acked: (0, now),
             progress: (0, now),
+            probes: (0, now + PROBE_AFTER),
             owed: None,
             has_urgent: false,
             pings: 0,
@@ -243,8 +255,12 @@ impl Link {
 
     /// Queues a datagram. Returns `false` if it is too long.
     pub fn submit_datagram(&mut self, kind: Kind, body: &[u8]) -> bool {
+        self.queue_datagram([&[kind as u8], body].concat().into())
+    }
+
+    fn queue_datagram(&mut self, datagram: Bytes) -> bool {
         (self.has_urgent, self.is_touched) = (true, true);
-        self.connection.datagrams().send([&[kind as u8], body].concat().into(), true).is_ok()
+        self.connection.datagrams().send(datagram, true).is_ok()
     }
 
     /// Returns whether the packet was authentic and new.
@@ -312,7 +328,9 @@ impl Link {
         emit(Received::Packet);
         self.on_acks(host, now);
         while let Some(datagram) = self.connection.datagrams().recv() {
-            emit(Received::Datagram(datagram));
+            if datagram != PROBE {
+                emit(Received::Datagram(datagram));
+            }
         }
         let mut is_damaged = false;
         for (id, reader, is_readable) in self.readers.iter_mut().filter(|it| it.2) {
@@ -392,7 +410,19 @@ impl Link {
             // has seen. So a new connection asks for some that are not delayed.
             self.pings = if is_idle && now < self.since + WARM_UP { ACK_EVERY } else { 1 };
         }
+        if is_current && is_idle && now >= self.probes.1 {
+            self.probe_path(now);
+        }
         self.is_touched |= self.has_urgent || self.pings > 0;
+    }
+
+    /// Without this, a chain would find each link that has narrowed only when it writes to it.
+    fn probe_path(&mut self, now: Instant) {
+        if self.probes.0 == PROBES {
+            return self.close(now);
+        }
+        let is_sent = self.queue_datagram(Bytes::from_static(PROBE));
+        self.probes = (self.probes.0 + u32::from(is_sent), now + PROBE_INTERVAL);
     }
 
     pub fn close(&mut self, now: Instant) {
@@ -423,6 +453,9 @@ impl Link {
         }
         self.acked = (acked, now);
         let mut has_progressed = long != self.progress.0;
+        if has_progressed {
+            self.probes = (0, now + PROBE_AFTER);
+        }
         self.queues.iter_mut().for_each(|queue| has_progressed |= queue.forget_acked());
         let [usual @ .., large] = &self.queues;
         self.queued = usual.iter().map(Queue::bytes).sum();

@@ -325,6 +325,23 @@ fn a_path_that_narrows_gets_shorter_packets_and_then_the_earlier_transport() {
 }
 
 #[test]
+fn an_idle_connection_notices_that_its_path_has_narrowed() {
+    for (longest, route) in [(1200, Route::Quic), (1172, Route::Compat)] {
+        let mut pair = Pair::connected();
+        pair.nodes.iter().for_each(|node| node.socket.has_session.set(true));
+        let opened = pair.links(0).iter().map(|link| link.since).max();
+        pair.longest = longest;
+        for _ in 0..65 {
+            pair.send(0, Stream::Urgent, &[(1, 20)]);
+            pair.run(100);
+        }
+        assert_eq!(pair.routes(), [route; 2]);
+        assert_eq!(pair.links(0).iter().all(|it| Some(it.since) <= opened), route == Route::Quic);
+        assert!(pair.nodes[1].inbox.iter().all(|message| *message == (1, 20)));
+    }
+}
+
+#[test]
 fn a_rotation_loses_nothing_and_a_retired_key_is_shut_out() {
     let mut pair = Pair::connected();
     for (id, keys) in [(0, &[2, 1][..]), (1, &[2, 1]), (0, &[2]), (1, &[2])] {
