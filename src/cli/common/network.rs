@@ -20,6 +20,9 @@ const LOCK: &str = "network.lock";
 /// How long a node that has just joined waits for its file.
 const PATIENCE: Duration = Duration::from_secs(10);
 
+/// How long a node waits for its file to be as new as the cluster file.
+const REFRESH: Duration = Duration::from_secs(1);
+
 // A doc comment here would become a command's help.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct NetworkArgs {
@@ -107,6 +110,11 @@ pub fn file_for(cluster_file: &Path, node: u32) -> Result<Option<PathBuf>, Strin
         return Ok(None);
     }
     let (own, start) = (own_file(cluster_file, node), Instant::now());
+    // `move` or an editor may just have changed the cluster file. Touching it rewrites nothing.
+    let modified = |path: &Path| fs::metadata(path).and_then(|it| it.modified()).ok();
+    while modified(&own) < modified(cluster_file) && start.elapsed() < REFRESH {
+        std::thread::sleep(Duration::from_millis(20));
+    }
     while !own.exists() {
         if start.elapsed() > PATIENCE {
             return Err(format!(
