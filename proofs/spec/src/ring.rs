@@ -12,8 +12,8 @@
 //! it, and so forget the key's register. What remains is the node's *floor*, one ballot that counts
 //! as promised for all keys without a register. [`logic`](crate::logic) explains the notation.
 //!
-//! The specification continues in `ring/`, with `purges.rs`, `axioms.rs`, and `history.rs` for the
-//! ghost state.
+//! The specification continues in `ring/`, with `purges.rs`, `clients.rs`, `axioms.rs`, and
+//! `history.rs` for the ghost state.
 
 pub(crate) mod proof;
 
@@ -76,6 +76,15 @@ impl State {
         let is_usable = is_later && self.is_quorum(any_epoch, asked);
         implies(is_usable && is_missed && counts, self.is_deleted(any_epoch))
     }
+
+    /// A ballot that a purge has missed stays failed. `no_purge_misses` allows that it succeeds
+    /// after a higher tombstone is purged as well, and this claim does not.
+    pub fn missed_for_good(&self, epoch: Epoch, voters: Set, any_epoch: Epoch) -> bool {
+        let is_shown = self.any(|ballot: Ballot| {
+            any_epoch <= self.epoch_of[ballot] && self.shown[(ballot, self.watched)]
+        });
+        !(self.missed_in[any_epoch] && (is_shown || self.is_chosen(self.watched, epoch, voters)))
+    }
 }
 
 sorts! {
@@ -91,6 +100,8 @@ sorts! {
     Epoch: Ord,
     /// A ballot, together with its epoch. Zero stands for the absent key.
     Ballot: Ord,
+    /// A client's operation.
+    Op: Eq,
 }
 
 /// The views, the key's register at each node, and all messages sent so far.
@@ -112,6 +123,17 @@ pub struct State {
     pub epoch_of: Given<Map<Ballot, Epoch>>,
     /// The ballots that delete the key.
     pub is_tombstone: Given<Map<Ballot, bool>>,
+    /// The ballots whose value has the effect of one more operation than that of their base.
+    pub is_write: Given<Map<Ballot, bool>>,
+    /// That operation.
+    pub op_of: Given<Map<Ballot, Op>>,
+    /// The epoch of each operation's last attempt. Replies to other attempts are left out.
+    pub ends_in: Given<Map<Op, Epoch>>,
+
+    /// Whether the operation has begun.
+    pub invoked: Local<Map<Op, bool>>,
+    /// The ballot with which the operation has ended.
+    pub result: Local<Map<(Op, Ballot), bool>>,
 
     /// The epoch of each node's installed view.
     pub epoch: Local<Map<Node, Epoch>>,
@@ -145,13 +167,29 @@ pub struct State {
     pub rows: Sent<Map<(Epoch, Node, Ballot), bool>>,
     /// The `Held` messages sent, by which a replica agrees that a tombstone may be purged.
     pub held: Sent<Map<(Epoch, Node, Ballot), bool>>,
+    /// Whether a gateway has sent messages with the operation's id.
+    pub request: Sent<Map<Op, bool>>,
+    /// The `Vote`, `Promise` and `Accepted` messages sent: the operation, the replica, and the
+    /// ballot of its stored value.
+    pub reply: Sent<Map<(Op, Node, Ballot), bool>>,
 
     /// The arbitrary ballot for which the safety properties are stated.
     pub watched: Arbitrary<Ballot>,
     is_skipped: Ghost<bool>, // a ballot above `watched` was built on a ballot below it
     deleted_in: Ghost<Epoch>, // the lowest epoch with a purge at or above `watched`
     deleted_by: Ghost<Ballot>, // the tombstone of the first such purge in that epoch, or zero
+    /// The epochs after that of `watched` with a purge below it, before any at or above it.
+    missed_in: Ghost<Map<Epoch, bool>>,
+    /// Whether any client has got the result `watched`.
+    is_seen: Ghost<bool>,
+    /// The operations that began after that, or after a purge at or above `watched`.
+    is_later: Ghost<Map<Op, bool>>,
+    /// Whether any client has got a result of at least `watched`.
+    is_passed: Ghost<bool>,
+    /// Whether the write of `watched` began after that, or after such a purge.
+    is_late: Ghost<bool>,
     low: Auxiliary<Map<(Epoch, Node), bool>>,
+    lags: Auxiliary<Map<(Epoch, Node), bool>>,
     scope: Scope,
 }
 
@@ -190,10 +228,12 @@ impl State {
     }
 
     /// Accepts a proposal, unless the node has promised a higher ballot. A proposal of an older
-    /// epoch comes too late: new replicas may have fetched from this node already.
+    /// epoch comes too late: new replicas may have fetched from this node already. A gateway may
+    /// collect promises in advance, but sends the `Accept` of a write only after that has begun.
     pub fn accept(&mut self, node: Node, ballot: Ballot) -> Step {
         let is_current = self.epoch_of[ballot] == self.epoch[node];
         self.need("accept in the epoch", self.proposed[ballot] && is_current)?;
+        self.need("write was requested", self.is_requested(ballot))?;
         self.need("promise kept", self.promised[node] <= ballot)?;
         self.need("accept above the floor", self.clears_floor(node, ballot))?;
         self.store(node, ballot, false);
@@ -301,6 +341,9 @@ impl State {
 
 // The steps by which a tombstone is purged.
 mod purges;
+
+// The steps of clients, and the claims about what they see.
+mod clients;
 
 /// # Definitions
 impl State {

@@ -9,6 +9,15 @@ impl State {
         self.meet(self.old[epoch], one, other) && self.meet(self.new[epoch], one, other)
     }
 
+    /// The old replicas of a view include a majority of themselves, so there is at least one.
+    pub fn majorities_exist(&self, epoch: Epoch) -> bool {
+        self.any(|members: Set| {
+            self.majority[(self.old[epoch], members)]
+                && self
+                    .all(|node: Node| !self.contains[(members, node)] || self.is_old(epoch, node))
+        })
+    }
+
     /// If both replica sets have the same size, old replicas that form a majority of the new set
     /// also form a majority of the old set.
     pub fn equal_sizes(&self, epoch: Epoch) -> bool {

@@ -10,6 +10,8 @@ impl State {
     }
 
     pub(super) fn note_purge(&mut self, epoch: Epoch, ballot: Ballot) {
+        let is_between = ballot < self.watched && self.epoch_of[self.watched] < epoch;
+        self.missed_in[epoch] |= is_between && !self.is_deleted(epoch);
         if self.is_tombstone[ballot] && self.watched <= ballot && !self.is_deleted(epoch) {
             self.deleted_in = epoch;
             self.deleted_by = ballot;

@@ -9,7 +9,11 @@
 //! no node becomes low, and other invariants show that no older value is left: within that epoch
 //! because of the floors, and in later ones because every value came through that epoch's replicas.
 //!
-//! `n` and `m` are nodes, `a`, `b` and `t` ballots, `e`, `f` and `g` epochs, and `q` and `r` sets.
+//! A node *lags* in an epoch if it has reported a ballot below `watched` to a later operation. Each
+//! quorum has a node that never does. A write that begins too late is skipped, and so not chosen.
+//!
+//! `n` and `m` are nodes, `a`, `b` and `t` ballots, `e`, `f` and `g` epochs, `q` and `r` sets, and
+//! `o` is an operation.
 
 use super::*;
 
@@ -31,6 +35,15 @@ impl State {
         if self.is_stable(self.epoch[n]) {
             self.note_rows(n);
         }
+    }
+
+    pub(super) fn note_reply(&mut self, n: Node, o: Op) {
+        let e = self.epoch[n];
+        self.lags[(e, n)] |= self.is_later[o] && self.is_behind(n);
+    }
+
+    fn is_real(&self, b: Ballot) -> bool {
+        b == Ballot::ZERO || self.proposed[b] && self.is_requested(b)
     }
 
     fn is_stable(&self, e: Epoch) -> bool {
@@ -291,10 +304,93 @@ impl State {
                     && self.all(|n: Node| !self.contains[(r, n)] || self.low[(f, n)])
             })
     }
+
+    fn missed_is_low(&self, e: Epoch) -> bool {
+        let are_low = self.all(|n: Node| !self.is_old(e, n) || self.low[(e, n)]);
+        let is_later = self.origin() < e && e <= self.newest;
+        implies(self.missed_in[e], self.is_stable(e) && is_later && are_low)
+    }
+
+    fn values_are_real(&self) -> bool {
+        self.is_real(self.deleted_by)
+            && self.all(|n: Node| self.is_real(self.accepted[n]))
+            && self.all(|b: Ballot, a: Ballot| implies(self.shown[(b, a)], self.is_real(a)))
+            && self.all(|e: Epoch, n: Node, a: Ballot| {
+                implies(self.vote[(e, n, a)] || self.rows[(e, n, a)], self.is_real(a))
+            })
+    }
+
+    fn higher_ballots_need_it(&self) -> bool {
+        let is_above = self.any(|b: Ballot| self.watched < b && self.proposed[b]);
+        let is_passed = is_above || self.is_passed || self.deleted_by != Ballot::ZERO;
+        implies(is_passed, self.is_skipped || self.is_real(self.watched))
+            && implies(self.is_late, self.is_skipped)
+    }
+
+    fn requests(&self) -> bool {
+        self.all(|o: Op| self.request[o] == self.invoked[o])
+    }
+
+    fn operations(&self, o: Op) -> bool {
+        let has_replies = self.any(|n: Node, a: Ballot| self.reply[(o, n, a)]);
+        let has_result = self.any(|a: Ballot| self.result[(o, a)]);
+        implies(has_replies || has_result, self.invoked[o])
+            && implies(self.is_later[o], self.is_seen || self.deleted_by != Ballot::ZERO)
+            && implies(self.result[(o, self.watched)], self.is_seen && self.is_real(self.watched))
+    }
+
+    fn witness_of_a_result(&self) -> bool {
+        !self.is_seen || self.any(|e: Epoch, q: Set| self.is_chosen(self.watched, e, q))
+    }
+
+    /// The views before that of a result's ballot, or of a purge in `e`, have no quorum left.
+    fn earlier_views_are_over(&self, e: Epoch, f: Epoch, r: Set) -> bool {
+        let is_purged = self.deleted_by != Ballot::ZERO && self.deleted_in == e;
+        let is_over = self.is_seen && f < self.origin() || is_purged && f < e;
+        !(is_over && self.is_quorum(f, r))
+            || self.any(|n: Node| self.contains[(r, n)] && f < self.epoch[n])
+    }
+
+    fn a_replica_never_lags(&self, f: Epoch, r: Set) -> bool {
+        !(self.any(|m: Node| self.lags[(f, m)]) && self.is_quorum(f, r))
+            || f <= self.newest
+                && self.any(|n: Node| {
+                    let keeps_it = self.matters(f, n) && !self.is_behind(n);
+                    self.contains[(r, n)] && !self.lags[(f, n)] && (f < self.epoch[n] || keeps_it)
+                })
+    }
+
+    fn later_replies(&self, o: Op, a: Ballot) -> bool {
+        let f = self.ends_in[o];
+        let is_gone = a == Ballot::ZERO && self.is_deleted(f);
+        !(self.is_later[o] && a < self.watched && !is_gone)
+            || !self.result[(o, a)]
+                && self.all(|n: Node| {
+                    implies(self.reply[(o, n, a)] && self.is_replica(f, n), self.lags[(f, n)])
+                })
+    }
 }
 
 /// # Situations
 impl State {
+    fn later_read_finds_it_purged(&self, o: Op) -> bool {
+        self.is_seen && self.is_later[o] && self.result[(o, Ballot::ZERO)]
+    }
+
+    fn later_read_passes_a_lagging_replica(&self, o: Op) -> bool {
+        self.is_later[o]
+            && self.result[(o, self.watched)]
+            && self.any(|n: Node| self.lags[(self.ends_in[o], n)])
+    }
+
+    fn late_write_is_accepted(&self) -> bool {
+        self.is_late && self.any(|n: Node| self.holds(n))
+    }
+
+    fn purge_misses_a_proposal(&self) -> bool {
+        self.missed_in[self.newest] && self.proposed[self.watched]
+    }
+
     fn chosen_in_a_joint_view(&self, q: Set) -> bool {
         self.old[self.origin()] != self.new[self.origin()]
             && self.is_chosen(self.watched, self.origin(), q)
@@ -327,12 +423,12 @@ const HINTS: &[schema::Hint] = &[
     ("claim", "gone_for_good nothing_is_revived", "beginning"),
     (
         "claim",
-        "one_lineage no_quorum_misses no_purge_misses",
+        "one_lineage no_quorum_misses no_purge_misses later_writes_go_later",
         "messages +outsiders_do_not_count(epoch,voters) one_or_the_other(epoch,f|any_epoch) \
          quorums_conflict(epoch,f|any_epoch,voters|subset,r|asked|subset) \
          majorities_meet(epoch,voters,voters)",
     ),
-    ("claim", "one_lineage", "+witness_of_a_skip"),
+    ("claim", "one_lineage later_writes_go_later", "+witness_of_a_skip"),
     (
         "claim",
         "no_quorum_misses",
@@ -384,4 +480,47 @@ const HINTS: &[schema::Hint] = &[
     ),
     ("install", "older_values_stay_behind", "old_replicas_were_replicas held_stays"),
     ("install", "a_replica_brings_it", "messages"),
+    ("purge", "missed_is_low", "held_stays"),
+    (
+        "claim",
+        "missed_for_good",
+        "messages +outsiders_do_not_count(epoch,voters) +majorities_exist(any_epoch) \
+         one_or_the_other(epoch,any_epoch) quorums_conflict(epoch,any_epoch,voters|subset,members) \
+         majorities_meet(epoch,voters,voters) missed_is_low(any_epoch) \
+         a_replica_brings_it(any_epoch)",
+    ),
+    ("propose purge finish", "higher_ballots_need_it operations", "values_are_real"),
+    ("propose", "higher_ballots_need_it", "purged_is_held"),
+    ("invoke", "higher_ballots_need_it later_replies", "operations requests beginning"),
+    ("send_reply", "operations", "requests"),
+    ("finish", "*", "majorities_meet(epoch,voters,voters)"),
+    ("claim", "later_writes_go_later", "higher_ballots_need_it"),
+    (
+        "claim",
+        "results_are_real",
+        "+witness_of_a_result +witness_of_a_skip +outsiders_do_not_count(e,q) messages beginning \
+         one_or_the_other(e,f) quorums_conflict(e,f,q|subset,r) majorities_meet(e,q,q) \
+         values_are_real operations(op) requests",
+    ),
+    ("install", "a_replica_never_lags", "old_replicas_have_fetched"),
+    (
+        "send_reply",
+        "a_replica_never_lags",
+        "+witness_of_a_result +outsiders_do_not_count(e,q) +outsiders_do_not_count(f,r) \
+         operations(op) messages one_or_the_other(e,f) quorums_conflict(e,f,q|subset,r|subset) \
+         majorities_meet(e,q,q) earlier_views_are_over(deleted_in,f,r)",
+    ),
+    (
+        "finish",
+        "earlier_views_are_over",
+        "+outsiders_do_not_count(epoch,voters) messages older_views_end(epoch,f)",
+    ),
+    ("purge", "earlier_views_are_over", "+majorities_exist(e) older_views_end(e,f) held_stays"),
+    (
+        "send_reply",
+        "later_replies",
+        "beginning purged_is_held held_stays older_values_stay_behind(deleted_in,deleted_by)",
+    ),
+    ("finish", "later_replies", "a_replica_never_lags(epoch,voters)"),
+    ("claim", "later_reads_see_it", "later_replies"),
 ];
