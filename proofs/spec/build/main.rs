@@ -11,7 +11,7 @@ use source::{Kind, Result, Source};
 use translate::{Translated, Translation};
 
 fn main() {
-    for name in ["chain", "coordinators", "ring", "purge", "slots", "recent"] {
+    for name in ["chain", "coordinators", "ring", "purge", "slots", "recent", "copy"] {
         if let Err(why) = generate(name) {
             println!("cargo::error=src/{name}.rs or its proof: {why}");
         }
