@@ -20,6 +20,7 @@ fn a_proof_passes_and_fails_without_a_rule() {
     }
     let proved = text(run(&["prove", "purge"]), 0);
     assert!(proved.contains("gone_for_good") && proved.contains("not proved"), "{proved}");
+    assert!(proved.contains("brings no deleted value back"), "{proved}");
     let failed = text(run(&["prove", "purge", "--without", "all hold it"]), 1);
     assert!(failed.contains("`purge` keeps `purged_is_held`"), "{failed}");
     assert!(text(run(&["prove", "purge", "--without", "x"]), 1).contains("Its rules are: "));
@@ -74,6 +75,18 @@ fn the_explorer_offers_the_steps_of_a_specification() {
     stream.read_to_string(&mut steps).unwrap();
     assert!(steps.contains("restart(node: 0, term: 1)"), "{steps}");
     assert!(text(run(&["explore", "spec-ring", "--addr", addr]), 1).contains("another --addr"));
+}
+
+#[test]
+fn the_help_names_each_specification_and_the_manual_each_claim() {
+    let (help, page) = (text(run(&["prove", "--help"]), 0), include_str!("../docs/proofs.md"));
+    for specification in chainring_spec::Specification::all() {
+        assert!(help.contains(specification.name()), "{help}");
+        for claim in specification.claims() {
+            let row = format!("| `{claim}` | {} |", specification.sentence(claim).unwrap());
+            assert!(page.contains(&row), "{row}");
+        }
+    }
 }
 
 #[test]

@@ -9,7 +9,7 @@ use std::time::Instant;
 /// What to prove, and with which solver.
 #[derive(Args, Debug)]
 pub struct ProveArgs {
-    /// The specification: chain, coordinators, ring or purge. [default: all]
+    /// The specification: chain, coordinators, ring, purge, slots, recent or copy. [default: all]
     name: Option<String>,
     /// The solver, which has to be on the PATH.
     #[arg(long, value_enum, default_value = "z3")]
@@ -59,14 +59,19 @@ fn run_proofs(
         let proof = specification.prove(solver, without)?;
         if let Proof::Proved(_) = proof {
             say!("ok    {name}: {proof} in {:.1} s", start.elapsed().as_secs_f64());
-            specification.claims().iter().for_each(|claim| say!("        {claim}"));
+            let sentence = |name| specification.sentence(name).unwrap_or_default();
+            say!("      {}", sentence(name));
+            for claim in specification.claims() {
+                say!("        {claim}: {}", sentence(claim));
+            }
         } else {
             say!("FAIL  {name}: {proof}");
             passed = false;
         }
     }
     if passed {
-        say!("These claims hold of the specifications at any size, under their axioms.");
+        say!("The named claims hold of the specifications at any size, under their axioms.");
+        say!("Linearizability follows from them by an argument on paper: see docs/proofs.md.");
         say!("The code is not proved: `check` and `replay` compare its steps with these.");
     }
     Ok(passed)

@@ -18,7 +18,7 @@ use crate::schema::{Function, Kind, split};
 use crate::snapshot::Snapshot;
 use crate::systems;
 
-/// One paragraph of `runs.txt`.
+/// One paragraph of `runs.txt`, or of `sentences.txt`.
 #[derive(Clone, Copy)]
 pub struct Record(pub &'static str);
 
