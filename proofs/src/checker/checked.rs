@@ -14,6 +14,7 @@ use smallvec::SmallVec;
 use stateright::Property;
 use stateright::actor::{Actor, ActorModel, ActorModelAction, Envelope, Id, LossyNetwork, Network};
 use std::collections::BTreeSet;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock};
 
 pub(super) use super::state::{Reception, Sent, Step};
@@ -84,6 +85,8 @@ pub(super) struct Known<A: Internable, H> {
     /// The messages that an actor was seen to send before its disk synced, in violation of
     /// "persist, then send".
     pub(super) premature: OnceLock<Mutex<Vec<Sent<A>>>>,
+    /// Whether any call has failed the refinement check.
+    pub(super) has_failed: AtomicBool,
 }
 
 impl<A: Internable, H> Default for Known<A, H> {
@@ -99,6 +102,7 @@ impl<A: Internable, H> Default for Known<A, H> {
             crashed: Memo::default(),
             disks: Memo::default(),
             premature: OnceLock::new(),
+            has_failed: AtomicBool::new(false),
         }
     }
 }

@@ -147,6 +147,7 @@ where
     ) -> Option<Box<Self::State>> {
         let possible = |next: &CheckedState<A, H>| {
             self.assumption.as_ref().is_none_or(|assumption| assumption(&next.system))
+                || next.system.disks.broken.is_some() && last.system.disks.broken.is_none()
         };
         if let Some(order) = self.order {
             return self.next_between_commands(last, &action, order).filter(possible).map(Box::new);
@@ -229,7 +230,8 @@ where
         self.postpone(system, actions);
         if self.stays_slow {
             let behind = ids().filter(|id| !system.disks.have_all_of(*id));
-            return actions.extend(behind.map(Action::Sync));
+            actions.extend(behind.map(Action::Sync));
+            return self.add_failing_call(system, actions);
         }
         actions.extend(awaited.iter().copied().map(Action::Sync));
         let crashes = |action: &ActionIn<A>| match action {
@@ -241,6 +243,7 @@ where
             let silent = 1..=system.disks.silent(id);
             actions.extend(silent.map(|count| Action::CrashAfter(id, count)));
         }
+        self.add_failing_call(system, actions);
     }
 
     fn next_state(&self, last: &Self::State, action: Self::Action) -> Option<Self::State> {

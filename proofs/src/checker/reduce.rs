@@ -26,7 +26,8 @@
 //!
 //! A protocol that lacks a mechanism is explored with the same reductions, except that a message
 //! counts as obsolete or spent only for reasons that do not rest on the missing mechanism. A model
-//! with [`crash_points`](super::crash_points) has the first two reductions only.
+//! with [`crash_points`](super::crash_points) has the first two reductions only. No reduction or
+//! bound removes a call that fails the refinement check: see `refine.rs`.
 //!
 //! Tests are in `proofs/tests/proofs/`, unless another folder is named. `reductions.rs` compares
 //! the verdicts of `On` and `Off`, for mutants too. Two tests compare `On` with `Steps`:
@@ -309,7 +310,10 @@ where
             if is_logging() && self.sent(&envelope).is_near {
                 log_event::<A>(|| StepEvent::AtOnce);
             }
+            let failure = self.failing_delivery(system).map(|(_, failure)| failure);
             self.deliver(step, system, &envelope, touched);
+            let skipped = failure.filter(|_| self.failing_delivery(system).is_none());
+            self.mark(system, skipped);
         }
     }
 
@@ -460,7 +464,9 @@ where
     ) -> bool {
         let (Some(msg), Some(spent)) = (reception.answer, &self.spent) else { return false };
         let answer = Envelope { src: envelope.dst, dst: envelope.src, msg };
-        (spent.is_useless)(system, &answer) && self.stays_spent(system, envelope)
+        (spent.is_useless)(system, &answer)
+            && reception.step.is_none_or(|step| step.broken.is_none())
+            && self.stays_spent(system, envelope)
     }
 
     /// Returns whether a request that can have no further effect remains so if its sender or

@@ -2,8 +2,11 @@
 //!
 //! Each distinct handler call is checked once, when it is memoized. A call that fails marks the
 //! states that follow it, so a model without such a call has the same states as without the check.
+//!
+//! No reduction or bound removes a call that fails. A reached state always has it among its
+//! actions. If it is possible only before a local delivery, that delivery marks the state instead.
 
-use super::checked::{ActionIn, Checked};
+use super::checked::{Action, ActionIn, ActionOf, Checked};
 use super::disks::Change;
 use super::intern::Interned;
 use super::state::{CheckedState, Internable, System};
@@ -12,9 +15,11 @@ use crate::history::Recorder;
 use crate::refinement::{self, Call, Event, Mapping, REFINES, Steps};
 use chainring_model::Without;
 use chainring_model::prune::Prune;
-use stateright::actor::{Id, Out};
+use stateright::actor::{ActorModelAction, Envelope, Id, Out};
 use stateright::{Model, Property};
 use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering::Relaxed;
 
 impl<A, H> Checked<A, H>
 where
@@ -55,7 +60,46 @@ where
         let actor = &self.actors()[usize::from(id)];
         let checked = Call { actor, id, event, before, after, out }.check(mapping);
         let failure = checked.map(|steps| refinement::count(&steps)).err()?;
+        self.known.has_failed.store(true, Relaxed);
         Some(Interned::get(Interned::new(failure)).as_str())
+    }
+
+    /// Returns the first delivery that is possible in a system and fails the check.
+    pub(super) fn failing_delivery(
+        &self,
+        system: &System<A, H>,
+    ) -> Option<(ActionOf<A>, &'static str)> {
+        // Each message in flight was checked at its receiver when the system was built.
+        if !self.known.has_failed.load(Relaxed) {
+            return None;
+        }
+        system.network.iter().find_map(|envelope| {
+            let (Envelope { src, dst, msg }, index) = (*envelope, usize::from(envelope.dst));
+            let failure = self.recall(system, envelope).step?.broken?;
+            let waits =
+                self.actors()[index].is_barrier(&msg) && system.disks.awaited().any(|id| id == dst);
+            let action = ActorModelAction::Deliver { src, dst, msg };
+            (!system.crashed[index] && !waits).then_some((action, failure))
+        })
+    }
+
+    /// Adds a call that fails the check to a system's actions, if a reduction or a bound has
+    /// removed it.
+    pub(super) fn add_failing_call(&self, system: &System<A, H>, actions: &mut Vec<ActionIn<A>>) {
+        if !self.checks_refinement || system.disks.broken.is_some() {
+            return;
+        }
+        let failing_timeout = |(id, timers): (Id, &Interned<BTreeSet<A::Timer>>)| {
+            let fails = |timer: &&A::Timer| {
+                system.clock.may_fire(id, timer)
+                    && self.expire(system, id, timer).is_some_and(|step| step.broken.is_some())
+            };
+            Some(ActorModelAction::Timeout(id, timers.iter().find(fails)?.clone()))
+        };
+        let delivery = self.failing_delivery(system).map(|(action, _)| action);
+        let timeout = || (0..).map(Id::from).zip(&system.timers_set).find_map(failing_timeout);
+        let failing = delivery.or_else(timeout).map(Action::Step);
+        actions.extend(failing.filter(|action| !actions.contains(action)));
     }
 
     /// Marks a system as reached by a call that has failed the check, if there is a `failure`.
@@ -98,5 +142,87 @@ where
             calls.push((id, Call { actor, id, event, before, after: &after, out }.check(mapping)));
         }
         calls
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalogue::{self, Subject};
+    use crate::checker::reduce::Pruning;
+    use crate::checker::run::{Options, run};
+    use crate::picture::Ending;
+    use crate::ring::{ProofActor, RingModel};
+    use chainring_model::coordinator::{self, Msg::Install};
+    use chainring_model::ring::{Msg, Phase, RingActor, RingState, Timer};
+
+    /// Searches a model of a ring with another mapping, and requires a run to a call that fails.
+    fn assert_fails(name: &str, mapping: Mapping<ProofActor>, bound: fn(RingModel) -> RingModel) {
+        let entry = catalogue::find(name).expect("a model");
+        let Subject::Ring(setup) = &entry.subject else { panic!("{name} is no ring") };
+        let intact = Without(None);
+        let model = || bound(setup.model(intact, Pruning::On)).refining(mapping, intact);
+        let report = run(model, &Options::default());
+        let trace = report.verdict(REFINES).and_then(|verdict| verdict.trace.as_ref());
+        let path = &trace.unwrap_or_else(|| panic!("{report}")).path;
+        let ending = model().picture(path).expect("a path").ending;
+        assert!(matches!(ending, Some(Ending::Falls(_, text)) if text.contains("planted")));
+    }
+
+    /// Returns the phases of the operations that a gateway had in flight before a call.
+    fn phases<'a>(call: &Call<'a, ProofActor>) -> Option<Vec<&'a Phase>> {
+        let RingState::Gateway(gateway) = call.before else { return None };
+        Some(gateway.lanes.values().flat_map(|it| &it.pending).map(|it| &it.phase).collect())
+    }
+
+    fn is_install(call: &Call<'_, ProofActor>) -> bool {
+        matches!(call.event, Event::Deliver(_, Msg::Views(Install(_))))
+    }
+
+    #[test]
+    fn a_postponed_delivery_fails_its_model() {
+        let mapping: Mapping<ProofActor> = |call, steps| {
+            let counts = |it: &&Phase| matches!(it, Phase::Reading { votes } if votes.len() == 1);
+            let is_half_counted = phases(call).is_some_and(|phases| phases.iter().any(counts));
+            steps.need("planted", !(is_install(call) && is_half_counted))
+        };
+        assert_fails("ring-move-spans", mapping, |model| model);
+    }
+
+    #[test]
+    fn a_postponed_timeout_fails_its_model() {
+        let mapping: Mapping<ProofActor> = |call, steps| {
+            let is_resend = matches!(call.event, Event::Timeout(Timer::Resend(_)));
+            let accepts = |phase: &&Phase| matches!(phase, Phase::Accepting { .. });
+            steps.need("planted", !(is_resend && phases(call).iter().flatten().any(accepts)))
+        };
+        assert_fails("ring-once", mapping, |model| model);
+    }
+
+    /// The client invokes its only read at once, so no state has a gateway that has yet to get it.
+    #[test]
+    fn a_call_that_a_local_delivery_overtakes_fails_its_model() {
+        let mapping: Mapping<ProofActor> = |call, steps| {
+            let is_unused = matches!(call.before, RingState::Gateway(it) if it.lanes.is_empty());
+            steps.need("planted", !(is_install(call) && is_unused))
+        };
+        assert_fails("ring-move-spans", mapping, |model| {
+            let gateway = model.actors().iter().position(|it| matches!(it, RingActor::Gateway(_)));
+            let node = model.init_states()[0].system.actor_states[0];
+            let mut view = node.view().expect("a node has a view").clone();
+            view.epoch += 1;
+            let (src, dst) = (view.coordinators[0], gateway.expect("a gateway").into());
+            let msg = Msg::Views(Install(coordinator::msg::Install { view }));
+            model.in_flight([Envelope { src, dst, msg }])
+        });
+    }
+
+    #[test]
+    fn a_call_beyond_a_bound_fails_its_model() {
+        let mapping: Mapping<ProofActor> = |call, steps| {
+            steps.need("planted", !matches!(call.event, Event::Deliver(_, Msg::Prepare(_))))
+        };
+        assert_fails("ring-once", mapping, |model| model.scope(|_, _| false));
+        assert_fails("ring-once", mapping, |model| model.assume(|_| false));
     }
 }

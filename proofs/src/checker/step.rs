@@ -136,10 +136,12 @@ where
                 let event = Event::Deliver(src, &*envelope.msg);
                 (is_obsolete, is_step.then(|| self.step_of(id, event, Some(&state), next, out)))
             };
-            let (is_obsolete, step) = receive(envelope.src);
+            let (is_obsolete, mut step) = receive(envelope.src);
             for other in self.senders(envelope) {
-                let is_alike = receive(*other) == (is_obsolete, step);
+                let theirs = receive(*other);
+                let is_alike = theirs == (is_obsolete, step);
                 assert!(is_alike, "{envelope:?} is another one from {other:?} in {state:?}");
+                step = theirs.1.filter(|step| step.broken.is_some()).or(step);
             }
             let stays = step.is_none_or(|step| step.keeps(state));
             let is_local = (self.local)(opened(envelope));
