@@ -90,6 +90,13 @@ fn row(name: &str) -> Key {
     Key::of(table, name.as_bytes().into())
 }
 
+/// Reads a row by the method that a node's machine calls, so that models run the same code.
+fn stored(rows: &dyn Rows, key: &Key) -> Option<(u64, Value)> {
+    let mut found = None;
+    rows.get_with(key.table(), key, &mut |index, value| found = Some((index, value.into())));
+    found
+}
+
 /// The state of a running batch, with its writes so far.
 struct Execution<'a> {
     breaks: Option<Rule>,
@@ -118,7 +125,7 @@ impl Machine for Small {
 
     fn read(&self, run: &Value, _: usize, rows: &dyn Rows) -> Value {
         if let Some((key, op)) = single::parse(std::slice::from_ref(run)) {
-            return single::apply(&op, rows.get(&key).map(|(_, value)| value).as_ref()).1;
+            return single::apply(&op, stored(rows, &key).map(|(_, value)| value).as_ref()).1;
         }
         self.begin(rows, true).run(run)
     }
@@ -203,7 +210,7 @@ impl Execution<'_> {
     fn get(&self, name: &str) -> Option<(u64, String)> {
         let (index, value) = match self.writes.get(&row(name)) {
             Some(written) => (self.index, written.clone()?),
-            None => self.rows.get(&row(name))?,
+            None => stored(self.rows, &row(name))?,
         };
         Some((index, String::from_utf8_lossy(&value).into_owned()))
     }
@@ -264,7 +271,8 @@ impl Execution<'_> {
     fn count(&self) -> u64 {
         let counted = self.writes.iter().filter(|(key, _)| key.table() != Table::Parts);
         counted.fold(self.rows.keys(), |keys, (key, value)| {
-            (keys + u64::from(value.is_some())).saturating_sub(self.rows.get(key).is_some().into())
+            let existed = stored(self.rows, key).is_some();
+            (keys + u64::from(value.is_some())).saturating_sub(existed.into())
         })
     }
 

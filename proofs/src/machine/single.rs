@@ -96,7 +96,7 @@ pub(crate) fn apply(op: &Op, value: Option<&Value>) -> (Option<Option<Value>>, V
 
 /// Executes an operation on a chain's rows.
 pub(super) fn execute(key: Key, op: &Op, rows: &dyn Rows) -> Effects {
-    let before = rows.get(&key).map(|(_, value)| value);
+    let before = super::stored(rows, &key).map(|(_, value)| value);
     let (write, reply) = apply(op, before.as_ref());
     let exists = write.as_ref().unwrap_or(&before).is_some();
     let keys = (rows.keys() + u64::from(exists)).saturating_sub(before.is_some().into());

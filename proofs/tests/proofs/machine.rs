@@ -1,6 +1,7 @@
-//! Tests of the batches that stand for single operations.
+//! Tests of the models' machine, and of the batches that stand for single operations.
 
-use chainring_model::kv::{Key, Op, OpId, Outcome, Value};
+use chainring_model::kv::{Batch, Key, Op, OpId, Outcome, Table, Value};
+use chainring_model::machine::{Order, Range, Rows};
 use chainring_proofs::history::linearizable::Linearizations;
 use chainring_proofs::machine::{INTACT, Snapshot, single};
 
@@ -36,4 +37,36 @@ fn the_outcome_of_an_operation_does_not_answer_a_batch() {
         key.is_possible()
     };
     assert!(is_possible(Outcome::of_runs(vec![Some("+OK".into())])) && !is_possible(Outcome::Done));
+}
+
+/// Rows in which `get_with` finds the number 7 at every key, and `get` finds nothing.
+struct Lent;
+
+impl Rows for Lent {
+    fn get(&self, _: &Key) -> Option<(u64, Value)> {
+        None
+    }
+
+    fn get_with(&self, _: Table, _: &[u8], each: &mut dyn FnMut(u64, &[u8])) {
+        each(1, b"7");
+    }
+
+    fn scan(&self, _: Range<'_>, _: Order, _: usize) -> Vec<(Key, u64, Value)> {
+        Vec::new()
+    }
+
+    fn keys(&self) -> u64 {
+        3
+    }
+}
+
+#[test]
+fn the_machine_reads_rows_as_a_node_does() {
+    for (run, reply) in [("get x", "7"), ("GET k", "$7")] {
+        assert_eq!(INTACT.read(&run.into(), usize::MAX, &Lent), reply.into());
+    }
+    for (run, reply) in [("incr x", "8"), ("INCRBY k 1", ":8")] {
+        let effects = INTACT.execute(&Batch::writing(vec![run.into()], Vec::new()), 2, &Lent);
+        assert_eq!((effects.replies, effects.keys), (vec![reply.into()], 3));
+    }
 }
