@@ -144,8 +144,10 @@ fn a_run_with_a_kill_in_it_replays_and_a_forged_one_does_not(protocol: Protocol)
     assert!(report["received"].as_u64() > Some(2_000), "{said}");
     assert!(report["calls"].as_u64() >= Some(600), "{said}");
     let refinement = &report["refinement"];
-    let [mapped, stuttering] = ["mapped", "stuttering"].map(|it| refinement[it].as_u64().unwrap());
-    assert!(mapped >= 600 && report["steps"] == mapped + stuttering, "{said}");
+    let [mapped, stuttering, unchecked] =
+        ["mapped", "stuttering", "unchecked"].map(|it| refinement[it].as_u64().unwrap());
+    assert!(mapped >= 600 && report["steps"] == mapped + stuttering + unchecked, "{said}");
+    assert!(protocol == Protocol::Ring || unchecked >= 600, "a chain's gateways: {said}");
 
     // The controls. A trace that ends early is what a killed node leaves, but then others have
     // received what this node seems not to have sent. A flipped bit is damage.

@@ -10,6 +10,9 @@
 //! 3. It compares the fields with the actor's new state. Each message that the actor sent, or now
 //!    remembers, must be one that the specification has sent.
 //!
+//! The chain's specification has no values, so its mapping also computes each entry, row and reply
+//! again, and compares them.
+//!
 //! The mappings change with the protocols, so this module is not a stable API.
 
 pub mod chain;
@@ -74,7 +77,11 @@ impl<'a, A: Actor> Call<'a, A> {
 
     /// Returns the last store that the handler saved.
     pub fn saved(&self) -> Option<&'a A::Storage> {
-        self.out.iter().rev().find_map(|command| match command {
+        self.saves().last()
+    }
+
+    fn saves(&self) -> impl Iterator<Item = &'a A::Storage> + use<'a, A> {
+        self.out.iter().filter_map(|command| match command {
             Command::Save(store) => Some(store),
             _ => None,
         })
@@ -130,6 +137,8 @@ pub struct Steps {
     pub taken: Vec<(&'static str, &'static str)>,
     /// Why the call, or a part of it, was not checked.
     pub exemption: Option<&'static Exemption>,
+    /// Whether no mapping has looked at the call.
+    is_unchecked: bool,
     specification: &'static str,
 }
 
@@ -160,6 +169,12 @@ impl Steps {
     /// Marks the call as one that leaves the specification on purpose.
     pub fn exempt(&mut self, exemption: &'static Exemption) -> Verdict {
         self.exemption = Some(exemption);
+        Ok(())
+    }
+
+    /// Marks the call as one of an actor that no specification describes.
+    fn skip(&mut self) -> Verdict {
+        self.is_unchecked = true;
         Ok(())
     }
 

@@ -3,14 +3,17 @@
 //! - `fields` reads the specification's fields from a replica's memory or disk.
 //! - `numbering` builds the small state in which the steps run.
 //! - `replica` chooses the steps, and says what each message stands for.
+//! - `entries` checks what a head appends and what a commit stores, with the rows of `overlay`.
 //! - `answers` checks the replies to reads and writes.
 //! - `views` checks each view where a coordinator first proposes it.
 //!
-//! The specification has no gateways or clients, so their calls map to no step.
+//! The specification has no gateways or clients, so their calls are not checked.
 
 mod answers;
+mod entries;
 mod fields;
 mod numbering;
+mod overlay;
 mod replica;
 mod views;
 
@@ -25,7 +28,7 @@ use fields::Fields;
 use stateright::actor::Id;
 
 /// The calls of a chain's actors that leave the specification on purpose.
-pub const EXEMPTIONS: &[&Exemption] = &[&REBOOTSTRAP, &EVENTUAL_READ, &UNREPEATABLE_READ];
+pub const EXEMPTIONS: &[&Exemption] = &[&REBOOTSTRAP, &EVENTUAL_READ];
 
 const REBOOTSTRAP: Exemption = Exemption {
     name: "re-bootstrap",
@@ -37,10 +40,8 @@ const EVENTUAL_READ: Exemption = Exemption {
     reason: "The client has asked for a read that may be stale.",
 };
 
-const UNREPEATABLE_READ: Exemption = Exemption {
-    name: "unrepeatable read",
-    reason: "Executing it again gives another reply, so the rows that it has read are unknown.",
-};
+/// Reads a row of a store.
+type Stored<'a> = &'a dyn Fn(&Key) -> Option<Row>;
 
 /// A replica's handler call, without the type of its store.
 struct ReplicaCall<'a> {
@@ -59,9 +60,13 @@ struct ReplicaCall<'a> {
     /// The messages that wait for the sync.
     late: Vec<(Id, &'a Msg)>,
     has_lease: bool,
-    /// The committed rows.
+    /// The committed rows after the call.
     rows: &'a dyn Rows,
-    store: &'a dyn Fn(&Key) -> Option<Row>,
+    /// The store after the call.
+    store: Stored<'a>,
+    old_store: Stored<'a>,
+    /// The distinct stores that the call saves, in order, and then `store`.
+    new_stores: &'a [Stored<'a>],
     machine: &'a dyn Machine,
 }
 
@@ -76,11 +81,14 @@ pub fn map<S: Store<Key, Row>, M: Mechanisms>(
     let (id, actor) = (call.id, call.actor);
     let on_disk = |store: &S| Fields::on_disk(id, &|key| store.get(key));
     let received = if let Event::Deliver(src, msg) = call.event { Some((src, msg)) } else { None };
-    let (before, after) = match (&call.event, call.before, call.after) {
-        (Event::Start(store), _, ChainState::Replica(after)) => (store.and_then(on_disk), after),
-        (Event::Start(_), ..) => return Ok(()),
+    let (before, old_store, after) = match (&call.event, call.before, call.after) {
+        (Event::Start(store), _, ChainState::Replica(after)) => {
+            (store.and_then(on_disk), *store, after)
+        }
+        (Event::Start(_), _, ChainState::Coordinator(_)) => return Ok(()),
+        (Event::Start(_), ..) => return steps.skip(),
         (_, ChainState::Replica(before), ChainState::Replica(after)) => {
-            (Some(Fields::of(before)), after)
+            (Some(Fields::of(before)), Some(&before.store), after)
         }
         (_, ChainState::Coordinator(before), ChainState::Coordinator(after)) => {
             let before = views::Known::of(before, received.map(|(_, msg)| msg));
@@ -90,12 +98,16 @@ pub fn map<S: Store<Key, Row>, M: Mechanisms>(
         (_, _, ChainState::Stopped) => {
             return steps.need("a stopped actor does nothing", call.out.is_empty());
         }
-        _ => return Ok(()),
+        _ => return steps.skip(),
     };
     let incomplete = || steps.broken("the store lacks its view or its commit index".into());
     let before = before.ok_or_else(incomplete)?;
     let is_start = matches!(call.event, Event::Start(_));
     let (early, late) = call.sent().partition(|(dst, msg)| actor.leaves_at_once(id, *dst, msg));
+    let mut stores: Vec<_> = call.saves().chain([&after.store]).collect();
+    stores.dedup();
+    let stores: Vec<_> = stores.into_iter().map(|store| |key: &Key| store.get(key)).collect();
+    let new_stores: Vec<_> = stores.iter().map(|store| store as Stored<'_>).collect();
     let call = ReplicaCall {
         id,
         is_start,
@@ -112,6 +124,8 @@ pub fn map<S: Store<Key, Row>, M: Mechanisms>(
         has_lease: after.lease.is_live() || after.view.coordinators.is_empty(),
         rows: after,
         store: &|key| after.store.get(key),
+        old_store: &|key| old_store?.get(key),
+        new_stores: &new_stores,
         machine,
     };
     replica::check(&call, steps)

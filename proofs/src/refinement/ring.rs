@@ -64,7 +64,7 @@ pub fn map<S: Store<Key, Row>, M: Mechanisms>(
     call: &Call<'_, RingActor<S, M>>,
     steps: &mut Steps,
 ) -> Verdict {
-    let Some(view) = call.after.view() else { return Ok(()) };
+    let Some(view) = call.after.view() else { return steps.skip() };
     let (disk, received, timer) = match call.event {
         Event::Start(store) => (store, None, None),
         Event::Deliver(src, msg) => (None, Some((src, msg)), None),
@@ -107,7 +107,8 @@ pub fn map<S: Store<Key, Row>, M: Mechanisms>(
             let next = Some(view).filter(|view| **view != before.view);
             views::map(&io, &before.view, next, [before, after].map(views::of_oracle), steps)
         }
-        _ => Ok(()),
+        (None, RingState::Coordinator(_)) => Ok(()),
+        _ => steps.skip(),
     }
 }
 

@@ -26,6 +26,8 @@ pub struct Tally {
     pub mapped: u64,
     /// Calls that map to no step, and change nothing that a specification describes.
     pub stuttering: u64,
+    /// Calls of actors that no specification describes, such as a chain's gateways.
+    pub unchecked: u64,
     /// Calls that leave the specification on purpose, by the name of their exemption.
     pub exempt: BTreeMap<&'static str, u64>,
 }
@@ -33,13 +35,14 @@ pub struct Tally {
 impl Tally {
     /// Creates a tally of no calls.
     pub const fn new() -> Self {
-        Tally { mapped: 0, stuttering: 0, exempt: BTreeMap::new() }
+        Tally { mapped: 0, stuttering: 0, unchecked: 0, exempt: BTreeMap::new() }
     }
 
     /// Counts one call.
     pub fn count(&mut self, steps: &Steps) {
         match steps.exemption {
             Some(exemption) => *self.exempt.entry(exemption.name).or_default() += 1,
+            None if steps.is_unchecked => self.unchecked += 1,
             None if steps.taken.is_empty() => self.stuttering += 1,
             None => self.mapped += 1,
         }
@@ -48,10 +51,10 @@ impl Tally {
 
 impl Display for Tally {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let Tally { mapped, stuttering, exempt } = self;
+        let Tally { mapped, stuttering, unchecked, exempt } = self;
         let count: u64 = exempt.values().sum();
         write!(f, "refinement: {mapped} steps mapped to specified steps, {stuttering} to none, ")?;
-        write!(f, "{count} exempt")?;
+        write!(f, "{unchecked} not checked, {count} exempt")?;
         exempt.iter().try_for_each(|(name, count)| write!(f, "\n  {name}: {count}"))
     }
 }

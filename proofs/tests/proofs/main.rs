@@ -5,6 +5,7 @@
 mod agreement;
 mod catalogue;
 mod certificate;
+mod contents;
 mod coverage;
 mod large_entries;
 mod liveness;

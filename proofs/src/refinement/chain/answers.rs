@@ -1,24 +1,26 @@
-//! Checks a replica's answers: a write must be applied, and a read needs `may_read`.
+//! Checks a replica's answers. A write gets the outcome of its applied entry. A read gets what the
+//! committed rows give, and needs `may_read`.
 
+use super::entries::slot;
 use super::numbering::KEPT;
-use super::{EVENTUAL_READ, ReplicaCall, UNREPEATABLE_READ};
+use super::overlay::{Found, first_rows, is_upto, is_within};
+use super::{EVENTUAL_READ, ReplicaCall};
 use crate::refinement::{Broken, Steps, Verdict};
 use chainring_model::chain::encoding::Message;
-use chainring_model::chain::msg::{Reply, Request, Scan, ScanFor};
-use chainring_model::chain::{self, Msg, Reads, Row, SCAN_KEYS};
-use chainring_model::kv::{Key, Value};
+use chainring_model::chain::msg::{Reply, Request, Scan, ScanFor, Scanned};
+use chainring_model::chain::{Msg, Reads, Row, SCAN_KEYS};
+use chainring_model::kv::{Key, Outcome, Table, Value};
 use chainring_model::machine::{Order, Range, Rows};
 use chainring_model::store::Visitor;
 use chainring_spec::chain::{self as spec, Epoch, Node, State};
 use std::cell::Cell;
-use std::ops::RangeBounds;
+use std::ops::Bound::{Excluded, Unbounded};
 
-/// Size of the reply at which a repeated read stops, as the first read of a replica's batch does.
-const READ_BYTES: usize = 1 << 20;
-
-/// Checks the answers of a call. `state` is the specification's state after the call.
+/// Checks the answers of a call. `committed` has the replies to the entries that it commits, and
+/// `state` is the specification's state after it.
 pub(super) fn check(
     call: &ReplicaCall<'_>,
+    committed: &[Reply],
     state: &mut State,
     node: Node,
     steps: &mut Steps,
@@ -35,10 +37,11 @@ pub(super) fn check(
             (Msg::Reply(reply), Some(Message::Read(read) | Message::ReadBatch(read)))
                 if reply.id == read.id =>
             {
+                let is_dirty = check_read(call, read, &reply.outcome, steps)?;
                 if read.reads == Reads::Eventual {
                     return steps.exempt(&EVENTUAL_READ);
                 }
-                may_read(true) || is_dirty(call, read, reply, steps)?
+                is_dirty
             }
             (
                 Msg::Scanned(page),
@@ -46,15 +49,9 @@ pub(super) fn check(
                     Message::Scan(Scan { after, limit, .. })
                     | Message::ScanFor(ScanFor { after, limit, .. }),
                 ),
-            ) => {
-                let is_full = page.keys.len() >= SCAN_KEYS.min(*limit) as usize;
-                let end = page.keys.last().filter(|_| is_full);
-                let is_listed =
-                    |key: &Key| Some(key) > after.as_ref() && end.is_none_or(|it| key <= it);
-                is_written(call, &|key| *limit == 0 || is_listed(key))
-            }
+            ) => check_page(call, (after.as_ref(), *limit), page, steps)?,
             (Msg::Reply(reply), _) => {
-                steps.need("only an applied write is acknowledged", is_applied(call, reply))?;
+                check_write(call, committed, reply, steps)?;
                 continue;
             }
             (Msg::Scanned(_), _) => return Err(steps.unsent(msg)),
@@ -70,39 +67,71 @@ pub(super) fn check(
     Ok(())
 }
 
-/// Tells whether the call has applied a write, or an earlier call has recorded this outcome of it.
-fn is_applied(call: &ReplicaCall<'_>, Reply { id, outcome }: &Reply) -> bool {
-    let recorded =
-        || Row::Lane { incarnation: id.incarnation, seq: id.seq, outcome: outcome.clone() };
-    call.before.log.iter().any(|(index, entry)| entry.id == *id && *index <= call.after.committed)
-        || (call.store)(&chain::Key::Lane(id.gateway, id.lane)) == Some(recorded())
+/// Checks that the call has applied a write with this outcome, or that an earlier call has.
+fn check_write(
+    call: &ReplicaCall<'_>,
+    committed: &[Reply],
+    Reply { id, outcome }: &Reply,
+    steps: &Steps,
+) -> Verdict {
+    let recorded = || match (call.store)(&slot(id))? {
+        Row::Lane { incarnation, seq, outcome } => {
+            ((incarnation, seq) == (id.incarnation, id.seq)).then_some(outcome)
+        }
+        _ => None,
+    };
+    let applied = committed.iter().find(|it| it.id == *id).map(|it| it.outcome.clone());
+    match applied.or_else(recorded) {
+        Some(applied) => steps.same("the reply to a write", &applied, outcome),
+        None => steps.need("only an applied write is acknowledged", false),
+    }
 }
 
-/// Tells whether a pending entry writes one of the selected keys.
-fn is_written(call: &ReplicaCall<'_>, is_selected: &dyn Fn(&Key) -> bool) -> bool {
-    call.after.log.iter().any(|(_, entry)| entry.keys().any(is_selected))
-}
-
-/// Tells whether a reply depends on a key that a pending entry writes. It executes a batch again
-/// to learn its keys, and does not rely on the replica's own tracking.
-fn is_dirty(
+/// Executes a read again, and compares the replies. Returns whether they depend on a key that a
+/// pending entry writes, without relying on the replica's own tracking.
+fn check_read(
     call: &ReplicaCall<'_>,
     read: &Request,
-    reply: &Reply,
-    steps: &mut Steps,
+    outcome: &Outcome,
+    steps: &Steps,
 ) -> Result<bool, Broken> {
-    let Some(batch) = read.op.batch() else { return Ok(is_written(call, &|key| *key == read.key)) };
-    for (run, reply) in batch.runs.iter().zip(reply.outcome.replies().unwrap_or_default()) {
-        let rows = Watched { call, is_dirty: Cell::new(false) };
-        // An unanswered run is executed too, because each uses up one clock reading of a trace.
-        let again = call.machine.read(run, READ_BYTES, &rows);
-        match reply.as_ref().filter(|reply| !reply.is_empty() && rows.is_dirty.get()) {
-            Some(reply) if *reply == again => return Ok(true),
-            Some(_) => steps.exempt(&UNREPEATABLE_READ)?,
-            None => {}
+    let rows = Watched { call, is_dirty: Cell::new(false) };
+    let Some(batch) = read.op.batch() else {
+        let (_, expected) = read.op.apply(rows.get(&read.key).map(|(_, value)| value).as_ref());
+        steps.same("the reply to a read", &expected, outcome)?;
+        return Ok(rows.is_dirty.get());
+    };
+    let replies = outcome.replies().unwrap_or_default();
+    steps.same("the number of replies", batch.runs.len(), replies.len())?;
+    for (run, reply) in batch.runs.iter().zip(replies) {
+        match reply.as_ref().filter(|reply| !reply.is_empty()) {
+            // A replica may answer any prefix of a run. With this room the machine stops there too.
+            Some(reply) => {
+                let expected = call.machine.read(run, reply.len(), &rows);
+                steps.same("the reply to a read", &expected, reply)?;
+            }
+            // Each run uses up one of the inputs that a trace has recorded for the step.
+            None => _ = call.machine.read(run, 0, call.rows),
         }
     }
-    Ok(false)
+    Ok(rows.is_dirty.get())
+}
+
+/// Lists a page of keys again, and compares it. Returns whether a pending entry writes its range.
+fn check_page(
+    call: &ReplicaCall<'_>,
+    (after, limit): (Option<&Key>, u32),
+    page: &Scanned,
+    steps: &Steps,
+) -> Result<bool, Broken> {
+    let rows = Watched { call, is_dirty: Cell::new(false) };
+    let range = (Table::Plain, after.map_or(Unbounded, |key| Excluded(&key[..])), Unbounded);
+    let found = rows.scan(range, Order::Ascending, SCAN_KEYS.min(limit) as usize);
+    let keys: Vec<_> = found.into_iter().map(|(key, ..)| key).collect();
+    // Only a request for no keys is a count. The total beside a page may be stale.
+    let total = if limit == 0 { rows.keys() } else { call.rows.keys() };
+    steps.same("the page of keys", (&keys, total), (&page.keys, page.total))?;
+    Ok(rows.is_dirty.get())
 }
 
 /// The committed rows, which note whether a pending entry writes one that is read.
@@ -113,39 +142,31 @@ struct Watched<'a> {
 
 impl Watched<'_> {
     fn note(&self, is_read: &dyn Fn(&Key) -> bool) {
-        self.is_dirty.set(self.is_dirty.get() || is_written(self.call, is_read));
-    }
-
-    /// Notes a scan. If it has stopped at the key `end`, it does not depend on later keys.
-    fn note_range(&self, (table, from, to): Range<'_>, order: Order, end: Option<&Key>) {
-        self.note(&|key| {
-            let is_reached = |end| if order == Order::Ascending { key <= end } else { key >= end };
-            let is_within = RangeBounds::<[u8]>::contains(&(from, to), &key[..]);
-            key.table() == table && is_within && end.is_none_or(is_reached)
-        });
+        let is_written = || self.call.after.log.iter().any(|(_, entry)| entry.keys().any(is_read));
+        self.is_dirty.set(self.is_dirty.get() || is_written());
     }
 }
 
 impl Rows for Watched<'_> {
-    fn get(&self, key: &Key) -> Option<(u64, Value)> {
+    fn get(&self, key: &Key) -> Found {
         self.note(&|other| other == key);
         self.call.rows.get(key)
     }
 
     fn scan(&self, range: Range<'_>, order: Order, limit: usize) -> Vec<(Key, u64, Value)> {
-        let found = self.call.rows.scan(range, order, limit);
-        let end = found.last().filter(|_| found.len() == limit).map(|(key, ..)| key);
-        self.note_range(range, order, end);
-        found
+        first_rows(self, range, order, limit)
     }
 
+    /// A scan that stops does not depend on the keys after its last one.
     fn scan_with(&self, range: Range<'_>, order: Order, each: Visitor<'_>) {
         let mut end = None;
         self.call.rows.scan_with(range, order, &mut |key, index, value| {
-            end = (!each(key, index, value)).then(|| Key::of(range.0, key.into()));
+            end = (!each(key, index, value)).then(|| key.to_vec());
             end.is_none()
         });
-        self.note_range(range, order, end.as_ref());
+        self.note(&|key| {
+            is_within(range, key) && end.as_ref().is_none_or(|end| is_upto(order, key, end))
+        });
     }
 
     fn keys(&self) -> u64 {
