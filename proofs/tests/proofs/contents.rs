@@ -9,18 +9,20 @@ use chainring_model::kv::{self, Batch, Effects, Op, OpId, Outcome, Value};
 use chainring_model::machine::{Machine, Rows};
 use chainring_model::store::Store;
 use chainring_proofs::chain::world::{ProofActor, ProofStore};
-use chainring_proofs::machine::{INTACT, reading, writing};
+use chainring_proofs::machine::{INTACT, Snapshot, reading, writing};
 use chainring_proofs::refinement::chain::map;
-use chainring_proofs::refinement::{Call, Event};
+use chainring_proofs::refinement::{Call, Event, Mapping};
 use stateright::actor::{Actor, Command, Id, Out};
 use std::borrow::Cow;
 
 const GATEWAY: usize = 9;
 
+const SMALL: Mapping<ProofActor> = |call, steps| map(call, INTACT, steps);
+
 /// Gives messages to a chain's only member, which runs `machine`, and checks the last call after
 /// `falsify` has changed its messages and saves. Returns the steps, or the broken rule.
 fn check(
-    machine: &'static dyn Machine,
+    (machine, mapping): (&'static dyn Machine, Mapping<ProofActor>),
     msgs: &[Msg],
     falsify: impl Fn(Option<&mut Msg>, Option<&mut ProofStore>),
 ) -> Result<String, String> {
@@ -48,18 +50,18 @@ fn check(
     }
     let event = Event::Deliver(src, last);
     let call = Call { actor, id, event, before, after: &after, out: &out };
-    let checked = call.check(|call, steps| map(call, INTACT, steps));
+    let checked = call.check(mapping);
     checked.map(|steps| steps.to_string()).map_err(|why| why.lines().last().unwrap().to_string())
 }
 
-/// Requires that the last call passes as it is, and fails with `rule` once `falsify` has changed it.
+/// Requires that the last call passes, but fails with `rule` once `falsify` has changed it.
 fn assert_fails(
     msgs: &[Msg],
     rule: &str,
     falsify: impl Fn(Option<&mut Msg>, Option<&mut ProofStore>),
 ) {
-    check(INTACT, msgs, |_, _| {}).unwrap();
-    let failure = check(INTACT, msgs, falsify).unwrap_err();
+    check((INTACT, SMALL), msgs, |_, _| {}).unwrap();
+    let failure = check((INTACT, SMALL), msgs, falsify).unwrap_err();
     assert!(failure.contains(rule), "{failure}");
 }
 
@@ -152,8 +154,8 @@ impl Machine for Changed {
 #[test]
 fn an_entry_has_the_effects_of_its_batch_or_none() {
     let append = |change| {
-        let machine = Box::leak(Box::new(Changed(change)));
-        check(machine, &[write(1, "incr x, incr y, publish")], |_, _| {})
+        let machine: &dyn Machine = Box::leak(Box::new(Changed(change)));
+        check((machine, SMALL), &[write(1, "incr x, incr y, publish")], |_, _| {})
     };
     assert_eq!(append(|_| {}).unwrap(), "append, sync");
     // The head refuses unsorted writes as it does too many.
@@ -168,4 +170,36 @@ fn an_entry_has_the_effects_of_its_batch_or_none() {
     for change in changes {
         assert!(append(change).unwrap_err().contains("`the entry's "));
     }
+}
+
+/// A machine whose runs have one command for each byte, with a reply of 400,000 such bytes.
+#[derive(Debug)]
+struct Large;
+
+impl Machine for Large {
+    fn execute(&self, _: &Batch, _: u64, _: &dyn Rows) -> Effects {
+        unreachable!("it gets only reads")
+    }
+
+    fn read(&self, run: &Value, room: usize, _: &dyn Rows) -> Value {
+        let answered = run.iter().take(room.div_ceil(400_000));
+        answered.map(|byte| vec![*byte; 400_000]).collect::<Vec<_>>().concat().into()
+    }
+}
+
+#[test]
+fn replies_that_are_cut_at_the_size_limit_are_compared() {
+    let msgs = [request(1, reading("a | bcde | f"), Reads::Any)];
+    let with_second = |second: &str| {
+        check((&Large, |call, steps| map(call, &Large, steps)), &msgs, |msg, _| {
+            let Some(Msg::Reply(reply)) = msg else { return };
+            let mut replies = reply.outcome.replies().unwrap().to_vec();
+            let lengths: Vec<_> = replies.iter().flatten().map(|it| it.len()).collect();
+            assert_eq!(lengths, [400_000, 800_000, 0]);
+            replies[1] = Some(Large.read(&second.into(), usize::MAX, &Snapshot::default()));
+            reply.outcome = Outcome::of_runs(replies);
+        })
+    };
+    assert_eq!(with_second("bc").unwrap(), "may_read");
+    assert!(with_second("bd").unwrap_err().contains("`the reply to a read`"));
 }
