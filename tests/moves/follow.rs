@@ -79,6 +79,23 @@ fn an_empty_server_in_place_of_the_source_deletes_nothing() {
 }
 
 #[test]
+fn a_lagging_replica_in_place_of_the_source_deletes_nothing() {
+    let Some((mut redis, cluster)) = set_up("1") else { return };
+    let (connection, mut replica) = (&mut cluster.connect(0), source(&cluster));
+    write(&mut replica, &[&format!("REPLICAOF 127.0.0.1 {}", redis.address.port())]);
+    write(&mut redis, &["SET old 1"]);
+    eventually("the replica has the key", || replica.ask::<u64>("EXISTS old") == Ok(1));
+    let import = Import::start(&redis, &cluster, "--follow").says("Caught up");
+    write(&mut replica, &["CLIENT PAUSE 600000 WRITE"]);
+    write(&mut redis, &["SET new 1"]);
+    eventually("the cluster has both keys", || ask::<u64>(connection, "EXISTS old new") == 2);
+    drop(import);
+    let refused = Import::start(&replica, &cluster, "--follow");
+    assert!(!refused.says("If the source is a replica, name its primary").succeeds());
+    assert_eq!(ask::<u64>(connection, "EXISTS old new"), 2);
+}
+
+#[test]
 fn a_flush_empties_all_chains_or_none() {
     let Some((mut redis, cluster)) = set_up("2") else { return };
     let import = Import::start(&redis, &cluster, "--follow").says("Caught up");
