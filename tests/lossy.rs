@@ -156,6 +156,8 @@ fn writes_pass_a_narrow_path(protocol: Protocol) {
         let read: Vec<u8> = answer(|| connections[(node + 1) % 3].get("key"));
         assert!(read == value, "{} bytes came back", read.len());
     };
+    // Otherwise the earlier transport may carry the first write, and then probes the path too.
+    await_limits(&cluster);
     write(0, 100_000);
     links.narrow(1232);
     for (node, length) in [(0, 2000), (1, 1 << 20), (2, 1300), (0, 1)] {
@@ -168,7 +170,9 @@ fn writes_pass_a_narrow_path(protocol: Protocol) {
     eventually("packed writes pass", || pipeline.exec(&mut connections[1]).is_ok());
     eventually("the log says so", || {
         let log = std::fs::read_to_string(cluster.log_file(0)).expect("a file of ours");
-        log.lines().any(|line| line.contains("smaller than `mtu`") && line.contains("1232"))
+        // QUIC's search ends within 20 bytes of the limit.
+        let is_near = |line: &str| (1213..=1232).any(|it| line.contains(&format!("passes={it} ")));
+        log.lines().any(|line| line.contains("smaller than `mtu`") && is_near(line))
     });
 }
 

@@ -16,6 +16,7 @@ mod config;
 mod congestion;
 mod io;
 mod link;
+mod mtu;
 mod peer;
 mod queue;
 pub(super) mod records;

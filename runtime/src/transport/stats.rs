@@ -19,3 +19,15 @@ pub struct LinkStats {
     /// waits, or if the peer acknowledges nothing.
     pub queue_delay: Duration,
 }
+
+/// Tells the operator that the longest datagram that `passes` to a peer has changed.
+pub(super) fn log_path_mtu(peer: SocketAddr, passes: usize, mtu: usize) {
+    if passes < mtu {
+        tracing::warn!(
+            %peer, passes, mtu,
+            "the path MTU to this peer is smaller than `mtu`: sending shorter datagrams"
+        );
+    } else {
+        tracing::info!(%peer, mtu, "datagrams of `mtu` bytes reach this peer again");
+    }
+}

@@ -26,7 +26,7 @@ use self::flow::Flow;
 use self::size::Search;
 use super::probe::Probe;
 use crate::transport::peer_errors::normalize;
-use crate::transport::stats::LinkStats;
+use crate::transport::stats::{LinkStats, log_path_mtu};
 
 /// The socket operations needed for path MTU discovery and flow control.
 pub(in crate::transport) trait Sender {
@@ -259,14 +259,8 @@ impl Path {
         by: &impl Sender,
         now: Instant,
     ) {
-        let (peer, mtu) = (self.to, by.mtu());
-        match state.search.take_change(now) {
-            Some(passes) if passes < mtu => tracing::warn!(
-                %peer, passes, mtu,
-                "the path MTU to this peer is smaller than `mtu`: sending shorter datagrams"
-            ),
-            Some(_) => tracing::info!(%peer, mtu, "datagrams of `mtu` bytes reach this peer again"),
-            None => {}
+        if let Some(passes) = state.search.take_change(now) {
+            log_path_mtu(self.to, passes, by.mtu());
         }
         let is_old = state.ignored >= IGNORED;
         let size = if is_old { state.search.unprobed() } else { state.search.size(now) };

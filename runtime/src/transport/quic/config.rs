@@ -9,6 +9,7 @@ use quinn_proto::{
 };
 
 use super::congestion::Signals;
+use super::mtu;
 use super::queue::Stream;
 use super::records::Budget;
 use crate::codec;
@@ -43,7 +44,7 @@ pub struct Settings {
     pub kept: usize,
     pub patience: Duration,
     pub budget: Arc<Budget>,
-    mtu: u16,
+    pub mtu: u16,
     receive_window: u32,
 }
 
@@ -67,7 +68,7 @@ impl Settings {
         acks.ack_eliciting_threshold((ACK_EVERY - 1).into()).max_ack_delay(Some(ACK_DELAY));
         acks.reordering_threshold(VarInt::from_u32(1));
         let mut discovery = MtuDiscoveryConfig::default();
-        discovery.upper_bound(self.mtu).black_hole_cooldown(Duration::from_secs(10));
+        discovery.upper_bound(self.mtu).black_hole_cooldown(mtu::COOLDOWN);
         let mut config = quinn_proto::TransportConfig::default();
         config
             .max_concurrent_bidi_streams(VarInt::from_u32(0))

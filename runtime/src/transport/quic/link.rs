@@ -14,12 +14,13 @@ use quinn_proto::{
 use super::config::{ACK_DELAY, ACK_EVERY, Settings};
 use super::congestion::Signals;
 use super::io::{Host, Io, Received};
+use super::mtu::MtuWatch;
 use super::queue::{Batch, Queue, Stream};
 use super::records::Reader;
 use super::tls::{Credentials, Identity};
 use crate::transport::counters::add;
 use crate::transport::key::Key;
-use crate::transport::stats::LinkStats;
+use crate::transport::stats::{LinkStats, log_path_mtu};
 use crate::transport::transfers::{SHORT, is_slow};
 use crate::transport::wire::{Kind, LARGEST_DATAGRAM, Rejection};
 
@@ -92,6 +93,7 @@ pub(super) struct Link {
     /// Packets that the socket has not taken, and the size of each.
     unsent: Option<(Vec<u8>, usize)>,
     loss: Loss,
+    mtu: MtuWatch,
 }
 
 /// Received packets that have not been acknowledged. quinn holds acknowledgements back while its
@@ -173,6 +175,7 @@ impl Link {
             exemptions: EXEMPT_PACKETS,
             unsent: None,
             loss: Loss { at: now, total: (0, 0), recent: (0.0, 0.0) },
+            mtu: MtuWatch::new(settings.mtu, now),
         }
     }
 
@@ -398,6 +401,13 @@ impl Link {
         add(&host.counters().fragments_repeated, lost);
         self.exemptions = EXEMPT_PACKETS;
         self.queues.iter_mut().for_each(Queue::shrink);
+        // A silent peer answers no probe of any size.
+        if is_current
+            && now < self.acked.1 + BUSY_PING
+            && let Some(passes) = self.mtu.take_change(&path, now)
+        {
+            log_path_mtu(self.connection.remote_address(), passes.into(), self.settings.mtu.into());
+        }
 
         let pause = if is_idle { IDLE_PING } else { BUSY_PING + path.min_rtt };
         let is_needed = is_current || !is_idle;
