@@ -122,7 +122,11 @@ impl<S: Store<Key, Row>, M: Mechanisms> Replica<S, M> {
             || !self.keeps(Mechanism::ResumeWithin);
         let is_of_this_history =
             own.is_none_or(|own| own == last) || !self.keeps(Mechanism::PrefixOfThisHistory);
-        let goes_on = is_retained && is_of_this_history;
+        // The learner's rows may have the effects of entries that this tail is in doubt about. It
+        // may apply a batch's effects to them again, but must not evaluate an operation on them.
+        let may_repeat =
+            state.is_in_doubt() && state.window.iter().any(|(_, entry)| entry.op.is_plain());
+        let goes_on = is_retained && is_of_this_history && !may_repeat;
         out.send(src, Msg::Resumed(Resumed { since, goes_on }));
     }
 

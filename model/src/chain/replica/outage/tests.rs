@@ -1,7 +1,8 @@
 use super::*;
 use crate::chain::msg::{Resume, Resumed};
 use crate::chain::replica::tests::*;
-use crate::chain::{Report, Transfer, View};
+use crate::chain::{Entry, Report, Transfer, View};
+use crate::kv::{Effects, Op};
 
 const TAIL: usize = 1;
 const LEARNER: usize = 2;
@@ -79,10 +80,15 @@ fn a_tail_that_is_not_in_doubt_or_is_the_head_keeps_its_term() {
 
 #[test]
 fn a_tail_without_a_head_answers_a_learner_that_would_resume() {
-    for (upto, goes_on) in [(1, true), (2, false)] {
+    let batch = Op::of_effects(Effects::new(Vec::new(), 0, Vec::new()));
+    for (upto, op, goes_on) in [(1, &batch, true), (2, &batch, false), (1, &entry(2).op, false)] {
+        let pending = (Key::Log(2), Row::Entry(Entry { op: op.clone(), ..entry(2) }));
+        let rows = history(1, [1]).into_iter().chain([pending]);
+        let mut tail = started(retaining(8).copies(2), TAIL, two(), rows);
+        (0..2).for_each(|_| _ = tail.fires(Timer::Resend));
         let resume = Msg::Resume(Resume { since: 5, upto, last: op_id(upto) });
         let resumed = Msg::Resumed(Resumed { since: 5, goes_on });
-        assert_eq!(tail(2, two(), 2).hears(LEARNER, resume), [(LEARNER, resumed)]);
+        assert_eq!(tail.hears(LEARNER, resume), [(LEARNER, resumed)]);
     }
 }
 
