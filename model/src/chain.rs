@@ -89,6 +89,8 @@ mod obsolete;
 mod replica;
 mod rows;
 mod script;
+#[doc(hidden)]
+pub mod snapshot;
 mod term;
 mod timeouts;
 mod view;

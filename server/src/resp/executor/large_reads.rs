@@ -1,13 +1,13 @@
 //! Runs a long or large read on a snapshot of the node's replica, where it delays nobody else.
 //!
-//! The read first commits an entry that writes nothing. Whatever any client has written or seen by
-//! then has a lower index, so a snapshot of the committed entries before that one is not stale.
-//! This needs no lease. A node without such a snapshot sends the read to a replica like any other.
+//! [`BeforeWrite`] says which snapshot is new enough. A node without such a snapshot sends the read
+//! to a replica like any other.
 
 use super::{Executor, Request, lacks_time};
 use crate::resp::backend::{ReadSnapshot, RunResult, encoded};
 use chainring_commands::{Answer, Answers, RunWriter};
 use chainring_model::chain::Reads;
+use chainring_model::chain::snapshot::BeforeWrite;
 use futures_util::FutureExt;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
@@ -55,13 +55,13 @@ impl Executor {
         let Answer::Reply([b':', digits @ ..]) = Answers::new(&answers).next()? else {
             return None;
         };
-        let index: u64 = str::from_utf8(digits).ok()?.trim_end().parse().ok()?;
+        let wanted = BeforeWrite(str::from_utf8(digits).ok()?.trim_end().parse().ok()?);
         let caught_up = async {
             let mut snapshot = match early {
                 Some(early) => early?,
                 None => first.await?,
             };
-            while snapshot.index + 1 < index {
+            while !wanted.is_in(snapshot.index) {
                 snapshot = self.node().snapshot().await?;
             }
             Some(snapshot)

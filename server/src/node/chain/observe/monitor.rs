@@ -3,6 +3,7 @@
 
 use crate::node::chain::ChainProtocol;
 use crate::node::protocol::StoreOf;
+use chainring_model::chain::snapshot::is_readable;
 use chainring_model::chain::{ReplicaState, View};
 use stateright::actor::Id;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -57,8 +58,7 @@ impl ReplicaMonitor {
 
     /// Answers the waiting requests for a snapshot, after a step of the replica.
     pub(super) fn observe(&self, id: Id, replica: &ReplicaState<StoreOf<ChainProtocol>>) {
-        let is_member = || replica.view.chain.contains(&id) && !replica.has_diverged();
-        for wanted in self.wanted().drain(..).filter(|_| is_member()) {
+        for wanted in self.wanted().drain(..).filter(|_| is_readable(id, replica)) {
             let (store, view) = (replica.store.clone(), replica.view.clone());
             let (committed, last, keys) = (replica.committed, replica.last(), replica.keys);
             // The task may have stopped waiting.

@@ -197,8 +197,12 @@ impl Backend for Node {
 
     fn freeze(&self) -> BoxFuture<'_, Option<BackupSnapshot>> {
         Box::pin(async {
-            let monitor = self.context.registry.with_role(Role::Replica).next()?.status().monitor;
-            let has_lease = || self.member(self.own()).is_some_and(|it| it.has_lease);
+            let replica = self.context.registry.with_role(Role::Replica).next()?;
+            let has_lease = |epoch| {
+                self.member(self.own()).is_some_and(|it| it.has_lease)
+                    && replica.view().is_some_and(|view| view.epoch == epoch)
+            };
+            let monitor = replica.status().monitor;
             let rows = super::snapshot::take(&monitor, has_lease).await?;
             let store = rows.store.clone();
             let is_too_old = Box::new(move || store.is_too_old());

@@ -2,20 +2,21 @@
 
 use crate::node::chain::observe::{ReplicaMonitor, Snapshot};
 use chainring_commands::{Bytes, Order, Row, Rows, Table};
+use chainring_model::chain::snapshot::Received;
 use chainring_model::chain::{self, Key};
 use chainring_model::store::Store;
 use chainring_model::{coordinator, kv};
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
-/// Takes a snapshot that covers every write acknowledged before this call. A member with a lease
-/// has received all such writes, but may not know yet that they are committed.
+/// Takes a snapshot that covers every write acknowledged before this call. `has_lease` says whether
+/// the replica now has a lease in the view of an epoch.
 pub(super) async fn take(
     monitor: &ReplicaMonitor,
-    has_lease: impl Fn() -> bool,
+    has_lease: impl Fn(u64) -> bool,
 ) -> Option<Box<Snapshot>> {
-    let mut snapshot = monitor.snapshot().await.filter(|_| has_lease())?;
-    let received = snapshot.last;
-    while snapshot.committed < received.min(snapshot.last) {
+    let mut snapshot = monitor.snapshot().await?;
+    let received = Received::new(snapshot.last, has_lease(snapshot.view.epoch))?;
+    while !received.is_in(snapshot.committed, snapshot.last) {
         snapshot = monitor.snapshot().await?;
     }
     Some(snapshot)
