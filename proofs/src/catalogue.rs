@@ -339,17 +339,29 @@ pub fn nearest<'a>(mistyped: &str, names: impl IntoIterator<Item = &'a str>) -> 
 }
 
 /// Finds a model by name. Also accepts the unlisted models of [walks](crate::walk): `walk-ring-7`
-/// is the ring model generated from seed 7. `chain,replicas=4` is a custom system.
+/// is the ring model generated from seed 7. `chain,replicas=4` is a custom system, and
+/// `walk-chain,replicas=4` the model of its walks.
 pub fn find(name: &str) -> Option<Entry> {
     if custom::is_custom(name) {
         return custom::entry(name).ok();
     }
+    if let Some(system) = name.strip_prefix("walk-").filter(|it| custom::is_custom(it)) {
+        let subject = match custom::walked(system).ok()? {
+            Subject::Chain(setup) => Subject::Chain(chain::walk::unbounded(setup).0),
+            Subject::Ring(setup) => Subject::Ring(ring::walk::unbounded(setup).0),
+            _ => return None,
+        };
+        return Some(of_walk(name, subject));
+    }
     if let Some((protocol, seed)) = name.strip_prefix("walk-").and_then(|it| it.split_once('-')) {
-        let subject = drawn(protocol, seed.parse().ok()?)?;
-        let name = Interned::get(Interned::new(name.to_string()));
-        return Some(Entry::new(name, "the system of a random walk", subject).partial());
+        return Some(of_walk(name, drawn(protocol, seed.parse().ok()?)?));
     }
     all().into_iter().chain(endings()).find(|entry| entry.name == name)
+}
+
+fn of_walk(name: &str, subject: Subject) -> Entry {
+    let name = Interned::get(Interned::new(name.to_string()));
+    Entry::new(name, "the system of a random walk", subject).partial()
 }
 
 /// Generates the configuration for a random walk from a protocol's name and a seed.

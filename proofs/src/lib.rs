@@ -129,6 +129,7 @@ pub mod ring {
     pub use crate::compat::ring::*;
     pub use invariants::of_ring;
     pub use reached::Reached;
+    pub(crate) use setup::WITH_STANDBY;
     pub use setup::{Client, CrashTargets, InitialRegister, Setup, WriteProgress};
     pub use world::{Action, ProofActor, ProofStore, RingModel, State, System, finished};
 

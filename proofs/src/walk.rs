@@ -15,10 +15,10 @@ mod pairs;
 #[cfg(test)]
 mod release;
 
-use crate::catalogue::{Lack, Subject, drawn};
+use crate::catalogue::{Lack, Subject, custom, drawn};
 use crate::checker::reduce::Pruning;
 use crate::checker::run::Trace;
-use crate::checker::walk::Run;
+use crate::checker::walk::{Run, Walked};
 use crate::runs::AnyMutant;
 use crate::simulate::dice::SeededRng;
 use crate::{chain, ring};
@@ -46,6 +46,8 @@ pub struct Walk {
     lacks: Lack,
     limit: Duration,
     threads: usize,
+    /// The name and the configuration of the user's system, in place of one drawn from each seed.
+    system: Option<(String, Subject)>,
 }
 
 /// The result of a series of walks.
@@ -111,27 +113,45 @@ impl Protocol {
 
     /// Runs the walk for a seed.
     pub(crate) fn run(self, seed: u64, lacks: Lack) -> Run {
-        // Use a different random stream than the one that generated the configuration.
-        let rng = SeededRng::new(!seed);
-        match self.subject(seed) {
-            Subject::Chain(setup) => {
-                chain::walk::walked(&setup, lacks.chain(&setup, Pruning::Off)).run(rng)
-            }
-            Subject::Ring(setup) => {
-                ring::walk::walked(&setup, lacks.ring(&setup, Pruning::Off)).run(rng)
-            }
-            Subject::Coordinators(_)
-            | Subject::Membership(_)
-            | Subject::Witnesses(_)
-            | Subject::Front(_) => unreachable!("only chains and rings are drawn"),
-        }
+        run(self.subject(seed), false, seed, lacks)
     }
+}
+
+/// Runs one walk of a system. A system of the user's `is_bounded`.
+fn run(subject: Subject, is_bounded: bool, seed: u64, lacks: Lack) -> Run {
+    // Use a different random stream than the one that generated the configuration.
+    let rng = SeededRng::new(!seed);
+    match subject {
+        Subject::Chain(setup) => {
+            let (setup, bounds) = bounded(setup, is_bounded, chain::walk::unbounded);
+            let walked = chain::walk::walked(&setup, lacks.chain(&setup, Pruning::Off));
+            Walked { bounds, ..walked }.run(rng)
+        }
+        Subject::Ring(setup) => {
+            let (setup, bounds) = bounded(setup, is_bounded, ring::walk::unbounded);
+            let walked = ring::walk::walked(&setup, lacks.ring(&setup, Pruning::Off));
+            Walked { bounds, ..walked }.run(rng)
+        }
+        Subject::Coordinators(_)
+        | Subject::Membership(_)
+        | Subject::Witnesses(_)
+        | Subject::Front(_) => unreachable!("only chains and rings are walked"),
+    }
+}
+
+/// Takes the bounds out of a configuration that has them.
+fn bounded<S, B>(setup: S, is_bounded: bool, split: fn(S) -> (S, B)) -> (S, Option<B>) {
+    if !is_bounded {
+        return (setup, None);
+    }
+    let (setup, bounds) = split(setup);
+    (setup, Some(bounds))
 }
 
 impl Walk {
     /// Prepares walks for these seeds, on two threads and without a time limit.
     pub fn new(protocol: Protocol, seeds: Range<u64>) -> Self {
-        Walk { protocol, seeds, lacks: None.into(), limit: Duration::MAX, threads: 2 }
+        Walk { protocol, seeds, lacks: None.into(), limit: Duration::MAX, threads: 2, system: None }
     }
 
     /// Sets the time after which no new run starts.
@@ -147,6 +167,15 @@ impl Walk {
     /// Uses a mutant instead of the real protocol.
     pub fn of_mutant(self, mutant: &AnyMutant) -> Self {
         Walk { lacks: mutant.lack(), ..self }
+    }
+
+    /// Makes every run one of the system with this name, such as `chain,replicas=4`.
+    ///
+    /// # Errors
+    /// When the name describes no system.
+    #[doc(hidden)]
+    pub fn of_system(self, name: &str) -> Result<Self, String> {
+        Ok(Walk { system: Some((name.to_string(), custom::walked(name)?)), ..self })
     }
 
     /// Runs the walks, and calls `progress` about once a second.
@@ -184,8 +213,15 @@ impl Walk {
 
     /// Runs the walk for a seed. A panic counts as a failure.
     fn attempt(&self, seed: u64) -> (Run, Option<Failure>) {
-        let model = format!("walk-{}-{seed}", self.protocol.name());
-        match catch_unwind(AssertUnwindSafe(|| self.protocol.run(seed, self.lacks))) {
+        let model = match &self.system {
+            Some((name, _)) => format!("walk-{name}"),
+            None => format!("walk-{}-{seed}", self.protocol.name()),
+        };
+        let run = || match &self.system {
+            Some((_, subject)) => run(subject.clone(), true, seed, self.lacks),
+            None => self.protocol.run(seed, self.lacks),
+        };
+        match catch_unwind(AssertUnwindSafe(run)) {
             Ok(mut run) => {
                 let failure = run.violation.take().map(|(property, trace, is_confirmed)| Failure {
                     seed,

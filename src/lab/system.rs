@@ -48,7 +48,7 @@ impl SystemArgs {
     }
 
     /// Spells the flags as the part of a model's name that follows the protocol.
-    fn settings(&self) -> String {
+    pub fn settings(&self) -> String {
         let numbers = [
             ("replicas", self.replicas),
             ("joiners", self.joiners),

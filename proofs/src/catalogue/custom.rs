@@ -42,13 +42,41 @@ pub fn is_custom(name: &str) -> bool {
 /// # Errors
 /// When a setting is unknown or out of range. The sentence names its flag.
 pub fn entry(name: &str) -> Result<Entry, String> {
-    let subject = match name.split_once(',') {
-        Some(("chain", settings)) => Subject::Chain(System::parse(settings, &["x", "y"])?.chain()),
-        Some(("ring", settings)) => Subject::Ring(System::parse(settings, &["x"])?.ring()),
-        _ => return Err(format!("`{name}` has to begin with `chain,` or `ring,`")),
-    };
+    let subject = subject(name)?;
     let name = Interned::get(Interned::new(name.to_string()));
     Ok(Entry::new(name, "a custom system", subject))
+}
+
+fn subject(name: &str) -> Result<Subject, String> {
+    match name.split_once(',') {
+        Some(("chain", it)) => Ok(Subject::Chain(System::parse(it, &["x", "y"])?.chain())),
+        Some(("ring", it)) => Ok(Subject::Ring(System::parse(it, &["x"])?.ring())),
+        _ => Err(format!("`{name}` has to begin with `chain,` or `ring,`")),
+    }
+}
+
+/// Builds the system that a name describes for random walks, which have all features on.
+pub(crate) fn walked(name: &str) -> Result<Subject, String> {
+    match subject(&format!("{name},all-features"))? {
+        Subject::Ring(setup) if setup.coordinators == ring::WITH_STANDBY => Err(format!(
+            "a walk of a ring cannot have {} coordinators: choose one more or fewer",
+            ring::WITH_STANDBY
+        )),
+        subject => Ok(subject),
+    }
+}
+
+/// Says what a system leaves out that its flags seem to promise.
+pub fn caveat(entry: &Entry) -> Option<&'static str> {
+    let (crashes, views) = match &entry.subject {
+        Subject::Chain(setup) => (setup.crashes, setup.views),
+        Subject::Ring(setup) => (setup.crashes, setup.views),
+        _ => return None,
+    };
+    (crashes > 0 && views == 0).then_some(
+        "This system has no view change, so a crashed node always restarts and is never removed. \
+         Add --views 1 to check a failover.",
+    )
 }
 
 impl System {

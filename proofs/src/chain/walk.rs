@@ -3,8 +3,8 @@
 use super::invariants::{leases_end, of_chain};
 use super::model::note_views;
 use super::setup::{Change, Client, CrashTargets, Setup, Stored};
-use super::world::{ChainModel, ProofActor, ProofStore, SystemAccess, World};
-use crate::checker::walk::{Invariant, Live, Walked};
+use super::world::{ChainModel, FIRST_EPOCH, ProofActor, ProofStore, SystemAccess, World, decided};
+use crate::checker::walk::{Bounds, Invariant, Live, Walked};
 use crate::claim::Claim;
 use crate::history::History;
 use crate::machine::{reading, writing};
@@ -144,7 +144,23 @@ pub fn walked(setup: &Setup, model: ChainModel) -> Walked<ProofActor> {
     let note_state = |history: &History, id, before: &_, _: &_| {
         matches!(before, ChainState::Stopped).then(|| history.without_listener_of(id)).flatten()
     };
-    Walked { model, invariants, note_views, note_state, is_finished, lengths: &LENGTHS }
+    Walked {
+        model,
+        invariants,
+        note_views,
+        note_state,
+        is_finished,
+        lengths: &LENGTHS,
+        bounds: None,
+    }
+}
+
+/// Makes a system of the user's one for walks, and returns it with the bounds that it had.
+pub fn unbounded(setup: Setup) -> (Setup, Bounds<ProofActor>) {
+    let (crashes, last_epoch) = (setup.crashes, FIRST_EPOCH + setup.views);
+    let bounds = Bounds { crashes, last_epoch, decided: |store| Some(decided(store)?.epoch) };
+    let setup = Setup { reached: Vec::new(), proposers: setup.coordinators, ..setup };
+    (setup.slow_leases(0).unbounded(CrashTargets::All), bounds)
 }
 
 /// Adapts a walk's actors to [`World`], so that the chain's properties apply.

@@ -9,11 +9,13 @@
 //! - `shorten` removes the moves that a failure does not need.
 //! - `replay` takes the same moves in the model itself, which gives a path to draw.
 
+mod bounds;
 mod chance;
 mod live;
 mod replay;
 mod shorten;
 
+pub(crate) use bounds::Bounds;
 pub(crate) use live::Live;
 
 use super::checked::Checked;
@@ -52,6 +54,8 @@ where
     pub is_finished: fn(&A, &StateOf<A>) -> bool,
     /// Candidate values for the maximum number of moves. Each walk picks one at random.
     pub lengths: &'static [usize],
+    /// The bounds of a system of the user's. A drawn system has none.
+    pub bounds: Option<Bounds<A>>,
 }
 
 /// The result of one walk.
@@ -109,7 +113,7 @@ where
     fn wander(&self, mut rng: SeededRng) -> (Run, Vec<MoveOf<A>>, Live<A>) {
         let length = rng.pick(self.lengths);
         let mut live = self.start();
-        let mut chance = Chance::new(rng);
+        let mut chance = Chance::new(rng, self.bounds.as_ref().map(|it| it.crashes));
         let (mut moves, mut run) = (Vec::new(), Run::default());
         let mut left = length;
         let mut quiet = 0;
@@ -118,6 +122,9 @@ where
             left -= 1;
             let Some(next) = chance.next(self, &mut live) else { break };
             let is_taken = self.take(&mut live, &next);
+            if self.bounds.as_ref().is_some_and(|it| it.are_exceeded(&live)) {
+                break;
+            }
             chance.settle(&mut live, &next, is_taken);
             quiet = if live.is_progress { 0 } else { quiet + 1 };
             moves.extend(is_taken.then_some(next));

@@ -5,6 +5,8 @@ mod batches;
 mod display;
 mod encoding;
 
+pub(crate) use encoding::WITH_STANDBY;
+
 use super::machine::stored;
 use super::reached::Reached;
 use super::world::{DEFAULT_RECENT, EPOCH};

@@ -9,8 +9,9 @@ use super::machine::ANNOTATED_KEY;
 use super::model::{note_listing, note_views};
 use super::setup::{Client, CrashTargets, InitialRegister, Setup};
 use super::world::{DEFAULT_RECENT, ProofActor, ProofStore, RingModel, StoredNode, SystemAccess};
+use super::world::{EPOCH, decided};
 use crate::checker::intern::QuickMap;
-use crate::checker::walk::{Invariant, Live, Walked};
+use crate::checker::walk::{Bounds, Invariant, Live, Walked};
 use crate::claim::Claim;
 use crate::history::History;
 use crate::machine::{reading, writing};
@@ -156,7 +157,22 @@ pub fn walked(setup: &Setup, model: RingModel) -> Walked<ProofActor> {
         script.is_finished(state)
     };
     let note_state = note_listing;
-    Walked { model, invariants, note_views, note_state, is_finished, lengths: &LENGTHS }
+    Walked {
+        model,
+        invariants,
+        note_views,
+        note_state,
+        is_finished,
+        lengths: &LENGTHS,
+        bounds: None,
+    }
+}
+
+/// Makes a system of the user's one for walks, and returns it with the bounds that it had.
+pub fn unbounded(setup: Setup) -> (Setup, Bounds<ProofActor>) {
+    let (crashes, last_epoch) = (setup.crashes, EPOCH + setup.views);
+    let bounds = Bounds { crashes, last_epoch, decided: |store| Some(decided(store)?.epoch) };
+    (Setup { reached: Vec::new(), ..setup.unbounded(CrashTargets::All, false) }, bounds)
 }
 
 type System = Live<ProofActor>;

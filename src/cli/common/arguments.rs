@@ -18,8 +18,8 @@ const SYSTEM: &[&str] =
 const NEEDS: &[(&str, &[&str], &[&str])] = &[
     ("check", &["seeds", "trace"], &["simulate"]),
     ("check", &["at", "suspicions", "most", "out"], &["from"]),
-    ("check", &["crashes"], &["from", "models=chain", "models=ring"]),
-    ("check", SYSTEM, &["models=chain", "models=ring"]),
+    ("check", &["crashes"], &["from", "walk", "models=chain", "models=ring"]),
+    ("check", SYSTEM, &["walk", "models=chain", "models=ring"]),
     ("explore", &["crashes"], &["model=chain", "model=ring"]),
     ("explore", SYSTEM, &["model=chain", "model=ring"]),
     ("check", &["minutes", "seed", "runs"], &["walk"]),
@@ -35,7 +35,8 @@ const IGNORED_BESIDE: &[(&str, &[&str], &[&str])] = &[
     ("check", &["trace"], &["json", "mutants"]),
     ("check", &["mutant"], &["list"]),
     ("check", &["max-time", "max-memory"], &["list", "bounds", "liveness", "mutants", "script"]),
-    ("check", &["max-time", "max-memory"], &["certificate", "walk", "simulate", "from"]),
+    ("check", &["max-time", "max-memory"], &["certificate", "simulate", "from"]),
+    ("check", &["max-memory"], &["walk"]),
     ("cluster", &["trace"], &["only-init"]),
     ("bench", &["seconds", "pipeline"], &["preset=read-policies", "preset=seed"]),
 ];

@@ -3,7 +3,7 @@
 use crate::cli::common::arguments::seconds;
 use bytesize::ByteSize;
 use clap::Args;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The exit code of a check that met a bound before it found a violation.
 pub const INCOMPLETE: u8 = 2;
@@ -42,6 +42,11 @@ impl LimitArgs {
     /// Returns whether either flag is given.
     pub fn are_given(&self) -> bool {
         self.max_time.is_some() || self.max_memory.is_some()
+    }
+
+    /// Returns `--max-time`, if it is given.
+    pub fn time(&self) -> Option<Duration> {
+        self.max_time.map(|seconds| Duration::from_secs(seconds.into()))
     }
 
     /// Starts the clock.

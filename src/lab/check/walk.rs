@@ -1,9 +1,11 @@
 //! `chainring check --walk`.
 
+use super::CheckArgs;
+use super::list::wrapped;
 use crate::cli::common::output::print_json;
-use crate::lab::variant::say_how_to_open;
+use crate::lab::variant::{self, say_how_to_open};
 use chainring::status::me;
-use chainring_proofs::catalogue;
+use chainring_proofs::catalogue::{self, custom};
 use chainring_proofs::checker::run::grouped;
 use chainring_proofs::runs::{AnyMutant, Variant};
 use chainring_proofs::walk::{Failure, Protocol, Report, Walk};
@@ -19,12 +21,13 @@ const WIDEST: usize = 400;
 #[derive(Args, Debug)]
 pub struct WalkArgs {
     /// Take random runs of a larger system instead, without time and with every feature of a node:
-    /// `chain` or `ring`. It stops at the first failure, and prints a shortened run.
+    /// `chain` or `ring`. It stops at the first failure, and prints a shortened run. Each run draws
+    /// its own system, unless flags such as --replicas describe one.
     #[arg(long, value_name = "PROTOCOL", value_parser = protocol)]
-    #[arg(conflicts_with_all = ["models", "list", "bounds", "verbose", "deep", "mutants"])]
+    #[arg(conflicts_with_all = ["list", "bounds", "verbose", "deep", "mutants"])]
     #[arg(conflicts_with_all = ["liveness", "script", "certificate", "simulate", "files"])]
     #[arg(conflicts_with = "engine")]
-    pub walk: Option<Protocol>,
+    pub walk: Option<Option<Protocol>>,
     /// With --walk: for how long. [default: 1, unless --runs is given]
     #[arg(long, value_name = "M", requires = "walk", value_parser = minutes)]
     minutes: Option<Duration>,
@@ -47,13 +50,27 @@ fn minutes(text: &str) -> Result<Duration, String> {
     time.ok_or_else(|| "write a number of minutes above 0, such as 10 or 0.5".to_string())
 }
 
+/// Returns the protocol to walk through, and the name of the user's system if there is one.
+fn subject(args: &CheckArgs) -> Result<(Protocol, Option<String>), String> {
+    let flagged = args.walk.walk.flatten();
+    let name = match (&args.models[..], flagged) {
+        ([], Some(protocol)) => protocol.name(),
+        ([name], _) => name,
+        _ => "",
+    };
+    let named = Protocol::named(name.split_once(',').map_or(name, |(protocol, _)| protocol));
+    let protocol = named.filter(|named| flagged.is_none_or(|it| it == *named)).ok_or(
+        "--walk takes one protocol, and no built-in model: write `--walk chain` or `--walk ring`",
+    )?;
+    let system = format!("{name}{}", args.system.settings());
+    Ok((protocol, custom::is_custom(&system).then_some(system)))
+}
+
 /// Runs random walks. Succeeds only if none fails.
-pub fn walk(
-    protocol: Protocol,
-    args: &WalkArgs,
-    mutant: Option<&AnyMutant>,
-    json: bool,
-) -> Result<ExitCode, String> {
+pub fn walk(all @ CheckArgs { walk: args, json, .. }: &CheckArgs) -> Result<ExitCode, String> {
+    let ((protocol, system), json) = (subject(all)?, *json);
+    let mutant = all.mutant.as_deref().map(variant::mutant).transpose()?;
+    let mutant = mutant.as_ref();
     let end = match args.runs {
         Some(runs) => args.seed.checked_add(runs),
         None => (args.seed < u64::MAX).then_some(u64::MAX),
@@ -61,7 +78,13 @@ pub fn walk(
     let end = end.ok_or_else(|| format!("seeds end below {}: give a smaller --seed", u64::MAX))?;
     let usual = if args.runs.is_some() { Duration::MAX } else { Duration::from_secs(60) };
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
-    let walk = Walk::new(protocol, args.seed..end).within(args.minutes.unwrap_or(usual));
+    let limit = args.minutes.into_iter().chain(all.limits.time()).min();
+    let mut walk = Walk::new(protocol, args.seed..end).within(limit.unwrap_or(usual));
+    if let Some(system) = &system {
+        walk = walk.of_system(system)?;
+        let caveat = custom::caveat(&custom::entry(system)?).filter(|_| !json);
+        caveat.inspect(|caveat| say!("{}", wrapped(caveat, "")));
+    }
     let walk = mutant.into_iter().fold(walk.threads(threads), Walk::of_mutant);
     let is_terminal = std::io::stderr().is_terminal() && !json;
     let report = walk.run(&|report| match is_terminal {
@@ -75,7 +98,7 @@ pub fn walk(
     match &report.failure {
         _ if json => print_json(&report),
         Some(failure) => {
-            print_failure(protocol, failure, mutant);
+            print_failure(system.as_deref().unwrap_or(protocol.name()), failure, mutant);
             say!("{}: seed {} FAILED", figures(&report), failure.seed);
         }
         None => say!("{}: no property was violated", figures(&report)),
@@ -97,7 +120,7 @@ fn figures(Report { seeds, finished, steps, seconds, .. }: &Report) -> String {
     )
 }
 
-fn print_failure(protocol: Protocol, failure: &Failure, mutant: Option<&AnyMutant>) {
+fn print_failure(system: &str, failure: &Failure, mutant: Option<&AnyMutant>) {
     let Failure { seed, model, property, trace, is_confirmed, .. } = failure;
     let Some(entry) = catalogue::find(model) else { return };
     say!("{model}: {}\n", entry.configuration());
@@ -112,6 +135,6 @@ fn print_failure(protocol: Protocol, failure: &Failure, mutant: Option<&AnyMutan
         say!("The model does not show the violation at the end of these steps: that is a bug.");
     }
     let flag = mutant.map_or(String::new(), |it| format!(" --mutant \"{}\"", it.name()));
-    say!("\n  again: {} check --walk {} --seed {seed} --runs 1{flag}", me(), protocol.name());
+    say!("\n  again: {} check {system} --walk --seed {seed} --runs 1{flag}", me());
     say_how_to_open(&Variant::new(entry, mutant.cloned()), &trace.path);
 }

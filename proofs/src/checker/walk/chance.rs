@@ -98,6 +98,8 @@ pub(super) struct Chance {
     fired: Vec<Link>,
     /// The sender, receiver and kind of the most recently chosen message or timer.
     chosen: Link,
+    /// The number of crashes that are left, if they are bounded.
+    crashes: Option<u8>,
 }
 
 impl Odds {
@@ -121,10 +123,14 @@ impl Odds {
 }
 
 impl Chance {
-    pub fn new(mut rng: SeededRng) -> Self {
-        let (odds, salt) = (Odds::draw(&mut rng), rng.below(u64::MAX));
+    pub fn new(mut rng: SeededRng, crashes: Option<u8>) -> Self {
+        let (mut odds, salt) = (Odds::draw(&mut rng), rng.below(u64::MAX));
+        if crashes.is_some() {
+            // Such a system has few operations, so its runs are short.
+            odds.crash = rng.pick(&[5_000, 20_000, 60_000]);
+        }
         let (kinds, fired, chosen) = (Vec::new(), Vec::new(), Link::default());
-        let mut chance = Chance { rng, odds, salt, kinds, stalled: 0, fired, chosen };
+        let mut chance = Chance { rng, odds, salt, kinds, stalled: 0, fired, chosen, crashes };
         chance.place_of("crash".to_string());
         chance
     }
@@ -150,7 +156,8 @@ impl Chance {
         if down.is_some() && self.rng.below(4) == 0 {
             return down.map(Move::Recover);
         }
-        if down.is_none() && self.rng.chance(self.odds.crash) {
+        if down.is_none() && self.crashes != Some(0) && self.rng.chance(self.odds.crash) {
+            self.crashes = self.crashes.map(|left| left - 1);
             return Some(Move::Crash(self.rng.pick(crash_targets)));
         }
         let messages = live.network.iter().map(|(envelope, link)| {
@@ -166,7 +173,11 @@ impl Chance {
         let of_timers = timers().map(|(id, (timer, link))| {
             let may_fire =
                 (walked.model.measured)(id, timer).is_none() || live.clock.may_fire(id, timer);
-            link.filter(|_| may_fire).map_or(0, |link| self.timer_weight(link))
+            let is_allowed = |link: &Link| {
+                let kind = &self.kinds[usize::from(link.kind)].name;
+                walked.bounds.as_ref().is_none_or(|bounds| bounds.allow(live, kind))
+            };
+            link.filter(|link| may_fire && is_allowed(link)).map_or(0, |it| self.timer_weight(it))
         });
         let disks = (0..).zip(&live.unsynced).map(|(id, unsynced)| match () {
             () if unsynced.is_empty() => 0,

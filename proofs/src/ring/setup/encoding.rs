@@ -9,7 +9,7 @@ const UNBOUNDED: u8 = u8::MAX;
 
 /// The value of `Setup::coordinators` that, in a random walk, means three coordinators and a
 /// standby.
-const WITH_STANDBY: usize = 4;
+pub(crate) const WITH_STANDBY: usize = 4;
 
 /// The sole entry of `Setup::gives_up` in a bounded model whose last coordinator is a standby.
 const STANDBY: usize = usize::MAX;
