@@ -1,6 +1,8 @@
 //! `chainring check`: walks, stateright's checker, and what a model switches off.
 
 use crate::harness::run;
+use chainring_proofs::checker::run::grouped;
+use chainring_proofs::claim;
 use serde_json::Value;
 
 fn said(args: &[&str], code: i32) -> String {
@@ -44,12 +46,78 @@ fn the_commands_that_a_failed_walk_prints_repeat_it_and_draw_it() {
 }
 
 #[test]
+fn a_walk_keeps_to_the_system_that_the_flags_describe() {
+    let steps = |line: &str| {
+        let report = json(&words(&format!("check {line} --runs 30 --json")));
+        assert!(report["failure"].is_null() && report["finished"].as_u64() > Some(0), "{report}");
+        report["steps"].as_u64()
+    };
+    for protocol in ["chain", "ring"] {
+        let flags = "--replicas 4 --clients 2 --crashes 2 --views 1";
+        let large = steps(&format!("--walk {protocol} {flags}"));
+        assert_eq!(large, steps(&format!("{protocol} {flags} --walk")));
+        assert!(large > steps(&format!("{protocol} --replicas 2 --walk")));
+    }
+    // The first mutant needs a view change to do harm, and the second a crash.
+    for (mutant, flag) in [("no-lease-wait", "--views"), ("log-forgotten-in-a-crash", "--crashes")]
+    {
+        let line = |n| format!("check chain --walk --runs 300 --mutant {mutant} {flag} {n}");
+        said(&words(&line(0)), 0);
+        let text = said(&words(&line(1)), 1);
+        let (_, draw) = text.split_once(" draw ").expect(&text);
+        let (_, path) = draw.lines().next().and_then(|it| it.split_once("--path ")).expect(&text);
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let out = directory.path().join("walk.svg");
+        let (model, out) = (words(draw)[0], out.to_str().expect("a path of text"));
+        said(&["draw", model, "--mutant", mutant, "--path", path, "--out", out], 0);
+        assert!(!text.contains("that is a bug"), "{text}");
+    }
+}
+
+#[test]
+fn crashes_without_a_view_change_say_what_is_left_out() {
+    let line = "check chain --replicas 2 --crashes 1 --ops get_x";
+    for (flags, is_said) in [("", true), (" --walk --runs 1", true), (" --views 1", false)] {
+        let text = said(&words(&format!("{line}{flags}")), 0);
+        assert_eq!(text.replace('\n', " ").contains("is never removed"), is_said);
+    }
+}
+
+#[test]
+fn the_first_systems_of_the_readme_catch_its_stale_read() {
+    let readme = include_str!("../README.md");
+    let first = readme.split("-- check ").nth(1).and_then(|it| it.split(' ').next());
+    let own = readme.split("\nchainring check chain ").nth(1).and_then(|it| it.lines().next());
+    for system in [first.expect("a model"), &format!("chain {}", own.expect("a system"))] {
+        let list = said(&words(&format!("check {system} --list -v")), 0).replace('\n', " ");
+        let list = list.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(list.contains("1 crash") && list.contains("1 view change"), "{list}");
+        let text = said(&words(&format!("check {system} --mutant no-lease-wait")), 0);
+        assert!(text.contains("caught: "), "{text}");
+    }
+}
+
+#[test]
+fn a_check_says_in_words_what_holds() {
+    let text = said(&words("check chain-one"), 0).replace('\n', " ");
+    assert!(text.contains("What holds: linearizable, no acknowledged write is lost"), "{text}");
+    let text = said(&words("check chain-one snapshot -v"), 0);
+    assert!(text.contains("linearizable (in 1 of them)"), "{text}");
+    assert!(text.contains("\n    persist, then send: A message waits"), "{text}");
+    let text = said(&words("check snapshot"), 0);
+    assert!(text.contains("\nA backup or a large read misses no earlier write."), "{text}");
+}
+
+#[test]
 fn a_walk_that_makes_no_sense_is_refused() {
     for (args, code, what) in [
         (&["--walk", "raft"][..], 64, "write `chain` or `ring`"),
         (&["--walk", "ring", "--minutes", "0"], 64, "above 0"),
         (&["--walk", "ring", "--minutes", "1e300"], 64, "above 0"),
-        (&["--walk", "ring", "chain-one"], 64, "cannot be used with"),
+        (&["--walk", "ring", "chain-one"], 1, "no built-in model"),
+        (&["chain", "--walk", "ring"], 1, "one protocol"),
+        (&["--walk"], 1, "write `--walk chain`"),
+        (&["--walk", "ring", "--replicas", "0"], 1, "choose 1 to 7"),
         (&["--minutes", "1"], 64, "--walk"),
         (&["--simulate", "chain", "--seed", "7"], 64, "--walk"),
         (&["--walk", "ring", "--seed", "18446744073709551615"], 1, "a smaller --seed"),
@@ -149,21 +217,46 @@ fn a_system_that_cannot_be_built_gets_a_sentence() {
 #[test]
 fn the_models_of_components_hold_with_the_states_that_the_manual_has() {
     let page = include_str!("../docs/verification.md");
-    for system in chainring_proofs::components::all() {
-        let text = said(&["check", system.name], 0);
-        let states = text.split_whitespace().nth(2).unwrap();
-        assert_eq!(states.replace(',', ""), system.states.to_string(), "{text}");
-        assert!(page.contains(&format!("| `{}` | {states} |", system.name)), "{text}");
+    let reports = json(&words("check components --json"));
+    let all = chainring_proofs::components::all();
+    assert_eq!(reports.as_array().map(Vec::len), Some(all.len()));
+    for (report, system) in reports.as_array().into_iter().flatten().zip(all) {
+        let (name, states) = (system.name, grouped(system.states));
+        assert_eq!(report["unique_states"], system.states, "{name}");
+        assert!(page.contains(&format!("| `{name}` | {states} |")), "{name}: {states}");
+        for verdict in report["properties"].as_array().expect("a list") {
+            let property = verdict["property"].as_str().expect("a name");
+            assert_eq!(verdict["stands"], true, "{name}: {property}");
+            let is_goal = verdict["finding"] == "reached";
+            assert!(is_goal || claim::sentence(property).is_some(), "no sentence: {property}");
+        }
     }
+}
+
+#[test]
+fn the_default_models_and_mutants_include_those_of_components() {
+    let (models, mutants) = (json(&words("check --list --json")), "check --mutants --list --json");
+    let mutants = json(&words(mutants));
+    let has =
+        |list: &Value, field, name| list.as_array().unwrap().iter().any(|it| it[field] == name);
+    for system in chainring_proofs::components::all() {
+        assert!(has(&models, "name", system.name), "{}", system.name);
+        assert!(system.mutants.iter().all(|it| has(&mutants, "mutant", it.name)));
+    }
+    let default = models.as_array().unwrap().iter().filter(|it| it["effort"] == "default").count();
+    let text = said(&words("check --max-memory 1MB"), 2);
+    assert!(text.contains(&format!(" of {default} models hold")), "{text}");
 }
 
 #[test]
 fn each_mutant_of_a_component_is_caught() {
     let all = chainring_proofs::components::all().iter().map(|it| it.mutants.len()).sum::<usize>();
-    assert_eq!(said(&["check", "components", "--mutants"], 0).matches("caught by").count(), all);
+    let text = said(&["check", "components", "--mutants"], 0);
+    assert!(text.contains(&format!("\n{all} of {all} mutants caught")), "{text}");
     let text = said(&["check", "--mutant", "a blocking pop has a deadline"], 0);
     assert!(text.contains("a popped job reaches its client") && text.contains("passes"), "{text}");
-    for wrong in [&["chain"][..], &["--liveness"], &["--mutant", "no lease wait"]] {
-        assert!(!run(&[&["check", "connection"], wrong].concat()).status.success(), "{wrong:?}");
+    assert!(text.contains(" draw connection-pop --mutant "), "{text}");
+    for wrong in [&["--bounds"][..], &["--liveness"], &["--mutant", "no lease wait"]] {
+        said(&[&["check", "connection"], wrong].concat(), 1);
     }
 }

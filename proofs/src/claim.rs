@@ -4,6 +4,8 @@
 //! README and `docs/`. Each protocol's `invariants` module defines the property and cites its
 //! source.
 
+use crate::refinement::REFINES;
+use crate::ring::invariants::{ANNOTATIONS_KEPT, LISTED_IS_CHOSEN, PURGED_IS_CHOSEN};
 use stateright::{Model, Property};
 use std::fmt::{self, Display, Formatter};
 
@@ -34,15 +36,22 @@ pub(crate) mod of_batches {
     ];
 }
 
+/// The names and descriptions of the protocols' other properties.
+const OTHERS: [(&str, &str); 5] = [
+    (REFINES, "Each step of an actor maps to allowed steps of its specification, or to none."),
+    (PERSIST_THEN_SEND, "A message waits for its sender's disk, unless it is a listed exception."),
+    (ANNOTATIONS_KEPT, "A value keeps its expiry time, name and write time wherever it is copied."),
+    (LISTED_IS_CHOSEN, "Every higher ballot builds on a value that a quorum would list."),
+    (PURGED_IS_CHOSEN, "Every ballot above a purged tombstone builds on the delete."),
+];
+
 /// Returns the description of a property, by name.
 pub fn sentence(property: &str) -> Option<&'static str> {
-    if property == crate::refinement::REFINES {
-        return Some(
-            "Each step of an actor maps to allowed steps of its specification, or to none.",
-        );
-    }
-    let of_batches = of_batches::ALL.iter().find(|(name, _)| *name == property);
-    Claim::named(property).map(Claim::sentence).or(of_batches.map(|(_, sentence)| *sentence))
+    let components = include_str!("components/sentences.txt").lines();
+    let components = components.filter_map(|line| line.rsplit_once(": "));
+    let mut others = of_batches::ALL.into_iter().chain(OTHERS).chain(components);
+    let other = || Some(others.find(|(name, _)| *name == property)?.1);
+    Claim::named(property).map(Claim::sentence).or_else(other)
 }
 
 macro_rules! claims {

@@ -14,10 +14,13 @@ mod memory;
 mod pages;
 mod race;
 mod reader;
+mod resume;
+mod snapshot;
 mod steps;
 
 use crate::checker::erased::{Searchable, search};
 use crate::checker::run::Report;
+use crate::mutants::Catch;
 
 /// Returns all models. The first word of a model's name is its family.
 pub fn all() -> Vec<System> {
@@ -26,7 +29,7 @@ pub fn all() -> Vec<System> {
     all.extend(clocks::systems());
     all.extend(fatal::systems());
     all.push(pages::system());
-    all.push(race::system());
+    all.extend([race::system(), resume::system(), snapshot::system()]);
     all.extend(import::systems());
     all.extend(reader::systems());
     all.extend(leaving::systems());
@@ -83,15 +86,20 @@ impl System {
 
     /// Explores every reachable state.
     pub fn search(&self) -> Report {
-        let report = search((self.build)(), None);
-        Report { name: self.name.into(), configuration: self.configuration.into(), ..report }
+        self.named(search((self.build)(), None))
     }
-}
 
-impl Mutant {
-    /// Returns the steps of a shortest counterexample, or `None` if the mutant is not caught.
-    pub fn counterexample(&self) -> Option<Vec<String>> {
-        let report = search((self.build)(), Some(self.property));
-        Some(report.verdict(self.property).filter(|it| !it.stands)?.trace.clone()?.steps)
+    /// Searches for a shortest counterexample of one of this model's mutants.
+    pub fn hunt(&self, Mutant { name: mutant, property, build }: &Mutant) -> Catch {
+        let report = self.named(search(build(), Some(property)));
+        let violated = report.verdict(property).filter(|verdict| !verdict.stands);
+        let length = violated.and_then(|verdict| Some(verdict.trace.as_ref()?.steps.len()));
+        let (model, states, caught) = (self.name, report.unique_states, length.is_some());
+        let length = length.unwrap_or(0);
+        Catch { mutant, model, property, caught, stuck: None, length, states, report }
+    }
+
+    fn named(&self, report: Report) -> Report {
+        Report { name: self.name.into(), configuration: self.configuration.into(), ..report }
     }
 }

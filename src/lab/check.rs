@@ -8,6 +8,7 @@ mod from;
 mod limits;
 mod lines;
 mod list;
+mod meaning;
 mod mutants;
 mod refinement;
 mod screen;
@@ -25,11 +26,13 @@ use crate::lab::system::SystemArgs;
 use crate::lab::table::count;
 use crate::lab::variant;
 use certificate::Certificates;
-use chainring_proofs::catalogue::{self, Effort, Entry};
+use chainring_proofs::catalogue::{self, Effort, Entry, custom};
 use chainring_proofs::checker::run::{Options, Report, grouped};
+use chainring_proofs::components::System;
 use chainring_proofs::record;
-use chainring_proofs::runs::Variant;
+use chainring_proofs::runs::{AnyMutant, Variant};
 use clap::{Args, ValueEnum};
+use components::Selection;
 use from::FromArgs;
 use limits::LimitArgs;
 use lines::{Colours, Numbered};
@@ -44,9 +47,9 @@ pub struct CheckArgs {
     /// Models by name or by prefix: `chain` means all whose names begin with `chain-`, and
     /// `chain-reads*` all that begin with `chain-reads`. A model that is explored only in part
     /// needs its full name. `spec` or `spec-NAME` searches the specifications of `chainring prove`.
-    /// `components` searches the state machines beside the protocols, such as `connection`.
+    /// `components` means the state machines beside the protocols, such as `connection`.
     /// With flags such as --replicas, `chain` or `ring` is a system of your own.
-    /// [default: all but those and the ones that --deep adds]
+    /// [default: all but the specifications and the ones that --deep adds]
     models: Vec<String>,
     /// List the models with their recorded states and seconds, and stop. With --mutants, list the
     /// mutants.
@@ -123,6 +126,9 @@ enum Engine {
 
 /// Checks the models. Succeeds only if each was fully explored and all properties hold.
 pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
+    if args.walk.walk.is_some() {
+        return walk::walk(args);
+    }
     let custom = if args.from.files.is_empty() { args.system.entry(&args.models)? } else { None };
     if custom.is_some()
         && (args.liveness || args.mutants || args.deep || args.certificate.is_some())
@@ -131,14 +137,17 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
             "a custom system takes none of --liveness, --mutants, --deep and --certificate".into(),
         );
     }
-    if components::is_named(args) {
-        return components::check(args);
+    if let Some(name) = args.mutant.as_deref().filter(|name| components::has_mutant(name)) {
+        let has_mode = args.simulate.simulate.is_some() || !args.from.files.is_empty();
+        if has_mode || args.script.is_some() {
+            return Err(format!(
+                "`{name}` runs only in its own model: leave out the other options"
+            ));
+        }
+        return mutants::check_component(name, &components::select(args)?.components, args.json);
     }
     let mutant = args.mutant.as_deref().map(variant::mutant).transpose()?;
     let lacks = || args.mutant.as_deref().map(mechanism).transpose();
-    if let Some(protocol) = args.walk.walk {
-        return walk::walk(protocol, &args.walk, mutant.as_ref(), args.json);
-    }
     if args.simulate.simulate.is_some() {
         if let Some(model) = args.models.first() {
             return Err(format!("`{model}` is not simulated: --simulate names the system itself"));
@@ -167,17 +176,26 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
         }
         return spec::check(&args.models, args.list, args.verbose, args.json);
     }
+    check_selection(args, custom, mutant.as_ref())
+}
+
+/// Lists or checks the named models or the custom one, or their mutants.
+fn check_selection(
+    args: &CheckArgs,
+    custom: Option<Entry>,
+    mutant: Option<&AnyMutant>,
+) -> Result<ExitCode, String> {
     let effort = match (args.list || args.mutants, args.deep) {
         (true, _) => Effort::Partial,
         (false, true) => Effort::Deep,
         (false, false) => Effort::Default,
     };
-    let entries = if let Some(entry) = &custom {
-        vec![entry.clone()]
-    } else if args.liveness {
-        catalogue::select_endings(&args.models, effort)?
-    } else {
-        catalogue::select(&args.models, effort)?
+    let Selection { components, others } = components::select(args)?;
+    let entries = match (&custom, others) {
+        (Some(entry), _) => vec![entry.clone()],
+        (None, None) => Vec::new(),
+        (None, Some(models)) if args.liveness => catalogue::select_endings(&models, effort)?,
+        (None, Some(models)) => catalogue::select(&models, effort)?,
     };
     if args.bounds {
         say!(
@@ -190,11 +208,11 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
     let screen = Screen::new(args.json).within(args.limits.start(custom.is_some()));
     if args.list {
         if args.mutants {
-            mutants::list(&mutants::of(named)?, args.json);
+            mutants::list(&mutants::listed(named, &components)?, args.json);
         } else if args.json {
-            list::json(&entries);
+            list::json(&entries, &components);
         } else {
-            list::text(&entries, args.verbose);
+            list::text(&entries, &components, args.verbose);
         }
         return Ok(ExitCode::SUCCESS);
     }
@@ -202,63 +220,78 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
         return Ok(refinement::check(&mutants::of(named)?, args.verbose, args.json));
     }
     if args.mutants {
-        return Ok(mutants::check_all(&mutants::of(named)?, screen, args.json));
+        return Ok(mutants::check_all(&mutants::listed(named, &components)?, screen, args.json));
     }
     if args.liveness {
-        return Ok(endings::check(&entries, mutant.as_ref(), screen, args.verbose, args.json));
+        return Ok(endings::check(&entries, mutant, screen, args.verbose, args.json));
     }
-    if let Some(mutant) = &mutant {
+    if let Some(mutant) = mutant {
+        if let Some(System { name, .. }) = components.first().filter(|_| named.is_some()) {
+            return Err(format!("`{name}` has no such mutant: `--mutants --list` prints its own"));
+        }
         return Ok(mutants::check_one(mutant, named, screen, args.json));
     }
     if let Some(entry) = custom.filter(|_| !args.json) {
         say!("{}", list::wrapped(&(entry.configuration() + &list::features(&entry)), ""));
+        custom::caveat(&entry).inspect(|caveat| say!("{}", list::wrapped(caveat, "")));
     }
-    check_models(args, &entries, screen)
+    check_models(args, &entries, &components, screen)
 }
 
 /// Explores these models, one after the other.
-fn check_models(args: &CheckArgs, entries: &[Entry], screen: Screen) -> Result<ExitCode, String> {
+fn check_models(
+    args: &CheckArgs,
+    entries: &[Entry],
+    components: &[System],
+    screen: Screen,
+) -> Result<ExitCode, String> {
     let certificates = args.certificate.as_deref().map(|file| Certificates::create(file, entries));
     let mut certificates = certificates.transpose()?;
-    let width = entries.iter().map(|entry| entry.name.len()).max().unwrap_or(0);
+    let names = entries.iter().map(|it| it.name).chain(components.iter().map(|it| it.name));
+    let (width, of) = (names.clone().map(str::len).max().unwrap_or(0), names.clone().count());
     let mut reports = Vec::new();
-    for (index, entry) in entries.iter().enumerate() {
+    for (index, name) in names.enumerate() {
         if reports.last().is_some_and(|last| lines::is_partial(last) || screen.stops(0)) {
             break;
         }
-        let place = Numbered { number: index + 1, of: entries.len() };
-        let progress = Some(screen.watch(place, entry.name, record::of(entry.name)));
+        let place = Numbered { number: index + 1, of };
+        let progress = Some(screen.watch(place, name, record::of(name)));
         let options = Options { progress, ..Options::default() };
-        let report = match args.engine {
-            Some(Engine::Stateright) => entry.run_in_stateright(&options),
-            Some(Engine::Chainring) | None => Ok(entry.run(None, &options)),
+        let entry = entries.get(index);
+        let report = match (entry, args.engine) {
+            (None, _) => Ok(components[index - entries.len()].search()),
+            (Some(entry), Some(Engine::Stateright)) => entry.run_in_stateright(&options),
+            (Some(entry), Some(Engine::Chainring) | None) => Ok(entry.run(None, &options)),
         };
         screen.clear();
         let report = report?;
         if !args.json {
             print(entry, &report, args.verbose, width, screen.colours);
         }
-        if let Some(certificates) = certificates.as_mut().filter(|_| report.stands()) {
-            screen.watch(place, entry.name, None); // shows the name, while it takes its time
+        if let Some((certificates, entry)) = certificates.as_mut().zip(entry)
+            && report.stands()
+        {
+            screen.watch(place, name, None); // shows the name, while it takes its time
             certificates.add(entry, &report)?;
             screen.clear();
         }
         reports.push(report);
     }
     let failed = reports.iter().filter(|report| has_failed(report)).count();
-    let is_whole = reports.len() == entries.len() && !reports.iter().any(lines::is_partial);
+    let is_whole = reports.len() == of && !reports.iter().any(lines::is_partial);
     let written = certificates.map(Certificates::finish).transpose()?;
     if args.json {
         print_json(&reports);
     } else {
-        if reports.len() > 1 {
-            say!("\n{}", lines::matrix(&reports));
+        // Each component has properties of its own, which would need a column each.
+        if let of_actors @ [_, _, ..] = &reports[..entries.len().min(reports.len())] {
+            say!("\n{}", lines::matrix(of_actors));
         }
         refinement::say_total();
         if is_whole || failed > 0 {
             summarize(&reports, failed);
         } else {
-            summarize_partial(&reports, entries.len());
+            summarize_partial(&reports, of);
         }
         written.iter().for_each(|written| say!("{written}"));
     }
@@ -281,16 +314,21 @@ fn summarize_partial(reports: &[Report], models: usize) {
     if models > 1 {
         say!("{whole} of {models} models hold, exhaustively.");
     }
-    say!("Nothing is known of the rest. Raise the bound, check less, or try --walk.");
+    let is_custom = reports.iter().any(|report| custom::is_custom(&report.name));
+    let walk = if is_custom { ", or add --walk for random runs" } else { "" };
+    say!("Nothing is known of the rest. Raise the bound or check less{walk}.");
 }
 
-/// Prints a model's result.
-fn print(entry: &Entry, report: &Report, verbose: bool, width: usize, colours: Colours) {
+/// Prints a model's result. A component has no `entry`.
+fn print(entry: Option<&Entry>, report: &Report, verbose: bool, width: usize, colours: Colours) {
     say!("{}", lines::line(report, width, colours));
     if !verbose && !has_failed(report) {
         return;
     }
     say!("{}", report.to_string().trim_end());
+    if verbose {
+        say!("\n{}", meaning::of_properties(report));
+    }
     for verdict in report.properties.iter().filter(|verdict| !verdict.stands) {
         print_trace(entry, report, verdict.property);
     }
@@ -311,6 +349,7 @@ fn summarize(reports: &[Report], failed: usize) {
         several => format!("{several} models hold"),
     };
     say!("{models}, exhaustively: {} unique states in {seconds:.1} s", grouped(states));
+    say!("{}", meaning::summary(reports));
     // Estimate the chance of a fingerprint collision by the birthday bound, for each model.
     let pairs = reports.iter().map(|report| (report.unique_states as f64).powi(2) / 2.0);
     let missed = pairs.sum::<f64>() / 2_f64.powi(64);
@@ -321,11 +360,12 @@ fn summarize(reports: &[Report], failed: usize) {
 }
 
 /// The counterexample of a property, in the steps of actors.
-fn print_trace(entry: &Entry, report: &Report, property: &str) {
+fn print_trace(entry: Option<&Entry>, report: &Report, property: &str) {
     let Some(trace) = report.verdict(property).and_then(|verdict| verdict.trace.as_ref()) else {
         return;
     };
     say!("\n  `{property}` is violated after these steps:");
+    let Some(entry) = entry else { return mutants::say_component_run(&report.name, None, trace) };
     let variant = Variant::new(entry.clone(), None);
     match variant.picture(&trace.path, None) {
         Ok(picture) => draw::say_steps(&picture),

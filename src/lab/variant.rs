@@ -4,15 +4,20 @@ use crate::cli::me;
 use chainring_proofs::catalogue;
 use chainring_proofs::runs::{AnyMutant, Variant};
 
+/// Returns whether `typed` is a mutant's name, perhaps with hyphens for its spaces.
+pub fn is_spelled(name: &str, typed: &str) -> bool {
+    name.replace(' ', "-") == typed.replace(' ', "-")
+}
+
 /// The mutant of this name.
 pub fn mutant(name: &str) -> Result<AnyMutant, String> {
-    AnyMutant::named(name).ok_or_else(|| {
+    let known = AnyMutant::names().find(|known| is_spelled(known, name));
+    known.and_then(AnyMutant::named).ok_or_else(|| {
         format!(
             "there is no mutant `{name}`. Similar names are {}; `{} check --mutants --list` shows \
-             all {}",
+             all",
             catalogue::nearest(name, AnyMutant::names()),
-            me(),
-            AnyMutant::names().count()
+            me()
         )
     })
 }
@@ -27,8 +32,13 @@ pub fn named(model: Option<&str>, mutant: Option<&str>) -> Result<Option<Variant
 
 /// Prints the commands that show a run.
 pub fn say_how_to_open(variant: &Variant, path: &str) {
-    let mutant = variant.mutant().map(|it| format!(" --mutant \"{}\"", it.name()));
-    let run = format!("{}{} --path {path}", variant.entry().name, mutant.unwrap_or_default());
+    say_how_to_open_run(variant.entry().name, variant.mutant().map(AnyMutant::name), path);
+}
+
+/// Prints the commands that show a run of any model.
+pub fn say_how_to_open_run(model: &str, mutant: Option<&str>, path: &str) {
+    let mutant = mutant.map(|name| format!(" --mutant \"{name}\""));
+    let run = format!("{model}{} --path {path}", mutant.unwrap_or_default());
     say!("  as a picture: {} draw {run}", me());
     say!("  step by step: {} explore {run}", me());
 }

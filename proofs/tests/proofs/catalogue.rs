@@ -1,8 +1,11 @@
 //! Tests of the catalogue of models. (As unit tests of the library, they would compile all models
 //! a second time.)
 
+use chainring_model::Without;
 use chainring_proofs::catalogue::{self, Effort, Entry, Subject, select};
-use chainring_proofs::{mutants, record};
+use chainring_proofs::checker::reduce::Pruning;
+use chainring_proofs::{claim, mutants, record};
+use stateright::{Expectation, Model};
 
 fn names(pattern: &str, effort: Effort) -> Vec<&'static str> {
     let chosen = select(&[pattern.to_string()], effort).expect("it names models");
@@ -79,4 +82,29 @@ fn walks_and_liveness_models_send_batches_and_have_changeable_coordinators() {
 fn a_model_of_single_operations_names_both_features_as_off() {
     let entry = catalogue::find("grow-one").expect("a model");
     assert!(lacks(&entry, "batches") && lacks(&entry, "changeable coordinators"));
+}
+
+fn invariants(model: &impl Model) -> Vec<&'static str> {
+    let all = model.properties().into_iter();
+    all.filter(|it| it.expectation != Expectation::Sometimes).map(|it| it.name).collect()
+}
+
+#[test]
+fn every_invariant_has_a_sentence() {
+    let walks = (0..50).flat_map(|seed| ["chain", "ring"].map(|it| format!("walk-{it}-{seed}")));
+    let walks = walks.map(|name| catalogue::find(&name).expect("a walk"));
+    let (intact, pruning) = (Without(None), Pruning::On);
+    for entry in catalogue::all().into_iter().chain(walks) {
+        let properties = match &entry.subject {
+            Subject::Chain(setup) => invariants(&setup.model(intact, pruning)),
+            Subject::Ring(setup) => invariants(&setup.model(intact, pruning)),
+            Subject::Coordinators(setup) => invariants(&setup.model(intact, pruning)),
+            Subject::Membership(setup) => invariants(&setup.model(intact, pruning)),
+            Subject::Witnesses(setup) => invariants(&setup.model(intact, pruning)),
+            Subject::Front(setup) => invariants(&setup.model(intact, pruning)),
+        };
+        for property in properties {
+            assert!(claim::sentence(property).is_some(), "{}: {property}", entry.name);
+        }
+    }
 }

@@ -5,11 +5,15 @@ use crate::lab::group::{Group, group};
 use crate::lab::table::Table;
 use chainring_proofs::catalogue::{Effort, Entry};
 use chainring_proofs::checker::run::grouped;
+use chainring_proofs::components::System;
 use chainring_proofs::record;
 use std::collections::BTreeMap;
 
 /// Maximum length of a line.
 const COLUMNS: usize = 80;
+
+/// The title of the components' group.
+const COMPONENTS: &str = "Components of a node";
 
 /// The features that the summary counts the models of.
 const COUNTED: [&str; 2] = ["batches", "changeable coordinators"];
@@ -18,10 +22,10 @@ const LEGEND: &str = "\
 States and seconds are from the last recorded run. `off` names the features of a node that a model \
 lacks. `deep` models run with --deep or by name. Those that run `in part` are too large to search \
 fully, and nothing is claimed about them. A name or prefix shortens this list, and -v adds the \
-configurations. Add `components`, `spec` or --liveness for further models.";
+configurations. Add `spec` or --liveness for further models.";
 
 /// Prints the models as JSON.
-pub fn json(entries: &[Entry]) {
+pub fn json(entries: &[Entry], components: &[System]) {
     let entries = entries.iter().map(|entry| {
         let known = record::of(entry.name);
         serde_json::json!({
@@ -35,23 +39,47 @@ pub fn json(entries: &[Entry]) {
             "seconds": known.map(|known| known.seconds),
         })
     });
-    print_json(&entries.collect::<Vec<_>>());
+    let components = components.iter().map(|system| {
+        serde_json::json!({
+            "name": system.name,
+            "about": system.configuration,
+            "group": COMPONENTS,
+            "configuration": system.configuration,
+            "effort": "default",
+            "switched_off": null,
+            "unique_states": system.states,
+            "seconds": null,
+        })
+    });
+    print_json(&entries.chain(components).collect::<Vec<_>>());
 }
 
 /// Prints the models, and then a summary, which is what stays on the screen.
-pub fn text(entries: &[Entry], verbose: bool) {
+pub fn text(entries: &[Entry], components: &[System], verbose: bool) {
     let mut groups = BTreeMap::<Group, Vec<&Entry>>::new();
     for entry in entries {
         groups.entry(group(entry)).or_default().push(entry);
     }
+    let heading =
+        |title| say!("{title:50} {:>11} {:>8}  run\n{}", "states", "seconds", "-".repeat(COLUMNS));
+    let mut rows = Vec::new();
     for ((_, title), entries) in &groups {
-        say!("{title:50} {:>11} {:>8}  run\n{}", "states", "seconds", "-".repeat(COLUMNS));
+        heading(*title);
         entries.iter().for_each(|entry| print(entry, verbose));
+        rows.push(summary(title, entries));
         say!();
     }
-    if groups.len() > 1 {
+    if !components.is_empty() {
+        heading(COMPONENTS);
+        for System { name, states, configuration, .. } in components {
+            say!("{name:50} {:>11} {:>8}  default", grouped(*states), "-");
+            say!("{}", wrapped(configuration, "    "));
+        }
+        rows.push([COMPONENTS, &components.len().to_string(), "-", "-"].map(String::from).into());
+        say!();
+    }
+    if rows.len() > 1 {
         let heads = ["group", "models"].into_iter().chain(COUNTED).map(String::from).collect();
-        let rows = groups.iter().map(|((_, title), entries)| summary(title, entries)).collect();
         say!("{}", Table { heads, rows });
     }
     say!("{}", wrapped(LEGEND, ""));

@@ -6,36 +6,70 @@ use crate::cli::common::output::print_json;
 use crate::cli::me;
 use crate::lab::draw;
 use crate::lab::table::count;
-use crate::lab::variant::say_how_to_open;
+use crate::lab::variant::{is_spelled, say_how_to_open, say_how_to_open_run};
 use chainring_proofs::catalogue::{Entry, Steps};
-use chainring_proofs::checker::run::grouped;
+use chainring_proofs::checker::run::{Trace, Watcher, grouped};
 use chainring_proofs::claim::{self, Claim};
+use chainring_proofs::components::System;
 use chainring_proofs::mutants::Catch;
 use chainring_proofs::picture::AGAIN;
 use chainring_proofs::runs::{AnyMutant, Variant};
 use std::process::ExitCode;
 
-/// The mutants that these models catch; without models, all.
+const NONE: &str = "no mutant fails in these models: name no model to get all mutants";
+
+/// The protocols' mutants that these models catch; without models, all.
 pub fn of(entries: Option<&[Entry]>) -> Result<Vec<AnyMutant>, String> {
     let mut all = AnyMutant::all();
     if let Some(entries) = entries {
         all.retain(|mutant| entries.iter().any(|entry| entry.name == mutant.entry().name));
     }
-    if all.is_empty() {
-        return Err("no mutant fails in these models: name no model to get all mutants".into());
-    }
-    Ok(all)
+    Some(all).filter(|all| !all.is_empty()).ok_or_else(|| NONE.into())
+}
+
+/// A mutant of a protocol or of a component.
+pub struct Listed<'a> {
+    name: &'static str,
+    property: &'static str,
+    model: &'static str,
+    rule: String,
+    hunt: Box<dyn Fn(Watcher) -> Catch + 'a>,
+}
+
+/// The mutants that these models and components catch.
+pub fn listed<'a>(
+    entries: Option<&[Entry]>,
+    components: &'a [System],
+) -> Result<Vec<Listed<'a>>, String> {
+    let of_protocols = of(entries).unwrap_or_default().into_iter().map(|mutant| Listed {
+        name: mutant.name(),
+        property: mutant.violates(),
+        model: mutant.entry().name,
+        rule: mutant.rule().to_string(),
+        hunt: Box::new(move |progress| mutant.hunt(Some(progress))),
+    });
+    let of_components = components.iter().flat_map(|system| {
+        system.mutants.iter().map(move |mutant| Listed {
+            name: mutant.name,
+            property: mutant.property,
+            model: system.name,
+            rule: claim::sentence(mutant.property).unwrap_or_default().to_string(),
+            hunt: Box::new(move |_| system.hunt(mutant)),
+        })
+    });
+    let all = Vec::from_iter(of_protocols.chain(of_components));
+    Some(all).filter(|all| !all.is_empty()).ok_or_else(|| NONE.into())
 }
 
 /// Lists mutants without running them.
-pub fn list(mutants: &[AnyMutant], json: bool) {
+pub fn list(mutants: &[Listed], json: bool) {
     if json {
-        let object = |mutant: &AnyMutant| {
+        let object = |mutant: &Listed| {
             serde_json::json!({
-                "mutant": mutant.name(),
-                "model": mutant.entry().name,
-                "property": mutant.violates(),
-                "rule": mutant.rule(),
+                "mutant": mutant.name,
+                "model": mutant.model,
+                "property": mutant.property,
+                "rule": mutant.rule,
             })
         };
         return print_json(&mutants.iter().map(object).collect::<Vec<_>>());
@@ -43,13 +77,13 @@ pub fn list(mutants: &[AnyMutant], json: bool) {
     let columns = Columns::of(mutants);
     say!("{} rule that it breaks", columns.row(Columns::HEADS));
     for mutant in mutants {
-        say!("{} {}", columns.row(Columns::cells(mutant)), mutant.rule());
+        say!("{} {}", columns.row(Columns::cells(mutant)), mutant.rule);
     }
     say!("\n{}. To run one: {} check --mutant NAME", count(mutants.len(), "mutant"), me());
 }
 
 /// Runs each mutant in its model and prints a line for it. Succeeds only if all are caught.
-pub fn check_all(mutants: &[AnyMutant], screen: Screen, json: bool) -> ExitCode {
+pub fn check_all(mutants: &[Listed], screen: Screen, json: bool) -> ExitCode {
     let columns = Columns::of(mutants);
     if !json {
         say!("{} {:>6} {:>11}", columns.row(Columns::HEADS), "length", "states");
@@ -57,7 +91,7 @@ pub fn check_all(mutants: &[AnyMutant], screen: Screen, json: bool) -> ExitCode 
     let mut catches = Vec::new();
     for (index, mutant) in mutants.iter().enumerate() {
         let place = Numbered { number: index + 1, of: mutants.len() };
-        let catch = mutant.hunt(Some(screen.watch(place, mutant.name(), None)));
+        let catch = (mutant.hunt)(screen.watch(place, mutant.name, None));
         screen.clear();
         if !json {
             let Catch { mutant, model, property, length, states, .. } = catch;
@@ -99,16 +133,44 @@ pub fn check_one(
     finish(&catches, json)
 }
 
-fn print(variant: &Variant, catch: &Catch) {
+/// Runs a component's mutant, and prints its counterexample. Succeeds only if it is caught.
+pub fn check_component(name: &str, components: &[System], json: bool) -> Result<ExitCode, String> {
+    let hunt = |system: &System| {
+        Some(system.hunt(system.mutants.iter().find(|it| is_spelled(it.name, name))?))
+    };
+    let catches = Vec::from_iter(components.iter().filter_map(hunt));
+    if catches.is_empty() {
+        return Err(format!("`{name}` runs only in its own model: leave out the other options"));
+    }
+    for catch in catches.iter().filter(|_| !json) {
+        say_verdict(catch).inspect(|it| say_component_run(catch.model, Some(catch.mutant), it));
+    }
+    Ok(finish(&catches, json))
+}
+
+/// Prints a run of a component's model, and the commands that show it.
+pub fn say_component_run(model: &str, mutant: Option<&str>, trace: &Trace) {
+    (1..).zip(&trace.steps).for_each(|(number, step)| say!("  {number:>3}. {step}"));
+    say_how_to_open_run(model, mutant, &trace.path);
+}
+
+/// Says whether a mutant is caught, and if so returns its counterexample.
+fn say_verdict(catch: &Catch) -> Option<&Trace> {
     let Catch { model, property, report, .. } = catch;
     say!("\n{model}: {}", report.configuration);
     let trace = report.verdict(property).and_then(|verdict| verdict.trace.as_ref());
-    let Some(trace) = trace.filter(|_| catch.caught) else {
+    if trace.is_none() || !catch.caught {
         say!("NOT CAUGHT: no violation in {}", count(catch.states, "state"));
-        return catch.stuck.iter().for_each(|stuck| say!("  {stuck}"));
-    };
+        catch.stuck.iter().for_each(|stuck| say!("  {stuck}"));
+        return None;
+    }
     let sentence = claim::sentence(property).map(|sentence| format!(" (“{sentence}”)"));
     say!("caught: `{property}` is violated{}", sentence.unwrap_or_default());
+    trace
+}
+
+fn print(variant: &Variant, catch @ Catch { property, .. }: &Catch) {
+    let Some(trace) = say_verdict(catch) else { return };
     let path = variant.shortened(&trace.path, property);
     match variant.picture(&path, None) {
         Ok(picture) => draw::say_steps(&picture),
@@ -124,7 +186,13 @@ fn print(variant: &Variant, catch: &Catch) {
 
 fn finish(catches: &[Catch], json: bool) -> ExitCode {
     if json {
-        print_json(&catches);
+        let object = |catch: &Catch| {
+            let trace = catch.report.verdict(catch.property).and_then(|it| it.trace.as_ref());
+            let mut object = serde_json::json!(catch);
+            object["steps"] = serde_json::json!(trace.map(|trace| &trace.steps));
+            object
+        };
+        print_json(&catches.iter().map(object).collect::<Vec<_>>());
     }
     if catches.iter().all(|catch| catch.caught) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
@@ -135,11 +203,11 @@ struct Columns([usize; 3]);
 impl Columns {
     const HEADS: [&str; 3] = ["mutant", "violated property", "model"];
 
-    fn cells(mutant: &AnyMutant) -> [&'static str; 3] {
-        [mutant.name(), mutant.violates(), mutant.entry().name]
+    fn cells(mutant: &Listed) -> [&'static str; 3] {
+        [mutant.name, mutant.property, mutant.model]
     }
 
-    fn of(mutants: &[AnyMutant]) -> Self {
+    fn of(mutants: &[Listed]) -> Self {
         let rows = || mutants.iter().map(Self::cells).chain([Self::HEADS]);
         Columns([0, 1, 2].map(|column| rows().map(|row| row[column].len()).max().unwrap_or(0)))
     }

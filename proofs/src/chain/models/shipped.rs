@@ -1,7 +1,7 @@
 //! Chain models with production settings. Enabling all features with three coordinators gives too
 //! many states for an exhaustive search, so only random walks cover that combination.
 
-use crate::chain::{Client, Reached, Setup};
+use crate::chain::{Client, CrashTargets, Reached, Setup};
 use crate::checker::entry::Entry;
 use chainring_model::kv::Op;
 
@@ -21,6 +21,11 @@ pub(super) fn models() -> Vec<Entry<Setup>> {
             "chain-shipped",
             "three replicas with every feature of a node, and one coordinator",
             three().shipped(1, 1),
+        ),
+        Entry::new(
+            "chain-failover",
+            "three replicas, a write and a read: any replica crashes, and any is removed",
+            three().like_a_node().views(1, 1).crashes(1, CrashTargets::Replicas),
         ),
     ]
 }
