@@ -63,6 +63,14 @@ pub trait Rows {
     }
 }
 
+/// Copies the row at a key by [`Rows::get_with`], through which nodes read every single row.
+#[doc(hidden)]
+pub fn copy_row(rows: &dyn Rows, key: &Key) -> Option<(u64, Value)> {
+    let mut found = None;
+    rows.get_with(key.table(), key, &mut |index, value| found = Some((index, value.into())));
+    found
+}
+
 /// The keys of a table between a lower and an upper bound.
 pub type Range<'a> = (Table, Bound<&'a [u8]>, Bound<&'a [u8]>);
 

@@ -32,7 +32,7 @@ pub mod single;
 use chainring_model::Rule;
 use chainring_model::chain::Entry;
 use chainring_model::kv::{Batch, Effects, Key, Op, Table, Value};
-use chainring_model::machine::{Machine, Order, Range, Rows};
+use chainring_model::machine::{Machine, Order, Range, Rows, copy_row};
 use std::collections::BTreeMap;
 use std::ops::Bound::Unbounded;
 use std::ops::RangeBounds;
@@ -90,13 +90,6 @@ fn row(name: &str) -> Key {
     Key::of(table, name.as_bytes().into())
 }
 
-/// Reads a row by the method that a node's machine calls, so that models run the same code.
-fn stored(rows: &dyn Rows, key: &Key) -> Option<(u64, Value)> {
-    let mut found = None;
-    rows.get_with(key.table(), key, &mut |index, value| found = Some((index, value.into())));
-    found
-}
-
 /// The state of a running batch, with its writes so far.
 struct Execution<'a> {
     breaks: Option<Rule>,
@@ -125,7 +118,7 @@ impl Machine for Small {
 
     fn read(&self, run: &Value, _: usize, rows: &dyn Rows) -> Value {
         if let Some((key, op)) = single::parse(std::slice::from_ref(run)) {
-            return single::apply(&op, stored(rows, &key).map(|(_, value)| value).as_ref()).1;
+            return single::apply(&op, copy_row(rows, &key).map(|(_, value)| value).as_ref()).1;
         }
         self.begin(rows, true).run(run)
     }
@@ -210,7 +203,7 @@ impl Execution<'_> {
     fn get(&self, name: &str) -> Option<(u64, String)> {
         let (index, value) = match self.writes.get(&row(name)) {
             Some(written) => (self.index, written.clone()?),
-            None => stored(self.rows, &row(name))?,
+            None => copy_row(self.rows, &row(name))?,
         };
         Some((index, String::from_utf8_lossy(&value).into_owned()))
     }
@@ -271,7 +264,7 @@ impl Execution<'_> {
     fn count(&self) -> u64 {
         let counted = self.writes.iter().filter(|(key, _)| key.table() != Table::Parts);
         counted.fold(self.rows.keys(), |keys, (key, value)| {
-            let existed = stored(self.rows, key).is_some();
+            let existed = copy_row(self.rows, key).is_some();
             (keys + u64::from(value.is_some())).saturating_sub(existed.into())
         })
     }

@@ -14,7 +14,7 @@
 //! A refused command writes nothing, and replies with the reason, as in `-Absent`.
 
 use chainring_model::kv::{Batch, Effects, Key, Op, Outcome, Refusal, Value};
-use chainring_model::machine::Rows;
+use chainring_model::machine::{Rows, copy_row};
 
 /// The refusals that [`Op::apply`] returns.
 const REFUSALS: [Refusal; 5] =
@@ -96,7 +96,7 @@ pub(crate) fn apply(op: &Op, value: Option<&Value>) -> (Option<Option<Value>>, V
 
 /// Executes an operation on a chain's rows.
 pub(super) fn execute(key: Key, op: &Op, rows: &dyn Rows) -> Effects {
-    let before = super::stored(rows, &key).map(|(_, value)| value);
+    let before = copy_row(rows, &key).map(|(_, value)| value);
     let (write, reply) = apply(op, before.as_ref());
     let exists = write.as_ref().unwrap_or(&before).is_some();
     let keys = (rows.keys() + u64::from(exists)).saturating_sub(before.is_some().into());

@@ -11,7 +11,7 @@
 use super::ReplicaState;
 use crate::chain::{Key, Row, Window};
 use crate::kv::{self, MAX_KEY_BYTES, Table, Value};
-use crate::machine::{Order, Range, Rows};
+use crate::machine::{Order, Range, Rows, copy_row};
 use crate::store::{Store, Visitor};
 use std::cell::Cell;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
@@ -170,13 +170,6 @@ impl<S: Store<Key, Row>> Rows for Overlaid<'_, S> {
     fn keys(&self) -> u64 {
         self.window.effects().next_back().map_or(self.state.keys, |(_, effects)| effects.keys)
     }
-}
-
-/// Copies the row at a key.
-fn copy_row(rows: &dyn Rows, key: &kv::Key) -> Option<(u64, Value)> {
-    let mut found = None;
-    rows.get_with(key.table(), key, &mut |index, value| found = Some((index, value.into())));
-    found
 }
 
 /// Copies the first `limit` rows of a range.
