@@ -77,32 +77,33 @@ pub struct Transfer {
 }
 
 impl OrderedKey for Key {
-    /// Returns the table number and then the fields, with numbers in big-endian order.
     fn to_bytes(&self) -> Vec<u8> {
-        match self {
-            Key::View => vec![0],
-            Key::Floors => vec![1],
-            Key::Started => vec![2],
-            Key::Wanted => vec![3],
-            Key::Views(coordinator::Key::Decided) => vec![4, 0],
-            Key::Views(coordinator::Key::Vote) => vec![4, 1],
-            Key::Transfer(upto) => [&[5], &upto.to_be_bytes()[..]].concat(),
-            Key::Tombstone(at, key) => [&[6], &at.to_be_bytes()[..], key].concat(),
-            Key::Register(at, key) => [&[7], &at.to_be_bytes()[..], key].concat(),
-            Key::Members(membership::Key::Own) => vec![8, 0],
-            Key::Members(membership::Key::Member(id)) => {
-                let number = usize::from(*id) as u64;
-                [&[8, 1], &number.to_be_bytes()[..]].concat()
-            }
-        }
+        let mut bytes = Vec::new();
+        self.write_bytes(&mut bytes);
+        bytes
     }
 
-    /// Appends the key's bytes. Avoids allocating for register keys, since every request looks one
-    /// up.
+    /// Writes the table number and then the fields, with numbers in big-endian order.
     fn write_bytes(&self, bytes: &mut Vec<u8>) {
-        let Key::Register(at, key) = self else { return bytes.extend(self.to_bytes()) };
-        bytes.push(7);
-        bytes.extend_from_slice(&at.to_be_bytes());
+        let (table, number, key): (&[u8], _, &[u8]) = match self {
+            Key::View => (&[0], None, &[]),
+            Key::Floors => (&[1], None, &[]),
+            Key::Started => (&[2], None, &[]),
+            Key::Wanted => (&[3], None, &[]),
+            Key::Views(coordinator::Key::Decided) => (&[4, 0], None, &[]),
+            Key::Views(coordinator::Key::Vote) => (&[4, 1], None, &[]),
+            Key::Transfer(upto) => (&[5], Some(*upto), &[]),
+            Key::Tombstone(at, key) => (&[6], Some(*at), key),
+            Key::Register(at, key) => (&[7], Some(*at), key),
+            Key::Members(membership::Key::Own) => (&[8, 0], None, &[]),
+            Key::Members(membership::Key::Member(id)) => {
+                (&[8, 1], Some(usize::from(*id) as u64), &[])
+            }
+        };
+        bytes.extend_from_slice(table);
+        if let Some(number) = number {
+            bytes.extend_from_slice(&number.to_be_bytes());
+        }
         bytes.extend_from_slice(key);
     }
 
@@ -157,9 +158,6 @@ mod tests {
         ];
         for key in &keys {
             assert_eq!(Key::from_bytes(&key.to_bytes()).as_ref(), Some(key));
-            let mut written = Vec::new();
-            key.write_bytes(&mut written);
-            assert_eq!(written, key.to_bytes());
         }
         let sorted = keys.clone();
         keys.reverse();
