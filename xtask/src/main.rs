@@ -1,5 +1,6 @@
 //! The chores of this repository: `cargo xtask`.
 
+mod functions;
 mod measure;
 mod mutate;
 mod regen;
@@ -12,6 +13,7 @@ use std::process::{Command, ExitCode};
 const USAGE: &str = "\
 cargo xtask regen [FILE]      rewrite generated files; `regen help` lists them
 cargo xtask mutate STEP       mutate the protocols, and see whether a check notices
+cargo xtask functions         find the functions of model/ that nodes execute and models do not
 cargo xtask measure WHAT      measure clusters, stores or the failure detector
 cargo xtask release COMMIT PROGRAM
                               record what a release offers, for the tests of later versions";
@@ -21,6 +23,7 @@ fn main() -> ExitCode {
     let done = match arguments.split_first().map(|(task, rest)| (task.as_str(), rest)) {
         Some(("regen", rest)) => regen::command(rest),
         Some(("mutate", rest)) => mutate::command(rest).map_err(Into::into),
+        Some(("functions", rest)) => functions::command(rest).map_err(Into::into),
         Some(("measure", rest)) => measure::command(rest),
         Some(("release", rest)) => release::command(rest),
         Some(("help" | "--help" | "-h", _)) => {

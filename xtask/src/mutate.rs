@@ -34,10 +34,10 @@
 mod arms;
 mod checks;
 mod code;
-mod copy;
-mod places;
+pub mod copy;
+pub mod places;
 mod points;
-mod report;
+pub mod report;
 mod run;
 mod score;
 #[cfg(test)]

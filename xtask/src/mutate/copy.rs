@@ -107,8 +107,8 @@ pub fn build(root: &Path, folder: &Path) -> Result<Build, String> {
     let same = Build::read(folder).ok().filter(|it| it.digest == code.digest());
     // A build that is stopped half way leaves programs that the last record is not of.
     let _ = fs::remove_file(folder.join("build.json"));
-    let program = ["build", "--package", "chainring-proofs", "--example", "mutate"];
-    let tests = ["test", "--package", "chainring-model", "--lib", "--no-run"];
+    let program = ["build", "--release", "--package", "chainring-proofs", "--example", "mutate"];
+    let tests = ["test", "--release", "--package", "chainring-model", "--lib", "--no-run"];
     let build = Build {
         program: match same {
             Some(before) => before.program,
@@ -184,7 +184,10 @@ pub(super) fn each_source<T>(
 }
 
 /// The files that git knows, or would know.
-fn tracked(root: &Path) -> Result<Vec<String>, String> {
+///
+/// # Errors
+/// When git fails.
+pub fn tracked(root: &Path) -> Result<Vec<String>, String> {
     let mut git = Command::new("git");
     git.current_dir(root).args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
     let output = git.output().map_err(|why| format!("git does not run: {why}"))?;
@@ -231,7 +234,10 @@ fn single<'a>(texts: impl Iterator<Item = &'a str>) -> BTreeSet<String> {
 }
 
 /// Writes a file, unless that is what is in it: so cargo builds what changed.
-fn write(path: &Path, bytes: &[u8]) -> Result<(), String> {
+///
+/// # Errors
+/// When it cannot be written.
+pub fn write(path: &Path, bytes: &[u8]) -> Result<(), String> {
     let write = || -> io::Result<()> {
         if fs::read(path).is_ok_and(|known| known == bytes) {
             return Ok(());
@@ -244,7 +250,7 @@ fn write(path: &Path, bytes: &[u8]) -> Result<(), String> {
 
 fn cargo(source: &Path, folder: &Path, arguments: &[&str]) -> Result<Vec<Value>, String> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or("cargo".into()));
-    cargo.current_dir(source).args(arguments).arg("--release").arg("--target-dir");
+    cargo.current_dir(source).args(arguments).arg("--target-dir");
     // The unit tests run thousands of times, so `.ci/rustc` must not leave them unoptimized.
     cargo.env("RUSTC_WORKSPACE_WRAPPER", "");
     cargo.arg(folder.join("build")).stderr(Stdio::inherit());
@@ -253,8 +259,11 @@ fn cargo(source: &Path, folder: &Path, arguments: &[&str]) -> Result<Vec<Value>,
     Ok(lines.lines().filter_map(|line| serde_json::from_str(line).ok()).collect())
 }
 
-/// Builds one program.
-fn executable(source: &Path, folder: &Path, arguments: &[&str]) -> Result<PathBuf, String> {
+/// Builds one program of the copy in `source`, into `folder`.
+///
+/// # Errors
+/// When it does not compile.
+pub fn executable(source: &Path, folder: &Path, arguments: &[&str]) -> Result<PathBuf, String> {
     let quiet = ["--message-format", "json-render-diagnostics"];
     let messages = cargo(source, folder, &[arguments, &quiet].concat())?;
     let built = messages.iter().rev().find_map(|message| message["executable"].as_str());
@@ -263,7 +272,7 @@ fn executable(source: &Path, folder: &Path, arguments: &[&str]) -> Result<PathBu
 
 /// The mutations that keep the protocols from compiling.
 fn errors(source: &Path, folder: &Path, places: &Places) -> Result<BTreeSet<String>, String> {
-    let check = ["check", "--package", "chainring-model", "--message-format", "json"];
+    let check = ["check", "--release", "--package", "chainring-model", "--message-format", "json"];
     let messages = cargo(source, folder, &check)?;
     let mut found = BTreeSet::new();
     for message in messages.iter().map(|message| &message["message"]) {
