@@ -4,6 +4,7 @@
 //! the protocols' own models verify. They are plain stateright models and not systems of actors, so
 //! they are not in the catalogue.
 
+mod audit;
 mod busy;
 mod clocks;
 mod connection;
@@ -25,6 +26,7 @@ use crate::mutants::Catch;
 /// Returns all models. The first word of a model's name is its family.
 pub fn all() -> Vec<System> {
     let mut all = connection::systems();
+    all.push(audit::system());
     all.extend(busy::systems());
     all.extend(clocks::systems());
     all.extend(fatal::systems());
