@@ -244,7 +244,8 @@ impl Op {
 
     /// Returns the operation as it was invoked, and the outcome of each attempt by a ring's gateway
     /// to propose it.
-    pub(crate) fn proposals(&self) -> (&Op, &[Outcome]) {
+    #[doc(hidden)]
+    pub fn proposals(&self) -> (&Op, &[Outcome]) {
         let Some(Payload::Proposed(op, outcomes)) = self.payload() else { return (self, &[]) };
         (op, outcomes)
     }

@@ -109,7 +109,8 @@ pub(super) fn change_coordinators(epoch: u64, coordinators: BTreeSet<Id>) -> Opt
 
 /// Encodes the index of one of a batch's proposals as an `Outcome`. A register stores this index
 /// instead of the batch's replies.
-pub(super) fn encode_proposal(number: usize) -> Outcome {
+#[doc(hidden)]
+pub fn encode_proposal(number: usize) -> Outcome {
     Outcome::Number(number as i64)
 }
 

@@ -183,6 +183,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Gateway<S, M> {
         Gateway { clients, recent, attempts, timeouts, machine, mechanisms, rules, store }
     }
 
+    /// Returns the number of operations that a register remembers, and the machine for batches.
+    #[doc(hidden)]
+    pub fn settings(&self) -> (usize, Option<&'static dyn Machine>) {
+        (self.recent, self.machine)
+    }
+
     /// Increments the incarnation, durably, and tells the clients. A gateway without its store
     /// refuses to run: it would reuse an incarnation, and so its ballots.
     pub(super) fn on_start(

@@ -134,6 +134,12 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         Node { part_rows: rows.max(1), ..self }
     }
 
+    /// Returns the number of operations that a register remembers.
+    #[doc(hidden)]
+    pub fn recent(&self) -> usize {
+        self.recent
+    }
+
     /// Resumes from the store. A node without a store refuses to run: it cannot tell a new disk
     /// from a lost one, and would have forgotten what it promised.
     pub(super) fn on_start(

@@ -70,7 +70,8 @@ impl State {
 
 /// # Definitions
 impl State {
-    pub(super) fn is_requested(&self, ballot: Ballot) -> bool {
+    /// Tells whether a gateway may send the `Accept` of `ballot`.
+    pub fn is_requested(&self, ballot: Ballot) -> bool {
         implies(self.is_write[ballot], self.request[self.op_of[ballot]])
     }
 
