@@ -1,23 +1,27 @@
-//! Maps a ring's actors to the specification `ring`, which describes one key. A call is checked
-//! once for each key that it concerns.
+//! Maps a ring's actors to the specifications `ring` and `recent`, which describe one key. A call
+//! is checked once for each key that it concerns.
 //!
 //! | handler | steps |
 //! |---|---|
-//! | a node gets a `Read`; a `Prepare` | `answer`; `prepare`, `answer` |
-//! | it gets an `Accept` | `accept`, `answer`, and `prepare` for a piggybacked ballot |
+//! | a node gets a `Read`; a `Prepare` | `send_reply`, `answer`; also `prepare` |
+//! | it gets an `Accept` | `accept`, `send_reply`, `answer`, and `prepare` for a piggybacked ballot |
 //! | it gets an `Install`; `Rows` | `install`; `take_rows`; after either, `finish_fetch` |
 //! | it sends `Rows`, `Copies` or a `Sweep` | `send_rows` |
 //! | it gets `Copies`; a `Sweep` | `repair`; `repair`, `send_held` |
 //! | it gets the last `Held` | `send_held` for itself, `purge` |
-//! | a gateway gets the last `Promise` | `propose` |
+//! | a gateway gets an `Invoke` | `invoke` |
+//! | it gets the last `Promise` | `propose` |
+//! | it sends a new `Accept` | `attempt` or `complete` of `recent`, and `is_requested` holds |
 //! | it gets the last `Accepted` | `propose` for the piggybacked ballot |
-//! | it returns a certain outcome | none, but `is_chosen` holds |
+//! | it returns an outcome that comes from a value | `finish` |
 //! | a coordinator proposes a view of its own choice | `decide` |
 
 mod facts;
 mod gateway;
 mod keys;
 mod node;
+mod operation;
+mod recent;
 mod replica;
 mod views;
 
@@ -25,7 +29,7 @@ use super::coordinators::Embedding;
 use super::{Call, Event, Exemption, Steps, Verdict};
 use chainring_model::Mechanisms;
 use chainring_model::coordinator::{self, RECOVERY_GAP};
-use chainring_model::ring::{Key, Msg, Nested, RingActor, RingState, Row, Timer, View};
+use chainring_model::ring::{Key, Machine, Msg, Nested, RingActor, RingState, Row, Timer, View};
 use chainring_model::store::Store;
 use gateway::Gateway;
 use replica::{Replica, Rows};
@@ -49,9 +53,12 @@ const LISTING: Exemption = Exemption {
     reason: "A client merges the nodes' pages of keys, and the specification has only one key.",
 };
 
-/// The input and the output of a call.
+/// The input and the output of a call, with its actor's settings.
 struct Exchange<'a> {
     id: Id,
+    /// The number of operations that a register remembers.
+    recent: u64,
+    machine: Option<&'a dyn Machine>,
     is_start: bool,
     received: Option<(Id, &'a Msg)>,
     timer: Option<&'a Timer>,
@@ -73,7 +80,13 @@ pub fn map<S: Store<Key, Row>, M: Mechanisms>(
     let is_start = matches!(call.event, Event::Start(_));
     let sent = call.sent().map(|(_, msg)| msg).collect();
     let saved = call.saved().map(|store| store as &dyn Rows);
-    let io = Exchange { id: call.id, is_start, received, timer, sent, saved };
+    let (recent, machine) = match call.actor {
+        RingActor::Node(node) => (node.recent(), None),
+        RingActor::Gateway(gateway) => gateway.settings(),
+        _ => (0, None),
+    };
+    let recent = recent as u64;
+    let io = Exchange { id: call.id, recent, machine, is_start, received, timer, sent, saved };
     let mut proposed = None;
     if let RingActor::Coordinator(coordinator) = call.actor {
         let embedding: Embedding<RingActor<S, M>, View, Nested<S>> = Embedding {

@@ -15,6 +15,7 @@ mod mutants;
 mod reductions;
 mod refinement;
 mod ring;
+mod ring_contents;
 mod ring_refinement;
 mod simulate;
 mod views;

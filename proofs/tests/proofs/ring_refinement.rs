@@ -121,8 +121,8 @@ fn run(falsify: fn(&mut Msg)) -> Result<Vec<&'static str>, String> {
 fn a_ring_that_purges_and_moves_takes_every_step() {
     assert_eq!(
         run(|_| {}).unwrap().join(" "),
-        "accept answer decide finish_fetch install is_chosen prepare propose purge raise_floor \
-         repair send_held send_rows take_rows"
+        "accept answer attempt complete decide finish finish_fetch install invoke is_requested \
+         prepare propose purge raise_floor repair send_held send_reply send_rows take_rows"
     );
 }
 
@@ -140,11 +140,15 @@ fn a_false_message_fails() {
     }
     fails!(Rows, |page| page.more = false, "no step sends Rows");
     fails!(Rows, |page| page.rows.retain(|row| *row.key != [35]), "no step sends Rows");
+    fails!(Rows, |page| page.floors.version += 1, "the floors of a page");
+    fails!(Rows, |page| page.rows.iter_mut().for_each(|it| it.content.recent.clear()), "one value");
     fails!(Copies, |page| page.epoch += 1, "no step sends Rows");
     fails!(Vote, |vote| vote.voted = true, "no step sends Vote");
     fails!(Vote, |vote| vote.value = None, "a ballot stands for one value");
     fails!(Vote, |vote| vote.id.seq += 1, "names the operation");
     fails!(Promise, |promise| promise.accepted = Default::default(), "no step sends Promise");
+    fails!(Promise, |promise| promise.content.version += 1, "a ballot stands for one value");
+    fails!(Accepted, |accepted| accepted.ballot.epoch += 1, "reply in the epoch");
     fails!(Accept, |accept| accept.content.version += 1, "a ballot is used once");
     fails!(Held, |held| held.ballot.n += 1, "`send_held` breaks");
 }

@@ -5,10 +5,17 @@ use crate::refinement::{Ranks, Steps, Verdict};
 use chainring_model::kv::{self, OpId, Value};
 use chainring_model::ring::{Ballot, Content, Msg, View, msg};
 use chainring_spec::logic::Scope;
-use chainring_spec::ring::{self as spec, Epoch, Group, Node, Set, Size, State};
+use chainring_spec::ring::{self as spec, Epoch, Group, Node, Op, Set, Size, State};
 use stateright::actor::Id;
 
-/// A message of the specification. Each variant has the keys of the field of that name.
+/// The operation that a call is checked for.
+pub const OWN: Op = Op(0);
+
+/// Any other operation, of which the actor knows nothing.
+pub const OTHER: Op = Op(1);
+
+/// A message of the specification. Each variant has the keys of the field of that name. `Request`
+/// and `Reply` are of the operation [`OWN`], and `Reply` has the epoch of its attempt instead.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Fact {
     Stabilized(u64, Id),
@@ -18,6 +25,8 @@ pub enum Fact {
     Vote(u64, Id, Ballot),
     Rows(u64, Id, Ballot),
     Held(u64, Id, Ballot),
+    Request,
+    Reply(u64, Id, Ballot),
 }
 
 /// What some messages or a state say about one key.
@@ -35,17 +44,18 @@ impl<'a> Evidence<'a> {
     /// which an `Accepted` answers.
     pub fn message(&mut self, src: Id, msg: &'a Msg, rider: Option<Ballot>) {
         match msg {
+            Msg::Read(_) | Msg::Prepare(_) => self.facts.push(Fact::Request),
             Msg::Vote(it) => {
-                self.vote(it.voted, it.epoch, src, it.accepted);
+                self.reply(it.voted, it.epoch, src, it.accepted);
                 self.values.push((it.accepted, &it.value));
             }
             Msg::Promise(it) => {
                 self.promise(it.ballot, src, it.accepted);
-                self.vote(it.voted, it.ballot.epoch, src, it.accepted);
+                self.reply(it.voted, it.ballot.epoch, src, it.accepted);
                 self.content(it.accepted, &it.content);
             }
             Msg::Accept(it) => {
-                self.facts.push(Fact::Proposed(it.ballot));
+                self.facts.extend([Fact::Proposed(it.ballot), Fact::Request]);
                 self.content(it.ballot, &it.content);
             }
             Msg::Accepted(it) => self.accepted(src, it.ballot, rider),
@@ -62,12 +72,17 @@ impl<'a> Evidence<'a> {
         self.facts.extend(voted.then_some(Fact::Vote(epoch, src, ballot)));
     }
 
+    pub fn reply(&mut self, voted: bool, epoch: u64, src: Id, ballot: Ballot) {
+        self.facts.push(Fact::Reply(epoch, src, ballot));
+        self.vote(voted, epoch, src, ballot);
+    }
+
     pub fn promise(&mut self, ballot: Ballot, src: Id, highest: Ballot) {
         self.facts.extend([Fact::Promise(ballot, src, highest), Fact::Shown(ballot, highest)]);
     }
 
     pub fn accepted(&mut self, src: Id, ballot: Ballot, rider: Option<Ballot>) {
-        self.vote(true, ballot.epoch, src, ballot);
+        self.reply(true, ballot.epoch, src, ballot);
         if let Some(rider) = rider {
             self.promise(rider, src, ballot);
         }
@@ -76,6 +91,13 @@ impl<'a> Evidence<'a> {
     pub fn content(&mut self, ballot: Ballot, content: &'a Content) {
         self.contents.push((ballot, content));
         self.values.push((ballot, &content.value));
+    }
+
+    /// Returns the content of a ballot. The versions of an absent key differ between nodes, and
+    /// the highest counts.
+    pub fn content_of(&self, ballot: Ballot) -> Option<&'a Content> {
+        let contents = self.contents.iter().filter(|(of, _)| *of == ballot);
+        contents.map(|(_, content)| *content).max_by_key(|content| content.version)
     }
 }
 
@@ -90,7 +112,8 @@ pub struct Abstract {
 
 impl Abstract {
     /// Builds the state for the key at position `at`, in which only the `known` messages were sent.
-    /// It has room for the `claimed` ones, and for the further `nodes` and `ballots`.
+    /// It has room for the `claimed` ones, and for the further `nodes` and `ballots`. Each
+    /// ballot counts as a write that nobody has requested, until the caller knows better.
     pub fn new(
         at: u64,
         views: [&View; 2],
@@ -107,7 +130,9 @@ impl Abstract {
                 Fact::Promise(ballot, node, bound) => (0, Some(node), [ballot, bound]),
                 Fact::Shown(ballot, base) => (0, None, [ballot, base]),
                 Fact::Proposed(ballot) => (0, None, [ballot, zero]),
+                Fact::Request => continue,
                 Fact::Vote(epoch, node, ballot)
+                | Fact::Reply(epoch, node, ballot)
                 | Fact::Rows(epoch, node, ballot)
                 | Fact::Held(epoch, node, ballot) => (epoch, Some(node), [ballot, zero]),
             };
@@ -132,11 +157,13 @@ impl Abstract {
             .with::<Group>(groups.size())
             .with::<Size>(nodes.size() + 1)
             .with::<Epoch>(epochs.size())
+            .with::<Op>(2)
             .with::<spec::Ballot>(ballots.size());
         let mut state = State::new(scope);
         for (view, pair) in views.iter().zip(sets.chunks(2)) {
             state.old[epochs.of(&view.epoch)] = groups.of(&pair[0]);
             state.new[epochs.of(&view.epoch)] = groups.of(&pair[1]);
+            state.ends_in[OWN] = epochs.of(&view.epoch);
         }
         for (rank, group) in (0..).zip(groups.values()) {
             state.size[Group(rank)] = Size(group.len() as u8);
@@ -144,6 +171,8 @@ impl Abstract {
         }
         for (rank, ballot) in (0..).zip(ballots.values()) {
             state.epoch_of[spec::Ballot(rank)] = epochs.of(&ballot.epoch);
+            state.is_write[spec::Ballot(rank)] = true;
+            state.op_of[spec::Ballot(rank)] = OTHER;
         }
         let mut this = Abstract { state, nodes, epochs, ballots, groups };
         known.iter().for_each(|fact| this.assume(*fact));
@@ -176,6 +205,13 @@ impl Abstract {
             Fact::Vote(epoch, node, ballot) => &mut state.vote[keys(epoch, node, ballot)],
             Fact::Rows(epoch, node, ballot) => &mut state.rows[keys(epoch, node, ballot)],
             Fact::Held(epoch, node, ballot) => &mut state.held[keys(epoch, node, ballot)],
+            Fact::Request => &mut state.request[OWN],
+            Fact::Reply(epoch, node, ballot) => {
+                // The specification leaves out the replies to attempts in other epochs.
+                let (epoch, node, ballot) = keys(epoch, node, ballot);
+                let op = if state.ends_in[OWN] == epoch { OWN } else { OTHER };
+                &mut state.reply[(op, node, ballot)]
+            }
         }
     }
 
@@ -199,16 +235,13 @@ impl Abstract {
     }
 
     /// Checks that the specification has sent the `claimed` messages, and that each ballot in them
-    /// has the content that it was `known` to have. Zero has no value, and any version.
+    /// has a content that it was `known` to have.
     pub fn confirm(&mut self, known: &Evidence, claimed: &Evidence, steps: &Steps) -> Verdict {
         if let Some(fact) = claimed.facts.iter().find(|fact| !*self.cell(**fact)) {
             return Err(steps.unsent(fact));
         }
-        let zero = Ballot::default();
-        let contents =
-            claimed.contents.iter().all(|it| it.0 == zero || known.contents.contains(it));
-        let values =
-            claimed.values.iter().all(|it| *it == (zero, &None) || known.values.contains(it));
+        let contents = claimed.contents.iter().all(|it| known.contents.contains(it));
+        let values = claimed.values.iter().all(|it| known.values.contains(it));
         steps.need("a ballot stands for one value", contents && values)
     }
 }

@@ -78,7 +78,7 @@ fn unnamed(io: &Exchange, before: &Replica, after: &Replica) -> Vec<At> {
             }
         }
     }
-    if before.floor != after.floor {
+    if before.floors.ballot != after.floors.ballot {
         keys.push(absent(0));
     }
     keys

@@ -1,11 +1,15 @@
 //! The steps that a node's call maps to.
+//!
+//! The specification `recent` lets a missing register have any version, and leaves out purges. So
+//! this module also checks the *version floor*, by which a retry after a purge finds that the list
+//! of recent operations no longer tells its outcome.
 
-use super::facts::{Abstract, Evidence, Fact, operation};
+use super::facts::{Abstract, Evidence, Fact, OWN, operation};
 use super::replica::{At, Fields, Replica};
 use super::{Exchange, LISTING, exemption, keys, views};
 use crate::refinement::{Steps, Verdict};
-use chainring_model::ring::{Ballot, Msg};
-use chainring_spec::ring::Node;
+use chainring_model::ring::{Ballot, Content, Msg};
+use chainring_spec::ring::{self as spec, Node};
 
 pub fn map(io: &Exchange, before: &Replica, after: &Replica, steps: &mut Steps) -> Verdict {
     io.follows_views(&before.view, &after.view, steps)?;
@@ -14,10 +18,14 @@ pub fn map(io: &Exchange, before: &Replica, after: &Replica, steps: &mut Steps) 
     }
     let is_saved = || io.saved.and_then(Replica::read).is_some_and(|it| it.mirrors(after));
     steps.need("views, floors and fetches are saved", before.mirrors(after) || is_saved())?;
+    steps.need("the version floor never falls", before.floors.version <= after.floors.version)?;
     let asked = io.received.and_then(|(_, msg)| operation(msg));
     for msg in &io.sent {
         let answers = operation(msg).is_none_or(|id| Some(id) == asked);
         steps.need("an answer names the operation that asked", answers)?;
+        if let Msg::Rows(page) = msg {
+            steps.same("the floors of a page", after.floors, page.floors)?;
+        }
         if matches!(msg, Msg::Scanned(page) if !page.rows.is_empty()) {
             steps.exempt(&LISTING)?;
         }
@@ -50,7 +58,11 @@ impl NodeCall<'_> {
         }
         let old = before.fields(at, registers[0].as_ref());
         let new = after.fields(at, registers[1].as_ref());
+        let missing = Content { version: before.floors.version, ..Content::default() };
         let [mut known, mut claimed] = evidence;
+        if registers[0].is_none() {
+            known.content(Ballot::default(), &missing);
+        }
         let sent = claimed.facts.len();
         before.held(at, &mut known.facts);
         after.held(at, &mut claimed.facts);
@@ -61,16 +73,23 @@ impl NodeCall<'_> {
         for (ballot, content) in known.contents.iter().filter(|it| it.0 != Ballot::default()) {
             it.state.is_tombstone[it.ballots.of(ballot)] = content.value.is_none();
         }
-        self.change(&mut it, at, [&old, &new], &known.facts, steps)?;
+        let version = registers[0].as_ref().map_or(0, |it| it.content.version);
+        self.change(&mut it, (at, version), [&old, &new], &known.facts, steps)?;
         let node: Node = it.nodes.of(&io.id);
         for fact in &claimed.facts[..sent] {
             let (step, result) = match fact {
+                Fact::Reply(epoch, ..) => {
+                    it.state.ends_in[OWN] = it.epochs.of(epoch);
+                    ("send_reply", it.state.send_reply(node, OWN))
+                }
                 _ if *it.cell(*fact) => continue,
                 Fact::Promise(of, ..) => ("prepare", it.state.prepare(node, it.ballots.of(of))),
                 Fact::Vote(..) => ("answer", it.state.answer(node)),
                 Fact::Rows(..) => ("send_rows", it.state.send_rows(node)),
                 Fact::Held(.., of) => ("send_held", it.state.send_held(node, it.ballots.of(of))),
-                Fact::Stabilized(..) | Fact::Shown(..) | Fact::Proposed(_) => continue,
+                Fact::Stabilized(..) | Fact::Shown(..) | Fact::Proposed(_) | Fact::Request => {
+                    continue;
+                }
             };
             steps.take(step, result)?;
         }
@@ -109,14 +128,21 @@ impl NodeCall<'_> {
         old.sources.iter().flatten().for_each(|id| state.source[(node, nodes.of(id))] = true);
         // Only `finish_fetch` ends a fetch within an epoch.
         state.stabilized[(epoch, node)] = state.must_fetch(epoch, node) && old.sources.is_none();
+        // The gateway has sent the `Accept` only if its ballot `is_requested`.
+        if let Some((_, Msg::Accept(accept))) = self.io.received
+            && let Some(ballot) = ballots.find::<spec::Ballot>(&accept.ballot)
+        {
+            state.op_of[ballot] = OWN;
+        }
         it
     }
 
-    /// Takes the steps that change the view, the stored value or the progress of a fetch.
+    /// Takes the steps that change the view, the stored value or the progress of a fetch. `version`
+    /// is that of the register before the call.
     fn change(
         &self,
         it: &mut Abstract,
-        at: &At,
+        (at, version): (&At, u64),
         [old, new]: [&Fields; 2],
         known: &[Fact],
         steps: &mut Steps,
@@ -132,16 +158,20 @@ impl NodeCall<'_> {
                 let keeps = !is_missing && !state.includes[(state.old[epoch], node)];
                 steps.take("install", state.install(node, epoch, keeps))?;
             }
-            (Some((_, Msg::Rows(_))), Some(Fact::Rows(_, from, ballot)))
+            (Some((_, Msg::Rows(page))), Some(Fact::Rows(_, from, ballot)))
                 if before.transfer(at.0) != after.transfer(at.0) =>
             {
                 let (from, ballot) = (nodes.of(from), ballots.of(ballot));
                 steps.take("take_rows", state.take_rows(node, from, ballot, !new.is_copy))?;
+                let is_taken = page.floors.version <= after.floors.version;
+                steps.need("a fetch takes over the version floor", is_taken)?;
             }
             _ if !is_changed => {}
             _ if is_missing => {
                 steps.take("send_held", state.send_held(node, ballots.of(&old.accepted)))?;
                 steps.take("purge", state.purge(node))?;
+                let is_beyond = version + io.recent <= after.floors.version;
+                steps.need("a purge raises the version floor by `recent`", is_beyond)?;
             }
             (_, Some(Fact::Rows(_, from, ballot))) => {
                 steps.take("repair", state.repair(node, nodes.of(from), ballots.of(ballot)))?;

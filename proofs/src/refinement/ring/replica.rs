@@ -6,7 +6,7 @@
 
 use super::facts::Fact;
 use chainring_model::kv;
-use chainring_model::ring::{Ballot, Key, NodeState, Register, Row, Transfer, View};
+use chainring_model::ring::{Ballot, Floors, Key, NodeState, Register, Row, Transfer, View};
 use chainring_model::store::Store;
 use stateright::actor::Id;
 use std::borrow::Cow;
@@ -53,7 +53,7 @@ impl dyn Rows + '_ {
 pub struct Replica<'a> {
     pub store: &'a dyn Rows,
     pub view: Cow<'a, View>,
-    pub floor: Ballot,
+    pub floors: Floors,
     pub transfers: Cow<'a, BTreeMap<u64, Transfer>>,
     pub unswept: Option<&'a Key>,
     sweeping: Option<&'a BTreeMap<kv::Key, (Ballot, BTreeSet<Id>)>>,
@@ -74,7 +74,7 @@ impl<'a> Replica<'a> {
         Replica {
             store: &state.store,
             view: Cow::Borrowed(&state.view),
-            floor: state.floors.ballot,
+            floors: state.floors,
             transfers: Cow::Borrowed(&state.transfers),
             unswept: state.unswept.as_ref(),
             sweeping: Some(&state.sweeping),
@@ -93,19 +93,12 @@ impl<'a> Replica<'a> {
             }
         }
         let (view, transfers) = (Cow::Owned(view), Cow::Owned(transfers));
-        Some(Replica {
-            store,
-            view,
-            floor: floors.ballot,
-            transfers,
-            unswept: None,
-            sweeping: None,
-        })
+        Some(Replica { store, view, floors, transfers, unswept: None, sweeping: None })
     }
 
     /// Tells whether two states agree in what is durable, apart from the registers.
     pub fn mirrors(&self, other: &Replica) -> bool {
-        self.view == other.view && self.floor == other.floor && self.transfers == other.transfers
+        self.view == other.view && self.floors == other.floors && self.transfers == other.transfers
     }
 
     pub fn transfer(&self, at: u64) -> Option<&Transfer> {
@@ -125,7 +118,7 @@ impl<'a> Replica<'a> {
         });
         let (promised, accepted, is_copy) =
             register.map(|it| (it.promised, it.accepted, !it.voted)).unwrap_or_default();
-        Fields { promised, accepted, is_copy, floor: self.floor, sources }
+        Fields { promised, accepted, is_copy, floor: self.floors.ballot, sources }
     }
 
     /// Adds the `Held` messages that the node remembers for a key.
