@@ -108,10 +108,14 @@ impl Entry {
         }
     }
 
-    /// Returns the state-space reductions that apply by default when this model is checked.
-    pub(crate) fn reductions(&self) -> Pruning {
+    /// Returns the state-space reductions that apply by default when this model is checked. The
+    /// words `unreduced` and `stepwise` in a name select fewer, since `Entry` can gain no field.
+    #[doc(hidden)]
+    pub fn reductions(&self) -> Pruning {
+        let is_named = |word| self.name.split('-').any(|part| part == word);
         match self.steps {
-            Steps::Whole if self.subject.is_unbounded() => Pruning::Off,
+            Steps::Whole if self.subject.is_unbounded() || is_named("unreduced") => Pruning::Off,
+            Steps::Whole if is_named("stepwise") => Pruning::Steps,
             Steps::Whole | Steps::Graph => Pruning::On,
             Steps::Fair => Pruning::Senders,
             Steps::CrashPoints(_) => Pruning::Off,

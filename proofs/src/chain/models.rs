@@ -4,6 +4,7 @@ mod batches;
 mod changes;
 mod disks;
 mod shipped;
+mod unreduced;
 
 use super::reached::Reached;
 use super::setup::{Client, Fault, Mortal, Setup, Since, Stored};
@@ -64,6 +65,7 @@ pub fn all() -> Vec<Named> {
         changes::leases,
         disks::models,
         shipped::models,
+        unreduced::models,
         batches::failures,
         batches::transfers,
         batches::commands,

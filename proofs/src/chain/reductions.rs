@@ -1,7 +1,8 @@
 //! The chain's state-space reductions and bounds, in addition to dropping obsolete messages.
 //!
 //! [`reduce`](crate::checker::reduce) justifies them, in the sections *Equivalent senders*, *Local
-//! messages* and *Sync notices*.
+//! messages* and *Sync notices*. The checker asserts only that senders are equivalent. The same
+//! page names the default models that run without each of the other two.
 
 use super::setup::Setup;
 use super::world::FIRST_EPOCH;

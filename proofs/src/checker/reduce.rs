@@ -2,8 +2,8 @@
 //!
 //! A model is a system of actors on a network that delays, reorders and duplicates. If no property
 //! can distinguish two states or runs, a *reduction* lets the checker visit only one. [`Pruning`]
-//! selects the reductions; it is a parameter of `Setup::model`, and `chainring check` has no switch
-//! for it.
+//! selects the reductions; it is a parameter of `Setup::model`. `chainring check` uses `On`, but
+//! `Steps` if a model's name has the word `stepwise`, and `Off` if it has `unreduced`.
 //!
 //! Each reduction has a section below that gives the soundness argument, what is not visited, and
 //! the test. The last column says whether the reduction also applies when the network drops
@@ -34,6 +34,30 @@
 //! `whatever_is_pruned_the_same_is_reached` (`views.rs`) for chains, and
 //! `whatever_is_left_out_the_same_is_reached` (`ring.rs`) for rings. Both settings must reach the
 //! same states of actors, disks and histories. (*Spent messages* names an exception.)
+//!
+//! # Assumptions about the handlers
+//!
+//! Each argument below is about the intended handlers, so a reduction could hide a wrong one. The
+//! table says what each assumes. If the checker cannot assert that, some small default models run
+//! without the reduction. An error that shows only in a larger system may still be hidden.
+//!
+//! | reduction | assumes | covered by |
+//! |---|---|---|
+//! | Last delivery | nothing: no handler can read it | |
+//! | Idle steps | nothing: the handler's result shows that it changes nothing | |
+//! | Local messages | a delay of such a message changes no handler's safety | `ring-stepwise-clients`, `ring-stepwise-outbid`, `chain-unreduced-clients`, `chain-lease-tail`, `sync-late` |
+//! | Slow disks | only a crash reveals when a save is synced | `sync-all-views`, `ring-sync-all` |
+//! | Obsolete messages | the message stays without effect; asserted only when it is dropped | `ring-unreduced-rivals`, `ring-unreduced-view`, `ring-unreduced-move`, `ring-unreduced-purge`, `chain-unreduced-crash`, `chain-unreduced-clients`, `chain-unreduced-grow`, `coordinators-unreduced`, `members-unreduced`, `disks-unreduced` |
+//! | Equivalent senders | the receiver does the same for each sender | an assertion |
+//! | Spent messages (ring) | the request stays without effect; asserted only when it is dropped | `ring-unreduced-rivals`, `ring-unreduced-view`, `ring-unreduced-move` |
+//! | Eager sending | nothing: the handler's result shows that it only sends | |
+//! | Sync notices (chain) | an early `Durable` changes nothing but what is passed on | `chain-stepwise-three`, `chain-unreduced-crash` |
+//! | Counted quorums (ring) | no other event depends on a partial count; a resend only sends | `ring-stepwise-write`, `ring-stepwise-read`, `ring-stepwise-refused`, `ring-stepwise-three`, `ring-unreduced-rivals`, `ring-stepwise-joint`, `ring-stepwise-fetch`, `ring-stepwise-purge` |
+//! | Refused operations (ring) | no other event depends on whether the refusal has arrived | `ring-stepwise-refused` |
+//! | Symmetric nodes (ring) | no handler prefers a node for its id | `ring-stepwise-write`, `ring-stepwise-three` |
+//!
+//! `assumptions.rs` fails if a reduction has no row here, or would not apply in one of its models.
+//! The `front-*` models drop obsolete messages too, and none of them runs without that.
 //!
 //! # Last delivery
 //!
@@ -157,13 +181,16 @@
 //! quorum of replies is in flight, and counts them in sender order while no other actor moves
 //! ([`Checked::persistent_set`]).
 //!
+//! A resend timer fires only for a read whose quorum disagrees: any other request is in flight.
+//!
 //! This also applies to a node that counts the replicas holding a tombstone, and to a joining
 //! replica that counts the old replicas that have sent it a token range. (It does not apply to a
 //! joining replica if tombstones are purged: each reply then raises its lower bounds on ballots and
 //! versions permanently.)
 //!
-//! *Not visited:* states in which some answers of a quorum are counted, with steps of other actors
-//! in between. *Test:* `whatever_is_left_out_the_same_is_reached` (`ring.rs`).
+//! *Not visited:* states in which some answers of a quorum are counted, with other steps in
+//! between, such as a new view, a refusal or a deadline. *Test:*
+//! `whatever_is_left_out_the_same_is_reached` (`ring.rs`).
 //!
 //! # Refused operations
 //!

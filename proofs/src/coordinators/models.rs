@@ -33,6 +33,11 @@ pub fn all() -> Vec<Entry<Setup>> {
             Setup { returns: true, ..Setup::of(3, 1) },
         ),
         Entry::new(
+            "coordinators-unreduced",
+            "every message stays, while two coordinators duel over one epoch, and one crashes",
+            Setup { crashes: 1, ..Setup::of(2, 2) },
+        ),
+        Entry::new(
             "coordinators-votes-crash",
             "as coordinators-votes, with a crash",
             setup(1, 2, 1),

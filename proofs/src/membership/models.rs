@@ -51,6 +51,11 @@ fn lossless() -> Vec<Entry<Setup>> {
             Setup { tries: 1, ..Setup::new([2, 0, 0]) }.reached([Reached::Relayed]),
         ),
         Entry::new(
+            "members-unreduced",
+            "every message stays, while two members probe each other and one crashes",
+            Setup::new([1, 1]).crashes(1, [1]).reached([Reached::Restarted]),
+        ),
+        Entry::new(
             "members-leave",
             "one of two members leaves, while they probe each other and exchange tables",
             Setup { leaver: Some(1), ..Setup::new([2, 1]) }

@@ -32,8 +32,10 @@ impl Setup {
             .processes(self.processes())
             .pruning(pruning)
             .in_flight(self.in_flight())
-            .local(|envelope| is_local(envelope.msg))
             .witness(witness);
+        if !self.decoded().slow_clients {
+            model = model.local(|envelope| is_local(envelope.msg));
+        }
         if self.decoded().all_disks_slow {
             model = model.slow_disks_everywhere();
         } else if self.syncs {

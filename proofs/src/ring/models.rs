@@ -3,6 +3,7 @@
 mod batches;
 mod disks;
 mod shipped;
+mod unreduced;
 
 use super::reached::Reached;
 use super::setup::{Client, How, Mortal, Planted, Setup};
@@ -79,6 +80,8 @@ pub fn all() -> Vec<Named> {
         batches::expiring,
         disks::models,
         shipped::models,
+        unreduced::stepwise,
+        unreduced::unreduced,
     ];
     let sent = |entry: Named| match entry.name {
         name if OF_OPERATIONS.contains(&name) => entry,

@@ -3,12 +3,14 @@
 //! [`reduce`](crate::checker::reduce) justifies them, in the sections *Equivalent senders*, *Spent
 //! messages*, *Counted quorums*, *Refused operations* and *Symmetric nodes*.
 //!
-//! The assumptions here are checked against the handlers. When a message is dropped as spent
-//! (unable to have any further effect), an assertion confirms this
-//! ([`Checked::spent`](crate::checker::model::Checked::spent)), and a reply is postponed only if
-//! its receiver merely counts it. So the same reductions apply to mutants and to buggy code. If a
-//! mutant disables the mechanism that makes a fact permanent, the reductions do not rely on that
-//! fact (`Permanence`).
+//! Only some of their assumptions are checked against the handlers. An assertion confirms that a
+//! message has no effect when it is dropped as spent
+//! ([`Checked::spent`](crate::checker::model::Checked::spent)), and the first reply of a quorum is
+//! postponed only if its receiver merely counts it. If a mutant disables the mechanism that makes a
+//! fact permanent, the reductions do not rely on that fact (`Permanence`).
+//!
+//! Nothing here checks that a spent message stays so, that other events ignore a partial count or a
+//! refusal, or that nodes are symmetric. The models in `models/unreduced.rs` assume none of that.
 
 pub(super) mod scope;
 

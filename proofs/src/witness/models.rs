@@ -41,6 +41,11 @@ pub fn all() -> Vec<Entry<Setup>> {
             },
         ),
         Entry::new(
+            "disks-unreduced",
+            "every message stays, while a node starts with an older copy of its disk",
+            Setup { records: 1, ..Setup::new(2, [Reached::Refused, Reached::Harmless]) },
+        ),
+        Entry::new(
             "disks-joined",
             "an older copy, and the node that has seen more joined after the start of this one",
             Setup { joined: true, ..Setup::new(2, [Reached::Refused, Reached::Harmless]) },

@@ -3,6 +3,7 @@
 //! The `#[ignore]` tests repeat `chainring check` with all models or mutants. `.ci/run` runs them.
 
 mod agreement;
+mod assumptions;
 mod catalogue;
 mod certificate;
 mod contents;

@@ -142,7 +142,9 @@ impl Setup {
                 write!(f, " and promised #{promised}")?;
             }
         }
-        if let Some(node) = self.floored {
+        if self.decoded().slow_clients {
+            f.write_str(", slow clients")?;
+        } else if let Some(node) = self.floored {
             write!(f, ", node {node} has purged another key")?;
         }
         if self.crowded {

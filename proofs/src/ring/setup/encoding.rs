@@ -14,6 +14,9 @@ const WITH_STANDBY: usize = 4;
 /// The sole entry of `Setup::gives_up` in a bounded model whose last coordinator is a standby.
 const STANDBY: usize = usize::MAX;
 
+/// The sentinel value of `Setup::floored` that selects slow clients.
+const SLOW_CLIENTS: usize = usize::MAX;
+
 /// The options that a [`Setup`] encodes.
 pub(in crate::ring) struct Decoded {
     /// Whether the setup is for random walks, with no bound on crashes or timers.
@@ -30,6 +33,8 @@ pub(in crate::ring) struct Decoded {
     /// Whether the operator force-removes nodes in the second view, after a joining replica has
     /// fetched data.
     pub removes_during_move: bool,
+    /// Whether messages between a client and its gateway may be delayed.
+    pub slow_clients: bool,
 }
 
 impl Setup {
@@ -43,12 +48,18 @@ impl Setup {
                 || self.gives_up == [STANDBY],
             listed_view: if self.plan.is_empty() { 0 } else { self.views },
             removes_during_move: self.reform && self.reached.contains(&Reached::Fetched),
+            slow_clients: self.floored == Some(SLOW_CLIENTS),
         }
     }
 
     /// Adds a standby to a bounded model, which an operator asks to replace the first coordinator.
     pub(in crate::ring) fn with_standby(self) -> Self {
         Setup { coordinators: self.coordinators + 1, ..self.gives_up([STANDBY]) }
+    }
+
+    /// Lets the network delay the messages between a client and its gateway.
+    pub(in crate::ring) fn slow_clients(self) -> Self {
+        Setup { floored: Some(SLOW_CLIENTS), ..self }
     }
 
     /// Makes this a system for random walks, in which these actors crash any number of times.
