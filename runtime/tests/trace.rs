@@ -8,6 +8,7 @@ use chainring_runtime::trace::{
 };
 use chainring_runtime::whole::WholeDisk;
 use chainring_store::{OrderedKey, Store};
+use serde::{Deserialize, Serialize};
 use stateright::actor::{Actor, Id, Out};
 use std::borrow::Cow;
 use std::path::Path;
@@ -120,9 +121,9 @@ fn run(file: &Path, process: u32, numbers: u64, clock: fn(Duration) -> Duration)
 }
 
 /// Sends `numbers` messages to an actor, waits until it has handled them, and stops it.
-fn tell(actor: Handle<u64>, numbers: u64) {
+fn tell<M: From<u64> + Send + 'static>(actor: Handle<M>, numbers: u64) {
     for number in 0..numbers {
-        assert!(actor.inbox().try_deliver(Id::from(9), number));
+        assert!(actor.inbox().try_deliver(Id::from(9), number.into()));
     }
     let end = Instant::now() + Duration::from_secs(30);
     while actor.counters().steps < numbers + 1 {
@@ -231,4 +232,59 @@ fn an_actor_whose_storage_is_a_value_does_again_what_it_did() {
     }
     let seen = trace::replay::<Alone>(&[file], None).expect("it does the same again");
     assert_eq!((seen.files, seen.starts, seen.steps), (1, 2, 17));
+}
+
+/// A number, and a note that its encoding leaves out.
+#[derive(Clone, Debug, Deserialize, Eq, Hash, PartialEq, Serialize)]
+struct Noted(u64, #[serde(skip)] bool);
+
+impl From<u64> for Noted {
+    fn from(number: u64) -> Self {
+        Noted(number, false)
+    }
+}
+
+/// Answers each number with a note. It also describes its process for tracing.
+struct Notes;
+
+impl Actor for Notes {
+    type Msg = Noted;
+    type Timer = ();
+    type State = ();
+    type Storage = u64;
+    type Random = ();
+
+    fn on_start(&self, _: Id, _: &Option<u64>, _: &mut Out<Self>) {}
+
+    fn on_msg(&self, _: Id, _: &mut Cow<()>, src: Id, heard: Noted, out: &mut Out<Self>) {
+        out.send(src, Noted(heard.0, true));
+    }
+}
+
+impl Traced for Notes {
+    type Storage = u64;
+    type Msg = Noted;
+    type Timer = ();
+    type State = ();
+    type Actor = Notes;
+
+    fn digest((): &(), _: u64) -> u64 {
+        0
+    }
+
+    fn stopped() {}
+
+    fn actors(process: u32, _: &str) -> Result<Vec<ReplayActor<Notes>>, String> {
+        Ok(vec![(Id::from(process as usize), Notes, None)])
+    }
+}
+
+#[test]
+fn a_part_of_a_message_that_is_not_encoded_is_not_compared() {
+    let directory = tempfile::tempdir().expect("a directory can be made");
+    let file = directory.path().join("trace");
+    let trace = TraceFile::append(&file, 1, "").expect("a trace can be written");
+    let driver = Driver::new(Id::from(1), Notes, MemoryDisk::holding(0));
+    tell(driver.observed(Recording::<Notes>::new(), trace).spawn(()).expect("it starts"), 2);
+    assert_eq!(trace::replay::<Notes>(&[file], None).expect("it does the same again").steps, 3);
 }

@@ -436,7 +436,12 @@ impl<P: Traced> FileReplay<'_, P> {
         let replayed: Vec<_> = out.iter().filter_map(output::<P>).collect();
         *steps += 1;
         let replayed_state = P::digest(state, *steps);
-        if replayed == recorded && replayed_state == recorded_state {
+        // A message may have parts that its encoding leaves out, and that a trace therefore lacks.
+        let is_encoded_alike = || match (codec::encode(&replayed), codec::encode(recorded)) {
+            (Ok(replayed), Ok(recorded)) => replayed == recorded,
+            _ => false,
+        };
+        if replayed_state == recorded_state && (replayed == recorded || is_encoded_alike()) {
             return Ok(());
         }
         let event = match event {
