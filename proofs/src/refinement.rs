@@ -10,8 +10,8 @@
 //! 3. It compares the fields with the actor's new state. Each message that the actor sent, or now
 //!    remembers, must be one that the specification has sent.
 //!
-//! The chain's specification has no values, so its mapping also computes each entry, row and reply
-//! again, and compares them.
+//! The specifications of the chain and the ring have no values. So their mappings also compute each
+//! entry, row, proposal and reply again, and compare them.
 //!
 //! The mappings change with the protocols, so this module is not a stable API.
 

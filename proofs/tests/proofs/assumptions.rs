@@ -30,6 +30,12 @@ fn default_model(name: &str) -> Entry {
     catalogue::find(name).filter(|entry| entry.effort == Effort::Default).expect(name)
 }
 
+/// Returns the setting that keeps all messages like the model's own, and records the useless ones.
+fn audited(entry: &Entry) -> Pruning {
+    assert_eq!(entry.reductions(), Pruning::Off, "{}", entry.name);
+    Pruning::Audit
+}
+
 /// Tells whether a model has a step that changes its state, and of which `holds` is true.
 fn has_step<M: Model>(model: &M, holds: impl Fn(&M::State, &M::Action) -> bool) -> bool
 where
@@ -56,7 +62,7 @@ where
 macro_rules! requires {
     ($name:expr, $($protocol:ident)|+, $pruning:expr, |$setup:pat_param| $holds:expr) => {{
         let entry = default_model($name);
-        let pruning = Option::unwrap_or($pruning, entry.reductions());
+        let pruning = $pruning(&entry);
         let is_found = match &entry.subject {
             $(Subject::$protocol(setup) => {
                 let $setup = setup;
@@ -71,7 +77,7 @@ macro_rules! requires {
 
 /// Requires that a message which is usually local is delivered in a step of its own.
 fn delays(name: &str, message: &str) -> &'static str {
-    requires!(name, Chain | Ring, None, |_| |_, action| match action {
+    requires!(name, Chain | Ring, Entry::reductions, |_| |_, action| match action {
         Action::Step(ActorModelAction::Deliver { src, dst, msg }) =>
             format!("{msg:?}").contains(message) && (message != "Durable" || src == dst),
         _ => false,
@@ -80,33 +86,30 @@ fn delays(name: &str, message: &str) -> &'static str {
 
 /// Requires that a disk syncs in a step of its own when no actor will crash any more.
 fn syncs_late(name: &str) -> &'static str {
-    requires!(name, Chain | Ring, None, |setup| |state, action| {
+    requires!(name, Chain | Ring, Entry::reductions, |setup| |state, action| {
         state.crashes == setup.crashes && matches!(action, Action::Sync(_))
     })
 }
 
 fn keeps_obsolete(name: &str) -> &'static str {
-    assert_eq!(default_model(name).reductions(), Pruning::Off);
-    let audit = Some(Pruning::Audit);
-    requires!(name, Chain | Ring | Coordinators | Membership | Witnesses, audit, |_| |state, _| {
-        !state.retired.is_empty()
+    requires!(name, Chain | Ring | Coordinators | Membership | Witnesses, audited, |_| {
+        |state, _| !state.retired.is_empty()
     })
 }
 
 fn keeps_spent(name: &str) -> &'static str {
-    assert_eq!(default_model(name).reductions(), Pruning::Off);
-    requires!(name, Ring, Some(Pruning::Audit), |_| |state, _| !state.spent.is_empty())
+    requires!(name, Ring, audited, |_| |state, _| !state.spent.is_empty())
 }
 
 /// Requires steps for a `Durable` that would arrive at once, and for one that would be postponed.
 fn orders_notices(name: &str) -> &'static str {
-    requires!(name, Chain, None, |_| |state, action| {
+    requires!(name, Chain, Entry::reductions, |_| |state, action| {
         let Action::Step(ActorModelAction::Deliver { src, dst, msg }) = *action else {
             return false;
         };
         is_unseen(&state.system.actor_states[usize::from(dst)], &Envelope { src, dst, msg })
     });
-    requires!(name, Chain, None, |_| |state, action| {
+    requires!(name, Chain, Entry::reductions, |_| |state, action| {
         action.step().is_some_and(|step| !is_in_order(&state.system, step))
     })
 }
@@ -166,7 +169,7 @@ fn backs_off(state: &RingState<ProofStore>) -> bool {
 
 fn keeps_order_of_nodes(name: &str) -> &'static str {
     assert_ne!(default_model(name).reductions(), Pruning::On);
-    requires!(name, Ring, None, |setup| |state, _| {
+    requires!(name, Ring, Entry::reductions, |setup| |state, _| {
         let images = setup.images(&setup.model(INTACT, Pruning::On), &state.system);
         images.iter().any(|image| image.actor_states != state.system.actor_states)
     })
