@@ -3,6 +3,7 @@
 //! The `#[ignore]` tests repeat `chainring check` with all models or mutants. `.ci/run` runs them.
 
 mod agreement;
+mod assumptions;
 mod catalogue;
 mod certificate;
 mod contents;
@@ -15,6 +16,7 @@ mod mutants;
 mod reductions;
 mod refinement;
 mod ring;
+mod ring_contents;
 mod ring_refinement;
 mod simulate;
 mod views;
