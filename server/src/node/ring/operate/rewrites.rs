@@ -40,14 +40,37 @@ async fn rewrite(client: &GatewayClient<RingProtocol>, key: Key) {
         Outcome::Refused(Refusal::Absent) => Value::from(""),
         _ => return,
     };
-    let op = if value.deadline().is_some() || value.name().is_some() {
-        // A plain compare-and-swap cannot write the expiry time or key name stored with the value,
-        // so use a Redis command instead.
-        let ((db, name), mut run) = (named(&key, &value), RunWriter::new(&Header::default()));
-        run.command(db, [b"SET", name, &value, b"IFEQ", &value, b"KEEPTTL"], false, 0);
-        Op::of_batch(Batch::writing(vec![run.into_bytes().into()], Vec::new()))
-    } else {
-        Op::CompareAndSwap { expected: value.clone(), new: value }
-    };
+    let op = swap_for_itself(&key, value);
     client.call(key, op, Reads::Any).await;
+}
+
+fn swap_for_itself(key: &Key, value: Value) -> Op {
+    let plain = Op::CompareAndSwap { expected: value.clone(), new: value.clone() };
+    if plain.check(key).is_ok() {
+        return plain;
+    }
+    // A plain compare-and-swap takes no long value, and none that is stored with a time or a key
+    // name. A Redis command does.
+    let ((db, name), mut run) = (named(key, &value), RunWriter::new(&Header::default()));
+    run.command(db, [b"SET", name, &value, b"IFEQ", &value, b"KEEPTTL"], false, 0);
+    Op::of_batch(Batch::writing(vec![run.into_bytes().into()], Vec::new()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use chainring_model::kv::MAX_VALUE_BYTES;
+
+    #[test]
+    fn a_value_that_a_plain_operation_refuses_is_rewritten_by_a_command() {
+        let (key, value) = (Key::from("k"), || Value::from("v"));
+        assert!(swap_for_itself(&key, value()).is_plain());
+        for value in [
+            value().annotated(Some(9), None),
+            value().annotated_at(Some(9), None, None),
+            vec![b'v'; MAX_VALUE_BYTES + 1].into(),
+        ] {
+            assert!(swap_for_itself(&key, value).batch().is_some_and(Batch::fits));
+        }
+    }
 }
