@@ -11,7 +11,7 @@
 //! | [`against_removal`] | The nodes that answer must hold every acknowledged write. |
 //! | [`may_recover`] | Consensus is bypassed only if no majority of the coordinators answers. |
 //!
-//! Nodes and commands call these functions, and so do the models in `model/tests/roster/`.
+//! Nodes and commands call these functions, and `chainring check roster` model-checks them.
 
 use crate::{chain, coordinator, ring};
 use stateright::actor::Id;

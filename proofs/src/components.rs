@@ -14,6 +14,7 @@ mod memory;
 mod pages;
 mod race;
 mod reader;
+mod roster;
 mod steps;
 
 use crate::checker::erased::{Searchable, search};
@@ -29,6 +30,7 @@ pub fn all() -> Vec<System> {
     all.push(race::system());
     all.extend(import::systems());
     all.extend(reader::systems());
+    all.extend(roster::systems());
     all.extend(leaving::systems());
     all.extend(memory::systems());
     all.sort_by_key(System::family);

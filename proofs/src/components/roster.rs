@@ -1,16 +1,20 @@
 //! Models of the decisions in [`chainring_model::roster`], with a mutant for each rule.
 //!
-//! Replication and consensus are atomic steps here. `chainring check` model-checks them message by
-//! message.
+//! Replication and consensus are atomic steps here. The protocols' own models check them message
+//! by message.
 
 mod founding;
 mod removal;
 
+use super::System;
 use chainring_model::roster::{self, Entry};
-use stateright::{Checker, HasDiscoveries, Model};
 use std::collections::BTreeSet;
-use std::fmt::Debug;
-use std::hash::Hash;
+
+pub(super) fn systems() -> Vec<System> {
+    let mut all = vec![founding::system()];
+    all.extend(removal::systems());
+    all
+}
 
 /// An entry in a node list. The node's number is also its actors' id, and its address never
 /// changes.
@@ -60,26 +64,4 @@ impl List {
     fn merge(&mut self, other: &List) {
         roster::merge((&mut self.nodes, &mut self.removed), (&other.nodes, &other.removed));
     }
-}
-
-/// Searches every state, asserts all properties, and returns the number of states.
-fn prove<M>(model: M) -> usize
-where
-    M: Model<State: Clone + Debug + Hash + PartialEq + Send + Sync> + Send + Sync + 'static,
-    M::Action: Clone + Debug + PartialEq,
-{
-    let checker = model.checker().finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
-    checker.assert_properties();
-    println!("{} steps, to a depth of {}", checker.state_count(), checker.max_depth());
-    checker.unique_state_count()
-}
-
-/// Returns whether some execution of the model violates `property`.
-fn violates<M>(model: M, property: &'static str) -> bool
-where
-    M: Model<State: Clone + Debug + Hash + PartialEq + Send + Sync> + Send + Sync + 'static,
-    M::Action: Clone + Debug + PartialEq,
-{
-    let until = HasDiscoveries::AnyOf([property].into());
-    model.checker().finish_when(until).spawn_bfs().join().discovery(property).is_some()
 }

@@ -2,7 +2,7 @@
 //! lose their volumes, once each and at any moment. Any node may restart, or fail to answer. A
 //! client writes once.
 
-use crate::{List, prove, violates};
+use super::{List, System};
 use chainring_model::roster::{Record, Standing, standing};
 use stateright::{Model, Property};
 use std::collections::BTreeMap;
@@ -136,15 +136,17 @@ fn is_written(nodes: &[Node]) -> bool {
     nodes.iter().any(|node| node.has_write)
 }
 
-#[test]
-fn nodes_that_lost_their_volumes_never_serve_an_empty_store() {
-    assert_eq!(prove(Founding { dropped: None }), 5470);
-}
-
-#[test]
-fn each_rule_of_founding_is_needed() {
-    use Rule::*;
-    for rule in [WaitForSilentPeers, WaitUntilRecorded, StopForAnotherStore, KeepFirstStore] {
-        assert!(violates(Founding { dropped: Some(rule) }, READABLE), "{rule:?}");
-    }
+pub(super) fn system() -> System {
+    System::new(
+        "roster-founding",
+        "3 nodes, 2 lost volumes, any restarts, 1 write",
+        5_470,
+        |dropped| Founding { dropped },
+        &[
+            ("a new store does not wait for silent peers", Rule::WaitForSilentPeers, READABLE),
+            ("any answer confirms a new store", Rule::WaitUntilRecorded, READABLE),
+            ("a node serves from its second store", Rule::StopForAnotherStore, READABLE),
+            ("a peer's record of a store is replaced", Rule::KeepFirstStore, READABLE),
+        ],
+    )
 }

@@ -9,7 +9,7 @@
 //! decided or imposed by `recover`. Commands do not go to the nodes that `recover` named as lost.
 //! Three more assumptions are [rules](Rule) that no code enforces.
 
-use crate::{List, prove, violates};
+use super::{List, System};
 use chainring_model::roster::{Objection, Standing, against_removal, may_recover, standing};
 use chainring_model::{chain, ring};
 use stateright::actor::Id;
@@ -284,30 +284,33 @@ impl Model for Removal {
     }
 }
 
-const CHAIN: Removal = Removal { is_ring: false, coordinators: FOUNDERS, dropped: None };
-const RING: Removal = Removal { is_ring: true, ..CHAIN };
-const CHAIN_WITH_ONE_COORDINATOR: Removal = Removal { coordinators: 1, ..CHAIN };
-const RING_WITH_ONE_COORDINATOR: Removal = Removal { coordinators: 1, ..RING };
-
-#[test]
-fn no_command_gives_up_a_write_without_a_flag() {
-    let models = [CHAIN, RING, CHAIN_WITH_ONE_COORDINATOR, RING_WITH_ONE_COORDINATOR];
-    assert_eq!(models.map(prove), [7979, 11831, 7348, 7348]);
-}
-
-#[test]
-fn each_rule_and_assumption_of_removal_is_needed() {
-    for (model, rule, property) in [
-        (CHAIN, Rule::Heed(Objection::Running), SPARED),
-        (CHAIN, Rule::Heed(Objection::NoMajority), KEPT),
-        (RING_WITH_ONE_COORDINATOR, Rule::Heed(Objection::Needed), KEPT),
-        (RING, Rule::CheckRecovery, CONSENSUS),
-        (RING, Rule::StopWhenRemoved, KEPT),
-        (RING, Rule::MergeOlderFile, KEPT),
-        (RING, Rule::NoFailureBeforeCopying, KEPT),
-        (RING, Rule::RemovalsSpreadFirst, KEPT),
-        (RING, Rule::NoRecoveryFromRemoved, KEPT),
-    ] {
-        assert!(violates(Removal { dropped: Some(rule), ..model }, property), "{rule:?}");
-    }
+pub(super) fn systems() -> [System; 4] {
+    let system = |name, states, is_ring, coordinators: Set, mutants: &[_]| {
+        let bounds = if coordinators == FOUNDERS {
+            "3 nodes and 1 new one, 3 coordinators; 1 write, 1 lost disk, 2 removals, 1 new view"
+        } else {
+            "3 nodes and 1 new one, 1 coordinator; 1 write, 1 lost disk, 2 removals, 1 new view"
+        };
+        let build = move |dropped| Removal { is_ring, coordinators, dropped };
+        System::new(name, bounds, states, build, mutants)
+    };
+    let of_chain = [
+        ("a running node is removed", Rule::Heed(Objection::Running), SPARED),
+        ("a removal needs no coordinators", Rule::Heed(Objection::NoMajority), KEPT),
+    ];
+    let of_ring = [
+        ("recover bypasses a majority", Rule::CheckRecovery, CONSENSUS),
+        ("a removed node goes on serving", Rule::StopWhenRemoved, KEPT),
+        ("an older file undoes a removal", Rule::MergeOlderFile, KEPT),
+        ("a disk fails between removal and copy", Rule::NoFailureBeforeCopying, KEPT),
+        ("a removal does not know of the last", Rule::RemovalsSpreadFirst, KEPT),
+        ("recover runs on a removed node", Rule::NoRecoveryFromRemoved, KEPT),
+    ];
+    let of_sole = [("the last copy is removed", Rule::Heed(Objection::Needed), KEPT)];
+    [
+        system("roster-removal-chain", 7_979, false, FOUNDERS, &of_chain),
+        system("roster-removal-ring", 11_831, true, FOUNDERS, &of_ring),
+        system("roster-removal-chain-sole", 7_348, false, 1, &[]),
+        system("roster-removal-ring-sole", 7_348, true, 1, &of_sole),
+    ]
 }
