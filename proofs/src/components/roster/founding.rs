@@ -8,6 +8,7 @@ use stateright::{Model, Property};
 use std::collections::BTreeMap;
 
 const READABLE: &str = "every majority that serves has the acknowledged write";
+const TOLD: &str = "a node waits or stops only for its reason";
 
 const MAJORITIES: [[usize; 2]; 3] = [[0, 1], [0, 2], [1, 2]];
 
@@ -121,6 +122,7 @@ impl Model for Founding {
                 let empty = nodes.iter().filter(|node| node.is_confirmed && !node.has_write);
                 !is_written(nodes) || empty.count() < 2
             }),
+            Property::<Self>::always(TOLD, |_, nodes| (0..3).all(|it| is_told_right(nodes, it))),
             Property::<Self>::sometimes("all nodes serve", |_, nodes| {
                 nodes.iter().all(|node| node.is_confirmed)
             }),
@@ -129,6 +131,27 @@ impl Model for Founding {
             }),
         ]
     }
+}
+
+/// Returns whether a node would learn its right standing, if any one peer answered it now.
+fn is_told_right(nodes: &[Node; 3], number: usize) -> bool {
+    let Node { store, is_confirmed, records, .. } = &nodes[number];
+    records.keys().all(|&peer| {
+        let recorded = nodes[peer as usize].list.nodes[number].store;
+        let mut records = records.clone();
+        records.insert(peer, Record::of(recorded, *store));
+        let is_replaced = recorded.is_some_and(|it| it != *store) && !is_confirmed;
+        let is_right = match standing(false, *is_confirmed, &records) {
+            Standing::Serves => *is_confirmed || recorded == Some(*store),
+            Standing::Waits(peers) => {
+                let is_named = peers.contains(&peer) == recorded.is_none();
+                is_named && !peers.is_empty() && !is_confirmed && !is_replaced
+            }
+            Standing::LostStore(by) => is_replaced && by == peer,
+            Standing::Removed => false,
+        };
+        is_right && standing(true, *is_confirmed, &records) == Standing::Removed
+    })
 }
 
 /// Returns whether the client's write is on any surviving disk.

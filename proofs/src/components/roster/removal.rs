@@ -9,10 +9,9 @@
 //! decided or imposed by `recover`. Commands do not go to the nodes that `recover` named as lost.
 //! Three more assumptions are [rules](Rule) that no code enforces.
 
-use super::{List, System};
+use super::{List, Set, System, each, ids};
 use chainring_model::roster::{Objection, Standing, against_removal, may_recover, standing};
 use chainring_model::{chain, ring};
-use stateright::actor::Id;
 use stateright::{Model, Property};
 use std::collections::BTreeMap;
 
@@ -20,19 +19,8 @@ const KEPT: &str = "a write on a surviving disk is not given up without an expli
 const SPARED: &str = "a node that its peers hear is not removed";
 const CONSENSUS: &str = "a majority of the coordinators is not bypassed";
 
-/// A set of nodes, with one bit for each.
-type Set = u8;
-
 const FOUNDERS: Set = 0b0111;
 const NEWCOMER: usize = 3;
-
-fn each(set: Set) -> impl Iterator<Item = usize> {
-    (0..=NEWCOMER).filter(move |node| set & 1 << node != 0)
-}
-
-fn ids<C: FromIterator<Id>>(set: Set) -> C {
-    each(set).map(Id::from).collect()
-}
 
 fn has_majority(group: Set, of: Set) -> bool {
     (group & of).count_ones() * 2 > of.count_ones()
@@ -262,6 +250,22 @@ impl Model for Removal {
             Action::LoseDisk(node) => state.destroyed = 1 << node,
         }
         Some(state)
+    }
+
+    fn format_action(&self, action: &Action) -> String {
+        let nodes = |group| Vec::from_iter(each(group));
+        match *action {
+            Action::Write(group) => format!("nodes {:?} store the write", nodes(group)),
+            Action::ChangeView(group) => format!("nodes {:?} form a new view", nodes(group)),
+            Action::Recover(group) => format!("`recover` keeps nodes {:?}", nodes(group)),
+            Action::Remove { at, named, replaces, .. } => {
+                let command = if replaces { "replace" } else { "forget" };
+                format!("node {at} takes `{command}` for node {named}")
+            }
+            Action::Ask { node, peer } => format!("node {node} gets the list of node {peer}"),
+            Action::ReadFirstFile(node) => format!("node {node} reads the first cluster file"),
+            Action::LoseDisk(node) => format!("node {node} loses its disk"),
+        }
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
