@@ -7,6 +7,8 @@
 //! a node's time.
 
 mod adoption;
+mod distant;
+mod peers;
 
 use super::System;
 use chainring_model::clocks::{MARGIN, Micros, Msg, ROUND, Rule, State, Timekeeper};
@@ -38,8 +40,9 @@ enum Trip {
     Lost,
     /// The network delays of the clock query and of its answer.
     Takes(Micros, Micros),
-    /// An answer from an earlier round arrives. The peer's clock was a year ahead then.
-    Stale,
+    /// The answer to an older query arrives. The peer's clock was a year ahead then. A query from
+    /// before a reboot may seem to be from the future.
+    Stale { sent: Micros },
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -129,7 +132,7 @@ impl Clocks {
         for (peer, trip) in (0..clocks.len()).filter(|peer| *peer != own).zip(trips) {
             match *trip {
                 Trip::Lost => {}
-                Trip::Stale => answers.push((0, peer, Msg::Answer { sent: -ROUND, wall: YEAR })),
+                Trip::Stale { sent } => answers.push((0, peer, Msg::Answer { sent, wall: YEAR })),
                 Trip::Takes(there, back) => {
                     let (question, mut out) = (Msg::Question { sent: 0 }, Out::new());
                     let state = &mut Cow::default();
@@ -208,7 +211,8 @@ impl Model for Clocks {
         Some(World { nodes, key })
     }
 
-    /// Limits the search to at most two consecutive late answers from each peer.
+    /// Limits the search to at most two consecutive late answers from each peer. The model in
+    /// [`distant`] has more.
     fn within_boundary(&self, world: &World) -> bool {
         world.nodes.iter().flat_map(|node| node.state.late.values()).all(|(count, _)| *count <= 2)
     }
@@ -240,7 +244,7 @@ fn delays(nodes: usize) -> Clocks {
     for delay in [PROMPT, 400 * MS] {
         model.trips.extend([Trip::Takes(delay, 0), Trip::Takes(0, delay)]);
     }
-    model.trips.push(Trip::Stale);
+    model.trips.push(Trip::Stale { sent: -ROUND });
     model
 }
 
@@ -260,11 +264,18 @@ fn scattered() -> Clocks {
     Clocks { clocks: vec![vec![0; 3], vec![0, YEAR, 2 * YEAR]], ..Clocks::new(3, &[], 0) }
 }
 
-/// Returns a model in which two of five clocks are wrong by the same amount, and all nodes answer.
-fn five() -> Clocks {
-    let start = State { heard: 4, ..State::default() };
+/// Returns a model in which two clocks are wrong by the same amount, and all nodes answer.
+fn alike(nodes: usize) -> Clocks {
+    let start = State { heard: nodes - 1, ..State::default() };
     let trips = vec![Trip::Takes(0, 0), Trip::Takes(0, PROMPT)];
-    Clocks { start, trips, ..Clocks::new(5, &[0, YEAR], 2) }
+    Clocks { start, trips, ..Clocks::new(nodes, &[0, YEAR], 2) }
+}
+
+/// Returns a model in which two of five clocks are wrong by the same amount, and any peer may be
+/// down. The quorum is three.
+fn quorum() -> Clocks {
+    let actor = Timekeeper { quorum: 3, ..Timekeeper::default() };
+    Clocks { actor, ..Clocks::new(5, &[0, YEAR], 2) }
 }
 
 /// Returns a model with a quorum of three out of five nodes, as in a ring. Any peer may be down.
@@ -278,6 +289,7 @@ fn ring() -> Clocks {
 fn alone() -> Clocks {
     let mut model = delays(2);
     model.actor.serves_alone = true;
+    model.trips.push(Trip::Stale { sent: YEAR });
     model.clocks.retain(|clocks| clocks[0].abs() <= ERROR);
     model
 }
@@ -289,15 +301,22 @@ fn machines() -> Clocks {
     model
 }
 
-pub(super) fn systems() -> Vec<System> {
-    let system = |name, bounds, states, model: fn() -> Clocks, mutants: &[_]| {
-        let build = move |without| {
-            let mut model = model();
-            model.actor.without = without;
-            model
-        };
-        System::new(name, bounds, states, build, mutants)
+fn system(
+    name: &'static str,
+    bounds: &'static str,
+    states: usize,
+    model: fn() -> Clocks,
+    mutants: &[(&'static str, Rule, &'static str)],
+) -> System {
+    let build = move |without| {
+        let mut model = model();
+        model.actor.without = without;
+        model
     };
+    System::new(name, bounds, states, build, mutants)
+}
+
+pub(super) fn systems() -> Vec<System> {
     vec![
         system(
             "clocks-two",
@@ -341,11 +360,12 @@ pub(super) fn systems() -> Vec<System> {
             scattered,
             &[("scattered clocks are a quorum", Rule::Spread, ACCURATE)],
         ),
+        system("clocks-four", "4 nodes that all answer; 2 clocks wrong alike", 2, || alike(4), &[]),
         system(
             "clocks-five",
             "5 nodes that all answer; 2 clocks wrong alike",
             2,
-            five,
+            || alike(5),
             &[("the first clocks to answer decide", Rule::Majority, ACCURATE)],
         ),
         system(
@@ -353,6 +373,13 @@ pub(super) fn systems() -> Vec<System> {
             "5 nodes with a quorum of 3; 1 wrong clock; nodes down",
             17,
             ring,
+            &[],
+        ),
+        system(
+            "clocks-quorum",
+            "a quorum of 3 in 5; 2 clocks wrong alike; nodes down",
+            9,
+            quorum,
             &[],
         ),
         system(
@@ -370,5 +397,7 @@ pub(super) fn systems() -> Vec<System> {
             &[("nodes of any chain vote on the time", Rule::OneChain, ACCURATE)],
         ),
         adoption::system(),
+        peers::system(),
+        distant::system(),
     ]
 }

@@ -1,4 +1,4 @@
-//! Runs single steps of actors whose timers and disks a model leaves out.
+//! Runs single steps of actors whose disks a model leaves out.
 
 use stateright::actor::{Actor, Command, Out};
 use std::borrow::Cow;
@@ -11,13 +11,37 @@ pub(super) fn start<A: Actor>(actor: &A, id: usize, storage: A::Storage) -> A::S
     actor.on_start(id.into(), &Some(storage), &mut Out::new())
 }
 
+/// What an actor handles: a message with its sender, or a timer.
+pub(super) enum Event<A: Actor> {
+    Message(usize, A::Msg),
+    Timer(A::Timer),
+}
+
+/// Lets an actor handle an event, and returns all its commands.
+pub(super) fn handle<A: Actor>(
+    actor: &A,
+    state: &mut A::State,
+    id: usize,
+    event: Event<A>,
+) -> Out<A> {
+    let (mut next, mut out) = (Cow::Borrowed(&*state), Out::new());
+    match event {
+        Event::Message(src, msg) => actor.on_msg(id.into(), &mut next, src.into(), msg, &mut out),
+        Event::Timer(timer) => actor.on_timeout(id.into(), &mut next, &timer, &mut out),
+    }
+    if let Cow::Owned(next) = next {
+        *state = next;
+    }
+    out
+}
+
 /// Lets an actor handle a message, and returns what it sends.
 pub(super) fn deliver<A: Actor>(
     actor: &A,
     state: &mut A::State,
     (src, dst, msg): Sent<A::Msg>,
 ) -> Vec<Sent<A::Msg>> {
-    step(dst, state, |state, out| actor.on_msg(dst.into(), state, src.into(), msg, out))
+    sent(dst, handle(actor, state, dst, Event::Message(src, msg)))
 }
 
 /// Fires an actor's timer, and returns what it sends.
@@ -27,17 +51,10 @@ pub(super) fn fire<A: Actor>(
     id: usize,
     timer: &A::Timer,
 ) -> Vec<Sent<A::Msg>> {
-    step(id, state, |state, out| actor.on_timeout(id.into(), state, timer, out))
+    sent(id, handle(actor, state, id, Event::Timer(timer.clone())))
 }
 
-fn step<A: Actor>(
-    id: usize,
-    state: &mut A::State,
-    handler: impl FnOnce(&mut Cow<'_, A::State>, &mut Out<A>),
-) -> Vec<Sent<A::Msg>> {
-    let (mut next, mut out) = (Cow::Borrowed(&*state), Out::new());
-    handler(&mut next, &mut out);
-    *state = next.into_owned();
+fn sent<A: Actor>(id: usize, out: Out<A>) -> Vec<Sent<A::Msg>> {
     let sent = out.into_iter().filter_map(|command| match command {
         Command::Send(dst, msg) => Some((id, dst.into(), msg)),
         _ => None,
