@@ -5,7 +5,10 @@
 //! before the write. At any tick the step may end, or the node may be killed. The step may also
 //! never end. In addition, a run may have one of the [`Fault`]s.
 
+mod cases;
 mod faults;
+mod reports;
+mod timers;
 
 use chainring_model::busy::{Heard, INTERVAL, Observation, Policy, Rule, Sender};
 use chainring_model::chain::msg::Invoke;
@@ -40,8 +43,8 @@ enum Fault {
     Loss,
     /// The coordinator misses five busy messages in a row.
     Outage,
-    /// The coordinator is paused for 400 ms, and then fires its timers before it reads a message.
-    Pause,
+    /// This actor's node is paused for 400 ms, and then fires its timers before it reads a message.
+    Pause(usize),
     /// The network repeats an old busy message for ever.
     Echo,
     /// The feature level is too low for the message.
@@ -76,7 +79,7 @@ struct World {
     /// Whether the slow replica has ever been suspected, and removed.
     was_suspected: bool,
     was_removed: bool,
-    /// Whether it has handled a message with a lease while it was not a member.
+    /// Whether a replica has handled a message with a lease while it was not a member.
     was_stale: bool,
 }
 
@@ -91,23 +94,33 @@ impl World {
     }
 
     fn runs(&self, actor: usize) -> bool {
-        (actor != self.slow || self.finished.is_some())
-            && (actor != COORDINATOR || !self.suffers(Fault::Pause, 8))
+        (actor != self.slow || self.finished.is_some()) && !self.is_paused(actor)
     }
 
-    fn is_member(&self) -> bool {
-        self.states[COORDINATOR].view().unwrap().chain.contains(&self.slow.into())
+    fn is_paused(&self, actor: usize) -> bool {
+        self.suffers(Fault::Pause(actor), 8)
+    }
+
+    /// Returns whether the other replica was paused, which may have left the slow one alone.
+    fn has_lost_peer(&self) -> bool {
+        self.had(Fault::Pause(1 - self.slow))
+    }
+
+    fn is_member(&self, replica: usize) -> bool {
+        self.states[COORDINATOR].view().unwrap().chain.contains(&replica.into())
     }
 
     /// Returns whether the slow replica is alive, within the bound, and able to say so.
     fn is_only_busy(&self) -> bool {
         let is_in_time = self.finished.unwrap_or(self.now) <= BOUND;
-        self.killed.is_none() && is_in_time && !self.had(Fault::OldLevel)
+        let is_mute = self.had(Fault::OldLevel) || self.had(Fault::Pause(self.slow));
+        self.killed.is_none() && is_in_time && !is_mute
     }
 
     /// Returns whether the slow replica is overdue for removal, although nothing hinders that.
     fn outstays(&self, failed: Duration) -> bool {
-        let is_hindered = self.had(Fault::Echo) || self.had(Fault::Pause);
+        let is_hindered =
+            self.had(Fault::Echo) || self.had(Fault::Pause(COORDINATOR)) || self.has_lost_peer();
         self.now >= failed + FAILOVER && !self.was_removed && !is_hindered
     }
 
@@ -166,7 +179,7 @@ impl System {
             world.was_suspected |= state.suspects.contains(&world.slow.into());
         }
         world.states[index] = state.into_owned();
-        world.was_removed |= !world.is_member();
+        world.was_removed |= !world.is_member(world.slow);
         world.perform(index, out);
     }
 
@@ -185,7 +198,7 @@ impl System {
     }
 
     fn announce(&self, world: &mut World) {
-        let is_working = world.finished.or(world.killed).is_none();
+        let is_working = world.finished.or(world.killed).is_none() && !world.is_paused(world.slow);
         let seen = Observation { now: world.now, step: world.now, ..Observation::default() };
         let msg = Sender::default().observe(&self.policy(world.slow), seen).filter(|_| is_working);
         let level = if world.had(Fault::OldLevel) { 1 } else { 2 };
@@ -203,8 +216,7 @@ impl System {
         while let Some(next) = world.network.iter().position(|(_, dst, _)| world.runs(*dst)) {
             let (src, dst, msg) = world.network.remove(next);
             if let ChainState::Replica(replica) = &world.states[dst] {
-                let is_leased = dst == world.slow && replica.lease.is_live();
-                world.was_stale |= is_leased && !world.is_member();
+                world.was_stale |= replica.lease.is_live() && !world.is_member(dst);
             }
             if !self.policy(dst).ignores(&world.states[dst], src.into(), &msg) {
                 self.step(world, dst, Ok((src, msg)));
@@ -243,9 +255,8 @@ impl Model for System {
             actions.push(Action::Finish);
             actions.extend((!world.was_removed).then_some(Action::Kill));
             if world.fault.is_none() && FAULT_TIMES.contains(&world.now.as_millis()) {
-                actions.extend(
-                    [Fault::Loss, Fault::Outage, Fault::Pause, Fault::Echo].map(Action::Begin),
-                );
+                actions.extend([Fault::Loss, Fault::Outage, Fault::Echo].map(Action::Begin));
+                actions.extend((0..=GATEWAY).map(Fault::Pause).map(Action::Begin));
             }
         }
     }
@@ -258,8 +269,10 @@ impl Model for System {
             Action::Kill => world.killed = Some(world.now),
             Action::Begin(fault) => world.fault = Some((fault, world.now)),
         }
-        if let Some((Fault::Pause, since)) = world.fault.filter(|_| world.runs(COORDINATOR)) {
-            world.heard[COORDINATOR].on_stall(since..since + INTERVAL * 8);
+        if let Some((Fault::Pause(actor), since)) = world.fault
+            && !world.is_paused(actor)
+        {
+            world.heard[actor].on_stall(since..since + INTERVAL * 8);
         }
         self.fire(&mut world);
         self.announce(&mut world);
@@ -275,11 +288,14 @@ impl Model for System {
             }),
             always("busy stays", |_, it| !(it.is_only_busy() && it.was_removed)),
             always("the write waits", |_, it| {
-                !it.is_only_busy() || it.outcome == it.finished.map(|_| Outcome::Done)
+                let is_held_up = it.had(Fault::Pause(GATEWAY)) || it.has_lost_peer();
+                !it.is_only_busy() || is_held_up || it.outcome == it.finished.map(|_| Outcome::Done)
             }),
             always("killed is removed", |_, it| !it.killed.is_some_and(|at| it.outstays(at))),
             always("hung is removed", |_, it| it.finished.is_some() || !it.outstays(BOUND)),
-            always("echoes end", |_, it| it.finished.is_some() || it.now < END || it.was_removed),
+            always("echoes end", |_, it| {
+                it.finished.is_some() || it.now < END || it.was_removed || it.has_lost_peer()
+            }),
             always("no lease outside the view", |_, it| !it.was_stale),
             sometimes("the longest step", |_, it| it.finished == Some(BOUND) && it.is_only_busy()),
             sometimes("a late message", |_, it| it.is_only_busy() && it.was_suspected),
@@ -288,14 +304,14 @@ impl Model for System {
     }
 }
 
-pub(super) fn systems() -> [super::System; 2] {
+pub(super) fn systems() -> [super::System; 4] {
     // The deadline and the report of silence are shortened to come before the bound.
     let (deadline, unheard) = (Some(Duration::from_millis(600)), Some(2));
     let step = super::System::new(
         "busy-step",
         "2 replicas, 1 coordinator, 1 write; 1 long step, which ends at any tick of 50 ms or \
-         never; 1 kill; lost or repeated busy messages, or a paused coordinator",
-        20_411,
+         never; 1 kill; lost or repeated busy messages, or a pause of any actor",
+        33_847,
         move |without| {
             System::new(Timeouts { deadline, unheard, ..Timeouts::default() }, BOUND, without)
         },
@@ -310,5 +326,5 @@ pub(super) fn systems() -> [super::System; 2] {
             ("a busy replica keeps its lease", Rule::LeaseEnds, "no lease outside the view"),
         ],
     );
-    [step, faults::system()]
+    [step, faults::system(), reports::system(), timers::system()]
 }
