@@ -1,5 +1,7 @@
 //! Lists the models of [client connections](crate::front::connection).
 
+mod session;
+
 use crate::front::connection::{MUTANTS, SYSTEMS, System};
 use chainring_model::front::rules::{Rule, Rules};
 
@@ -11,5 +13,5 @@ pub(super) fn systems() -> Vec<super::System> {
         let build = |rule: Option<Rule>| system.model(rule.map(Rules::without).unwrap_or_default());
         super::System::new(system.name, system.configuration, system.states, build, &mutants)
     };
-    SYSTEMS.map(describe).into()
+    SYSTEMS.map(describe).into_iter().chain([session::system()]).collect()
 }

@@ -6,14 +6,15 @@
 
 mod commands;
 mod events;
+mod kinds;
 mod messages;
 mod search;
 
 use crate::checker::erased::{self, Searchable};
 use crate::checker::run::Report;
 use chainring_model::front::rules::{Rule, Rules};
-use commands::Kind::{Delete, DueGet, EventualGet, Get, HugeSet, LargeGet, Pop, Push, Set};
 use events::Event;
+use kinds::Kind::{Delete, DueGet, EventualGet, Get, HugeSet, LargeGet, Pop, Push, Set};
 use search::Searched;
 
 /// A named `connection-*` model.
@@ -26,10 +27,19 @@ pub struct System {
     pub configuration: &'static str,
     /// The pinned number of unique states.
     pub(crate) states: usize,
-    /// The commands that each client pipelines. An empty list selects the pub/sub model.
-    clients: &'static [&'static [commands::Kind]],
+    clients: Clients,
     /// The events that must each occur in some execution.
     reaches: &'static [Event],
+}
+
+/// What a model's clients send.
+#[derive(Clone, Copy, Debug)]
+enum Clients {
+    /// These commands, for each client.
+    Fixed(&'static [&'static [kinds::Kind]]),
+    /// Any pipeline of up to three commands, from one client.
+    AnyPipeline,
+    Subscriber,
 }
 
 /// A model with one protocol rule disabled, and the property that it must then violate.
@@ -45,41 +55,51 @@ pub struct Mutant {
 }
 
 /// All `connection-*` models.
-pub const SYSTEMS: [&System; 4] = [&ORDER, &RESEND, &POP, &SUBSCRIBE];
+pub const SYSTEMS: [&System; 5] = [&ORDER, &RESEND, &POP, &PIPELINES, &SUBSCRIBE];
 
 const ORDER: System = System {
     name: "connection-order",
     configuration: "1 client pipelines an eventual GET, a GET of an expired key, a DEL that is \
-        split in two, a GET too large for an entry, and a SET; 1 missed deadline",
-    states: 1_354,
-    clients: &[&[EventualGet, DueGet, Delete, LargeGet, Set]],
+        split in two, a GET too large for an entry, and a SET; 1 missed deadline or refusal",
+    states: 1_644,
+    clients: Clients::Fixed(&[&[EventualGet, DueGet, Delete, LargeGet, Set]]),
     reaches: &[Event::AllExecuted, Event::Unknown],
 };
 
 const RESEND: System = System {
     name: "connection-resend",
     configuration: "2 clients share batches: GET and SET; GET, a SET that fits no entry, and \
-        SET; 1 missed deadline",
-    states: 4_822,
-    clients: &[&[Get, Set], &[Get, HugeSet, Set]],
+        SET; 1 missed deadline or refusal",
+    states: 6_083,
+    clients: Clients::Fixed(&[&[Get, Set], &[Get, HugeSet, Set]]),
     reaches: &[Event::Resent, Event::Unknown],
 };
 
 const POP: System = System {
     name: "connection-pop",
     configuration: "2 clients: LPUSH and BRPOP; BRPOP. Each is woken once at most, and may time \
-        out; 1 missed deadline",
-    states: 5_518,
-    clients: &[&[Push, Pop], &[Pop]],
+        out; 1 missed deadline or refusal",
+    states: 7_575,
+    clients: Clients::Fixed(&[&[Push, Pop], &[Pop]]),
     reaches: &[Event::LateJob, Event::TimedOut],
+};
+
+const PIPELINES: System = System {
+    name: "connection-pipelines",
+    configuration: "1 client sends any pipeline of up to 3 commands of 11 kinds; 1 missed \
+        deadline, refusal or withdrawal",
+    states: 307_898,
+    clients: Clients::AnyPipeline,
+    reaches: &[Event::AllExecuted, Event::Unknown, Event::LateJob],
 };
 
 const SUBSCRIBE: System = System {
     name: "connection-subscribe",
     configuration: "1 client subscribes and unsubscribes at a member; 3 messages; any lapses of \
-        the lease; the member is removed and returns, any number of times",
-    states: 69_455,
-    clients: &[],
+        the lease; the member is removed and returns, or the chain starts again, any number of \
+        times",
+    states: 83_712,
+    clients: Clients::Subscriber,
     reaches: &[Event::Unsubscribed, Event::Closed],
 };
 

@@ -6,7 +6,9 @@
 //! entry may fill up after any command. In a read batch with several runs, the first run may hit an
 //! uncommitted write and have to be retried at the tail.
 
+use super::Clients;
 use super::events::Event;
+use super::kinds::{Command, Kind};
 use crate::chain::world::ProofStore;
 use chainring_model::Without;
 use chainring_model::chain::msg::{Invoke, Reply, Return};
@@ -14,10 +16,11 @@ use chainring_model::chain::{ChainActor, ChainState, Gateway, Msg, Reads, Timeou
 use chainring_model::front::queue::{self, Answer, Queue};
 use chainring_model::front::resend::{Failure, Step, settle};
 use chainring_model::front::rules::Rules;
-use chainring_model::kv::{Batch, Op, OpId, Outcome, Value};
+use chainring_model::kv::{Batch, Op, OpId, Outcome, Refusal, Value};
 use stateright::actor::{self, Actor, Id, Out};
 use std::borrow::Cow;
 use std::fmt::{self, Display, Formatter};
+use std::ops::Range;
 
 pub(super) const FORBIDDEN: &[Event] = &[
     Event::ExecutedTwice,
@@ -28,6 +31,8 @@ pub(super) const FORBIDDEN: &[Event] = &[
     Event::JobLost,
     Event::ResentInVain,
     Event::Stuck,
+    Event::FailedInVain,
+    Event::WrongRoute,
 ];
 
 /// The ids of the replica, the gateway and its client.
@@ -39,50 +44,9 @@ const PERSISTENT: u32 = 100;
 /// The `Answer` variants, indexed by the byte that encodes them in a reply.
 const ANSWERS: [Answer; 4] = [Answer::Reply, Answer::NeedsWrite, Answer::Blocked, Answer::TooLarge];
 
-pub(super) type Pipelines = &'static [&'static [Kind]];
-
-#[derive(Clone, Copy, Debug, Hash, PartialEq)]
-pub(super) enum Kind {
-    Get,
-    EventualGet,
-    /// A read that finds an expired key, and has to delete it.
-    DueGet,
-    /// A read whose reply is too large for a log entry.
-    LargeGet,
-    Set,
-    /// A write that makes its whole batch too large for a log entry.
-    HugeSet,
-    /// A delete that is too large for one log entry, and is split into two commands.
-    Delete,
-    Push,
-    Pop,
-}
-
-/// A command's sequence number and kind. A pipeline uses ascending even numbers, so that the second
-/// part of a split command can take the next odd number.
-#[derive(Clone, Copy, Debug, Hash, PartialEq)]
-struct Command(u8, Kind);
-
-impl queue::Command for Command {
-    fn reads(&self) -> Option<Reads> {
-        match self.1 {
-            Kind::Get | Kind::DueGet | Kind::LargeGet | Kind::Pop => Some(Reads::Any),
-            Kind::EventualGet => Some(Reads::Eventual),
-            Kind::Set | Kind::HugeSet | Kind::Delete | Kind::Push => None,
-        }
-    }
-
-    fn writes(&self) -> bool {
-        self.reads().is_none() || self.is_blocking_pop()
-    }
-
-    fn is_blocking_pop(&self) -> bool {
-        self.1 == Kind::Pop
-    }
-}
-
 pub(super) struct Setup {
-    pipelines: Pipelines,
+    /// Whether the model has all pipelines. Its connection may also withdraw commands.
+    has_all_pipelines: bool,
     rules: Rules,
     gateway: ChainActor<ProofStore, Without>,
 }
@@ -93,7 +57,8 @@ pub(super) struct World {
     /// The groups of commands that connections have submitted, but that are not yet in a batch.
     waiting: Vec<Run>,
     batches: Vec<Sent>,
-    has_missed_deadline: bool,
+    /// Whether a batch has missed its deadline or was refused, or commands were withdrawn.
+    is_disturbed: bool,
     /// The length of the Redis list that the clients push to and pop from.
     jobs: u8,
     events: Vec<Event>,
@@ -103,6 +68,8 @@ pub(super) struct World {
 struct Client {
     queue: Queue<Command>,
     was_woken: bool,
+    /// The number of answers that have left the first command queued, since it was last woken.
+    retries: u8,
     /// The commands that the chain has executed, in execution order.
     executed: Vec<Command>,
     /// The commands that ended without the chain's reply. A timeout counts as a refusal.
@@ -125,6 +92,8 @@ struct Sent {
     id: OpId,
     gateway: ChainState<ProofStore>,
     is_late: bool,
+    /// Whether the gateway has given its outcome to the connections.
+    has_returned: bool,
     /// The chain's reply, once it has executed the batch.
     outcome: Option<Outcome>,
 }
@@ -137,7 +106,9 @@ pub(super) enum Action {
     Gather { runs: usize },
     Execute { batch: usize, commands: usize, is_dirty: bool },
     Reply { batch: usize, is_overdue: bool },
-    Deadline { batch: usize },
+    Deadline { batch: usize, is_overdue: bool },
+    Refuse { batch: usize },
+    Withdraw { client: usize, from: usize, to: usize },
 }
 
 impl Display for Action {
@@ -164,31 +135,40 @@ impl Display for Action {
             Action::Reply { batch, is_overdue } => {
                 write!(f, "the reply to open batch {batch} arrives{}", when(is_overdue, " late"))
             }
-            Action::Deadline { batch } => write!(f, "the deadline of open batch {batch} passes"),
+            Action::Deadline { batch, is_overdue } => {
+                let more = when(is_overdue, ", long after its commands came");
+                write!(f, "the deadline of open batch {batch} passes{more}")
+            }
+            Action::Refuse { batch } => write!(f, "the chain refuses open batch {batch}"),
+            Action::Withdraw { client, from, to } => {
+                write!(f, "connection {client} withdraws its unsent commands in {from}..{to}")
+            }
         }
     }
 }
 
 impl Setup {
-    pub(super) fn new(pipelines: Pipelines, rules: Rules) -> Self {
+    pub(super) fn new(clients: Clients, rules: Rules) -> Self {
         let [replica, _, client] = IDS.map(Id::from);
         let view = View::new(1, vec![replica]);
         let gateway = Gateway::with(client, None, view, Timeouts::default(), Without(None));
         let gateway = ChainActor::Gateway(gateway.persistent_from(PERSISTENT));
-        Setup { pipelines, rules, gateway }
+        Setup { has_all_pipelines: matches!(clients, Clients::AnyPipeline), rules, gateway }
     }
 
     /// Returns the initial state. All commands are already queued, but a connection may send any
     /// prefix of its queue at a time.
-    pub(super) fn start(&self) -> World {
+    pub(super) fn start(&self, pipelines: &[&[Kind]]) -> World {
         let client = |kinds: &&[Kind]| {
             let mut queue = Queue::new(self.rules);
-            (0..).zip(*kinds).for_each(|(index, kind)| queue.push(Command(2 * index, *kind)));
-            Client { queue, was_woken: false, executed: Vec::new(), failed: Vec::new() }
+            // All pipelines end with the same number, so that equal rests are one state.
+            let numbers = (0..5).map(|index| 2 * index).skip(5 - kinds.len());
+            numbers.zip(*kinds).for_each(|(number, kind)| queue.push(Command(number, *kind)));
+            Client { queue, was_woken: false, retries: 0, executed: Vec::new(), failed: Vec::new() }
         };
-        let clients = self.pipelines.iter().map(client).collect();
+        let clients = pipelines.iter().map(client).collect();
         let (waiting, batches, events) = Default::default();
-        World { clients, waiting, batches, has_missed_deadline: false, jobs: 0, events }
+        World { clients, waiting, batches, is_disturbed: false, jobs: 0, events }
     }
 
     /// Submits the connections' command groups (`runs`) to the gateway as one batch.
@@ -203,7 +183,14 @@ impl Setup {
         let mut state = Cow::Owned(self.gateway.on_start(gateway, &Some(store), out));
         let invoke = Msg::Invoke(Invoke { id, key, op, reads });
         self.gateway.on_msg(gateway, &mut state, client, invoke, out);
-        Sent { runs, id, gateway: state.into_owned(), is_late: false, outcome: None }
+        Sent {
+            runs,
+            id,
+            gateway: state.into_owned(),
+            is_late: false,
+            has_returned: false,
+            outcome: None,
+        }
     }
 
     /// Delivers `reply` to the gateway, or fires the batch's deadline timer if `reply` is `None`.
@@ -228,7 +215,7 @@ impl Setup {
 }
 
 impl World {
-    pub(super) fn actions(&self) -> Vec<Action> {
+    pub(super) fn actions(&self, setup: &Setup) -> Vec<Action> {
         let mut actions = Vec::new();
         for (client, Client { queue, was_woken, .. }) in self.clients.iter().enumerate() {
             for count in 1..=queue.commands().len() {
@@ -241,12 +228,21 @@ impl World {
                 let wakes = [false, true].map(|skips_read| Action::Wake { client, skips_read });
                 actions.extend(wakes.into_iter().filter(|_| !was_woken));
             }
+            let length = queue.commands().len();
+            if setup.has_all_pipelines && !self.is_disturbed && length > 1 {
+                let ranges = [(0, 1), (0, length), (1, 2)];
+                actions.extend(ranges.map(|(from, to)| Action::Withdraw { client, from, to }));
+            }
         }
         let route = |run: &Run| (run.reads, run.is_persistent);
         let alike = self.waiting.iter().take_while(|run| route(run) == route(&self.waiting[0]));
         actions.extend((1..=alike.count()).map(|runs| Action::Gather { runs }));
         for (batch, Sent { runs, outcome, .. }) in self.batches.iter().enumerate() {
-            actions.extend((!self.has_missed_deadline).then_some(Action::Deadline { batch }));
+            if !self.is_disturbed {
+                actions
+                    .extend([false, true].map(|is_overdue| Action::Deadline { batch, is_overdue }));
+                actions.extend(outcome.is_none().then_some(Action::Refuse { batch }));
+            }
             if outcome.is_some() {
                 actions.extend([false, true].map(|is_overdue| Action::Reply { batch, is_overdue }));
                 continue;
@@ -266,18 +262,30 @@ impl World {
             Action::Send { client, run: run @ queue::Run { count, reads, is_persistent } } => {
                 let queue = &mut self.clients[client].queue;
                 queue.on_sent(run);
-                let commands = queue.commands().range(..count).copied().collect();
+                let commands = Vec::from_iter(queue.commands().range(..count).copied());
+                let is_logged_pop = reads.is_none() && commands.iter().any(|it| it.1 == Kind::Pop);
+                if is_persistent && (!is_logged_pop || count > 1) {
+                    self.events.push(Event::WrongRoute);
+                }
                 self.waiting.push(Run { client, commands, reads, is_persistent });
             }
             Action::Wake { client, skips_read } => {
-                self.clients[client].was_woken = true;
-                self.clients[client].queue.wake(skips_read);
+                let Client { queue, was_woken, retries, .. } = &mut self.clients[client];
+                (*was_woken, *retries) = (true, 0);
+                // A node may change the pop's arguments before it tries again.
+                let is_pop = queue.first_mut().is_some_and(|first| first.1 == Kind::Pop);
+                self.events.extend((!is_pop).then_some(Event::WrongReply));
+                queue.wake(skips_read);
+                self.events.extend(queue.next_run(|_| true).is_none().then_some(Event::Stuck));
             }
             Action::Timeout { client } => {
-                let Client { queue, failed, .. } = &mut self.clients[client];
+                let Client { queue, failed, retries, was_woken, .. } = &mut self.clients[client];
+                let has_blocked = std::mem::take(retries) > 0 || *was_woken;
                 failed.extend(queue.cancel().map(|pop| (pop, Failure::Unavailable)));
-                self.events.push(Event::TimedOut);
+                let is_due = has_blocked && failed.last().is_some_and(|it| it.0.1 == Kind::Pop);
+                self.events.push(if is_due { Event::TimedOut } else { Event::FailedInVain });
             }
+            Action::Withdraw { client, from, to } => self.withdraw(client, from..to),
             Action::Gather { runs } => {
                 self.batches.push(setup.invoke(self.waiting.drain(..runs).collect()));
             }
@@ -292,24 +300,59 @@ impl World {
                     self.settle(setup, sent, &outcome, is_overdue);
                 }
             }
-            Action::Deadline { batch } => {
-                (self.has_missed_deadline, self.batches[batch].is_late) = (true, true);
+            Action::Refuse { batch } => {
+                self.is_disturbed = true;
+                self.batches[batch].outcome = Some(Outcome::Refused(Refusal::Unavailable));
+            }
+            Action::Deadline { batch, is_overdue } => {
+                (self.is_disturbed, self.batches[batch].is_late) = (true, true);
                 if let Some(outcome) = setup.end(&mut self.batches[batch], None) {
-                    self.settle(setup, self.batches[batch].clone(), &outcome, false);
+                    self.batches[batch].has_returned = true;
+                    self.settle(setup, self.batches[batch].clone(), &outcome, is_overdue);
                 }
             }
         }
-        self.judge();
+        self.judge(setup);
+        if setup.has_all_pipelines {
+            self.forget();
+        }
         std::mem::take(&mut self.events)
+    }
+
+    /// Returns the run of a connection that it has sent, and that has not returned.
+    fn open_run(&self, client: usize) -> Option<&Run> {
+        let open = self.batches.iter().filter(|sent| !sent.has_returned).flat_map(|it| &it.runs);
+        self.waiting.iter().chain(open).find(|run| run.client == client)
+    }
+
+    fn withdraw(&mut self, client: usize, range: Range<usize>) {
+        let sent = self.open_run(client).map_or(0, |run| run.commands.len());
+        let Client { queue, failed, retries, .. } = &mut self.clients[client];
+        let unsent = range.clone().filter(|place| *place >= sent);
+        let unsent = Vec::from_iter(unsent.map(|place| queue.commands()[place]));
+        *retries *= u8::from(sent > 0 || range.start > 0);
+        self.events.extend((queue.withdraw(range) != unsent).then_some(Event::WrongReply));
+        self.is_disturbed |= !unsent.is_empty();
+        failed.extend(unsent.into_iter().map(|command| (command, Failure::Unavailable)));
+    }
+
+    /// Forgets the commands that nothing can affect any more, so that equal futures are one state.
+    fn forget(&mut self) {
+        let is_quiet = self.batches.is_empty() && self.waiting.is_empty();
+        for Client { queue, executed, failed, .. } in self.clients.iter_mut().filter(|_| is_quiet) {
+            let first = queue.commands().iter().map(|it| it.0).min().unwrap_or(u8::MAX);
+            executed.retain(|command| command.0 >= first);
+            failed.retain(|(command, _)| command.0 >= first);
+        }
     }
 
     /// Executes up to `limit` commands, and returns a reply for each of `runs`. A reply encodes
     /// each command's sequence number and `Answer`.
     fn execute(&mut self, runs: &[Run], mut limit: usize, is_dirty: bool) -> Vec<Option<Value>> {
         // A log entry stops taking commands far below its size limit, so only its first command can
-        // make it too large.
+        // make it too large. The replies are then missing or empty.
         if runs[0].commands[0].1 == Kind::HugeSet {
-            return Vec::new();
+            return vec![Some("".into()); if limit == 1 { 0 } else { runs.len() }];
         }
         let mut replies = vec![None; usize::from(is_dirty)];
         for run in &runs[replies.len()..] {
@@ -331,14 +374,11 @@ impl World {
         if run.reads == Some(Reads::Eventual) && command.1 != Kind::EventualGet {
             self.events.push(Event::WrongPolicy);
         }
-        match (command.1, run.reads) {
-            (Kind::Pop, _) if self.jobs == 0 => return Answer::Blocked,
-            (Kind::Get | Kind::EventualGet, _) | (Kind::LargeGet, Some(_)) => {}
-            (_, Some(_)) => return Answer::NeedsWrite,
-            (Kind::LargeGet | Kind::Delete | Kind::HugeSet, None) => return Answer::TooLarge,
-            (Kind::Push, None) => self.jobs += 1,
-            (Kind::Pop, None) => self.jobs -= 1,
-            (Kind::Set | Kind::DueGet, None) => {}
+        match (command.1.answer(run.reads.is_none(), self.jobs), command.1) {
+            (Answer::Reply, Kind::Push) => self.jobs += 1,
+            (Answer::Reply, Kind::Pop) => self.jobs -= 1,
+            (Answer::Reply, _) => {}
+            (answer, _) => return answer,
         }
         let executed = &mut self.clients[run.client].executed;
         if executed.contains(&command) && queue::Command::writes(&command) {
@@ -351,24 +391,53 @@ impl World {
     fn settle(&mut self, setup: &Setup, sent: Sent, outcome: &Outcome, is_overdue: bool) {
         let is_alone = sent.runs.len() == 1;
         for (index, run) in sent.runs.into_iter().enumerate() {
-            let Client { queue, failed, .. } = &mut self.clients[run.client];
+            let Client { queue, failed, retries, .. } = &mut self.clients[run.client];
             match settle(outcome, index, || is_overdue, setup.rules) {
                 Step::Return(Ok(reply)) => self.take_answers(run.client, &reply, sent.is_late),
-                Step::Return(Err(failure)) => failed.extend(queue.on_failure(failure)),
+                Step::Return(Err(failure)) => {
+                    let ended = queue.on_failure(failure);
+                    let has_cause = |(command, failure): &(Command, Failure)| match failure {
+                        _ if !run.commands.contains(command) => false,
+                        Failure::TooLarge => command.1.is_huge(),
+                        Failure::Unknown => {
+                            *outcome == Outcome::Unknown && queue::Command::writes(command)
+                        }
+                        Failure::Unavailable => outcome.replies().is_none() || is_overdue,
+                    };
+                    self.events
+                        .extend((!ended.iter().all(has_cause)).then_some(Event::FailedInVain));
+                    self.events.extend(ended.is_empty().then_some(Event::ResentInVain));
+                    failed.extend(ended);
+                    *retries = 0;
+                }
                 step @ (Step::Resend | Step::AskTail) => {
+                    let is_dirty = outcome.replies().is_some_and(|it| it.get(index) == Some(&None));
+                    self.events
+                        .extend((is_dirty != (step == Step::AskTail)).then_some(Event::WrongRoute));
                     let reads = if step == Step::AskTail { Some(Reads::Tail) } else { run.reads };
                     self.waiting.insert(0, Run { reads, ..run });
-                    self.events.push(if is_alone { Event::ResentInVain } else { Event::Resent });
+                    self.events.push(if is_alone || is_overdue {
+                        Event::ResentInVain
+                    } else {
+                        Event::Resent
+                    });
                 }
             }
         }
     }
 
     fn take_answers(&mut self, client: usize, reply: &[u8], is_late: bool) {
-        let Client { queue, failed, .. } = &mut self.clients[client];
+        let Client { queue, failed, retries, .. } = &mut self.clients[client];
+        self.events.extend(reply.is_empty().then_some(Event::ResentInVain));
         for pair in reply.chunks(2).take(queue.on_returned()) {
             let answer = ANSWERS[usize::from(pair[1])];
-            let Some(command @ Command(number, kind)) = queue.on_answer(answer) else { break };
+            let Some(command @ Command(number, kind)) = queue.on_answer(answer) else {
+                // A command changes its route at most twice.
+                *retries += 1;
+                self.events.extend((*retries > 2).then_some(Event::ResentInVain));
+                break;
+            };
+            *retries = 0;
             match (answer, kind) {
                 _ if number != pair[0] => self.events.push(Event::WrongReply),
                 (Answer::Reply, Kind::Pop) if is_late => self.events.push(Event::LateJob),
@@ -376,13 +445,24 @@ impl World {
                 (_, Kind::Delete) => {
                     queue.push_parts([number, number + 1].map(|it| Command(it, Kind::Set)).into());
                 }
-                _ => failed.push((command, Failure::TooLarge)),
+                _ if kind.is_huge() => failed.push((command, Failure::TooLarge)),
+                _ => self.events.push(Event::FailedInVain),
             }
         }
     }
 
     /// Compares what the clients were told with what the chain has executed.
-    fn judge(&mut self) {
+    fn judge(&mut self, setup: &Setup) {
+        for (client, Client { queue, .. }) in self.clients.iter().enumerate() {
+            let is_reading = self.open_run(client).is_some_and(|run| run.reads.is_some());
+            let overflows = |room: usize| {
+                let mut places = 0..room;
+                queue.next_run(|_| places.next().is_some()).is_some_and(|run| run.count > room)
+            };
+            if queue.is_reading() != is_reading || (0..2).any(overflows) {
+                self.events.push(Event::WrongRoute);
+            }
+        }
         for Client { executed, failed, .. } in &self.clients {
             let has_reply = |command: &&Command| failed.iter().all(|(it, _)| it != *command);
             if !executed.iter().filter(has_reply).is_sorted_by_key(|command| command.0) {
@@ -397,7 +477,7 @@ impl World {
             }
         }
         if self.clients.iter().any(|client| !client.queue.commands().is_empty()) {
-            self.events.extend(self.actions().is_empty().then_some(Event::Stuck));
+            self.events.extend(self.actions(setup).is_empty().then_some(Event::Stuck));
         } else if self.clients.iter().all(|client| client.failed.is_empty()) {
             self.events.push(Event::AllExecuted);
         }

@@ -34,8 +34,11 @@ events! {
     JobLost "a popped job reaches its client",
     ResentInVain "resending ends",
     Stuck "no dead end",
+    FailedInVain "an error has its cause",
+    WrongRoute "a run has the right size, route and deadline",
     MessageMissed "an open subscriber misses nothing",
     OldMessage "no message from before SUBSCRIBE",
+    Unconfirmed "a subscription waits for no later entry",
     ClosedInVain "a member keeps its subscribers",;
     sometimes:
     AllExecuted "every command is executed",

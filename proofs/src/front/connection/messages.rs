@@ -9,7 +9,7 @@ use chainring_model::front::delivery::{Barrier, Delivery, Member};
 use chainring_model::front::rules::Rules;
 
 pub(super) const FORBIDDEN: &[Event] =
-    &[Event::MessageMissed, Event::OldMessage, Event::ClosedInVain];
+    &[Event::MessageMissed, Event::OldMessage, Event::Unconfirmed, Event::ClosedInVain];
 
 const ENTRIES: u64 = 3;
 
@@ -19,16 +19,17 @@ pub(super) struct World {
     acknowledged: u64,
     replica: Member,
     view: View,
-    was_removed: bool,
+    /// The number of polls in which the node may still find the gap of a removal.
+    polls_after_removal: u8,
     /// The index of a committed entry that `delivery` has not yet been notified of, and whether the
     /// node has polled the replica since that commit.
     notice: Option<(u64, bool)>,
     /// The replica's commit index when the node last polled it.
     polled: u64,
     delivery: Delivery,
-    /// The client's pending `SUBSCRIBE` or `UNSUBSCRIBE`: the log barrier that it waits for, and
-    /// the value of `acknowledged` when it was sent.
-    command: Option<(Barrier, u64)>,
+    /// The client's pending `SUBSCRIBE` or `UNSUBSCRIBE`: the log barrier that it waits for, the
+    /// value of `acknowledged` when it was sent, and the last entry that it may wait for.
+    command: Option<(Barrier, u64, Option<u64>)>,
     subscription: Option<Subscription>,
 }
 
@@ -62,6 +63,7 @@ pub(super) enum Action {
     Remove,
     Install,
     Rejoin,
+    Rebootstrap,
     Poll,
     Subscribe,
     Start,
@@ -83,6 +85,7 @@ impl Action {
             Action::Remove => "a new view removes the replica",
             Action::Install => "the replica learns of its removal",
             Action::Rejoin => "the replica copies the rows and rejoins",
+            Action::Rebootstrap => "after a poll, the chain starts again from an empty copy",
             Action::Poll => "the node polls its replica",
             Action::Subscribe => "the client sends SUBSCRIBE, which waits",
             Action::Start => "the client sends SUBSCRIBE, which starts at once",
@@ -99,7 +102,7 @@ impl World {
             acknowledged: 0,
             replica: Member { committed: 0, received: 0, has_lease: true },
             view: View::Member,
-            was_removed: false,
+            polls_after_removal: 0,
             notice: None,
             polled: 0,
             delivery: Delivery::new(rules),
@@ -123,6 +126,7 @@ impl World {
             (Action::Remove, is_member && !has_lease),
             (Action::Install, self.view == View::RemovedUnaware),
             (Action::Rejoin, self.view == View::Removed),
+            (Action::Rebootstrap, self.view == View::Removed && self.notice.is_none()),
             (Action::Poll, !matches!(self.notice, Some((_, true)))),
             (Action::Subscribe, is_idle && self.subscription.is_none()),
             (Action::Start, is_idle && self.subscription.is_none()),
@@ -146,19 +150,32 @@ impl World {
             }
             Action::Notify => event = self.notify(),
             Action::Lapse | Action::Renew => replica.has_lease = action == Action::Renew,
-            Action::Remove => (self.view, self.was_removed) = (View::RemovedUnaware, true),
+            Action::Remove => (self.view, self.polls_after_removal) = (View::RemovedUnaware, 2),
             Action::Install => self.view = View::Removed,
             Action::Rejoin => {
                 (replica.committed, replica.received) = (acknowledged, acknowledged);
                 self.view = View::Member;
             }
-            Action::Poll => event = self.poll(),
+            Action::Rebootstrap => {
+                event = self.poll();
+                (self.acknowledged, self.polled, self.command) = (0, 0, None);
+                self.replica = Member { committed: 0, received: 0, has_lease: false };
+                self.view = View::Member;
+            }
+            Action::Poll => {
+                event = self.poll();
+                let counts = self.view == View::Member && self.polls_after_removal > 0;
+                self.polls_after_removal -= u8::from(counts);
+            }
             Action::Subscribe | Action::Unsubscribe => {
-                self.command = Some((Barrier::default(), acknowledged));
+                self.command = Some((Barrier::default(), acknowledged, None));
             }
             Action::Start => {
                 let (before, next) = (acknowledged, replica.received + 1);
                 let start = self.member().and_then(|member| self.delivery.start(member));
+                let is_current =
+                    self.replica.has_lease && self.has_delivered(self.replica.committed);
+                event = (start.is_none() && is_current).then_some(Event::Unconfirmed);
                 self.subscription = start.map(|start| Subscription {
                     before,
                     next,
@@ -180,6 +197,11 @@ impl World {
 
     fn member(&self) -> Option<Member> {
         (self.view != View::Removed).then_some(self.replica)
+    }
+
+    /// Returns whether the node has certainly delivered the entries up to `index`.
+    fn has_delivered(&self, index: u64) -> bool {
+        self.polls_after_removal == 0 && self.notice.is_none() && index <= self.replica.committed
     }
 
     fn notify(&mut self) -> Option<Event> {
@@ -210,16 +232,19 @@ impl World {
     fn close(&mut self) -> Option<Event> {
         self.subscription.take()?;
         self.command = None;
-        Some(if self.was_removed { Event::Closed } else { Event::ClosedInVain })
+        Some(if self.polls_after_removal > 0 { Event::Closed } else { Event::ClosedInVain })
     }
 
     /// Confirms the pending `SUBSCRIBE` or `UNSUBSCRIBE` if its log barrier has passed, and
     /// otherwise leaves it pending. Rejects the command if the replica has left the chain.
     fn try_barrier(&mut self) -> Option<Event> {
-        let (mut barrier, before) = self.command.take()?;
+        let (mut barrier, before, awaited) = self.command.take()?;
         if !self.delivery.has_passed(&mut barrier, self.member()?) {
-            self.command = Some((barrier, before));
-            return None;
+            // The command need not wait for more than the shortest log that it has met.
+            let received = self.replica.has_lease.then_some(self.replica.received);
+            let awaited = awaited.into_iter().chain(received).min();
+            self.command = Some((barrier, before, awaited));
+            return awaited.filter(|index| self.has_delivered(*index)).map(|_| Event::Unconfirmed);
         }
         match self.subscription.take() {
             Some(ended) if ended.next <= before => Some(Event::MessageMissed),

@@ -1,13 +1,13 @@
 //! Wraps the pipelining and pub/sub models in one stateright model type.
 
 use super::events::Event;
-use super::{commands, messages};
+use super::{Clients, commands, kinds, messages};
 use chainring_model::front::rules::Rules;
 use stateright::{Model, Property};
 
 pub(super) struct Searched {
     setup: commands::Setup,
-    start: World,
+    starts: Vec<World>,
     properties: Vec<Event>,
 }
 
@@ -37,13 +37,19 @@ impl AsRef<[Event]> for State {
 }
 
 impl Searched {
-    pub(super) fn new(clients: commands::Pipelines, reaches: &[Event], rules: Rules) -> Self {
+    pub(super) fn new(clients: Clients, reaches: &[Event], rules: Rules) -> Self {
         let setup = commands::Setup::new(clients, rules);
-        let (start, forbidden) = match clients {
-            [] => (World::Messages(messages::World::new(rules)), messages::FORBIDDEN),
-            _ => (World::Commands(Box::new(setup.start())), commands::FORBIDDEN),
+        let start = |pipelines: &[&[_]]| World::Commands(Box::new(setup.start(pipelines)));
+        let (starts, forbidden) = match clients {
+            Clients::Fixed(pipelines) => (vec![start(pipelines)], commands::FORBIDDEN),
+            Clients::AnyPipeline => {
+                (kinds::pipelines().iter().map(|it| start(&[it])).collect(), commands::FORBIDDEN)
+            }
+            Clients::Subscriber => {
+                (vec![World::Messages(messages::World::new(rules))], messages::FORBIDDEN)
+            }
         };
-        Searched { setup, start, properties: [forbidden, reaches].concat() }
+        Searched { setup, starts, properties: [forbidden, reaches].concat() }
     }
 }
 
@@ -52,12 +58,14 @@ impl Model for Searched {
     type Action = Action;
 
     fn init_states(&self) -> Vec<State> {
-        vec![State { world: self.start.clone(), events: Vec::new() }]
+        self.starts.iter().map(|world| State { world: world.clone(), events: Vec::new() }).collect()
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
         match &state.world {
-            World::Commands(it) => actions.extend(it.actions().into_iter().map(Action::Commands)),
+            World::Commands(it) => {
+                actions.extend(it.actions(&self.setup).into_iter().map(Action::Commands))
+            }
             World::Messages(it) => actions.extend(it.actions().map(Action::Messages)),
         }
     }
