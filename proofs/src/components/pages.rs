@@ -4,6 +4,8 @@
 //! Pages and changes arrive in any order, or never. The learner's requests arrive at once. Its
 //! timer fires once, before or after the pages are overdue.
 
+mod tables;
+
 use super::System;
 use super::steps::{self, Sent};
 use chainring_model::chain::msg::Request;
@@ -33,8 +35,8 @@ const SAME: &str = "a learner that has caught up has the tail's data";
 const ONCE: &str = "no page is sent twice before it is overdue";
 const ENDS: &str = "without loss the copy needs no retry";
 
-pub(super) fn system() -> System {
-    System::new(
+pub(super) fn systems() -> [System; 2] {
+    let ahead = System::new(
         "pages",
         "a tail reads 4 pages ahead for its learner; 1 delete; 1 retry, early or late",
         12_413,
@@ -44,7 +46,8 @@ pub(super) fn system() -> System {
             ("a learner takes a page that is older than it", Rule::FreshPages, SAME),
             ("changes pass the pages that were read before", Rule::ChangesWait, ENDS),
         ],
-    )
+    );
+    [ahead, tables::system()]
 }
 
 struct Copying(Option<Rule>);
