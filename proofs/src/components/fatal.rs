@@ -4,6 +4,8 @@
 //! executes it, or harmless. One replica may also crash for no reason. Each actor gets its messages
 //! in order, and a name reaches all nodes at once. Consensus on a view is one step.
 
+mod names;
+
 use super::System;
 use super::steps::{self, Sent};
 use chainring_model::busy::INTERVAL;
@@ -31,7 +33,7 @@ const LONG: u64 = 7;
 const ONE_NODE: &str = "a command kills at most one node";
 const BLAMED: &str = "a command is refused only if a node died during it";
 
-pub(super) fn systems() -> [System; 2] {
+pub(super) fn systems() -> [System; 3] {
     [
         System::new(
             "fatal-write",
@@ -52,6 +54,7 @@ pub(super) fn systems() -> [System; 2] {
             |without| Chain { is_read: true, without },
             &[("a read is refused beside a live node", Rule::ReadAwaitsSilence, BLAMED)],
         ),
+        names::system(),
     ]
 }
 

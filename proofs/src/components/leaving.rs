@@ -12,6 +12,8 @@ const NODES: usize = 4;
 
 const MAY_STOP: &str = "a node that has left is no member and no coordinator";
 const NO_REQUEST: &str = "a refused command leaves no request behind";
+const NEEDED: &str = "a command fails only for a needed node, and withdraws only its own request";
+const ROLE: &str = "a role is handed on first exactly where the command may end early";
 
 pub(super) fn systems() -> Vec<System> {
     let chain = System::new(
@@ -107,6 +109,14 @@ impl Leaving {
         };
         (0..NODES).filter(|other| is_free(nodes[*other])).map(Command::HandsTo).collect()
     }
+
+    /// Returns whether `holds` is true of all that the commands may decide on reading this view.
+    fn all_decisions(&self, nodes: &Nodes, holds: impl Fn(Node, Place, Command) -> bool) -> bool {
+        (0..self.commands).filter(|id| nodes[*id].command == Command::Reads).all(|id| {
+            let place = self.place(nodes, id);
+            self.decisions(nodes, id).into_iter().all(|it| holds(nodes[id], place, it))
+        })
+    }
 }
 
 impl Model for Leaving {
@@ -174,6 +184,23 @@ impl Model for Leaving {
             }),
             Property::always(NO_REQUEST, |_, nodes| {
                 ended(nodes, Step::Refuse).chain(ended(nodes, Step::Withdraw)).all(|it| !it.is_told)
+            }),
+            Property::always(NEEDED, |model: &Self, nodes| {
+                model.all_decisions(nodes, |node, place, decision| match decision {
+                    Command::Takes(Step::Refuse) => place == Place::Needed,
+                    Command::Takes(Step::Withdraw) => place == Place::Needed && node.is_told,
+                    _ => place != Place::Needed,
+                })
+            }),
+            Property::always(ROLE, |model: &Self, nodes| {
+                model.all_decisions(nodes, |node, _, decision| {
+                    let is_first = model.hands_over_first && node.is_member && !node.is_told;
+                    match decision {
+                        Command::HandsTo(_) => node.is_coordinator && (is_first || !node.is_member),
+                        Command::Takes(Step::Tell) => !(node.is_coordinator && is_first),
+                        _ => true,
+                    }
+                })
             }),
             Property::sometimes("one is withdrawn, and the others leave", |model: &Self, nodes| {
                 ended(nodes, Step::Withdraw).count() == 1

@@ -13,6 +13,7 @@ use stateright::{Model, Property};
 const SHARE: usize = 2;
 const CAPACITY: usize = 2 * SHARE;
 
+const SCRIPT: usize = 0;
 const WRITE: usize = 1;
 const STORED: usize = 2;
 
@@ -21,6 +22,8 @@ const FITS: &str = "an entry fits the announced memory";
 const ENDS: &str = "no dead end";
 const KEPT: &str = "logged entries and stored values are not refused";
 const PATIENT: &str = "no deadline passes during progress";
+const IN_TURN: &str = "commands get memory in turn, as soon as there is room";
+const GIVES_UP: &str = "a deadline passes without progress";
 
 #[derive(Clone, Copy, PartialEq)]
 enum Fault {
@@ -44,7 +47,7 @@ pub(super) fn systems() -> Vec<System> {
         ("memory-deadline-ignores-progress", Fault::PlainDeadline, PATIENT),
     ];
     let bounds = "3 large commands, room for 2; 1 member, whose setting is lowered once";
-    vec![System::new("memory", bounds, 1_552, Node, &mutants)]
+    vec![System::new("memory", bounds, 1_789, Node, &mutants)]
 }
 
 struct Node(Option<Fault>);
@@ -70,6 +73,8 @@ enum Command {
 struct State {
     admission: Admission,
     commands: [Command; 3],
+    /// The commands that have asked and not ended, with their shares.
+    order: Vec<(usize, usize)>,
     /// The member's setting, what the node has heard of it, and the same when the write was sent.
     setting: usize,
     announced: usize,
@@ -89,6 +94,8 @@ enum Action {
     Start(usize),
     Grow(usize),
     End(usize),
+    /// The client of the waiting script disconnects.
+    Disconnect,
     Deadline,
     Lower,
     Announce,
@@ -106,6 +113,16 @@ impl State {
     fn end(&mut self, id: usize, how: Command) {
         self.admission.leave(id as u64);
         self.commands[id] = how;
+        self.order.retain(|(other, _)| *other != id);
+    }
+
+    /// Returns whether the admitted commands are the longest run of the oldest ones that fits.
+    fn admits_in_turn(&self) -> bool {
+        let fits = |count: &usize| {
+            *count == 1 || self.order[..*count].iter().map(|it| it.1).sum::<usize>() <= CAPACITY
+        };
+        let count = (1..=self.order.len()).take_while(fits).count();
+        self.admission.admitted().eq(self.order[..count].iter().map(|(id, _)| *id as u64))
     }
 
     fn set_timer(&mut self) {
@@ -127,6 +144,7 @@ impl Node {
                 let is_exempt = id == STORED && !self.has(Fault::StoredRefused);
                 let limit = if is_exempt { CAPACITY + 1 } else { smallest(SHARE, heard) };
                 state.admission.ask(id as u64, limit.max(SHARE));
+                state.order.push((id, limit.max(SHARE)));
                 state.commands[id] = Command::Waiting { limit };
                 if id == WRITE {
                     state.announced_at_write = state.announced;
@@ -156,6 +174,7 @@ impl Node {
                 state.admission.leave(second as u64);
                 state.end(id, Command::Answered);
             }
+            (Action::Disconnect, Command::Waiting { .. }) => state.end(id, Command::Late),
             (Action::Deadline, Command::Waiting { .. }) => {
                 if state.admission.is_stuck_since(state.timer) || self.has(Fault::PlainDeadline) {
                     state.end(id, Command::Late);
@@ -187,6 +206,7 @@ impl Model for Node {
         vec![State {
             admission: Admission::new(CAPACITY),
             commands: [Command::Unsent; 3],
+            order: Vec::new(),
             setting: SHARE,
             announced: SHARE,
             announced_at_write: SHARE,
@@ -202,6 +222,7 @@ impl Model for Node {
             actions.extend((0..3).map(step));
         }
         actions.extend([Action::Deadline, Action::Lower, Action::Announce, Action::Replicate]);
+        actions.push(Action::Disconnect);
     }
 
     fn next_state(&self, before: &State, action: Action) -> Option<State> {
@@ -211,6 +232,7 @@ impl Model for Node {
                 self.step(&mut state, id, action)?;
             }
             Action::Deadline => self.step(&mut state, WRITE, action)?,
+            Action::Disconnect => self.step(&mut state, SCRIPT, action)?,
             Action::Lower => state.setting = SHARE - 1,
             Action::Announce => state.announced = state.setting,
             Action::Replicate => {
@@ -239,6 +261,13 @@ impl Model for Node {
             }),
             Property::always(PATIENT, |_, it: &State| {
                 it.commands[WRITE] != Command::Late || !it.has_progressed
+            }),
+            Property::always(IN_TURN, |_, it: &State| it.admits_in_turn()),
+            Property::always(GIVES_UP, |node: &Self, it: &State| {
+                let is_stuck =
+                    matches!(it.commands[WRITE], Command::Waiting { .. }) && !it.has_progressed;
+                let ends = |next: State| next.commands[WRITE] == Command::Late;
+                !is_stuck || node.next_state(it, Action::Deadline).is_some_and(ends)
             }),
             Property::sometimes("two commands fill the memory", |_, it: &State| {
                 it.used().eq([SHARE; 2])

@@ -4,7 +4,9 @@
 //! tell a gap from a repeat. A member is current only if it has every acknowledged entry; the model
 //! in [`lag`] checks how far from that a real one can be. An answer takes at most a tick.
 
+mod backlog;
 mod lag;
+mod patience;
 
 use super::System;
 use chainring_model::front::backlog::{Backlog, Place};
@@ -55,6 +57,8 @@ pub(super) fn systems() -> Vec<System> {
             ],
         ),
         lag::system(),
+        backlog::system(),
+        patience::system(),
     ]
 }
 

@@ -13,6 +13,7 @@ const ENTRIES: u64 = 3;
 
 const FRESH: &str = "no cache is stale beyond the timeout";
 const CURRENT: &str = "a current member is at most a second behind";
+const CALM: &str = "a member that has caught up is current, and keeps its caches";
 
 pub(super) fn system() -> System {
     System::new(
@@ -129,6 +130,16 @@ impl Model for Setup {
             }),
             Property::<Self>::always(CURRENT, |_, State { lag, member, due, .. }| {
                 !lag.is_current(*member) || due.iter().all(|(age, _)| *age <= MAX_LAG)
+            }),
+            Property::<Self>::always(CALM, |_, State { lag, member, delivery, .. }| {
+                let (mut lag, lapsed) = (lag.clone(), Member { has_lease: false, ..*member });
+                let has_caught_up = member.has_lease && member.committed == member.received;
+                // The first tick may still end an earlier silence.
+                !has_caught_up
+                    || (0..4).all(|tick| {
+                        let resets = lag.on_tick(MAX_LAG, delivery, Some(*member)) && tick > 0;
+                        !resets && lag.is_current(*member) && !lag.is_current(lapsed)
+                    })
             }),
             Property::<Self>::sometimes("a member is current under load", |_, state| {
                 state.lag.is_current(state.member) && state.due.iter().any(|it| it.0 == MAX_LAG)
