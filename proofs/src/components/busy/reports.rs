@@ -50,7 +50,7 @@ enum Period {
     Transfer,
     /// A large save takes 3 s, while the peers wait in silence.
     Save,
-    /// A small commit takes 2.5 s.
+    /// A small commit takes 2.5 s, beside a checkpoint that is too slow as well.
     SlowCommit,
     /// Small commits take 1 s each, for 12 s.
     SlowCommits,
@@ -96,7 +96,8 @@ struct World {
 impl World {
     /// Returns what the node sees at `ms` after the start of a period.
     fn observation(&self, period: Period, ms: u64) -> Observation {
-        let (age, idle) = (Duration::from_millis(ms), Observation::default());
+        let age = Duration::from_millis(ms);
+        let idle = Observation { silence: INTERVAL / 2, ..Observation::default() };
         let commit = |length: u64| Some(self.count * 100 + ms / length);
         let (one, carrying) = (commit(u64::MAX), Observation { is_carrying: true, ..idle });
         let paused = if ms == 0 { Duration::ZERO } else { age + Duration::from_secs(10) };
@@ -110,7 +111,10 @@ impl World {
                 let large_bytes = if ms == 0 { LARGE } else { 0 };
                 Observation { commit: one, large_bytes, commit_bytes: LARGE, silence: age, ..idle }
             }
-            Period::SlowCommit => Observation { commit: one, ..idle },
+            Period::SlowCommit => {
+                let slice = Some((8 << 20, age + Duration::from_millis(600)));
+                Observation { commit: one, slice, ..idle }
+            }
             Period::SlowCommits => Observation { commit: commit(1000), ..idle },
             Period::HungCommit => Observation { commit: one, ..carrying },
             Period::QuickCommits => Observation { commit: commit(150), ..carrying },
