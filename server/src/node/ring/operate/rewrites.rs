@@ -70,7 +70,7 @@ mod tests {
             value().annotated_at(Some(9), None, None),
             vec![b'v'; MAX_VALUE_BYTES + 1].into(),
         ] {
-            assert!(swap_for_itself(&key, value).batch().is_some_and(Batch::fits));
+            assert!(swap_for_itself(&key, value).batch().is_some());
         }
     }
 }

@@ -2,12 +2,13 @@
 //! lose their volumes, once each and at any moment. Any node may restart, or fail to answer. A
 //! client writes once.
 
-use crate::{List, prove, violates};
+use super::{List, System};
 use chainring_model::roster::{Record, Standing, standing};
 use stateright::{Model, Property};
 use std::collections::BTreeMap;
 
 const READABLE: &str = "every majority that serves has the acknowledged write";
+const TOLD: &str = "a node waits or stops only for its reason";
 
 const MAJORITIES: [[usize; 2]; 3] = [[0, 1], [0, 2], [1, 2]];
 
@@ -121,6 +122,7 @@ impl Model for Founding {
                 let empty = nodes.iter().filter(|node| node.is_confirmed && !node.has_write);
                 !is_written(nodes) || empty.count() < 2
             }),
+            Property::<Self>::always(TOLD, |_, nodes| (0..3).all(|it| is_told_right(nodes, it))),
             Property::<Self>::sometimes("all nodes serve", |_, nodes| {
                 nodes.iter().all(|node| node.is_confirmed)
             }),
@@ -131,20 +133,43 @@ impl Model for Founding {
     }
 }
 
+/// Returns whether a node would learn its right standing, if any one peer answered it now.
+fn is_told_right(nodes: &[Node; 3], number: usize) -> bool {
+    let Node { store, is_confirmed, records, .. } = &nodes[number];
+    records.keys().all(|&peer| {
+        let recorded = nodes[peer as usize].list.nodes[number].store;
+        let mut records = records.clone();
+        records.insert(peer, Record::of(recorded, *store));
+        let is_replaced = recorded.is_some_and(|it| it != *store) && !is_confirmed;
+        let is_right = match standing(false, *is_confirmed, &records) {
+            Standing::Serves => *is_confirmed || recorded == Some(*store),
+            Standing::Waits(peers) => {
+                let is_named = peers.contains(&peer) == recorded.is_none();
+                is_named && !peers.is_empty() && !is_confirmed && !is_replaced
+            }
+            Standing::LostStore(by) => is_replaced && by == peer,
+            Standing::Removed => false,
+        };
+        is_right && standing(true, *is_confirmed, &records) == Standing::Removed
+    })
+}
+
 /// Returns whether the client's write is on any surviving disk.
 fn is_written(nodes: &[Node]) -> bool {
     nodes.iter().any(|node| node.has_write)
 }
 
-#[test]
-fn nodes_that_lost_their_volumes_never_serve_an_empty_store() {
-    assert_eq!(prove(Founding { dropped: None }), 5470);
-}
-
-#[test]
-fn each_rule_of_founding_is_needed() {
-    use Rule::*;
-    for rule in [WaitForSilentPeers, WaitUntilRecorded, StopForAnotherStore, KeepFirstStore] {
-        assert!(violates(Founding { dropped: Some(rule) }, READABLE), "{rule:?}");
-    }
+pub(super) fn system() -> System {
+    System::new(
+        "roster-founding",
+        "3 nodes, 2 lost volumes, any restarts, 1 write",
+        5_470,
+        |dropped| Founding { dropped },
+        &[
+            ("a new store does not wait for silent peers", Rule::WaitForSilentPeers, READABLE),
+            ("any answer confirms a new store", Rule::WaitUntilRecorded, READABLE),
+            ("a node serves from its second store", Rule::StopForAnotherStore, READABLE),
+            ("a peer's record of a store is replaced", Rule::KeepFirstStore, READABLE),
+        ],
+    )
 }
