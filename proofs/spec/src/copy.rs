@@ -92,7 +92,7 @@ pub struct State {
 /// # Steps of any replica
 impl State {
     /// Applies the next entry of the log. This leaves no tombstone, so no page may follow.
-    fn apply(&mut self, node: Node, index: Index) -> Step {
+    pub fn apply(&mut self, node: Node, index: Index) -> Step {
         self.need("apply in order", is_next(self.committed[node], index))?;
         self.need("apply after the copy", !self.copying[node])?;
         if self.writes[index] {
@@ -104,7 +104,7 @@ impl State {
 
     /// Installs a view with a later transfer. Its learner `resumes` from the rows that it has, or
     /// deletes them and asks for the first page.
-    fn install(&mut self, node: Node, transfer: Transfer, resumes: bool) -> Step {
+    pub fn install(&mut self, node: Node, transfer: Transfer, resumes: bool) -> Step {
         self.need("newer transfer", self.transfer[node] < transfer)?;
         self.need("resume a finished copy", implies(resumes, !self.copying[node]))?;
         self.transfer[node] = transfer;
@@ -119,7 +119,7 @@ impl State {
     }
 
     /// Deletes a leftover tombstone.
-    fn sweep(&mut self, node: Node) -> Step {
+    pub fn sweep(&mut self, node: Node) -> Step {
         self.need("sweep after the copy", !self.copying[node])?;
         self.tombstone[node] = Index::ZERO;
         Ok(())
@@ -129,7 +129,7 @@ impl State {
 /// # Steps of a tail
 impl State {
     /// Sends the page after a key, in answer to a `Fetch`, or else read ahead.
-    fn send_page(&mut self, node: Node, after: Key, is_answer: bool) -> Step {
+    pub fn send_page(&mut self, node: Node, after: Key, is_answer: bool) -> Step {
         let transfer = self.transfer[node];
         let committed = self.committed[node];
         self.need("tail sends", self.tail[transfer] == node)?;
@@ -144,7 +144,7 @@ impl State {
     /// Sends the change of a committed entry. A missing row goes as a tombstone with the tail's
     /// commit index. The tail may omit a row that a later entry has written, since the learner gets
     /// that entry's change too.
-    fn send_change(&mut self, node: Node, index: Index, omits: bool) -> Step {
+    pub fn send_change(&mut self, node: Node, index: Index, omits: bool) -> Step {
         let transfer = self.transfer[node];
         let committed = self.committed[node];
         let is_spare = !self.writes[index] || index < self.row[node];
@@ -165,7 +165,7 @@ impl State {
     /// asks for the next. The first page sets the learner's commit index. The learner `drops` some
     /// or all tombstones, so no later page may be older than they are. An answer to a later `Fetch`
     /// is not, and a page that was read ahead is checked.
-    fn take_page(
+    pub fn take_page(
         &mut self,
         node: Node,
         after: Key,
@@ -202,7 +202,7 @@ impl State {
 
     /// Stores the change of the next entry, which the tail read at the commit index `at`. Changes
     /// begin after the first page, since that skips the entries before it.
-    fn take_change(
+    pub fn take_change(
         &mut self,
         node: Node,
         index: Index,
@@ -235,7 +235,7 @@ impl State {
 /// # Definitions
 impl State {
     /// Returns whether the node has all pages, and all entries whose effects any of its rows has.
-    fn is_whole(&self, node: Node) -> bool {
+    pub fn is_whole(&self, node: Node) -> bool {
         !self.copying[node] && self.consistent_at[node] <= self.committed[node]
     }
 

@@ -2,7 +2,8 @@
 //!
 //! A gateway repeats a request until it is answered, possibly to a new head. So each replica has a
 //! *deduplication table*, whose row for the slot names the last applied request. A head admits only
-//! a request that is newer than that row and than the slot's newest entry in its log.
+//! a request that is newer than that row and than the slot's newest entry in its log. The gateway
+//! gives its requests rising ids, also across restarts, and has one in flight at a time.
 //!
 //! Two proved claims of the chain stand in for logs, terms and views:
 //!
@@ -25,6 +26,18 @@ impl State {
         let are_applied = earlier < later && later <= self.applied;
         implies(are_applied && self.is_of_slot(later), self.history[earlier] < self.history[later])
     }
+
+    /// A request that the gateway has refused is never applied.
+    pub fn refused_is_not_applied(&self, index: Index) -> bool {
+        implies(index <= self.applied, !self.refused[self.history[index]])
+    }
+
+    /// While a request is in flight, no later one of its slot is applied. So the table does not
+    /// drop an outcome that a client waits for.
+    pub fn none_is_overtaken(&self, gateway: Gateway, request: Request, index: Index) -> bool {
+        let is_awaited = self.in_flight[(gateway, request)];
+        implies(is_awaited && index <= self.applied, self.history[index] <= request)
+    }
 }
 
 sorts! {
@@ -34,13 +47,30 @@ sorts! {
     Index: Ord,
     /// A request's incarnation and sequence number. Zero means no request of this slot.
     Request: Ord,
+    /// A gateway.
+    Gateway: Eq,
+    /// The number of times that a gateway has started.
+    Incarnation: Ord,
 }
 
-/// The slot's row at each replica, and all messages sent so far.
+/// The slot at its gateway, its row at each replica, and all messages sent so far.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct State {
     /// The request of the entry that is applied at each index, if any ever is.
     pub history: Given<Map<Index, Request>>,
+    /// The gateway whose slot this is.
+    pub owner: Given<Gateway>,
+    /// The incarnation in each request's id.
+    pub incarnation_of: Given<Map<Request, Incarnation>>,
+
+    /// The gateway's incarnation. It survives a crash.
+    pub incarnation: Local<Map<Gateway, Incarnation>>,
+    /// The last request that the gateway has begun in this incarnation, or zero.
+    pub last_request: Local<Map<Gateway, Request>>,
+    /// The requests that the gateway has begun in this incarnation, and has not ended.
+    pub in_flight: Local<Map<(Gateway, Request), bool>>,
+    /// Whether the gateway has sent `last_request` to any head.
+    pub was_sent: Local<Map<Gateway, bool>>,
 
     /// The highest index that the node has applied or copied.
     pub committed: Local<Map<Node, Index>>,
@@ -59,6 +89,10 @@ pub struct State {
     /// `start` at the last sync.
     pub disk_start: Local<Map<Node, Index>>,
 
+    /// The `Request` messages of writes.
+    pub requested: Sent<Map<Request, bool>>,
+    /// The `Return` messages in which the gateway itself says that a request has had no effect.
+    pub refused: Sent<Map<Request, bool>>,
     /// `Update` messages: the indexes at which a head has admitted the request of `history`.
     pub admitted: Sent<Map<Index, bool>>,
     /// The highest index that any replica has applied.
@@ -74,6 +108,54 @@ pub struct State {
     scope: Scope,
 }
 
+/// # Steps of a gateway
+impl State {
+    /// Starts the gateway, which forgets its requests. They may still be applied, so it first saves
+    /// a higher incarnation.
+    pub fn open(&mut self, gateway: Gateway, incarnation: Incarnation) -> Step {
+        self.need("newer incarnation", self.incarnation[gateway] < incarnation)?;
+        self.incarnation[gateway] = incarnation;
+        self.last_request[gateway] = Request::ZERO;
+        for request in self.each::<Request>() {
+            self.in_flight[(gateway, request)] = false;
+        }
+        Ok(())
+    }
+
+    /// Takes a client's request into the free slot. Its id is above all that the slot has had.
+    pub fn begin(&mut self, gateway: Gateway, request: Request) -> Step {
+        let is_busy = self.any(|other: Request| self.in_flight[(gateway, other)]);
+        let is_current = self.incarnation_of[request] == self.incarnation[gateway];
+        self.need("its own slot", gateway == self.owner)?;
+        self.need("of this incarnation", is_current)?;
+        self.need("newer request", self.last_request[gateway] < request)?;
+        self.need("one at a time", !is_busy)?;
+        self.last_request[gateway] = request;
+        self.in_flight[(gateway, request)] = true;
+        self.was_sent[gateway] = false;
+        Ok(())
+    }
+
+    /// Sends a write to a head, for the first time or again. Any attempt may take effect, however
+    /// late.
+    pub fn send_request(&mut self, gateway: Gateway, request: Request) -> Step {
+        self.need("request in flight", self.in_flight[(gateway, request)])?;
+        self.was_sent[gateway] |= self.has_rule("remember the attempt");
+        self.requested[request] = true;
+        Ok(())
+    }
+
+    /// Ends a request, and frees the slot. The gateway passes on a reply, says that the outcome is
+    /// unknown, or `refuses` a request that no head can have.
+    pub fn end(&mut self, gateway: Gateway, request: Request, refuses: bool) -> Step {
+        self.need("request in flight", self.in_flight[(gateway, request)])?;
+        self.need("refuse only the unsent", implies(refuses, !self.was_sent[gateway]))?;
+        self.in_flight[(gateway, request)] = false;
+        self.refused[request] |= refuses;
+        Ok(())
+    }
+}
+
 /// # Steps of a write
 impl State {
     /// Admits a request at `index`, the end of a head's log. An earlier copy of it may be applied
@@ -83,6 +165,7 @@ impl State {
         let committed = self.committed[node];
         let is_pending = committed < newest && self.is_of_slot(newest);
         let is_last = self.follows(max(committed, newest), index);
+        self.need("request was sent", self.requested[self.history[index]])?;
         self.need("head has copied", !self.copying[node])?;
         self.need("newest of the log", (newest == Index::ZERO || is_pending) && is_last)?;
         self.need("newer than the log", self.history[newest] < self.history[index])?;
@@ -200,5 +283,12 @@ impl State {
     /// There is no entry at index zero.
     pub fn beginning(&self) -> bool {
         !self.is_of_slot(Index::ZERO)
+    }
+
+    /// Requests are ordered first by their incarnations.
+    pub fn incarnations(&self) -> bool {
+        self.all(|low: Request, high: Request| {
+            implies(self.incarnation_of[low] < self.incarnation_of[high], low < high)
+        })
     }
 }

@@ -2,7 +2,7 @@
 //! so nothing in this file has to be trusted.
 //!
 //! `latest` is the index of the slot's last applied entry, and `previous` that of the slot's entry
-//! before an admitted one. `i` and `j` are indexes, `n` is a node and `r` a request.
+//! before an admitted one. `i` and `j` are indexes, `n` is a node, `g` a gateway and `r` a request.
 
 use super::*;
 
@@ -62,6 +62,30 @@ impl State {
         implies(self.page[(i, r)], self.fits(i, r, false))
             && implies(self.change[(i, r)], self.fits(i, r, i != self.latest))
     }
+
+    fn entries_were_requested(&self, i: Index) -> bool {
+        let is_logged = self.is_of_slot(i) && (self.admitted[i] || i <= self.applied);
+        implies(is_logged, self.requested[self.history[i]])
+    }
+
+    fn ids_are_used_up(&self) -> bool {
+        let now = self.incarnation[self.owner];
+        self.all(|r: Request| {
+            let is_past = self.incarnation_of[r] < now
+                || self.incarnation_of[r] == now && r <= self.last_request[self.owner];
+            implies(self.requested[r] || self.refused[r], r != Request::ZERO && is_past)
+                && !(self.requested[r] && self.refused[r])
+        })
+    }
+
+    fn only_the_last_is_in_flight(&self, g: Gateway, r: Request) -> bool {
+        let is_last = g == self.owner && r == self.last_request[g] && r != Request::ZERO;
+        !self.in_flight[(g, r)]
+            || is_last
+                && self.incarnation_of[r] == self.incarnation[g]
+                && !self.refused[r]
+                && implies(self.requested[r], self.was_sent[g])
+    }
 }
 
 /// # Situations
@@ -83,4 +107,7 @@ const HINTS: &[schema::Hint] = &[
     ("*", "*", "beginning latest_is_last rows"),
     ("claim apply", "*", "order admissions"),
     ("take_page take_change", "rows", "messages"),
+    ("claim", "refused_is_not_applied none_is_overtaken", "entries_were_requested ids_are_used_up"),
+    ("claim", "none_is_overtaken", "incarnations only_the_last_is_in_flight"),
+    ("begin send_request end", "*", "ids_are_used_up only_the_last_is_in_flight"),
 ];
