@@ -156,6 +156,12 @@ impl Steps {
         Ok(())
     }
 
+    /// Like [`take`](Self::take), for a step that runs for many keys and is recorded once.
+    fn take_once(&mut self, step: &'static str, result: Result<(), &'static str>) -> Verdict {
+        let is_known = result.is_ok() && self.taken.contains(&(self.specification, step));
+        if is_known { Ok(()) } else { self.take(step, result) }
+    }
+
     /// Fails unless a condition holds. `rule` says what should be true.
     pub fn need(&self, rule: &str, holds: bool) -> Verdict {
         if holds { Ok(()) } else { Err(self.broken(format!("the call breaks \"{rule}\""))) }

@@ -98,7 +98,7 @@ impl Watcher<ChainNode> for Check {
 
     fn sees(&mut self, step: &Step<'_, ChainNode>, before: &<ChainNode as Actor>::State) {
         self.found.check(&self.chain[&step.id], step, before, |call, steps| {
-            refinement::chain::map(call, trace::CHAIN_MACHINE, steps)
+            refinement::chain::map(call, Some(trace::CHAIN_MACHINE), steps)
         });
     }
 }

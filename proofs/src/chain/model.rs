@@ -3,7 +3,9 @@
 use super::invariants::{leases_end, may_leave_early, nothing_given_up, of_chain};
 use super::reductions::{Senders, equivalent_senders, is_in_order, is_unseen, measured};
 use super::setup::Setup;
-use super::world::{ChainModel, ProofStore, System, World, decided, finished, installed, members};
+use super::world::{
+    ChainModel, ProofActor, ProofStore, System, World, decided, finished, installed, members,
+};
 use crate::checker::intern::Interned;
 use crate::checker::memo::Remembered;
 use crate::checker::model::Checked;
@@ -13,7 +15,7 @@ use crate::checker::state::Saves;
 use crate::claim::{Claim, without};
 use crate::history::{Decisions, History};
 use crate::machine::INTACT;
-use crate::refinement;
+use crate::refinement::{self, Mapping};
 use chainring_model::chain::{self, Timer};
 use chainring_model::{Mechanism, Mechanisms, Without};
 use stateright::actor::{ActorModelAction, Id};
@@ -104,8 +106,12 @@ impl Setup {
         let claimed = without(of_chain().into_iter().chain(leases).collect(), not_claimed);
         let claimed = self.with_claims_of_batches(self.adjust_claims_for_faults(claimed));
         let model = claimed.into_iter().fold(model, Checked::property);
-        let model =
-            model.refining(|call, steps| refinement::chain::map(call, INTACT, steps), mechanisms);
+        let mapping: Mapping<ProofActor> = if self.has_only_operations() {
+            |call, steps| refinement::chain::map(call, None, steps)
+        } else {
+            |call, steps| refinement::chain::map(call, Some(INTACT), steps)
+        };
+        let model = model.refining(mapping, mechanisms);
         reached.fold(model.persisting_before_sending(may_leave_early), Checked::property)
     }
 

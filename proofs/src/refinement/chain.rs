@@ -1,31 +1,43 @@
-//! Maps the handler calls of a chain's actors to the steps of [`chainring_spec::chain`].
+//! Maps the handler calls of a chain's actors to the steps of the specifications `chain`, `slots`
+//! and `copy`.
 //!
-//! - `fields` reads the specification's fields from a replica's memory or disk.
+//! - `fields` reads the specification's fields from a replica's memory or from its `tables`.
 //! - `numbering` builds the small state in which the steps run.
 //! - `replica` chooses the steps, and says what each message stands for.
 //! - `entries` checks what a head appends and what a commit stores, with the rows of `overlay`.
 //! - `answers` checks the replies to reads and writes.
+//! - `tail` and `learner` check the rows of a transfer, in the states that `copy` builds.
+//! - `slots` runs the steps that admit a request, and that copy the deduplication table.
+//! - `gateway` checks a gateway's requests and outcomes.
 //! - `views` checks each view where a coordinator first proposes it.
 //!
-//! The specification has no gateways or clients, so their calls are not checked.
+//! The calls of a model's scripted clients are not checked.
 
 mod answers;
+mod copy;
 mod entries;
 mod fields;
+mod gateway;
+mod learner;
 mod numbering;
 mod overlay;
 mod replica;
+mod slots;
+mod tables;
+mod tail;
 mod views;
 
-use super::{Call, Event, Exemption, Steps, Verdict};
+use super::{Broken, Call, Event, Exemption, Steps, Verdict};
 use chainring_model::Mechanisms;
 use chainring_model::chain::encoding::{Message, route};
 use chainring_model::chain::{ChainActor, ChainState, Key, Msg, Row};
+use chainring_model::kv::OpId;
 use chainring_model::machine::{Machine, Rows};
 use chainring_model::release::Release;
 use chainring_model::store::Store;
 use fields::Fields;
 use stateright::actor::Id;
+use tables::Tables;
 
 /// The calls of a chain's actors that leave the specification on purpose.
 pub const EXEMPTIONS: &[&Exemption] = &[&REBOOTSTRAP, &EVENTUAL_READ];
@@ -39,9 +51,6 @@ const EVENTUAL_READ: Exemption = Exemption {
     name: "eventual read",
     reason: "The client has asked for a read that may be stale.",
 };
-
-/// Reads a row of a store.
-type Stored<'a> = &'a dyn Fn(&Key) -> Option<Row>;
 
 /// A replica's handler call, without the type of its store.
 struct ReplicaCall<'a> {
@@ -60,35 +69,64 @@ struct ReplicaCall<'a> {
     /// The messages that wait for the sync.
     late: Vec<(Id, &'a Msg)>,
     has_lease: bool,
+    /// Whether the replica counts as whole after the call.
+    is_whole: bool,
+    /// Whether `store` is the last one that was saved.
+    has_saved_all: bool,
     /// The committed rows after the call.
     rows: &'a dyn Rows,
     /// The store after the call.
-    store: Stored<'a>,
-    old_store: Stored<'a>,
+    store: &'a dyn Tables,
+    old_store: &'a dyn Tables,
     /// The distinct stores that the call saves, in order, and then `store`.
-    new_stores: &'a [Stored<'a>],
-    machine: &'a dyn Machine,
+    new_stores: Vec<&'a dyn Tables>,
+    machine: Option<&'a dyn Machine>,
 }
 
-/// Checks a call of any actor of a chain. `machine` is the one that executes its batches.
+impl ReplicaCall<'_> {
+    fn sent(&self) -> impl Iterator<Item = &Msg> {
+        self.early.iter().chain(&self.late).map(|(_, msg)| *msg)
+    }
+
+    /// Returns the machine, for a call that has executed a batch.
+    fn machine(&self, steps: &Steps) -> Result<&dyn Machine, Broken> {
+        self.machine.ok_or_else(|| steps.broken("a replica without a machine runs a batch".into()))
+    }
+
+    /// Returns the request of the entry that the store has at an index.
+    fn request_at(&self, index: u64) -> Option<OpId> {
+        Some(self.store.row(&Key::Log(index))?.touched()?.0)
+    }
+}
+
+/// Checks a call of any actor of a chain. `machine` is the one that its replicas have.
 pub fn map<S: Store<Key, Row>, M: Mechanisms>(
     call: &Call<'_, ChainActor<S, M>>,
-    machine: &dyn Machine,
+    machine: Option<&dyn Machine>,
     steps: &mut Steps,
 ) -> Verdict {
     super::coordinators::map_chain(call, steps)?;
     let steps = steps.of("chain");
     let (id, actor) = (call.id, call.actor);
-    let on_disk = |store: &S| Fields::on_disk(id, &|key| store.get(key));
+    let incomplete =
+        |steps: &Steps| steps.broken("the store lacks its view or commit index".into());
+    let on_disk =
+        |store: &S, steps: &Steps| Fields::on_disk(id, store).ok_or_else(|| incomplete(steps));
     let received = if let Event::Deliver(src, msg) = call.event { Some((src, msg)) } else { None };
     let (before, old_store, after) = match (&call.event, call.before, call.after) {
         (Event::Start(store), _, ChainState::Replica(after)) => {
-            (store.and_then(on_disk), *store, after)
+            let store = store.ok_or_else(|| incomplete(steps))?;
+            (on_disk(store, steps)?, store, after)
+        }
+        (Event::Start(_), _, ChainState::Gateway(after)) => {
+            return gateway::check(call, None, after, steps);
         }
         (Event::Start(_), _, ChainState::Coordinator(_)) => return Ok(()),
-        (Event::Start(_), ..) => return steps.skip(),
         (_, ChainState::Replica(before), ChainState::Replica(after)) => {
-            (Some(Fields::of(before)), Some(&before.store), after)
+            (Fields::of(before), &before.store, after)
+        }
+        (_, ChainState::Gateway(before), ChainState::Gateway(after)) => {
+            return gateway::check(call, Some(before), after, steps);
         }
         (_, ChainState::Coordinator(before), ChainState::Coordinator(after)) => {
             let before = views::Known::of(before, received.map(|(_, msg)| msg));
@@ -100,14 +138,10 @@ pub fn map<S: Store<Key, Row>, M: Mechanisms>(
         }
         _ => return steps.skip(),
     };
-    let incomplete = || steps.broken("the store lacks its view or its commit index".into());
-    let before = before.ok_or_else(incomplete)?;
     let is_start = matches!(call.event, Event::Start(_));
     let (early, late) = call.sent().partition(|(dst, msg)| actor.leaves_at_once(id, *dst, msg));
     let mut stores: Vec<_> = call.saves().chain([&after.store]).collect();
     stores.dedup();
-    let stores: Vec<_> = stores.into_iter().map(|store| |key: &Key| store.get(key)).collect();
-    let new_stores: Vec<_> = stores.iter().map(|store| store as Stored<'_>).collect();
     let call = ReplicaCall {
         id,
         is_start,
@@ -115,17 +149,19 @@ pub fn map<S: Store<Key, Row>, M: Mechanisms>(
             .map(|(src, msg)| Message::decode(msg.clone(), route(src, id, &before.view))),
         before,
         after: Fields::of(after),
-        saved: call.saved().map(|store| on_disk(store).ok_or_else(incomplete)).transpose()?,
+        saved: call.saved().map(|store| on_disk(store, steps)).transpose()?,
         is_barrier: is_start && actor.starts_durably()
             || received.is_some_and(|(_, msg)| actor.is_barrier(msg)),
         early,
         late,
         // Without coordinators no view can remove a member.
         has_lease: after.lease.is_live() || after.view.coordinators.is_empty(),
+        is_whole: after.is_whole(),
+        has_saved_all: *call.saved().unwrap_or(old_store) == after.store,
         rows: after,
-        store: &|key| after.store.get(key),
-        old_store: &|key| old_store?.get(key),
-        new_stores: &new_stores,
+        store: &after.store,
+        old_store,
+        new_stores: stores.into_iter().map(|store| store as &dyn Tables).collect(),
         machine,
     };
     replica::check(&call, steps)

@@ -26,7 +26,7 @@ pub struct Tally {
     pub mapped: u64,
     /// Calls that map to no step, and change nothing that a specification describes.
     pub stuttering: u64,
-    /// Calls of actors that no specification describes, such as a chain's gateways.
+    /// Calls of actors that no specification describes, such as a model's clients.
     pub unchecked: u64,
     /// Calls that leave the specification on purpose, by the name of their exemption.
     pub exempt: BTreeMap<&'static str, u64>,

@@ -17,7 +17,7 @@ use std::borrow::Cow;
 
 const GATEWAY: usize = 9;
 
-const SMALL: Mapping<ProofActor> = |call, steps| map(call, INTACT, steps);
+const SMALL: Mapping<ProofActor> = |call, steps| map(call, Some(INTACT), steps);
 
 /// Gives messages to a chain's only member, which runs `machine`, and checks the last call after
 /// `falsify` has changed its messages and saves. Returns the steps, or the broken rule.
@@ -65,9 +65,12 @@ fn assert_fails(
     assert!(failure.contains(rule), "{failure}");
 }
 
+fn id(seq: u64) -> OpId {
+    OpId { gateway: GATEWAY.into(), incarnation: 1, lane: 0, seq }
+}
+
 fn request(seq: u64, (key, op): (kv::Key, Op), reads: Reads) -> Msg {
-    let id = OpId { gateway: GATEWAY.into(), incarnation: 1, lane: 0, seq };
-    Msg::Request(Request { id, key, op, reads })
+    Msg::Request(Request { id: id(seq), key, op, reads })
 }
 
 fn write(seq: u64, run: &str) -> Msg {
@@ -127,6 +130,7 @@ fn a_commit_saves_what_its_entries_say() {
             (Key::Data("x".into()), data(1, "2"), "`a committed row`"),
             (Key::Lane(GATEWAY.into(), 0), Row::Incarnation(0), "`a slot's last request`"),
             (Key::Committed, Row::Committed { index: 2, keys: 2 }, "`the saved number of keys`"),
+            (Key::Log(2), Row::Touched { id: id(2), key: "y".into() }, "names its keys"),
         ] {
             assert_fails(&[write(1, "incr x"), second.clone(), synced(2)], rule, |_, store| {
                 store.into_iter().for_each(|store| store.put(key.clone(), row.clone()));
@@ -157,9 +161,9 @@ fn an_entry_has_the_effects_of_its_batch_or_none() {
         let machine: &dyn Machine = Box::leak(Box::new(Changed(change)));
         check((machine, SMALL), &[write(1, "incr x, incr y, publish")], |_, _| {})
     };
-    assert_eq!(append(|_| {}).unwrap(), "append, sync");
+    assert_eq!(append(|_| {}).unwrap(), "append, sync, admit");
     // The head refuses unsorted writes as it does too many.
-    assert_eq!(append(|effects| effects.writes.reverse()).unwrap(), "append, sync");
+    assert_eq!(append(|effects| effects.writes.reverse()).unwrap(), "append, sync, admit");
     let changes: [fn(&mut Effects); 5] = [
         |effects| effects.writes.truncate(1),
         |effects| effects.keys += 1,
@@ -191,7 +195,7 @@ impl Machine for Large {
 fn replies_that_are_cut_at_the_size_limit_are_compared() {
     let msgs = [request(1, reading("a | bcde | f"), Reads::Any)];
     let with_second = |second: &str| {
-        check((&Large, |call, steps| map(call, &Large, steps)), &msgs, |msg, _| {
+        check((&Large, |call, steps| map(call, Some(&Large), steps)), &msgs, |msg, _| {
             let Some(Msg::Reply(reply)) = msg else { return };
             let mut replies = reply.outcome.replies().unwrap().to_vec();
             let lengths: Vec<_> = replies.iter().flatten().map(|it| it.len()).collect();
@@ -200,6 +204,6 @@ fn replies_that_are_cut_at_the_size_limit_are_compared() {
             reply.outcome = Outcome::of_runs(replies);
         })
     };
-    assert_eq!(with_second("bc").unwrap(), "may_read");
+    assert_eq!(with_second("bc").unwrap(), "may_read, serve_read");
     assert!(with_second("bd").unwrap_err().contains("`the reply to a read`"));
 }

@@ -1,15 +1,14 @@
 //! Tests of the check that the actors follow their specifications.
 
 use chainring_model::Without;
-use chainring_model::chain::msg::{Ack, Durable, Request, Update};
+use chainring_model::chain::msg::{Ack, Durable, Reply, Request, Update};
 use chainring_model::chain::{
     ChainActor, ChainState, Entry, Key, Msg, Reads, Replica, Row, Term, Timeouts, Timer, View,
 };
-use chainring_model::kv::{Op, OpId};
+use chainring_model::kv::{Op, OpId, Outcome};
 use chainring_model::store::Store;
 use chainring_proofs::catalogue::{self, Subject};
 use chainring_proofs::chain::world::{ProofActor, ProofStore};
-use chainring_proofs::machine::INTACT;
 use chainring_proofs::refinement::chain::map;
 use chainring_proofs::refinement::{Call, Event, REFINES};
 use chainring_proofs::runs::AnyMutant;
@@ -47,7 +46,7 @@ fn head(msg: Option<Msg>, falsify: impl FnOnce(&mut State, &mut Out<ProofActor>)
     falsify(after.to_mut(), out);
     let event = msg.as_ref().map_or(Event::Timeout(&Timer::Resend), |it| Event::Deliver(src, it));
     let call = Call { actor, id, event, before, after: &after, out };
-    match call.check(|call, steps| map(call, INTACT, steps)) {
+    match call.check(|call, steps| map(call, None, steps)) {
         Ok(steps) => steps.exemption.map_or(steps.to_string(), |it| it.name.to_string()),
         Err(failure) => failure.lines().last().unwrap().to_string(),
     }
@@ -64,8 +63,8 @@ fn ack(index: u64) -> Msg {
 #[test]
 fn calls_on_a_long_log_map_to_their_steps() {
     for (msg, steps) in [
-        (request("x", Op::Delete, Reads::Any), "append, sync"),
-        (request("y", Op::Get, Reads::Any), "may_read"),
+        (request("x", Op::Delete, Reads::Any), "append, sync, admit"),
+        (request("y", Op::Get, Reads::Any), "may_read, serve_read"),
         (request("x", Op::Get, Reads::Any), ""),
         (request("x", Op::Get, Reads::Eventual), "eventual read"),
         (Some(ack(BASE + 500)), "take_ack"),
@@ -83,6 +82,8 @@ fn a_message_that_says_too_much_fails() {
         (update(Term { boot: 2, ..TERM }, LAST, LAST), "no step sends Update"),
         (update(TERM, LAST + 1, LAST + 1), "no step sends Update"),
         (ack(BASE + 1), "no step sends Ack"),
+        (request("x", Op::Get, Reads::Any).unwrap(), "no step sends Request"),
+        (Msg::Reply(Reply { id: entry(1).id, outcome: Outcome::Done }), "no step sends Reply"),
         (Msg::Durable(Durable { term: TERM, index: LAST + 1 }), "\"report the durable\""),
     ] {
         let found = head(None, |_, out| out.send(1.into(), msg));

@@ -62,7 +62,7 @@ impl Setup {
 
     /// Returns whether clients send only single operations, as programs of earlier releases do.
     /// Replicas then have no state machine.
-    pub(super) fn has_only_operations(&self) -> bool {
+    pub(in crate::chain) fn has_only_operations(&self) -> bool {
         !self.clients.is_empty() && !self.has_batches()
     }
 

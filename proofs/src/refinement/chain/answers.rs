@@ -1,9 +1,9 @@
 //! Checks a replica's answers. A write gets the outcome of its applied entry. A read gets what the
 //! committed rows give, and needs `may_read`.
 
-use super::entries::slot;
 use super::numbering::KEPT;
 use super::overlay::{Found, first_rows, is_upto, is_within};
+use super::slots::slot;
 use super::{EVENTUAL_READ, ReplicaCall};
 use crate::refinement::{Broken, Steps, Verdict};
 use chainring_model::chain::encoding::Message;
@@ -25,14 +25,7 @@ pub(super) fn check(
     node: Node,
     steps: &mut Steps,
 ) -> Verdict {
-    // The specification's one key stands for all that the read depends on.
-    let mut may_read = |is_dirty| {
-        state.touches[(KEPT, spec::Key(0))] = is_dirty;
-        // Without a lease, the next view may be decided, and may lack this member.
-        state.newest = Epoch(state.epoch[node].0 + u8::from(!call.has_lease));
-        state.may_read(node, spec::Key(0))
-    };
-    for (_, msg) in call.early.iter().chain(&call.late) {
+    for msg in call.sent() {
         let is_dirty = match (msg, &call.received) {
             (Msg::Reply(reply), Some(Message::Read(read) | Message::ReadBatch(read)))
                 if reply.id == read.id =>
@@ -57,14 +50,29 @@ pub(super) fn check(
             (Msg::Scanned(_), _) => return Err(steps.unsent(msg)),
             _ => continue,
         };
-        let result = match may_read(is_dirty) {
-            true => Ok(()),
-            false if may_read(false) => Err("only the sure, committing tail reads a dirty key"),
-            false => Err("only a member with a lease reads"),
-        };
-        steps.take("may_read", result)?;
+        // Without a lease, the next view may be decided, and may lack this member.
+        state.newest = Epoch(state.epoch[node].0 + u8::from(!call.has_lease));
+        serve_read(state, node, is_dirty, steps)?;
     }
     Ok(())
+}
+
+/// Answers the read that the call has received. The specification's one key stands for all that the
+/// read depends on.
+fn serve_read(state: &mut State, node: Node, is_dirty: bool, steps: &mut Steps) -> Verdict {
+    let (op, key) = (spec::Op(0), spec::Key(0));
+    (state.is_read[op], state.request[op]) = (true, true);
+    // `may_read` comes first, so that a failure names the condition that is unmet.
+    state.touches[(KEPT, key)] = false;
+    let may_read_clean = state.may_read(node, key);
+    state.touches[(KEPT, key)] = is_dirty;
+    let result = match state.may_read(node, key) {
+        true => Ok(()),
+        false if may_read_clean => Err("only the sure, committing tail reads a dirty key"),
+        false => Err("only a member with a lease reads"),
+    };
+    steps.take("may_read", result)?;
+    steps.take("serve_read", state.serve_read(node, op))
 }
 
 /// Checks that the call has applied a write with this outcome, or that an earlier call has.
@@ -74,7 +82,7 @@ fn check_write(
     Reply { id, outcome }: &Reply,
     steps: &Steps,
 ) -> Verdict {
-    let recorded = || match (call.store)(&slot(id))? {
+    let recorded = || match call.store.row(&slot(id))? {
         Row::Lane { incarnation, seq, outcome } => {
             ((incarnation, seq) == (id.incarnation, id.seq)).then_some(outcome)
         }
@@ -101,17 +109,17 @@ fn check_read(
         steps.same("the reply to a read", &expected, outcome)?;
         return Ok(rows.is_dirty.get());
     };
-    let replies = outcome.replies().unwrap_or_default();
+    let (machine, replies) = (call.machine(steps)?, outcome.replies().unwrap_or_default());
     steps.same("the number of replies", batch.runs.len(), replies.len())?;
     for (run, reply) in batch.runs.iter().zip(replies) {
         match reply.as_ref().filter(|reply| !reply.is_empty()) {
             // A replica may answer any prefix of a run. With this room the machine stops there too.
             Some(reply) => {
-                let expected = call.machine.read(run, reply.len(), &rows);
+                let expected = machine.read(run, reply.len(), &rows);
                 steps.same("the reply to a read", &expected, reply)?;
             }
             // Each run uses up one of the inputs that a trace has recorded for the step.
-            None => _ = call.machine.read(run, 0, call.rows),
+            None => _ = machine.read(run, 0, call.rows),
         }
     }
     Ok(rows.is_dirty.get())

@@ -1,5 +1,6 @@
 //! The specification's fields of one replica, read from its memory or from its disk.
 
+use super::tables::Tables;
 use crate::refinement::{Steps, Verdict};
 use chainring_model::chain::{
     Cursor, Entry, Key, Progress, ReplicaState, Row, Term, Transfer, View,
@@ -11,6 +12,8 @@ use stateright::actor::Id;
 pub(super) struct Fields {
     pub view: View,
     pub handed_over: bool,
+    /// The role in a transfer, from which the fields of `copy` come.
+    pub transfer: Option<Transfer>,
     /// `None` stands for term zero: the replica has entered no term of its view.
     pub term: Option<Term>,
     /// The pending entries, with their indexes.
@@ -47,23 +50,25 @@ impl Fields {
 
     /// Reads a replica's store. A head saves only its boot number, so its term is given as the
     /// highest that it may have begun.
-    pub fn on_disk(id: Id, store: &dyn Fn(&Key) -> Option<Row>) -> Option<Self> {
-        let Row::View(view) = store(&Key::View)? else { return None };
-        let Row::Committed { index: committed, .. } = store(&Key::Committed)? else { return None };
-        let transfer = match store(&Key::Transfer) {
+    pub fn on_disk(id: Id, store: &dyn Tables) -> Option<Self> {
+        let Row::View(view) = store.row(&Key::View)? else { return None };
+        let (committed, _) = store.commit()?;
+        let transfer = match store.row(&Key::Transfer) {
             Some(Row::Transfer(transfer)) => Some(transfer),
             _ => None,
         };
-        let term = match store(if view.head() == Some(id) { &Key::Started } else { &Key::Term }) {
+        let term = match store.row(if view.head() == Some(id) { &Key::Started } else { &Key::Term })
+        {
             Some(Row::Incarnation(boot)) => Term { epoch: view.epoch, boot, last: u64::MAX },
             Some(Row::Term(term)) => term,
             _ => Term::default(),
         };
-        let is_void = matches!(transfer, Some(Transfer::Learning { place: Cursor::Emptying, .. }));
-        let log = (committed..u64::MAX).map_while(|index| match store(&Key::Log(index + 1))? {
-            Row::Entry(entry) if !is_void => Some((index + 1, entry)),
-            _ => None,
-        });
+        let is_void = is_emptying(transfer.as_ref());
+        let log =
+            (committed..u64::MAX).map_while(|index| match store.row(&Key::Log(index + 1))? {
+                Row::Entry(entry) if !is_void => Some((index + 1, entry)),
+                _ => None,
+            });
         Some(Self::new(view, &transfer, term, committed, log.collect()))
     }
 
@@ -79,6 +84,7 @@ impl Fields {
             if resumes { (0, Some(committed)) } else { (committed, None) };
         Fields {
             handed_over: *transfer == Some(Transfer::HandedOver),
+            transfer: transfer.clone(),
             term: (term.epoch == view.epoch && term != Term::default()).then_some(term),
             last: log.last().map_or(committed, |(index, _)| *index),
             matched: committed,
@@ -98,6 +104,11 @@ impl Fields {
         Some(&self.log[place].1)
     }
 
+    /// Tells whether this is a learner that is deleting its old rows.
+    pub fn is_emptying(&self) -> bool {
+        is_emptying(self.transfer.as_ref())
+    }
+
     /// Lists the indexes that the fields mention.
     pub fn indexes(&self) -> [u64; 7] {
         let base = self.term.map_or(0, |term| term.last);
@@ -108,6 +119,7 @@ impl Fields {
     pub fn check_saved(&self, id: Id, saved: &Fields, steps: &Steps) -> Verdict {
         steps.same("epoch, on disk", &self.view, &saved.view)?;
         steps.same("handed_over, on disk", self.handed_over, saved.handed_over)?;
+        steps.same("cursor, on disk", &self.transfer, &saved.transfer)?;
         steps.same("disk_committed", self.committed, saved.committed)?;
         steps.same("disk_committed", self.resumes_at, saved.resumes_at)?;
         steps.same("disk_log", &self.log, &saved.log)?;
@@ -116,4 +128,8 @@ impl Fields {
         }
         steps.same("disk_term", self.term, saved.term)
     }
+}
+
+fn is_emptying(transfer: Option<&Transfer>) -> bool {
+    matches!(transfer, Some(Transfer::Learning { place: Cursor::Emptying, .. }))
 }
