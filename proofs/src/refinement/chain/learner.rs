@@ -47,6 +47,8 @@ pub(super) fn check(call: &ReplicaCall<'_>, steps: &mut Steps) -> Verdict {
         return Ok(());
     }
     steps.of("copy").need("a learner saves what it changes", call.has_saved_all)?;
+    let has_rows = matches!(received, Some(Message::Rows(_) | Message::Changes(_)));
+    steps.need("it saves a message's rows together", !has_rows || call.new_stores.len() == 1)?;
     let progress = Progress::of(before, call.old_store);
     let mut learner = Learner { call, progress, rows: BTreeMap::new(), steps };
     if call.saved.is_none() {
@@ -248,7 +250,7 @@ impl Learner<'_> {
 
     /// Compares the rows, the tombstones and the number of keys.
     fn compare_rows(&mut self) -> Verdict {
-        let ReplicaCall { before, after, store, old_store, new_stores, .. } = self.call;
+        let ReplicaCall { before, after, store, old_store, .. } = self.call;
         let keys: BTreeSet<_> =
             self.watched().into_iter().chain(self.rows.keys().cloned()).collect();
         let mut added = 0;
@@ -265,12 +267,9 @@ impl Learner<'_> {
                 added += i64::from(actual.row.is_some()) - i64::from(old.row.is_some());
             }
         }
-        // A learner without a page has no rows, and deletes its old ones in several saves.
         let is_empty = self.progress.cursor == Some(Place::Start);
-        let is_atomic = is_empty || transfer(after).is_none() || new_stores.len() == 1;
-        self.steps.of("copy").need("a learner saves all its fields together", is_atomic)?;
         let [old, new] = [old_store, store].map(|store| store.commit().unwrap_or_default().1);
         let count = if is_empty { 0 } else { old.saturating_add_signed(added) };
-        self.steps.same("the number of keys", [count; 2], [new, self.call.rows.keys()])
+        self.steps.of("copy").same("the number of keys", [count; 2], [new, self.call.rows.keys()])
     }
 }
