@@ -10,6 +10,7 @@ pub mod explore;
 pub mod faulty;
 mod group;
 mod mutant;
+mod overview;
 mod page;
 pub mod prove;
 pub mod replay;

@@ -7,7 +7,6 @@
 
 mod address;
 mod index;
-mod overview;
 mod state;
 mod stateright;
 mod tour;

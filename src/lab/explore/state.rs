@@ -2,7 +2,7 @@
 //! what can happen next.
 
 use super::address::{self, slug};
-use super::overview;
+use crate::lab::overview;
 use crate::lab::page::{LEGEND, Page, escaped};
 use chainring_proofs::catalogue::{Effort, Steps};
 use chainring_proofs::checker::explore::{ActorView, Field, Next, Sight};

@@ -6,8 +6,8 @@
 //! number. Its other lines say what those steps did.
 
 use super::address;
-use super::overview::{self, prose};
 use super::state::{STYLE, figure};
+use crate::lab::overview::{self, prose};
 use crate::lab::page::{Page, escaped};
 use chainring_proofs::runs::Variant;
 
