@@ -19,9 +19,12 @@ fn main() {
 }
 
 fn generate(name: &str) -> Result<()> {
-    let read = |path: String| {
+    let mut files = Vec::new();
+    let mut read = |path: String| -> Result<String> {
         println!("cargo::rerun-if-changed={path}");
-        std::fs::read_to_string(path).map_err(|error| error.to_string())
+        let text = std::fs::read_to_string(&path).map_err(|error| error.to_string())?;
+        files.push((format!("proofs/spec/{path}"), text.clone()));
+        Ok(text)
     };
     let proof = read(format!("src/{name}/proof.rs"))?;
     // A private module is a part of the specification, and is translated where it is declared.
@@ -36,12 +39,13 @@ fn generate(name: &str) -> Result<()> {
     }
     let source = Source::parse(&specification, &proof)?;
     let translation = translate::translate(&source)?;
-    let code = schema(&source, &translation) + &machine(&source, &translation);
+    let code = schema(&source, &translation, &files) + &machine(&source, &translation);
     let folder = std::env::var("OUT_DIR").map_err(|error| error.to_string())?;
     std::fs::write(format!("{folder}/{name}.rs"), code).map_err(|error| error.to_string())
 }
 
-fn schema(source: &Source, translation: &Translation) -> String {
+fn schema(source: &Source, translation: &Translation, files: &[(String, String)]) -> String {
+    let line = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     let number = |sort: &str| {
         let number = source.sorts.iter().position(|(name, _)| name == sort);
         number.unwrap_or_else(|| panic!("`{sort}` is no sort: add it to `sorts!`"))
@@ -54,7 +58,9 @@ fn schema(source: &Source, translation: &Translation) -> String {
         fields += &format!(
             "schema::Field {{
                 symbol: {symbol:?}, keys: &{keys:?}, sort: {sort}, is_constant: {is_constant},
-            }},"
+                comment: {:?},
+            }},",
+            line(&field.comment)
         );
     }
     for (n, Translated { function, params, formula, updates }) in
@@ -71,7 +77,6 @@ fn schema(source: &Source, translation: &Translation) -> String {
             }},"
         );
     }
-    let line = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     let comments: Vec<_> =
         source.functions.iter().map(|it| (&it.name, line(&it.comment))).collect();
     format!(
@@ -79,6 +84,7 @@ fn schema(source: &Source, translation: &Translation) -> String {
         pub(crate) static SCHEMA: schema::Schema = schema::Schema {{
             sorts: &{:?}, rules: &{:?}, fields: &[{fields}], functions: &[{functions}],
             comments: &{comments:?}, hints: HINTS, new: |scope| Box::new(State::new(scope)),
+            files: &{files:?},
         }};",
         source.sorts, translation.rules
     )

@@ -22,6 +22,7 @@ pub struct Field {
     pub role: Role,
     pub keys: Vec<String>,
     pub sort: String,
+    pub comment: String,
 }
 
 /// The type alias that wraps a field's type, and determines who may access the field. The `logic`
@@ -141,7 +142,8 @@ impl Field {
             [key, value] => (vec![sort(key)], value),
             _ => (Vec::new(), *inner),
         };
-        Ok(Field { name: text(&field.ident), role, keys, sort: sort(value) })
+        let comment = comment(&field.attrs);
+        Ok(Field { name: text(&field.ident), role, keys, sort: sort(value), comment })
     }
 
     pub fn symbol(&self) -> String {

@@ -4,7 +4,7 @@ use crate::query::{Obligation, Query, Theory};
 use crate::runs::Record;
 use crate::schema::{Kind, split};
 use crate::solver::{Answer, Seek, Solver};
-use crate::{Specification, finite};
+use crate::{Snapshot, Specification, finite};
 use std::fmt;
 
 /// The result of a proof.
@@ -33,6 +33,30 @@ pub enum Mutant {
     Failed(String),
 }
 
+/// A small state in which a query of a proof fails. Not a stable API.
+#[derive(Clone, Debug)]
+pub struct Refutation {
+    /// The state, which may be unreachable.
+    pub state: Snapshot,
+    /// The step that is taken in it, with its arguments, and the state that follows.
+    pub step: Option<(String, Snapshot)>,
+    /// The invariant or the claim, with its arguments.
+    pub goal: String,
+    /// What the compiled goal returns at the end. It is false, unless the translation is wrong.
+    pub holds: bool,
+}
+
+impl fmt::Display for Refutation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Refutation { state, step, goal, holds } = self;
+        write!(f, "In this state, which may be unreachable (zeros are left out):\n\n{state:?}")?;
+        if let Some((call, after)) = step {
+            write!(f, "\n\n{call} writes:\n\n{}", after.changes(state))?;
+        }
+        write!(f, "\n\nThen {goal} is {holds}.")
+    }
+}
+
 impl fmt::Display for Proof {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -56,27 +80,37 @@ impl Specification {
     /// Proves the safety properties, with the rule `without` dropped if given. An error means that
     /// there is no verdict.
     pub fn prove(&self, solver: Solver, without: Option<&str>) -> Result<Proof, String> {
+        Ok(self.prove_or_refute(solver, without)?.0)
+    }
+
+    /// Runs [`Self::prove`], and also returns the state that a failure describes.
+    #[doc(hidden)]
+    pub fn prove_or_refute(
+        &self,
+        solver: Solver,
+        without: Option<&str>,
+    ) -> Result<(Proof, Option<Refutation>), String> {
         let theory = Theory::new(self.schema, without.map(|rule| self.rule(rule)).transpose()?);
         if !finite::satisfies(solver, &theory, &theory.axioms(), &(self.system)(self.searched))? {
-            return Ok(Proof::Failed(format!(
-                "the solver does not confirm the axioms for `{}`",
-                self.searched
-            )));
+            let why = format!("the solver does not confirm the axioms for `{}`", self.searched);
+            return Ok((Proof::Failed(why), None));
         }
         let mut queries = 0;
         for obligation in Obligation::all(self.schema) {
             let Some(query) = theory.query(obligation) else { continue };
             let answer = solver.check(&theory.script(&query), "", Seek::Proof)?;
             if answer != Answer::Unsat {
-                let why = explain(solver, &theory, obligation, &query)?.unwrap_or_else(|| {
+                let refutation = refute(solver, &theory, obligation, &query)?;
+                let why = refutation.as_ref().map(Refutation::to_string).unwrap_or_else(|| {
                     let verdict = if answer == Answer::Unknown { "unknown" } else { "sat" };
                     format!("The solver answers `{verdict}`, and finds no small state.")
                 });
-                return Ok(Proof::Failed(format!("it is not proved that {obligation}.\n{why}")));
+                let why = format!("it is not proved that {obligation}.\n{why}");
+                return Ok((Proof::Failed(why), refutation));
             }
             queries += 1;
         }
-        Ok(Proof::Proved(queries))
+        Ok((Proof::Proved(queries), None))
     }
 
     /// Drops a rule, and checks that the outcome is the one that `runs.txt` records for that rule.
@@ -135,14 +169,13 @@ impl Specification {
     }
 }
 
-/// Finds and describes a small counterexample to a proof obligation, including the result of
-/// running the compiled Rust step on it.
-pub fn explain(
+/// Finds a small counterexample to a proof obligation, and runs the compiled Rust step on it.
+fn refute(
     solver: Solver,
     theory: &Theory,
     obligation: Obligation,
     query: &Query,
-) -> Result<Option<String>, String> {
+) -> Result<Option<Refutation>, String> {
     let Some((mut state, constants)) = finite::find(solver, theory, query)? else {
         return Ok(None);
     };
@@ -152,19 +185,16 @@ pub fn explain(
         }
     }
     let (goal_args, rest) = constants.split_at(obligation.goal.params.len());
-    let mut text =
-        format!("In this state, which may be unreachable (zeros are left out):\n\n{state:?}");
-    let mut machine = state.machine();
+    let (mut machine, mut taken) = (state.machine(), None);
     if let Some(step) = obligation.step {
         let args = &rest[..step.params.len()];
-        let call = step.show(args);
+        let call = theory.schema.call(step, args);
         machine.take(step, args).map_err(|rule| {
             format!("the solver allows {call}, but `{rule}` forbids it: please report this bug")
         })?;
-        let after = crate::Snapshot::of(theory.schema, &mut *machine);
-        text += &format!("\n\n{call} writes:\n\n{}", after.changes(&state.cells));
+        taken = Some((call, Snapshot::of(theory.schema, &mut *machine)));
     }
+    let goal = theory.schema.call(obligation.goal, goal_args);
     let holds = machine.evaluate(obligation.goal, goal_args);
-    text += &format!("\n\nThen {} is {holds}.", obligation.goal.show(goal_args));
-    Ok(Some(text))
+    Ok(Some(Refutation { state, step: taken, goal, holds }))
 }

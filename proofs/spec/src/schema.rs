@@ -12,6 +12,8 @@ pub struct Schema {
     pub functions: &'static [Function],
     /// The name and the doc comment of each function.
     pub comments: &'static [(&'static str, &'static str)],
+    /// The path and the text of each source file.
+    pub files: &'static [(&'static str, &'static str)],
     pub hints: &'static [Hint],
     pub new: fn(Scope) -> Box<dyn Machine>,
 }
@@ -31,6 +33,7 @@ pub struct Field {
     pub keys: &'static [usize],
     pub sort: usize,
     pub is_constant: bool,
+    pub comment: &'static str,
 }
 
 pub struct Function {
@@ -139,6 +142,27 @@ impl Schema {
         cells
     }
 
+    /// Names an element with its sort, as in `ballot 2`. Nodes have letters, as in `node A`.
+    pub fn element(&self, sort: usize, rank: u8) -> String {
+        match self.sorts[sort].0 {
+            "Bool" => (rank == 1).to_string(),
+            "Node" => format!("node {}", node_name(rank)),
+            sort => format!("{} {rank}", sort.to_lowercase()),
+        }
+    }
+
+    /// Formats a call. It names a parameter unless that is called like its sort.
+    pub fn call(&self, function: &Function, args: &[u8]) -> String {
+        let mut shown = Vec::new();
+        for (n, rank) in args.iter().enumerate() {
+            let (param, sort) = (name(function.params[n]), function.sorts[n]);
+            let element = self.element(sort, *rank);
+            let is_plain = param.eq_ignore_ascii_case(self.sorts[sort].0);
+            shown.push(if is_plain { element } else { format!("{param}: {element}") });
+        }
+        format!("{}({})", function.name, shown.join(", "))
+    }
+
     /// Parses a formula, with all rules enabled except `without`.
     pub fn formula(&self, text: &str, without: Option<&str>) -> Term {
         let term = text.parse().expect("the build script has printed a term");
@@ -159,15 +183,9 @@ impl Schema {
     }
 }
 
-impl Function {
-    /// Formats a call, with the names of the parameters.
-    pub fn show(&self, args: &[u8]) -> String {
-        let mut text = format!("{}(", self.name);
-        for (n, arg) in args.iter().enumerate() {
-            text += &format!("{}{}: {arg}", if n == 0 { "" } else { ", " }, name(self.params[n]));
-        }
-        text + ")"
-    }
+/// Returns a node's letter.
+pub fn node_name(rank: u8) -> char {
+    char::from(b'A' + rank)
 }
 
 /// Returns the name that a symbol has in the source.

@@ -1,7 +1,8 @@
 //! A state of any specification, as bytes.
 
 use crate::logic::Scope;
-use crate::schema::{Function, Kind, Machine, Schema, name};
+use crate::schema::{Function, Kind, Machine, Schema, name, node_name};
+use crate::{chain, purge, ring};
 use std::fmt;
 use std::hash::{Hash, Hasher};
 
@@ -32,34 +33,85 @@ impl Snapshot {
 
     /// Formats a line for each field whose values differ from `before`. An empty `before` counts as
     /// all zeros.
-    pub(crate) fn changes(&self, before: &[u8]) -> String {
-        let (mut text, mut previous) = (String::new(), "");
-        for (n, (field, keys)) in self.schema.cells(&self.scope).iter().enumerate() {
+    fn differences(&self, before: &[u8]) -> String {
+        let (schema, mut text, mut previous) = (self.schema, String::new(), "");
+        for (n, (field, ranks)) in schema.cells(&self.scope).iter().enumerate() {
             if self.cells[n] == before.get(n).copied().unwrap_or(0) {
                 continue;
             }
-            if std::mem::replace(&mut previous, field.symbol) != field.symbol {
-                text += &format!("\n{}:", name(field.symbol));
-            }
-            text += &match (field.sort, self.cells[n], keys.is_empty()) {
-                (0, value, true) => format!(" {}", value == 1),
-                (0, 0, false) => format!(" {keys:?}=false"),
-                (0, _, false) => format!(" {keys:?}"),
-                (_, value, true) => format!(" {value}"),
-                (_, value, false) => format!(" {keys:?}={value}"),
+            text += &match std::mem::replace(&mut previous, field.symbol) == field.symbol {
+                true => ", ".to_string(),
+                false => format!("\n{}: ", name(field.symbol)),
+            };
+            let keys = field.keys.iter().zip(ranks);
+            let keys: Vec<_> = keys.map(|(sort, rank)| schema.element(*sort, *rank)).collect();
+            let key = if keys.len() > 1 { format!("({})", keys.join(", ")) } else { keys.concat() };
+            let value = schema.element(field.sort, self.cells[n]);
+            text += &match &*value {
+                _ if keys.is_empty() => value,
+                "true" => key,
+                _ => format!("{key} → {value}"),
             };
         }
         text.trim_start().to_string()
     }
 }
 
+/// What the pages of the explorer show of a state. Not a stable API.
+#[doc(hidden)]
+impl Snapshot {
+    /// Formats a line for each field that differs from an earlier state of the same system.
+    pub fn changes(&self, before: &Snapshot) -> String {
+        self.differences(&before.cells)
+    }
+
+    /// Returns the state as the chain's own type, if it is of the chain.
+    pub fn chain(&self) -> Option<chain::State> {
+        self.typed(&chain::proof::SCHEMA, chain::State::new)
+    }
+
+    /// Returns the state as the ring's own type, if it is of the ring.
+    pub fn ring(&self) -> Option<ring::State> {
+        self.typed(&ring::proof::SCHEMA, ring::State::new)
+    }
+
+    /// Returns the state as the type of `purge`, if it is of that specification.
+    pub fn purge(&self) -> Option<purge::State> {
+        self.typed(&purge::proof::SCHEMA, purge::State::new)
+    }
+
+    /// Lists each node's letter, with the fields that have one value for each node.
+    pub fn nodes(&self) -> Vec<(char, Vec<(&'static str, String)>)> {
+        let Some(sort) = self.schema.sorts.iter().position(|(name, _)| *name == "Node") else {
+            return Vec::new();
+        };
+        let mut nodes: Vec<_> =
+            (0..self.scope.sizes[sort]).map(|rank| (node_name(rank), Vec::new())).collect();
+        for ((field, ranks), value) in self.schema.cells(&self.scope).iter().zip(&self.cells) {
+            if field.keys == [sort] {
+                let value = self.schema.element(field.sort, *value);
+                nodes[usize::from(ranks[0])].1.push((name(field.symbol), value));
+            }
+        }
+        nodes
+    }
+
+    fn typed<S: Machine + 'static>(&self, schema: &Schema, new: fn(Scope) -> S) -> Option<S> {
+        std::ptr::eq(self.schema, schema).then(|| {
+            let mut state = new(self.scope);
+            (&mut state as &mut dyn Machine).load(&self.cells);
+            state
+        })
+    }
+}
+
 impl fmt::Debug for Snapshot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("sizes:")?;
+        f.write_str("sizes of the sorts:")?;
         for n in 1..self.schema.sorts.len() {
             write!(f, " {}={}", self.schema.sorts[n].0, self.scope.sizes[n])?;
         }
-        write!(f, "\n{}", self.changes(&[]))
+        write!(f, "\n{}", self.differences(&[]))
     }
 }
 

@@ -37,7 +37,7 @@ fn a_failed_query_shows_a_step_that_breaks_the_compiled_invariant() {
     for solver in solvers() {
         let why = failure(PURGE.prove(solver, Some("all hold it")));
         assert!(why.starts_with("it is not proved that `purge` keeps `purged_is_held`"), "{why}");
-        assert!(why.contains("sizes: Node=2") && why.contains("\npurge(node: "), "{why}");
+        assert!(why.contains("Node=2") && why.contains("\npurge(node "), "{why}");
         assert!(why.ends_with("Then purged_is_held() is false."), "{why}");
     }
 }

@@ -108,7 +108,8 @@ impl Comparison {
         let (mut machine, mut evaluator) = (state.machine(), Evaluator::new(state));
         evaluator.bind(step, args);
         let allowed = evaluator.holds(&theory.formulas[step.number]);
-        assert_eq!(machine.take(step, args).is_ok(), allowed, "{}\n{state:?}", step.show(args));
+        let call = || state.schema.call(step, args);
+        assert_eq!(machine.take(step, args).is_ok(), allowed, "{}\n{state:?}", call());
         self.seen.insert((step.name, allowed));
         let updates = if allowed { &theory.updates[step.number][..] } else { &[] };
         let mut next = state.clone();
@@ -120,7 +121,7 @@ impl Comparison {
                 next.cells[first + n] = evaluator.value_with(new, &keys, at);
             }
         }
-        assert_eq!(Snapshot::of(state.schema, &mut *machine), next, "{}", step.show(args));
+        assert_eq!(Snapshot::of(state.schema, &mut *machine), next, "{}", call());
         let goal = self.rng.choice(state.schema.all(Kind::Invariant)).unwrap();
         let args = self.random_args(goal, state);
         evaluator.bind(goal, &args);
