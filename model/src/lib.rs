@@ -39,6 +39,8 @@ pub mod session;
 #[doc(hidden)]
 pub mod shaping;
 pub mod shipped;
+#[doc(hidden)]
+pub mod sources;
 pub mod witness;
 
 pub use chainring_store as store;

@@ -187,10 +187,7 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
         if !is_believable(&msg) {
             return;
         }
-        if let Some(epoch) = epoch_of(&msg)
-            && epoch != state.view.epoch
-            && self.keeps(Mechanism::RingEpochCheck)
-        {
+        if let Some(epoch) = self.other_epoch(state, &msg) {
             let is_answer =
                 matches!(msg, Msg::Held(_) | Msg::Rows(_) | Msg::Compared(_) | Msg::Copies(_));
             return self.on_other_epoch(state, src, epoch, is_answer, out);
@@ -243,6 +240,13 @@ impl<S: Store<Key, Row>, M: Mechanisms> Node<S, M> {
             // The other view messages are not meant for nodes.
             _ => {}
         }
+    }
+
+    /// Returns a message's epoch, if the message is valid only in an epoch other than the node's.
+    #[doc(hidden)]
+    pub fn other_epoch(&self, state: &NodeState<S>, msg: &Msg) -> Option<u64> {
+        let epoch = epoch_of(msg)?;
+        (epoch != state.view.epoch && self.keeps(Mechanism::RingEpochCheck)).then_some(epoch)
     }
 
     /// Handles a message of another epoch: sends the view to a requester that is behind, or asks a
