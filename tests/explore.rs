@@ -1,5 +1,9 @@
 //! The models in a browser, and pictures of runs.
 
+#[path = "explore/plain.rs"]
+mod plain;
+#[path = "explore/sources.rs"]
+mod sources;
 #[path = "explore/stateright.rs"]
 mod stateright;
 #[path = "explore/tours.rs"]
@@ -133,6 +137,20 @@ fn where_a_path_that_a_check_prints_ends_the_same_property_falls() {
     }
 }
 
+#[test]
+fn both_explorers_offer_the_request_of_the_client_first() {
+    let explorer = Explorer::start(&["chain-shipped"]);
+    let page = explorer.get(&explorer.page);
+    let first =
+        page.split("<h2>What can happen next").nth(1).and_then(|it| it.split("<li>").nth(1));
+    let first = first.expect("a choice");
+    assert!(first.contains("WriteBatch SET x"), "{first}");
+    // The step keeps its index, so recorded paths lead where they did.
+    let step = &stateright::ask(&explorer, "/.states/0")[0];
+    assert!(first.contains(&format!("/whole/0/{}\"", step["actionIndex"])), "{first}: {step}");
+    assert_ne!(step["actionIndex"], 0, "choose a model whose first action is not the client's");
+}
+
 /// By the command that the check prints.
 #[test]
 fn a_run_that_never_ends_is_opened_at_the_end_of_its_cycle() {
@@ -229,7 +247,11 @@ fn a_browser_filters_the_index_and_shows_what_a_step_changes() {
     assert_eq!(actors.len(), catalogue::find("chain-reads").expect("a model").cast().len());
     let changed: Vec<_> = actors.iter().filter(|(_, change)| change.is_some()).collect();
     assert!(matches!(changed[..], [(name, _)] if name == "r0 replica"), "{actors:?}");
-    assert!(browser.sees("store[Log(1)]") && browser.sees("Legend"));
+    for text in ["Legend", "on_write", "model/src/chain/replica.rs:", "pub fn append("] {
+        assert!(browser.sees(text), "`{text}` is not on the screen");
+    }
+    browser.look("() => document.querySelector('.actors').scrollIntoView()", &json!([]));
+    assert!(browser.sees("store[Log(1)]") && browser.sees("u64::MAX"));
     assert_eq!(browser.close(), Vec::<String>::new());
 }
 
@@ -244,7 +266,7 @@ fn a_run_of_a_model_and_one_of_a_simulation_are_drawn() {
             &page,
             "Some order of the operations explains what every client saw. (linearizable)",
         ),
-        (vec!["chain-one", "--shows", "every operation returned"], &drawing, "get x"),
+        (vec!["chain-one", "--shows", "every operation returned"], &drawing, "GET x"),
         (vec!["--simulate", "ring", "--seed", "5"], &seed, "ring, seed 5"),
     ] {
         let out = run(&[&["draw", "--out", file], &args[..]].concat());

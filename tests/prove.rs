@@ -21,8 +21,10 @@ fn a_proof_passes_and_fails_without_a_rule() {
     let proved = text(run(&["prove", "purge"]), 0);
     assert!(proved.contains("gone_for_good") && proved.contains("not proved"), "{proved}");
     assert!(proved.contains("brings no deleted value back"), "{proved}");
+    assert!(!proved.contains("linearizable"), "that does not follow from `purge`: {proved}");
     let failed = text(run(&["prove", "purge", "--without", "all hold it"]), 1);
     assert!(failed.contains("`purge` keeps `purged_is_held`"), "{failed}");
+    assert!(failed.contains("held: (ballot 1, node ") && failed.contains("--out"), "{failed}");
     assert!(text(run(&["prove", "purge", "--without", "x"]), 1).contains("Its rules are: "));
     assert!(text(run(&["prove", "purge", "--mutants"]), 0).contains("\n14 break a claim, 0 "));
 }
@@ -56,7 +58,7 @@ fn wrong_names_and_flags_are_refused() {
         (&["check", "spec-raft"], "one of spec-chain, "),
         (&["check", "spec-ring", "ring"], "in a separate command"),
         (&["check", "spec-ring", "--mutants"], "prove --mutants"),
-        (&["explore", "spec-ring", "--path", "0"], "leave out"),
+        (&["explore", "spec-ring", "--mutant", "no lease wait"], "leave out"),
     ] {
         assert!(text(run(args), 1).contains(wanted), "{args:?}");
     }
@@ -73,7 +75,7 @@ fn the_explorer_offers_the_steps_of_a_specification() {
     let (mut stream, mut steps) = (TcpStream::connect(addr).unwrap(), String::new());
     stream.write_all(b"GET /.states/0 HTTP/1.0\r\n\r\n").unwrap();
     stream.read_to_string(&mut steps).unwrap();
-    assert!(steps.contains("restart(node: 0, term: 1)"), "{steps}");
+    assert!(steps.contains("restart(node A, term 1)"), "{steps}");
     assert!(text(run(&["explore", "spec-ring", "--addr", addr]), 1).contains("another --addr"));
 }
 

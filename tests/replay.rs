@@ -72,7 +72,7 @@ fn a_model_goes_on_from_a_traced_run() {
     let mutant = go_on(&["--mutant", "no lease wait"]);
     assert!(!mutant.status.success(), "{}", said(&mutant));
     assert!(said(&mutant).contains("`linearizable` can still be violated"), "{}", said(&mutant));
-    assert!(std::fs::read_to_string(&out).unwrap().contains("put account = new"));
+    assert!(std::fs::read_to_string(&out).unwrap().contains("SET account new"));
 }
 
 /// A node that was killed, and left out since, does not answer from where it was.

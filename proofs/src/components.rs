@@ -17,7 +17,8 @@ mod reader;
 mod steps;
 
 use crate::checker::erased::{Searchable, search};
-use crate::checker::run::Report;
+use crate::checker::run::{Report, Trace};
+use crate::runs::plain::PlainModel;
 
 /// Returns all models. The first word of a model's name is its family.
 pub fn all() -> Vec<System> {
@@ -81,6 +82,11 @@ impl System {
         self.name.split_once('-').map_or(self.name, |(family, _)| family)
     }
 
+    /// Builds the model.
+    pub fn model(&self) -> PlainModel {
+        PlainModel((self.build)())
+    }
+
     /// Explores every reachable state.
     pub fn search(&self) -> Report {
         let report = search((self.build)(), None);
@@ -89,9 +95,20 @@ impl System {
 }
 
 impl Mutant {
-    /// Returns the steps of a shortest counterexample, or `None` if the mutant is not caught.
-    pub fn counterexample(&self) -> Option<Vec<String>> {
+    /// Builds the model that lacks the rule.
+    pub fn model(&self) -> PlainModel {
+        PlainModel((self.build)())
+    }
+
+    /// Returns a shortest counterexample, or `None` if the mutant is not caught. `draw` and
+    /// `explore` accept its path.
+    pub fn trace(&self) -> Option<Trace> {
         let report = search((self.build)(), Some(self.property));
-        Some(report.verdict(self.property).filter(|it| !it.stands)?.trace.clone()?.steps)
+        report.verdict(self.property).filter(|it| !it.stands)?.trace.clone()
+    }
+
+    /// Returns the steps of that counterexample.
+    pub fn counterexample(&self) -> Option<Vec<String>> {
+        Some(self.trace()?.steps)
     }
 }

@@ -10,6 +10,7 @@ mod bars;
 mod depict;
 mod draw;
 mod events;
+mod handlers;
 mod label;
 
 pub(crate) use depict::{Call, Stage, spelled, told};

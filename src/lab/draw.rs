@@ -1,10 +1,12 @@
 //! `chainring draw`.
 
 mod live;
+pub(super) mod states;
 
 use crate::cli::common::output;
 use crate::lab::mutant::mechanism;
 use crate::lab::page::{LEGEND, Page};
+use crate::lab::plain::Plain;
 use crate::lab::simulate::simulation;
 use crate::lab::table::count;
 use crate::lab::variant;
@@ -17,8 +19,8 @@ use std::time::Duration;
 /// What to draw.
 #[derive(Args, Debug)]
 pub struct DrawArgs {
-    /// The model's name, as `chainring check --list` prints it. With --mutant it defaults to the
-    /// model that catches that mutant.
+    /// The model's name, as `chainring check --list` prints it, or a specification such as
+    /// `spec-chain`. With --mutant it defaults to the model that catches that mutant.
     #[arg(required_unless_present_any = ["mutant", "simulate", "trace"])]
     model: Option<String>,
     /// Draw the end of a simulated run of a `chain` or a `ring` instead.
@@ -82,6 +84,14 @@ pub fn draw(args: &DrawArgs) -> Result<ExitCode, String> {
         write(&live::picture(&args.trace, part)?, &args.out)?;
         return Ok(ExitCode::SUCCESS);
     }
+    if let Some(plain) = Plain::named(args.model.as_deref(), args.mutant.as_deref())? {
+        check_is_page(&args.out)?;
+        let path = args.path.clone().map_or_else(|| plain.search(args.shows.as_deref()), Ok)?;
+        let run = plain.follow(&path)?;
+        output::write(&args.out, states::of_run(&plain, &run))?;
+        say_written(&plain.title(), run.moments.len() - 1, &args.out);
+        return Ok(ExitCode::SUCCESS);
+    }
     let variant = variant::named(args.model.as_deref(), args.mutant.as_deref())?;
     let variant = variant.ok_or("name a model, or a mutant")?; // clap asks for it
     let picture = match &args.path {
@@ -113,17 +123,32 @@ pub fn say_steps(picture: &Picture) {
 
 /// Writes a picture where it is wanted.
 pub fn write(picture: &Picture, out: &Path) -> Result<(), String> {
-    let extension = out.extension().unwrap_or_default().to_string_lossy().to_lowercase();
-    let written = match &*extension {
-        "svg" => picture.to_svg(WIDTH),
-        "png" | "jpg" | "jpeg" | "gif" | "webp" | "pdf" => {
-            return Err(format!("--out: a picture is .html or .svg, and cannot be .{extension}"));
-        }
-        _ => page(picture),
-    };
+    let written = if is_drawing(out)? { picture.to_svg(WIDTH) } else { page(picture) };
     output::write(out, written)?;
-    say!("{}: {}, in {}", picture.title, count(picture.steps().count(), "step"), out.display());
+    say_written(&picture.title, picture.steps().count(), out);
     Ok(())
+}
+
+/// Refuses the name of an image for what can only be a page.
+pub(super) fn check_is_page(out: &Path) -> Result<(), String> {
+    match is_drawing(out) {
+        Ok(false) => Ok(()),
+        _ => Err("--out: this is a page of states, so give a name that ends in .html".into()),
+    }
+}
+
+/// Tells whether a file's name asks for the drawing alone.
+fn is_drawing(out: &Path) -> Result<bool, String> {
+    match &*out.extension().unwrap_or_default().to_string_lossy().to_lowercase() {
+        extension @ ("png" | "jpg" | "jpeg" | "gif" | "webp" | "pdf") => {
+            Err(format!("--out: a picture is .html or .svg, and cannot be .{extension}"))
+        }
+        extension => Ok(extension == "svg"),
+    }
+}
+
+fn say_written(title: &str, steps: usize, out: &Path) {
+    say!("{title}: {}, in {}", count(steps, "step"), out.display());
 }
 
 fn page(picture: &Picture) -> String {

@@ -4,19 +4,23 @@
 //! [Explorer](stateright). Both count steps in the same way, so each links to the other at the same
 //! state. An address says everything about a page: the model, the mutant (or `whole`), and the
 //! places of the steps among the possible ones. So a page can be bookmarked and sent.
+//!
+//! The [plain](super::plain) models have no actors, and open only in stateright's Explorer.
 
 mod address;
+mod choices;
 mod index;
 mod state;
 mod stateright;
+mod taken;
 mod tour;
 mod workers;
 
 use crate::lab::page::Page;
+use crate::lab::plain::Plain;
 use crate::lab::system::SystemArgs;
-use crate::lab::{spec, variant};
-use address::Answer;
-use chainring_proofs::runs::Variant;
+use crate::lab::variant;
+use address::{Answer, INDEX, Model};
 use clap::Args;
 use std::io::Write as _;
 use std::net::{SocketAddr, TcpListener};
@@ -65,7 +69,7 @@ const LONGEST_URL: usize = 16 << 10;
 /// The state that request handlers share.
 struct Site {
     /// The model of stateright's routes at the root.
-    first: Variant,
+    first: Model,
     workers: Workers,
 }
 
@@ -78,27 +82,27 @@ fn listen_address(text: &str) -> Result<SocketAddr, &'static str> {
 
 /// Serves the pages until the process ends.
 pub fn explore(args: &ExploreArgs) -> Result<ExitCode, String> {
-    if let Some(name) = args.model.as_deref().filter(|model| spec::is_spec(model)) {
-        if args.mutant.is_some() || args.path.is_some() {
-            return Err(format!("`{name}` is a specification: leave out --mutant and --path"));
-        }
-        return spec::explore(name, args.addr, args.max_states);
-    }
     let custom = args.system.entry(args.model.as_slice())?;
     let model = match custom.map(|entry| entry.name).or(args.model.as_deref()) {
         Some("chain") => Some("chain,replicas=3"),
         Some("ring") => Some("ring,replicas=3"),
         model => model,
     };
-    let named = variant::named(model, args.mutant.as_deref())?;
+    let named = match Plain::named(model, args.mutant.as_deref())? {
+        Some(plain) => Some(Model::Plain(plain)),
+        None => variant::named(model, args.mutant.as_deref())?.map(Model::from),
+    };
     let first = match named.clone() {
         Some(named) => named,
-        None => address::variant(DEFAULT_MODEL, None)?,
+        None => Model::at(DEFAULT_MODEL, None)?,
     };
     if args.worker {
         return Ok(workers::work(&first, args.addr, args.max_states));
     }
-    let path = args.path.as_deref().map(|path| first.single_steps(&first.picture(path, None)?));
+    let path = args.path.as_deref().map(|path| match &first {
+        Model::Actors(variant) => variant.single_steps(&variant.picture(path, None)?),
+        Model::Plain(plain) => plain.follow(path).map(|_| path.to_string()),
+    });
     let path = path.transpose()?;
     let cannot = |error: &dyn std::fmt::Display| {
         format!("cannot serve the models at {}: {error}; choose another --addr", args.addr)
@@ -106,9 +110,12 @@ pub fn explore(args: &ExploreArgs) -> Result<ExitCode, String> {
     let listener = TcpListener::bind(args.addr).map_err(|error| cannot(&error))?;
     let addr = listener.local_addr().map_err(|error| cannot(&error))?;
     let server = Server::from_listener(listener, None).map_err(|error| cannot(&error))?;
-    let page = named.map(|named| address::page(&named, path.as_deref().unwrap_or("0")));
+    let page = match (named, path.as_deref()) {
+        (None, _) | (Some(Model::Plain(_)), None) => None,
+        (Some(named), path) => Some(named.page(path.unwrap_or("0"))),
+    };
     say!("http://{addr}{}", page.as_deref().unwrap_or("/"));
-    let explorer = address::stateright(&first, path.as_deref());
+    let explorer = first.stateright(path.as_deref());
     say!("stateright's Explorer: http://{addr}{explorer}");
     say!("Guided runs: http://{addr}/tour/chain and http://{addr}/tour/ring");
     say!("Open an address in a browser. Ctrl-C stops the server.");
@@ -144,28 +151,34 @@ impl Site {
         if *method != Method::Get && inner.is_none() {
             return Err("These pages answer only GET.".to_string());
         }
-        if url.is_empty() {
+        if url.is_empty() && matches!(self.first, Model::Plain(_)) {
+            return Ok(Answer::Elsewhere(self.first.stateright(None)));
+        }
+        if url.is_empty() || url == &INDEX[1..] {
             return Ok(Answer::Page(index::page()));
         }
         if let Some(route) = url.strip_prefix("tour/") {
             return tour::page(route).map(Answer::Page);
         }
         let mut parts = inner.unwrap_or(url).splitn(3, '/');
-        let variant = address::variant(parts.next().unwrap_or_default(), parts.next())?;
+        let model = Model::at(parts.next().unwrap_or_default(), parts.next())?;
         let rest = parts.next();
         if let Some(property) = rest.and_then(|rest| rest.strip_prefix("find/")) {
-            let path = state::find(&variant, property)?;
+            let path = state::find(&model, property)?;
             return Ok(Answer::Elsewhere(match inner {
-                Some(_) => address::stateright(&variant, Some(&path)),
-                None => address::page(&variant, &path),
+                Some(_) => model.stateright(Some(&path)),
+                None => model.page(&path),
             }));
         }
-        match (inner, rest) {
-            (Some(_), Some(rest)) => stateright::answer(&self.workers, &variant, method, rest),
+        let path = rest.filter(|rest| !rest.is_empty()).unwrap_or("0");
+        match (inner, rest, &model) {
+            (Some(_), Some(rest), _) => stateright::answer(&self.workers, &model, method, rest),
             // Redirect to add the slash, since the Explorer's URLs are relative.
-            (Some(_), None) => Ok(Answer::Elsewhere(address::stateright(&variant, None))),
-            (None, None | Some("")) => state::page(&variant, "0").map(Answer::Page),
-            (None, Some(path)) => state::page(&variant, path).map(Answer::Page),
+            (Some(_), None, _) => Ok(Answer::Elsewhere(model.stateright(None))),
+            (None, _, Model::Actors(variant)) => state::page(variant, path).map(Answer::Page),
+            (None, _, Model::Plain(plain)) => {
+                plain.follow(path).map(|_| Answer::Elsewhere(model.page(path)))
+            }
         }
     }
 }
@@ -178,7 +191,7 @@ fn response(answer: Answer) -> Response<std::io::Cursor<Vec<u8>>> {
     let error = |title: &str, why: &str| {
         let mut page = Page::wide(title);
         page.paragraph(why);
-        page.raw("<p><a href=\"/\">All models</a></p>");
+        page.raw(&format!("<p><a href=\"{INDEX}\">All models</a></p>"));
         page.finish()
     };
     let (status, kind, body) = match answer {
@@ -208,7 +221,7 @@ mod tests {
 
     #[test]
     fn what_is_not_there_gets_a_sentence() {
-        let first = address::variant(DEFAULT_MODEL, None).expect("a model");
+        let first = Model::at(DEFAULT_MODEL, None).expect("a model");
         let site = Site { first, workers: Workers::new(1) };
         for (url, why) in [
             ("/nonsense", "there is no model `nonsense`"),
@@ -217,6 +230,8 @@ mod tests {
             ("/.runtocompletion", "has no route `/.runtocompletion`"),
             ("/chain-one/nonsense/0", "There is no mutant `nonsense`"),
             ("/chain-one/whole/0/999", "`chain-one` has no run `0/999`"),
+            ("/stateright/memory/no-lease-wait/", "`memory` has no mutant `no-lease-wait`"),
+            ("/memory/whole/0/999", "`memory` has no run `0/999`"),
             ("/tour/raft", "are /tour/chain and /tour/ring"),
             ("/tour/ring/0", "has the pages 1 to "),
             ("/ring,replicas=99/whole/0", "choose 1 to 7"),

@@ -1,13 +1,13 @@
-//! Draws the specification's state of a chain or a ring, and names the specification's steps.
+//! Draws the specification's state of a chain or a ring.
 
 use crate::lab::page::escaped;
-use crate::lab::spec;
-use chainring_proofs::checker::explore::{Mapped, SpecStep};
 use chainring_proofs::picture::{EARLIER, Picture};
 use chainring_proofs::runs::overview::{LogEntry, Node, Overview};
-use std::collections::BTreeSet;
 use std::f64::consts::TAU;
 use std::fmt::Write as _;
+
+/// How the drawing and the [source](super::source) below it look.
+pub const STYLE: &str = concat!("<style>", include_str!("overview.css"), "</style>");
 
 /// The radius of a ring, in pixels.
 const RADIUS: f64 = 62.0;
@@ -39,10 +39,10 @@ pub fn draw(now: &Overview, before: &Overview, run: &Picture) -> String {
     html.extend(now.key.as_ref().map(|key| ring(key, &now.nodes)));
     for (place, node) in now.nodes.iter().enumerate() {
         if place > 0 && now.key.is_none() {
-            html += match (node.is_replica, node.role) {
-                (true, _) => "<span class=\"link\">→</span>",
-                (false, "learner") => "<span class=\"link\">⇢</span>",
-                (false, _) => "<span class=\"link\"></span>",
+            html += match node.role {
+                "middle" | "tail" => "<span class=\"link\">→</span>",
+                "learner" => "<span class=\"link\">⇢</span>",
+                _ => "<span class=\"link\"></span>",
             };
         }
         html += &card(node, before.nodes.iter().find(|it| it.name == node.name).unwrap_or(node));
@@ -57,70 +57,6 @@ pub fn draw(now: &Overview, before: &Overview, run: &Picture) -> String {
         let _ = write!(html, "<span class=\"waits\"><b>{name}</b> {}</span> ", escaped(text));
     }
     html + "</p></div>"
-}
-
-/// Names steps in a few words, to stand beside a link.
-pub fn names(mapped: &Mapped) -> String {
-    split(&mapped.steps).0.iter().map(|it| format!(" <code>{}</code>", it.step)).collect()
-}
-
-/// Lists steps, each with the actors that took it and its comment in the specification. The first
-/// sentence says what the step does, and a click shows why its guards are there.
-pub fn explain(taken: &[Mapped]) -> String {
-    let steps: Vec<_> = taken.iter().flat_map(|it| it.steps.clone()).collect();
-    let departures: Vec<_> = taken.iter().flat_map(|it| &it.departures).collect();
-    let mut html = "<div class=\"taken\"><h2>In the specification, that was</h2>".to_string();
-    if steps.is_empty() && departures.is_empty() {
-        html += "<p>no step. It has none for crashes before the restart, for most timers, or for \
-                 messages that change none of its fields.</p>";
-    }
-    html.extend(departures.iter().map(|it| format!("<p class=\"note\">{}</p>", prose(it))));
-    let (main, beside) = split(&steps);
-    html.extend(main.iter().map(|kind| describe(kind, &steps)));
-    if !beside.is_empty() {
-        html += "<details><summary><small>Steps of consensus and leases</small></summary>";
-        html.extend(beside.iter().map(|kind| describe(kind, &steps)));
-        html += "</details>";
-    }
-    html + "</div>"
-}
-
-fn describe(kind: &SpecStep, steps: &[SpecStep]) -> String {
-    let SpecStep { specification, step, .. } = kind;
-    let actors: BTreeSet<_> =
-        steps.iter().filter(|it| is_same(it, kind)).map(|it| &*it.actor).collect();
-    let comment = spec::named(specification).ok().and_then(|it| it.comment(step));
-    let comment = prose(comment.unwrap_or_default());
-    let (what, why) = comment.split_at(comment.find(". ").map_or(comment.len(), |end| end + 1));
-    format!(
-        "<details><summary><code>{step}</code> <b>{}</b> {what}</summary>{why} \
-         <small>Specification: {specification}</small></details>",
-        Vec::from_iter(actors).join(", ")
-    )
-}
-
-/// Converts text with `code` and *emphasis* to HTML.
-pub fn prose(text: &str) -> String {
-    let tagged = |text: String, (mark, tag): (char, &str)| {
-        let parts = text.split(mark).enumerate();
-        parts
-            .map(|(n, it)| if n % 2 == 0 { it.into() } else { format!("<{tag}>{it}</{tag}>") })
-            .collect()
-    };
-    [('`', "samp"), ('*', "em")].into_iter().fold(escaped(text), tagged)
-}
-
-/// Keeps the first step of each name. Sets the coordinators' steps apart, unless there are no
-/// others.
-fn split(steps: &[SpecStep]) -> (Vec<&SpecStep>, Vec<&SpecStep>) {
-    let is_first = |n: &usize| !steps[..*n].iter().any(|it| is_same(it, &steps[*n]));
-    let is_main = |step: &SpecStep| step.specification != "coordinators";
-    let kinds = (0..steps.len()).filter(is_first).map(|n| &steps[n]);
-    kinds.partition(|step| is_main(step) || !steps.iter().any(is_main))
-}
-
-fn is_same(one: &SpecStep, other: &SpecStep) -> bool {
-    (one.specification, one.step) == (other.specification, other.step)
 }
 
 fn card(node: &Node, before: &Node) -> String {

@@ -1,8 +1,11 @@
 //! `chainring prove`: proves the specifications at any size with an SMT solver.
 
+use crate::cli::common::output;
+use crate::lab::draw::{self, states};
 use crate::lab::spec;
 use chainring_spec::{Mutant, Proof, Solver, Specification};
 use clap::{Args, ValueEnum};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Instant;
 
@@ -21,6 +24,9 @@ pub struct ProveArgs {
     /// Try the proof without this rule, and show where it fails. --mutants prints the names.
     #[arg(long, value_name = "RULE", requires = "name", conflicts_with = "mutants")]
     without: Option<String>,
+    /// If the proof fails, write a page with a picture of the solver's state to this file.
+    #[arg(long, value_name = "FILE", requires = "name", conflicts_with = "mutants")]
+    out: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -35,6 +41,7 @@ pub fn prove(args: &ProveArgs) -> Result<ExitCode, String> {
         Some(name) => std::slice::from_ref(spec::named(name)?),
         None => Specification::all(),
     };
+    args.out.as_deref().map(draw::check_is_page).transpose()?;
     let solver = match args.solver {
         SolverName::Z3 => Solver::Z3,
         SolverName::Cvc5 => Solver::Cvc5,
@@ -43,20 +50,16 @@ pub fn prove(args: &ProveArgs) -> Result<ExitCode, String> {
     let passed = if args.mutants {
         run_mutants(specifications, solver)?
     } else {
-        run_proofs(specifications, solver, args.without.as_deref())?
+        run_proofs(specifications, solver, args)?
     };
     Ok(if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-fn run_proofs(
-    all: &[Specification],
-    solver: Solver,
-    without: Option<&str>,
-) -> Result<bool, String> {
+fn run_proofs(all: &[Specification], solver: Solver, args: &ProveArgs) -> Result<bool, String> {
     let mut passed = true;
     for specification in all {
         let (name, start) = (specification.name(), Instant::now());
-        let proof = specification.prove(solver, without)?;
+        let (proof, refutation) = specification.prove_or_refute(solver, args.without.as_deref())?;
         if let Proof::Proved(_) = proof {
             say!("ok    {name}: {proof} in {:.1} s", start.elapsed().as_secs_f64());
             let sentence = |name| specification.sentence(name).unwrap_or_default();
@@ -67,14 +70,38 @@ fn run_proofs(
         } else {
             say!("FAIL  {name}: {proof}");
             passed = false;
+            match (refutation, &args.out) {
+                (Some(refutation), Some(out)) => {
+                    let without = args.without.as_ref().map(|rule| format!(" without “{rule}”"));
+                    let text = format!("{name}{}: {proof}", without.unwrap_or_default());
+                    let verdict = text.lines().next().unwrap_or_default();
+                    output::write(out, states::of_refutation(specification, verdict, &refutation))?;
+                    say!("\nThe picture is in {}.", out.display());
+                }
+                (Some(_), None) => say!("\nFor a picture, prove `{name}` with `--out proof.html`."),
+                (None, _) => {}
+            }
         }
     }
     if passed {
-        say!("The named claims hold of the specifications at any size, under their axioms.");
-        say!("Linearizability follows from them by an argument on paper: see docs/proofs.md.");
-        say!("The code is not proved: `check` and `replay` compare its steps with these.");
+        say_what_holds(all);
     }
     Ok(passed)
+}
+
+fn say_what_holds(proved: &[Specification]) {
+    say!();
+    say!(
+        "These claims hold of the specifications for any number of nodes, operations and crashes,"
+    );
+    say!("given their axioms, such as that two majorities meet.");
+    for (name, subject) in [("chain", "a chain"), ("ring", "each key of a ring")] {
+        if proved.iter().any(|specification| specification.name() == name) {
+            say!("By an argument on paper, {subject} is then linearizable: it acts like one copy.");
+        }
+    }
+    say!("The code is not proved: `check` and `replay` compare its steps with the specifications.");
+    say!("docs/proofs.md says what else is trusted, and what is not proved.");
 }
 
 fn run_mutants(all: &[Specification], solver: Solver) -> Result<bool, String> {

@@ -1,13 +1,11 @@
-//! The specifications as models `spec-NAME`, for `chainring check` and `chainring explore`.
+//! The specifications as models `spec-NAME`, for `chainring check`.
 
 use crate::cli::common::output::print_json;
+use crate::cli::me;
 use chainring_proofs::checker::run::grouped;
 use chainring_spec::Specification;
 use serde_json::json;
-use std::io::Write as _;
-use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::ExitCode;
-use std::time::Duration;
 
 /// The names that mean all specifications.
 const ALL: [&str; 3] = ["spec", "spec*", "spec-*"];
@@ -57,11 +55,15 @@ pub fn check(models: &[String], list: bool, verbose: bool, json: bool) -> Result
                     (mark, code) = ("FAIL", ExitCode::FAILURE);
                 }
                 if failure.is_some() || verbose {
-                    details +=
-                        &format!("\n      {property}: {}", failure.as_deref().unwrap_or("ok"));
+                    let verdict = failure.as_deref().unwrap_or("ok").replace('\n', "\n        ");
+                    details += &format!("\n      {property}: {verdict}");
                 }
                 let stands = failure.is_none();
                 properties.push(json!({ "property": property, "stands": stands, "why": failure }));
+            }
+            if let Some(path) = &search.path {
+                details += &format!("\n  as a picture: {} draw {name} --path {path}", me());
+                details += &format!("\n  step by step: {} explore {name} --path {path}", me());
             }
             let states = grouped(search.unique_states);
             text = format!("{mark:4}  {name:17} {states:>6} states  {system}{details}");
@@ -79,27 +81,4 @@ pub fn check(models: &[String], list: bool, verbose: bool, json: bool) -> Result
         say!("These systems are tiny. `chainring prove` covers every size.");
     }
     Ok(code)
-}
-
-/// Serves stateright's Explorer for one specification, until the process ends.
-pub fn explore(name: &str, addr: SocketAddr, max_states: usize) -> Result<ExitCode, String> {
-    let model = named(name)?.model();
-    // stateright panics if its port is taken, and does not say which one it got for port 0.
-    let addr =
-        TcpListener::bind(addr).and_then(|listener| listener.local_addr()).map_err(|error| {
-            format!("cannot serve `{name}` at {addr}: {error}; choose another --addr")
-        })?;
-    // It also serves a folder `ui` in place of its own pages, if it finds one.
-    std::env::set_current_dir("/").map_err(|error| format!("cannot change to `/`: {error}"))?;
-    let server = std::thread::spawn(move || model.serve(addr, max_states));
-    while !server.is_finished() && TcpStream::connect(addr).is_err() {
-        std::thread::sleep(Duration::from_millis(10));
-    }
-    if !server.is_finished() {
-        say!("http://{addr}/");
-        say!("Open this address for stateright's Explorer. Ctrl-C stops the server.");
-        let _ = std::io::stdout().flush();
-    }
-    let _ = server.join();
-    Err(format!("stateright's Explorer at {addr} has stopped; try another --addr"))
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use std::fs;
 
 /// Clicks the first link or button that shows a text, once the page has one.
-fn click(browser: &mut Browser, text: &str) {
+pub fn click(browser: &mut Browser, text: &str) {
     let click = "(text) => {
         const all = [...document.querySelectorAll('a[href], button')];
         const found = all.find((it) => it.textContent.includes(text));
@@ -19,14 +19,14 @@ fn click(browser: &mut Browser, text: &str) {
 }
 
 /// Waits until a part of the page has a text.
-fn shows(browser: &mut Browser, part: &str, text: &str) {
+pub fn shows(browser: &mut Browser, part: &str, text: &str) {
     let has = "(part, text) => [...document.querySelectorAll(part)]
         .some((it) => it.textContent.replace(/\\s+/g, ' ').includes(text))";
     eventually(text, || browser.look(has, &json!([part, text])) == true);
 }
 
 /// What a route of the Explorer answers.
-fn ask(explorer: &Explorer, route: &str) -> Value {
+pub fn ask(explorer: &Explorer, route: &str) -> Value {
     let answer = explorer.get(route);
     let (_, body) = answer.split_once("\r\n\r\n").expect("a body");
     serde_json::from_str(body).unwrap_or_else(|_| panic!("{route}: {answer}"))
@@ -50,11 +50,11 @@ fn a_click_takes_a_step_and_both_explorers_link_to_the_same_state() {
     assert!(browser.sees("Stateright Explorer") && browser.sees("chain-crash"));
     click(&mut browser, "g1 > r0: WriteBatch");
     shows(&mut browser, ".is-selected-state", "g1 > r0: WriteBatch");
-    shows(&mut browser, "svg", "WriteBatch: put x = b");
+    shows(&mut browser, "svg", "WriteBatch: SET x b");
     shows(&mut browser, ".main-flex-right", "r0 store[Log(1)]: none → ");
 
     browser.click("This state in Chainring's explorer");
-    assert!(browser.sees("WriteBatch: put x = b") && browser.sees("One step back"));
+    assert!(browser.sees("WriteBatch: SET x b") && browser.sees("One step back"));
     browser.click("r0 > r1: Update");
     browser.click("This state in stateright's Explorer");
     shows(&mut browser, ".is-selected-state", "r0 > r1: Update");

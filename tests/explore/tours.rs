@@ -4,15 +4,18 @@ use super::Explorer;
 use crate::harness::browser::Browser;
 use serde_json::json;
 
-/// Describes a page in one line for each node, operation and step of the specification.
+/// Describes a page in one line for each node, operation, step of the specification and open source.
 const SHOWN: &str = "() => {
     const parts = [...document.querySelectorAll('.node, .others span, .story')];
     parts.push(...document.querySelectorAll('.taken > details > summary'));
+    const open = document.querySelectorAll('.calls :checked + label + .pair > div > :first-child');
+    parts.push(...[...open].map((it) => it.querySelector('header') ?? it));
     const { right } = document.querySelector('.nodes').getBoundingClientRect();
     return parts.map((part) => {
         const box = part.getBoundingClientRect();
         const isCut = box.bottom > innerHeight || (part.matches('.node') && box.right > right + 1);
-        return isCut ? 'CUT OFF' : part.innerText.replace(/\\s+/g, ' ');
+        const text = part.innerText.replace(/^\\S+\\.rs:\\d+/, '');
+        return isCut ? 'CUT OFF' : text.replace(/\\s+/g, ' ').trim();
     });
 }";
 
@@ -55,13 +58,14 @@ fn follow(protocol: &str, wanted: &[&str]) {
 fn a_browser_follows_the_guided_run_of_the_chain() {
     let wanted = [
         "r0 head no value 1: x = a in memory & append r0 Logs and sends an entry.",
-        "r2 tail no value 1: x = a on disk & take_update r1, r2",
+        "r2 tail no value 1: x = a on disk & take_update r1, r2 & The code: on_update",
         "r0 head no value 1: x = a on disk & sync r0",
-        "r2 tail x = a 1: x = a committed & r1 middle no value & commit r2 & s0 put x = a → done",
-        "s1 get x → a & may_read r1 Tells whether",
+        "r2 tail x = a 1: x = a committed & r1 middle no value & commit r2 & s0 SET x a → done",
+        "s1 GET x → a & may_read r1 Tells whether & The specification: may_read",
         "r0 head x = a 1: x = a committed 2: x = b in memory",
-        "r0 not a member & r1 head",
-        "r2 tail x = b & s0 put x = b → done",
+        "The code for Drive: timeout & The specification: decide",
+        "r0 not a member & r1 head & The code: on_install & The specification: install",
+        "r2 tail x = b & s0 SET x b → done",
         "r3 learner x = b & take_rows r3",
         "hand_over r2 & send_ready r2",
         "r2 middle & r3 tail x = b",
@@ -72,12 +76,12 @@ fn a_browser_follows_the_guided_run_of_the_chain() {
 #[test]
 fn a_browser_follows_the_guided_run_of_the_ring() {
     let wanted = [
-        "prepare n0, n1",
-        "propose g0",
-        "n1 replica x = a & n2 replica no value & accept n1 & s0 put x = a → done",
+        "prepare n0, n1 & The code: on_prepare & The specification: prepare",
+        "propose g0 & The code: on_promise & The specification: propose",
+        "n1 replica x = a & n2 replica no value & accept n1 & s0 SET x a → done",
         "g0 reads; answers: n1, n2",
-        "s0 get x → a",
-        "n0 replica x = a & n2 replica x = b & s0 put x = b → done",
+        "s0 GET x → a",
+        "n0 replica x = a & n2 replica x = b & s0 SET x b → done",
         "n3 new replica x = a & take_rows n3",
         "n3 new replica x = b & finish_fetch n3",
         "n3 replica x = b",

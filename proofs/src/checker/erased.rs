@@ -1,35 +1,72 @@
 //! Gives plain models one type, so that stateright's generic checker is compiled only once.
 
+use super::explore::Budget;
 use super::run::{Options, Report, Search, breadth_first};
-use stateright::{Expectation, Model, Property};
+use crate::runs::plain::{Draw, Moment, Run};
+use stateright::{Expectation, Model, Path, Property};
 use std::any::Any;
-use std::fmt::Debug;
+use std::fmt::{self, Debug, Formatter};
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// Searches breadth first, up to the first violation of the property `until` or else of any.
 pub(crate) fn search(model: Box<dyn Searchable>, until: Option<&'static str>) -> Report {
     let options = Options { search: Search::Breadth, threads: 1, until, ..Options::default() };
-    breadth_first(Erased::new(model, until), &options)
+    breadth_first(AnyModel::new(model, until), &options)
 }
 
+/// Serves stateright's Explorer until the process ends.
+pub(crate) fn serve(model: Box<dyn Searchable>, addr: SocketAddr, max_states: usize, draw: Draw) {
+    let budget = Budget::new(max_states, model.starts().len());
+    AnyModel { served: Some((budget, draw)), ..AnyModel::new(model, None) }.checker().serve(addr);
+}
+
+/// Follows a path of action indices, such as `0/3/1`. Returns `None` if there is no such path.
+pub(crate) fn follow(model: Box<dyn Searchable>, path: &str) -> Option<Run> {
+    let model = AnyModel::new(model, None);
+    let mut places = path.split('/').map(|place| place.parse::<usize>().ok());
+    let mut state = model.model.starts().into_iter().nth(places.next()??)?;
+    let mut moments = vec![Moment { step: None, state: state.clone() }];
+    for place in places {
+        let action = model.model.enabled(&state).into_iter().nth(place?)?;
+        state = model.model.apply(&state, &action)?;
+        moments.push(Moment { step: Some(model.format_action(&action)), state: state.clone() });
+    }
+    Some(model.run(moments))
+}
+
+trait Inner: Any + Debug + Send + Sync {}
+
+impl<T: Any + Debug + Send + Sync> Inner for T {}
+
 /// A state or an action of any model. Its `id` is a state's hash, or an action's position.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Value {
     id: u64,
-    inner: Arc<dyn Any + Send + Sync>,
+    inner: Arc<dyn Inner>,
 }
 
 impl Value {
-    fn of_state(state: impl Any + Hash + Send + Sync) -> Self {
+    fn of_state(state: impl Inner + Hash) -> Self {
         let mut hasher = DefaultHasher::new();
         state.hash(&mut hasher);
         Value { id: hasher.finish(), inner: Arc::new(state) }
     }
 
+    pub fn downcast<T: Any>(&self) -> Option<&T> {
+        (&*self.inner as &dyn Any).downcast_ref()
+    }
+
     fn get<T: Any>(&self) -> &T {
-        self.inner.downcast_ref().expect("a model gets only its own states and actions")
+        self.downcast().expect("a model gets only its own states and actions")
+    }
+}
+
+impl Debug for Value {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        self.inner.fmt(f)
     }
 }
 
@@ -58,7 +95,7 @@ pub(crate) trait Searchable: Send + Sync {
 
 impl<M: Model + Send + Sync + 'static> Searchable for M
 where
-    M::State: Hash + Send + Sync,
+    M::State: Debug + Hash + Send + Sync,
     M::Action: Clone + Debug + Send + Sync,
 {
     fn starts(&self) -> Vec<Value> {
@@ -90,22 +127,33 @@ where
     }
 }
 
-struct Erased {
+struct AnyModel {
     model: Arc<dyn Searchable>,
     conditions: Vec<(&'static str, Expectation, Condition)>,
     /// The invariant whose violation ends the search.
     until: Option<usize>,
     is_violated: AtomicBool,
+    /// In stateright's Explorer: the limit of its search, and how it shows a run.
+    served: Option<(Budget, Draw)>,
 }
 
-impl Erased {
+impl AnyModel {
     fn new(model: Box<dyn Searchable>, until: Option<&str>) -> Self {
         let model = Arc::<dyn Searchable>::from(model);
         let conditions = Arc::clone(&model).conditions();
         let until = conditions.iter().position(|(name, expectation, _)| {
             Some(*name) == until && *expectation == Expectation::Always
         });
-        Erased { model, conditions, until, is_violated: AtomicBool::new(false) }
+        AnyModel { model, conditions, until, is_violated: AtomicBool::new(false), served: None }
+    }
+
+    /// Completes a run with the invariants that its last state violates.
+    fn run(&self, moments: Vec<Moment>) -> Run {
+        let violated = self.conditions.iter().filter(|(_, expectation, holds)| {
+            *expectation == Expectation::Always
+                && moments.last().is_some_and(|it| !holds(&it.state))
+        });
+        Run { violated: violated.map(|(name, ..)| *name).collect(), moments }
     }
 
     fn holds(&self, property: usize, state: &Value) -> bool {
@@ -113,7 +161,7 @@ impl Erased {
     }
 }
 
-impl Model for Erased {
+impl Model for AnyModel {
     type State = Value;
     type Action = Value;
 
@@ -133,8 +181,27 @@ impl Model for Erased {
         self.model.describe(action)
     }
 
+    fn format_step(&self, state: &Value, action: Value) -> Option<String> {
+        let after = Moment { step: None, state: self.next_state(state, action)? };
+        let changes = after.changes(&Moment { step: None, state: state.clone() });
+        Some(format!("What this step has changed:\n{changes}"))
+    }
+
+    fn as_svg(&self, path: Path<Value, Value>) -> Option<String> {
+        let (mut moments, mut step) = (Vec::new(), None);
+        for (state, action) in path.into_vec() {
+            moments.push(Moment { step, state });
+            step = action.map(|action| self.format_action(&action));
+        }
+        let (_, draw) = self.served.as_ref()?;
+        Some(draw(&self.run(moments)))
+    }
+
     /// Admits no state after the violation. stateright would search over a thousand more.
     fn within_boundary(&self, state: &Value) -> bool {
+        if let Some((budget, _)) = &self.served {
+            budget.spend();
+        }
         let violates = self.until.is_some_and(|property| !self.holds(property, state));
         !self.is_violated.fetch_or(violates, Relaxed)
     }

@@ -9,9 +9,10 @@ mod stepper;
 
 pub(crate) use erased::Erased;
 #[doc(hidden)]
-pub use mapped::{Mapped, SpecStep};
-pub(crate) use served::serve;
+pub use mapped::{Mapped, MappedCall, SpecStep};
+pub(crate) use served::{Budget, serve};
 pub use snapshot::{ActorView, Field};
+pub(crate) use snapshot::{changed_fields, field_lines};
 pub(crate) use stepper::{Position, Stepper, downcast, shortest_violation, until_violated};
 
 use super::checked::Checked;

@@ -13,6 +13,7 @@ use super::state::{CheckedState, Internable, System};
 use super::step_log::{StepEvent, with_log};
 use crate::history::Recorder;
 use crate::refinement::{self, Call, Event, Mapping, REFINES, Steps};
+use crate::runs::source::Handler;
 use chainring_model::Without;
 use chainring_model::prune::Prune;
 use stateright::actor::{ActorModelAction, Envelope, Id, Out};
@@ -109,14 +110,14 @@ where
         }
     }
 
-    /// Lists the handler calls of an action, each with its actor, and with the steps that it maps
-    /// to or its failure. This also works for a mutant.
+    /// Lists the handler calls of an action, each with its actor, its handler, and the steps that
+    /// it maps to or its failure. This also works for a mutant.
     #[doc(hidden)]
     pub fn spec_steps(
         &self,
         last: &CheckedState<A, H>,
         action: &ActionIn<A>,
-    ) -> Vec<(Id, Result<Steps, String>)> {
+    ) -> Vec<(Id, Option<Handler>, Result<Steps, String>)> {
         let Some(mapping) = self.mapping else { return Vec::new() };
         let (mut states, mut calls) = (last.system.actor_states.clone(), Vec::new());
         for logged in with_log::<A, _>(|| self.next_state(last, action.clone())).1 {
@@ -139,7 +140,8 @@ where
                 Event::Deliver(src, msg) => actor.on_msg(id, &mut after, src, msg.clone(), out),
                 Event::Timeout(timer) => actor.on_timeout(id, &mut after, timer, out),
             }
-            calls.push((id, Call { actor, id, event, before, after: &after, out }.check(mapping)));
+            let call = Call { actor, id, event, before, after: &after, out };
+            calls.push((id, A::handler(&call), call.check(mapping)));
         }
         calls
     }

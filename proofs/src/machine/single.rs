@@ -20,9 +20,8 @@ use chainring_model::machine::Rows;
 const REFUSALS: [Refusal; 5] =
     [Refusal::Absent, Refusal::Exists, Refusal::Mismatch, Refusal::NotANumber, Refusal::Overflow];
 
-/// Returns the batch that does what `op` does. Returns `None` if `op` is already a batch, or if its
-/// key or a value contains a space.
-pub fn batch(key: &Key, op: &Op) -> Option<Op> {
+/// Returns the words of the command that does what `op` does.
+pub(crate) fn command(key: &Key, op: &Op) -> Vec<Vec<u8>> {
     let number;
     let words: &[&[u8]] = match op {
         Op::Get => &[b"GET", key],
@@ -36,6 +35,13 @@ pub fn batch(key: &Key, op: &Op) -> Option<Op> {
             &[b"INCRBY", key, &number]
         }
     };
+    words.iter().map(|word| word.to_vec()).collect()
+}
+
+/// Returns the batch that does what `op` does. Returns `None` if `op` is already a batch, or if its
+/// key or a value contains a space.
+pub fn batch(key: &Key, op: &Op) -> Option<Op> {
+    let words = command(key, op);
     if !op.is_plain() || words.iter().any(|word| word.contains(&b' ')) {
         return None;
     }

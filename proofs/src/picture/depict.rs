@@ -1,7 +1,10 @@
 //! The names, labels and annotations of each kind of actor in diagrams.
 
+use super::handlers;
 use crate::history::batches;
 use crate::machine::single;
+use crate::refinement;
+use crate::runs::source::Handler;
 use chainring_model::chain::encoding::{self, Message};
 use chainring_model::chain::msg::{Ack, Durable, Invoke, Reply, Request, Return, Update};
 use chainring_model::chain::{self, ChainActor, ChainState};
@@ -62,6 +65,12 @@ pub trait Depict: Actor {
         Route::ToPeer
     }
 
+    /// Returns the place in Chainring's source that takes a call's event.
+    #[doc(hidden)]
+    fn handler(_call: &refinement::Call<'_, Self>) -> Option<Handler> {
+        None
+    }
+
     /// Returns the `Stage`s that client operations reach when this message is delivered. Needed for
     /// operations whose invocation is recorded later than the client's call.
     #[doc(hidden)]
@@ -116,7 +125,7 @@ impl Call {
     }
 }
 
-/// Describes an operation for a diagram.
+/// Describes an operation for a diagram, as the command that a client would send.
 pub(crate) fn spelled(key: &Key, op: &Op) -> String {
     if let Some((key, op)) = single::operation(op) {
         return spelled(&key, &op);
@@ -124,18 +133,7 @@ pub(crate) fn spelled(key: &Key, op: &Op) -> String {
     if let Some(batch) = batches::spell(op) {
         return batch;
     }
-    let key = key.escape_ascii();
-    match op {
-        Op::Get => format!("get {key}"),
-        Op::Put(value) => format!("put {key} = {}", value.escape_ascii()),
-        Op::Create(value) => format!("create {key} = {}", value.escape_ascii()),
-        Op::Update(value) => format!("update {key} = {}", value.escape_ascii()),
-        Op::Delete => format!("delete {key}"),
-        Op::CompareAndSwap { expected, new } => {
-            format!("swap {key}: {} to {}", expected.escape_ascii(), new.escape_ascii())
-        }
-        Op::Increment(by) => format!("add {by} to {key}"),
-    }
+    single::command(key, op).join(&b' ').escape_ascii().to_string()
 }
 
 /// Describes an outcome for a diagram.
@@ -278,6 +276,8 @@ where
             Message::CommitNotice { index, entry, .. } => {
                 format!("CommitNotice {index}: {}", spelled(&entry.key, &entry.op))
             }
+            Message::Rows(page) => format!("Rows as of index {}", page.committed),
+            Message::Changes(changes) => format!("Changes from index {}", changes.from),
             Message::Synced { index, .. } => format!("Synced up to {index}"),
             Message::Durable(Durable { index, .. }) => format!("Durable up to {index}"),
             Message::Committed { index, .. } => format!("Committed up to {index}"),
@@ -314,6 +314,10 @@ where
             _ if src == dst => Route::ToSelf,
             _ => Route::ToPeer,
         }
+    }
+
+    fn handler(call: &refinement::Call<'_, Self>) -> Option<Handler> {
+        Some(handlers::of_chain(call))
     }
 
     fn letter(&self) -> char {
@@ -430,6 +434,10 @@ where
         if let ring::Msg::Accepted(_) = msg { Some("Accepted".to_string()) } else { None }
     }
 
+    fn handler(call: &refinement::Call<'_, Self>) -> Option<Handler> {
+        handlers::of_ring(call)
+    }
+
     fn letter(&self) -> char {
         match self {
             RingActor::Node(_) => 'n',
@@ -476,6 +484,10 @@ where
     S: Store<coordinator::Key, coordinator::Row<chain::View>>,
     M: Mechanisms,
 {
+    fn handler(call: &refinement::Call<'_, Self>) -> Option<Handler> {
+        Some(handlers::of_coordinator(call))
+    }
+
     fn letter(&self) -> char {
         'c'
     }

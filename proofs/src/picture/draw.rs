@@ -1,6 +1,7 @@
 //! Renders sequence diagrams as SVG.
 
 use super::depict::is_definite;
+use super::label::MAX_LABEL_CHARS;
 use super::{EARLIER, Ending, Kind, Operation, Picture, Row};
 use svg::Document;
 use svg::node::element::{Circle, Group, Line, Rectangle, Style, Text, Title};
@@ -24,7 +25,7 @@ const TIMES: f64 = 70.0;
 const NUMBERS: f64 = 30.0;
 
 /// The minimum and maximum width of an actor's column.
-const COLUMN: std::ops::Range<f64> = 115.0..230.0;
+const COLUMN: std::ops::Range<f64> = 90.0..230.0;
 
 /// The right margin, into which the last column's labels may extend.
 const EDGE: f64 = 24.0;
@@ -34,6 +35,9 @@ const BAR: f64 = 12.0;
 
 /// Maximum number of one client's operation bars that are drawn side by side. Further bars overlap.
 const MAX_PARALLEL_BARS: usize = 4;
+
+/// The width of a letter in a label, rounded up.
+const LETTER: f64 = 6.9;
 
 /// The default width of a full-page diagram, in pixels. A diagram with many actors is wider.
 pub const WIDTH: f64 = 1360.0;
@@ -81,11 +85,65 @@ impl Layout {
     }
 }
 
+/// The places that labels have taken: the left end, the right end and the baseline of each.
+#[derive(Default)]
+struct Labels(Vec<(f64, f64, f64)>);
+
+impl Labels {
+    /// Returns the right end of a label that is in the way of a new one, if there is one.
+    fn obstacle(&self, left: f64, right: f64, y: f64) -> Option<f64> {
+        let meets = |it: &&(f64, f64, f64)| it.0 < right && left < it.1 && (it.2 - y).abs() < 12.0;
+        self.0.iter().find(meets).map(|it| it.1)
+    }
+
+    /// Writes a label from `x` on, or else from the next free place to the right.
+    fn write(&mut self, class: &str, text: &str, mut x: f64, y: f64) -> Text {
+        let (text, width) = measured(text);
+        while let Some(end) = self.obstacle(x, x + width, y) {
+            x = end + LETTER;
+        }
+        self.0.push((x, x + width, y));
+        Text::new(text).set("class", class).set("x", x.round()).set("y", y)
+    }
+
+    /// Writes a label beside the lifeline at `x`: on the preferred side, unless only the other one
+    /// has room. A label may cross other lifelines.
+    fn beside(
+        &mut self,
+        layout: &Layout,
+        class: &str,
+        text: &str,
+        at: (f64, f64),
+        is_left: bool,
+    ) -> Text {
+        let ((x, y), (shown, width)) = (at, measured(text));
+        let fits = |left: f64| {
+            let is_inside = layout.left <= left && left + width <= layout.right + EDGE;
+            is_inside && self.obstacle(left, left + width, y).is_none()
+        };
+        let end = x - 7.0;
+        if !fits(end - width) || !is_left && fits(x + 8.0) {
+            return self.write(class, text, x + 8.0, y);
+        }
+        self.0.push((end - width, end, y));
+        Text::new(shown).set("class", class).set("text-anchor", "end").set("x", end).set("y", y)
+    }
+
+    fn right(&self) -> f64 {
+        self.0.iter().map(|(_, right, _)| right.ceil()).fold(0.0, f64::max)
+    }
+}
+
 impl Picture {
     /// Renders a self-contained SVG of approximately this width in pixels.
     pub fn to_svg(&self, width: f64) -> String {
         let layout = Layout::of(self, width);
-        let (width, bottom) = (layout.right + EDGE, Layout::y(self.rows.len()));
+        let (mut taken, bottom) = (Labels::default(), Layout::y(self.rows.len()));
+        let bars = self.bars(&layout, bottom, &mut taken);
+        let rows = || self.rows.iter().enumerate();
+        let labels: Vec<_> =
+            rows().map(|(n, row)| row_labels(&layout, n, row, &mut taken)).collect();
+        let width = taken.right().max(layout.right + EDGE);
         let (class, ending) = self.ending_lines(width - layout.left);
         let height = bottom + if ending.is_empty() { 0.0 } else { ROW - LINE };
         let height = height + LINE * ending.len() as f64;
@@ -108,13 +166,12 @@ impl Picture {
             .add(Style::new(STYLE))
             .add(svg::node::element::Definitions::new().add(head))
             .add(self.lifelines(&layout, bottom))
-            .add(self.bars(&layout, bottom));
+            .add(bars);
         // Draw the arrows first, so that labels cover them.
-        let rows = || self.rows.iter().enumerate();
         drawn = rows().fold(drawn, |drawn, (number, row)| drawn.add(arrow(&layout, number, row)));
         let mut steps = 0;
-        for (number, row) in rows() {
-            drawn = drawn.add(row_labels(&layout, number, row));
+        for ((number, row), labels) in rows().zip(labels) {
+            drawn = drawn.add(labels);
             steps += usize::from(row.is_step);
             let when = match row.at {
                 Some(at) if at.as_secs() > 0 => format!("{:.3} s", at.as_secs_f64()),
@@ -201,7 +258,7 @@ impl Picture {
     }
 
     /// Draws the clients' operations as bars.
-    fn bars(&self, layout: &Layout, bottom: f64) -> Group {
+    fn bars(&self, layout: &Layout, bottom: f64, labels: &mut Labels) -> Group {
         let last = |it: &Operation| it.ended.as_ref().map_or(usize::MAX, |(row, _)| *row);
         // Each bar takes the first free horizontal position beside its client's lifeline.
         let mut placed: Vec<(&Operation, usize)> = Vec::new();
@@ -223,10 +280,8 @@ impl Picture {
                 let slots = there.map(|(_, slot)| *slot).max().unwrap_or(0);
                 layout.x(operation.client) + BAR * slots as f64 + 10.0
             };
-            let text = |row: usize, y: f64, text: &str| {
-                let text = Text::new(truncated(text, layout)).set("class", "said");
-                text.set("x", beside(row)).set("y", y)
-            };
+            let mut text =
+                |row: usize, y: f64, text: &str| labels.write("said", text, beside(row), y);
             let x = layout.x(operation.client) + BAR * *slot as f64;
             let (top, end) = (Layout::y(operation.from) - 8.0, bottom - ROW * 0.3);
             let (until, class, outcome) = match &operation.ended {
@@ -299,13 +354,14 @@ pub(crate) fn kind(name: &str) -> &'static str {
     }
 }
 
-/// Truncates a text to the width of a column.
-fn truncated(text: &str, layout: &Layout) -> String {
-    let most = (layout.column / 6.6) as usize;
-    match text.char_indices().nth(most) {
+/// Returns a label and its width. Only a label with a long value is cut.
+fn measured(text: &str) -> (String, f64) {
+    let text = match text.char_indices().nth(MAX_LABEL_CHARS + 1) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_string(),
-    }
+    };
+    let width = LETTER * text.chars().count() as f64;
+    (text, width)
 }
 
 fn line(class: &str, from: (f64, f64), to: (f64, f64)) -> Line {
@@ -330,24 +386,21 @@ fn arrow(layout: &Layout, number: usize, row: &Row) -> Group {
 }
 
 /// Draws a row's label and annotations, on the side of the lifeline opposite the arrow.
-fn row_labels(layout: &Layout, number: usize, row: &Row) -> Group {
+fn row_labels(layout: &Layout, number: usize, row: &Row, labels: &mut Labels) -> Group {
     let (x, y) = (layout.x(row.actor), Layout::y(number));
     let is_left = match row.kind {
         Kind::Heard { from, .. } | Kind::Lost { from, .. } => from > row.actor && row.actor > 0,
         Kind::Crashed | Kind::Started | Kind::Own => false,
     };
-    let (x_of_text, anchor) = if is_left { (x - 7.0, "end") } else { (x + 8.0, "start") };
     let class = if row.kind == Kind::Crashed { "said crash" } else { "said" };
     let dot = Circle::new().set("cx", x).set("cy", y).set("r", 2.5).set("class", "dot");
     let mut drawn = Group::new().add(Title::new(row.line.as_str())).add(dot);
-    let mut write = |class: &str, text: &str, y: f64| {
-        let text =
-            Text::new(truncated(text, layout)).set("class", class).set("text-anchor", anchor);
-        drawn = drawn.clone().add(text.set("x", x_of_text).set("y", y));
-    };
-    write(class, &row.label, y - 3.0);
-    if !row.marks.is_empty() {
-        write("mark", &row.marks.join(", "), y + 11.0);
+    for (class, text, y) in
+        [(class, &row.label, y - 3.0), ("mark", &row.marks.join(", "), y + 11.0)]
+    {
+        if !text.is_empty() {
+            drawn = drawn.add(labels.beside(layout, class, text, (x, y), is_left));
+        }
     }
     drawn
 }

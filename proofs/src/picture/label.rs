@@ -1,7 +1,7 @@
 //! Short labels for messages and timers.
 
-/// Maximum number of characters in a label.
-const MAX_LABEL_CHARS: usize = 32;
+/// Maximum number of characters in a label. Only long values and lists reach it.
+pub(super) const MAX_LABEL_CHARS: usize = 80;
 
 /// The fields that labels omit: they are only sequence numbers of operations, restarts, terms and
 /// heartbeats.

@@ -4,7 +4,9 @@
 
 mod chain;
 mod ring;
+mod specification;
 
+pub use specification::of_specification;
 pub(crate) use {chain::of_chain, ring::of_ring};
 
 use stateright::actor::Id;

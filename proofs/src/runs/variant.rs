@@ -4,8 +4,8 @@ use super::overview::{Overview, of_chain, of_ring};
 use super::{AnyMutant, Follow};
 use crate::catalogue::{self, Entry, Lack, Steps, Subject};
 use crate::checker::explore::{
-    ActorView, Mapped, Position, Sight, SpecStep, Stepper, downcast, serve, shortest_violation,
-    until_violated,
+    ActorView, Mapped, MappedCall, Position, Sight, SpecStep, Stepper, downcast, serve,
+    shortest_violation, until_violated,
 };
 use crate::checker::liveness;
 use crate::checker::reduce::Pruning;
@@ -231,12 +231,14 @@ impl Variant {
         let mut mapped = state.spec_steps(place);
         let next = state.after(place).and_then(|next| self.overview(&*next, names));
         for node in next.filter(|next| next.key.is_none()).into_iter().flat_map(|next| next.nodes) {
-            let sync = SpecStep { actor: node.name, specification: "chain", step: "sync" };
+            let (actor, sync) = (node.name, SpecStep { specification: "chain", step: "sync" });
             if node.log.iter().any(|entry| entry.status == "in memory") {
-                mapped.steps.retain(|step| *step != sync);
+                let own = mapped.calls.iter_mut().filter(|call| call.actor == actor);
+                own.for_each(|call| call.steps.retain(|step| *step != sync));
             }
-            if state.action(place) == format!("{}: sync", sync.actor) {
-                mapped.steps.insert(0, sync);
+            if state.action(place) == format!("{actor}: sync") {
+                let call = MappedCall { actor, handler: None, steps: vec![sync], departure: None };
+                mapped.calls.insert(0, call);
             }
         }
         mapped

@@ -1,9 +1,10 @@
 //! The first page: all models, and then all mutants, in groups.
 
-use super::address::{self, slug};
+use super::address::{Model, slug};
 use super::state::STYLE;
 use crate::lab::group::{Group, group};
 use crate::lab::page::{Page, escaped};
+use crate::lab::plain::Plain;
 use chainring_proofs::catalogue::{self, Effort};
 use chainring_proofs::runs::{AnyMutant, Variant};
 use std::collections::BTreeMap;
@@ -20,7 +21,8 @@ message arrives, which timer fires, who crashes. Each model also opens in stater
 href=\"/chain-lease/no-lease-wait/find/\">how a read becomes stale without one wait</a> or <a \
 href=\"/ring-write-read/quorum-of-one/find/\">why a ring needs majorities</a>.</p>\
 <p><input id=\"filter\" type=\"search\" aria-label=\"Filter\" placeholder=\"Filter, for example: \
-lease crash\" autofocus> <a href=\"#models\">Models</a> · <a href=\"#mutants\">Mutants</a></p>\
+lease crash\" autofocus> <a href=\"#models\">Models</a> · \
+<a href=\"#models-Specifications\">Specifications</a> · <a href=\"#mutants\">Mutants</a></p>\
 <p id=\"none\" hidden>No model or mutant has all of these words.</p>";
 
 const MODELS: &str = "\
@@ -33,6 +35,10 @@ const MUTANTS: &str = "\
 <p>A mutant is the protocol with one deliberate bug, which a model must catch. Its link opens the \
 counterexample; finding that can take some seconds.</p>";
 
+/// The groups of the models that are no systems of actors. They come last.
+const COMPONENTS: Group = (usize::MAX, "Other components of a node");
+const SPECIFICATIONS: Group = (usize::MAX, "Specifications");
+
 /// The index.
 pub fn page() -> String {
     let mut page = Page::wide("The models of Chainring");
@@ -44,32 +50,49 @@ pub fn page() -> String {
         };
         let about = escaped(entry.about) + mark;
         let name = entry.name;
-        row(&Variant::new(entry, None), name, "0", &about)
+        (group(&entry), row(&Variant::new(entry, None).into(), name, &about))
     });
     let mutants = AnyMutant::all().into_iter().map(|mutant| {
         let (name, model, property) = (mutant.name(), mutant.entry().name, mutant.violates());
         let rule = escaped(&mutant.rule());
         let about =
             format!("Lacks this rule: {rule} <small>Violates “{property}” in {model}.</small>");
-        row(&Variant::from(mutant), name, "find/", &about)
+        (group(mutant.entry()), row(&Variant::from(mutant).into(), name, &about))
     });
+    let (mut models, mut mutants) = (Vec::from_iter(models), Vec::from_iter(mutants));
+    for plain in Plain::all() {
+        let (name, model) = (&plain.name, Model::Plain(plain.clone()));
+        if let Some((mutant, property)) = plain.mutant {
+            let about = format!("<small>Violates “{}” in {name}.</small>", escaped(property));
+            mutants.push((COMPONENTS, row(&model, mutant, &about)));
+        } else if let Some(it) = plain.specification {
+            let about = escaped(&it.sentence(it.name()).unwrap_or_default());
+            models.push((SPECIFICATIONS, row(&model, name, &about)));
+        } else {
+            models.push((COMPONENTS, row(&model, name, &escaped(plain.configuration))));
+        }
+    }
     page.raw(&format!(
         "{STYLE}<div class=\"index\">{INTRODUCTION}{}{}</div><script>{}</script>",
-        part("Models", MODELS, models.collect()),
-        part("Mutants", MUTANTS, mutants.collect()),
+        part("Models", MODELS, models),
+        part("Mutants", MUTANTS, mutants),
         include_str!("filter.js")
     ));
     page.finish()
 }
 
-/// A row of a table, with its group. `about` is HTML.
-fn row(variant: &Variant, name: &str, path: &str, about: &str) -> (Group, String) {
-    let (page, explorer) = (address::page(variant, path), address::stateright(variant, None));
-    let row = format!(
+/// A row of a table. `about` is HTML. A mutant's link opens its counterexample.
+fn row(model: &Model, name: &str, about: &str) -> String {
+    let explorer = model.stateright(None);
+    let page = match (model, model.names().1) {
+        (_, None) => model.page("0"),
+        (Model::Actors(_), Some(_)) => model.page("find/"),
+        (Model::Plain(_), Some(_)) => format!("{explorer}find/"),
+    };
+    format!(
         "<tr><td><a href=\"{page}\">{}</a> <td>{about} <td><a href=\"{explorer}\">stateright</a>",
         escaped(name)
-    );
-    (group(variant.entry()), row)
+    )
 }
 
 /// A heading, links to the groups below it, and a table for each group.

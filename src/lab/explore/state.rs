@@ -1,11 +1,12 @@
 //! Chainring's page of a state: how it was reached, what holds there, what each actor has, and
 //! what can happen next.
 
-use super::address::{self, slug};
+use super::address::{self, INDEX, Model, slug};
+use super::{choices, taken};
 use crate::lab::overview;
 use crate::lab::page::{LEGEND, Page, escaped};
 use chainring_proofs::catalogue::{Effort, Steps};
-use chainring_proofs::checker::explore::{ActorView, Field, Next, Sight};
+use chainring_proofs::checker::explore::{ActorView, Field, Mapped, Next, Sight};
 use chainring_proofs::claim;
 use chainring_proofs::picture::Picture;
 use chainring_proofs::runs::{Inspection, Variant};
@@ -15,7 +16,8 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 
 /// How this page and the index look.
-pub const STYLE: &str = concat!("<style>", include_str!("style.css"), "</style>");
+pub const STYLE: &str =
+    concat!("<style>", include_str!("style.css"), include_str!("../overview.css"), "</style>");
 
 /// Time limit of a search. (Its visited states stay in memory until the process ends.)
 const LONGEST_SEARCH: Duration = Duration::from_secs(60);
@@ -24,19 +26,26 @@ const LONGEST_SEARCH: Duration = Duration::from_secs(60);
 const BESIDE: f64 = 930.0;
 
 /// Searches for a run that shows the property of this slug, or else a violation; returns its path.
-pub fn find(variant: &Variant, property: &str) -> Result<String, String> {
+pub fn find(model: &Model, property: &str) -> Result<String, String> {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     /// Searches that run or wait. Each holds one of the server's threads.
     static WAITING: Semaphore = Semaphore::const_new(4);
     let busy = |_| "Other searches are running. Reload this page when they have ended.".to_string();
     let _place = WAITING.try_acquire().map_err(busy)?;
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
-    let entry = variant.entry();
-    let claim = entry.claims().into_iter().find(|claim| slug(claim) == property);
-    if claim.is_none() && !property.is_empty() {
-        return Err(format!("`{}` has no property `{property}`.", entry.name));
+    let claim = |claims: Vec<&'static str>| match claims.into_iter().find(|it| slug(it) == property)
+    {
+        None if !property.is_empty() => {
+            Err(format!("`{}` has no property `{property}`.", model.names().0))
+        }
+        claim => Ok(claim),
+    };
+    match model {
+        Model::Actors(it) => {
+            it.single_steps(&it.search(claim(it.entry().claims())?, Some(LONGEST_SEARCH))?)
+        }
+        Model::Plain(it) => it.search(claim(it.model().properties())?),
     }
-    variant.single_steps(&variant.search(claim, Some(LONGEST_SEARCH))?)
 }
 
 /// What a reader has to know about a model before trusting what its pages show.
@@ -67,10 +76,10 @@ pub fn page(variant: &Variant, path: &str) -> Result<String, String> {
     let state = variant.inspect(path);
     let state = state.ok_or_else(|| format!("`{}` has no run `{path}`.", entry.name))?;
     let mut page = Page::wide(&variant.title());
-    let explorer = address::stateright(variant, Some(path));
+    let explorer = Model::from(variant.clone()).stateright(Some(path));
     page.raw(&format!(
-        "{STYLE}<nav><a href=\"/\">All models</a> <a href=\"{}\">This state in stateright's \
-         Explorer</a></nav><p>{} <small>({})</small></p>",
+        "{STYLE}<nav><a href=\"{INDEX}\">All models</a> <a href=\"{}\">This state in \
+         stateright's Explorer</a></nav><p>{} <small>({})</small></p>",
         escaped(&explorer),
         escaped(entry.about),
         escaped(&entry.configuration())
@@ -86,8 +95,9 @@ pub fn page(variant: &Variant, path: &str) -> Result<String, String> {
     };
     page.raw(&format!(
         "<div class=\"beside\"><main>{drawn}{}<details><summary>Legend: how to read the diagram\
-         </summary>{LEGEND}</details>{}</main><section>{}{}</section></div>",
+         </summary>{LEGEND}</details>{}{}</main><section>{}{}</section></div>",
         figure(&state.sight.picture),
+        taken::sources(&state.taken[state.taken.len().saturating_sub(1)..]),
         contents(&state),
         steps(variant, path, &state),
         properties(variant, &state.sight)
@@ -177,14 +187,17 @@ fn steps(variant: &Variant, path: &str, state: &Inspection) -> String {
     }
     ways.extend(variant.mutant().map(|_| link("find/", "Show a counterexample")));
     let _ = write!(html, "<p>{}</p>", ways.join(" · "));
-    let taken = state.taken.last().filter(|it| !it.steps.is_empty() || !state.overviews.is_empty());
-    html.extend(taken.map(|steps| overview::explain(std::slice::from_ref(steps))));
+    let has_steps = |it: &&Mapped| it.calls.iter().any(|call| !call.steps.is_empty());
+    let last = state.taken.last().filter(|it| has_steps(it) || !state.overviews.is_empty());
+    html.extend(last.map(|steps| taken::explain(std::slice::from_ref(steps))));
     html += "<h2>What can happen next</h2><ul class=\"code\">";
-    for (Next { place, label, line }, steps) in sight.next.iter().zip(&state.enabled) {
+    let mut choices: Vec<_> = sight.next.iter().zip(&state.enabled).collect();
+    choices.sort_by_key(|(next, _)| !choices::is_of_client(&next.line));
+    for (Next { place, label, line }, steps) in choices {
         let address = escaped(&address::page(variant, &format!("{path}/{place}")));
         let (label, line) = (escaped(label), escaped(line).replace('"', "&quot;"));
         let _ = write!(html, "<li><a href=\"{address}\" title=\"{line}\">{label}</a>");
-        html += &overview::names(steps);
+        html += &taken::names(steps);
     }
     html += if sight.next.is_empty() { "<li>nothing: the run ends here</ul>" } else { "</ul>" };
     if state.starts.len() > 1 && !path.contains('/') {

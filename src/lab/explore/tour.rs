@@ -5,9 +5,10 @@
 //! [schedule](chainring_proofs::checker::schedule), which names steps by what they are and not by
 //! number. Its other lines say what those steps did.
 
-use super::address;
+use super::address::{self, INDEX};
 use super::state::{STYLE, figure};
-use crate::lab::overview::{self, prose};
+use super::taken::{self, prose};
+use crate::lab::overview;
 use crate::lab::page::{Page, escaped};
 use chainring_proofs::runs::Variant;
 
@@ -43,18 +44,19 @@ pub fn page(route: &str) -> Result<String, String> {
     let path = whole[..upto].join("/");
     let state = variant.inspect(&path).ok_or("This run cannot be replayed.")?;
     let (now, before) = (&state.overviews[upto - 1], &state.overviews[from - 1]);
-    let taken = (from < upto).then(|| overview::explain(&state.taken[from - 1..]));
+    let steps = &state.taken[from - 1..];
     let mut page = Page::wide(&format!("A guided run of the {protocol}"));
     page.raw(&format!(
-        "{STYLE}<nav><a href=\"/\">All models</a> <a href=\"{}\">Choose your own steps from here\
-         </a></nav><div class=\"beside tour\"><main>{}{}</main><section>{}<p class=\"story\">{}</p>\
-         {}</section></div>{KEYS}",
+        "{STYLE}<nav><a href=\"{INDEX}\">All models</a> <a href=\"{}\">Choose your own steps from \
+         here</a></nav><div class=\"beside tour\"><main>{}{}</main><section>{}\
+         <p class=\"story\">{}</p>{}</section></div>{}{KEYS}",
         escaped(&address::page(&variant, &path)),
         overview::draw(now, before, &state.sight.picture),
         figure(&state.sight.picture),
         navigation(protocol, &stops, number),
         prose(&stops[number - 1].text),
-        taken.unwrap_or_default()
+        if steps.is_empty() { String::new() } else { taken::explain(steps) },
+        taken::sources(steps)
     ));
     Ok(page.finish())
 }

@@ -4,7 +4,8 @@
 //! what its search has seen stays in memory. So each runs in a child process, on a loopback port of
 //! its own, and only a few run at a time.
 
-use chainring_proofs::runs::Variant;
+use super::address::Model;
+use crate::lab::draw::states;
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::process::{Child, Command, ExitCode, Stdio};
@@ -37,12 +38,19 @@ struct Worker {
 }
 
 /// Runs a worker: serves the Explorer until the parent process exits.
-pub fn work(variant: &Variant, addr: SocketAddr, max_states: usize) -> ExitCode {
+pub fn work(model: &Model, addr: SocketAddr, max_states: usize) -> ExitCode {
     std::thread::spawn(|| {
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
         std::process::exit(0);
     });
-    variant.serve(addr, max_states);
+    match model {
+        Model::Actors(variant) => variant.serve(addr, max_states),
+        Model::Plain(plain) => {
+            let specification = plain.specification;
+            let draw = Box::new(move |run: &_| states::of_last_step(specification, run));
+            plain.model().serve(addr, max_states, draw);
+        }
+    }
     ExitCode::FAILURE
 }
 
@@ -58,8 +66,8 @@ impl Workers {
     }
 
     /// Sends a request to the Explorer of a model, and returns the status and body of its answer.
-    pub fn ask(&self, variant: &Variant, method: &str, route: &str) -> io::Result<(u16, String)> {
-        let mut stream = self.connect(variant)?;
+    pub fn ask(&self, model: &Model, method: &str, route: &str) -> io::Result<(u16, String)> {
+        let mut stream = self.connect(model)?;
         stream.set_read_timeout(Some(PATIENCE))?;
         let request = format!("{method} /{route} HTTP/1.0\r\nContent-Length: 0\r\n\r\n");
         stream.write_all(request.as_bytes())?;
@@ -71,17 +79,17 @@ impl Workers {
         parsed.ok_or_else(|| io::Error::other("it stopped before it answered"))
     }
 
-    fn connect(&self, variant: &Variant) -> io::Result<TcpStream> {
+    fn connect(&self, model: &Model) -> io::Result<TcpStream> {
         let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
         running.retain_mut(Worker::is_running);
-        let title = variant.title();
+        let title = model.title();
         let worker = match running.iter().position(|worker| worker.title == title) {
             Some(place) => running.remove(place),
             None => {
                 if running.len() >= MOST {
                     running.remove(0);
                 }
-                Worker::start(variant, self.max_states)?
+                Worker::start(model, self.max_states)?
             }
         };
         let stream = TcpStream::connect_timeout(&worker.addr, PATIENCE)?;
@@ -91,18 +99,19 @@ impl Workers {
 }
 
 impl Worker {
-    fn start(variant: &Variant, max_states: usize) -> io::Result<Self> {
+    fn start(model: &Model, max_states: usize) -> io::Result<Self> {
         for _ in 0..TRIES {
             let addr = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?;
             let mut command = Command::new(std::env::current_exe()?);
-            command.args(["explore", variant.entry().name, "--worker"]);
+            let (name, mutant) = model.names();
+            command.args(["explore", name, "--worker"]);
             command.args(["--addr", &addr.to_string(), "--max-states", &max_states.to_string()]);
-            command.args(variant.mutant().into_iter().flat_map(|it| ["--mutant", it.name()]));
+            command.args(mutant.into_iter().flat_map(|it| ["--mutant", it]));
             // stateright serves a folder `ui` in place of its own pages, if it finds one, and logs
             // each file that it serves.
             command.current_dir("/").env("CHAINRING_LOG", "warn");
             let process = command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn()?;
-            let mut worker = Worker { title: variant.title(), addr, process };
+            let mut worker = Worker { title: model.title(), addr, process };
             if worker.listens()? {
                 return Ok(worker);
             }

@@ -1,50 +1,60 @@
-//! The steps of the specifications that a step of a model maps to. Not a stable API.
+//! The handler calls of a model's step, and the steps of the specifications that they map to. Not a
+//! stable API.
 
 use crate::refinement::Steps;
+use crate::runs::source::Handler;
 use stateright::actor::Id;
 
-/// A step of a specification that an actor takes.
-#[derive(Clone, Debug, PartialEq)]
+/// A step of a specification.
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub struct SpecStep {
-    /// The actor's name.
-    pub actor: String,
     /// The specification's name.
     pub specification: &'static str,
     /// The step's name.
     pub step: &'static str,
 }
 
+/// A call of an actor's handler, or a sync of its disk.
+#[derive(Clone, Debug)]
+pub struct MappedCall {
+    /// The actor's name.
+    pub actor: String,
+    /// The handler. A disk's sync has none, nor has an actor without a specification.
+    pub handler: Option<Handler>,
+    /// The steps of the specifications, in order.
+    pub steps: Vec<SpecStep>,
+    /// How the call breaks its specification, or why it is exempt from it.
+    pub departure: Option<String>,
+}
+
 /// What the refinement check maps one step of a model to.
 #[derive(Clone, Debug, Default)]
 pub struct Mapped {
-    /// The steps of the specifications, in order.
-    pub steps: Vec<SpecStep>,
-    /// A text for each handler call that breaks its specification, or is exempt from it.
-    pub departures: Vec<String>,
+    /// The step's calls, in order.
+    pub calls: Vec<MappedCall>,
 }
 
 impl Mapped {
     /// Collects the results of a step's handler calls.
-    pub(crate) fn of(calls: Vec<(Id, Result<Steps, String>)>, names: &[String]) -> Self {
+    pub(crate) fn of(
+        calls: Vec<(Id, Option<Handler>, Result<Steps, String>)>,
+        names: &[String],
+    ) -> Self {
         let mut mapped = Mapped::default();
-        for (id, call) in calls {
-            let actor = &names[usize::from(id)];
-            match call {
+        for (id, handler, checked) in calls {
+            let actor = names[usize::from(id)].clone();
+            let (taken, departure) = match checked {
                 Ok(Steps { taken, exemption, .. }) => {
-                    let step = |(specification, step)| SpecStep {
-                        actor: actor.clone(),
-                        specification,
-                        step,
-                    };
-                    mapped.steps.extend(taken.into_iter().map(step));
-                    let exempt = exemption.map(|it| format!("{actor} is exempt: {}", it.reason));
-                    mapped.departures.extend(exempt);
+                    (taken, exemption.map(|it| format!("{actor} is exempt: {}", it.reason)))
                 }
                 Err(why) => {
                     let rule = why.lines().last().unwrap_or_default();
-                    mapped.departures.push(format!("{actor} may not do this: {rule}"));
+                    (Vec::new(), Some(format!("{actor} may not do this: {rule}")))
                 }
-            }
+            };
+            let steps =
+                taken.into_iter().map(|(specification, step)| SpecStep { specification, step });
+            mapped.calls.push(MappedCall { actor, handler, steps: steps.collect(), departure });
         }
         mapped
     }

@@ -25,9 +25,31 @@ struct Chainring {
     stepper: Arc<dyn Stepper>,
     first: Vec<State>,
     recent: Mutex<VecDeque<State>>,
-    /// The number of states generated so far; `max_states` limits it.
+    budget: Budget,
+}
+
+/// The limit on the states that the Explorer's search generates.
+pub(crate) struct Budget {
     generated: AtomicUsize,
     max_states: usize,
+}
+
+impl Budget {
+    /// Creates the limit of a model with `first` initial states. These count before the server
+    /// starts, so a lower limit would block start-up.
+    pub fn new(max_states: usize, first: usize) -> Self {
+        Budget { generated: AtomicUsize::new(0), max_states: max_states.max(first) }
+    }
+
+    /// Counts a state, and blocks forever at the limit: if the search ended, the Explorer would
+    /// report that every undecided property holds.
+    pub fn spend(&self) {
+        if self.generated.fetch_add(1, Ordering::Relaxed) >= self.max_states {
+            loop {
+                std::thread::park();
+            }
+        }
+    }
 }
 
 #[derive(Clone)]
@@ -56,16 +78,8 @@ impl Chainring {
     fn new(stepper: Arc<dyn Stepper>, max_states: usize) -> Self {
         let first = Arc::clone(&stepper).first().into_iter().enumerate();
         let first: Vec<_> = first.map(|(place, it)| State::new(it, None, place)).collect();
-        // The initial states count towards the limit before the server starts, so a lower limit
-        // would block start-up.
-        let max_states = max_states.max(first.len());
-        Chainring {
-            stepper,
-            first,
-            recent: Mutex::default(),
-            generated: AtomicUsize::new(0),
-            max_states,
-        }
+        let budget = Budget::new(max_states, first.len());
+        Chainring { stepper, first, recent: Mutex::default(), budget }
     }
 
     /// Returns the invariants that a state violates and, in a dead end, the unmet `eventually`
@@ -150,14 +164,8 @@ impl Model for Chainring {
         super::erased::properties(&*self.stepper)
     }
 
-    /// Counts each state that the search generates, and blocks forever at the limit: if the search
-    /// ended, the Explorer would report that every undecided property holds.
     fn within_boundary(&self, _: &State) -> bool {
-        if self.generated.fetch_add(1, Ordering::Relaxed) >= self.max_states {
-            loop {
-                std::thread::park();
-            }
-        }
+        self.budget.spend();
         true
     }
 }

@@ -96,7 +96,8 @@ impl Display for Snapshot {
         writeln!(f, "messages in flight")?;
         self.messages.iter().try_for_each(|message| writeln!(f, "    {message}"))?;
         let mut rest = self.rest.iter();
-        rest.try_for_each(|(name, value)| writeln!(f, "{name}: {}", named(value, &self.names)))
+        let tidy = |value| abbreviated(&named(value, &self.names));
+        rest.try_for_each(|(name, value)| writeln!(f, "{name}: {}", tidy(value)))
     }
 }
 
@@ -129,9 +130,56 @@ impl Printed {
     }
 }
 
-/// Shortens each number of 16 or more digits, such as a ring token, to its first five.
+/// Splits a printed value into lines of `path: value`, so that each fits a page.
+pub(crate) fn field_lines(path: &str, text: &str) -> Vec<String> {
+    const WIDTH: usize = 100;
+    match children(path, text).filter(|_| path.is_empty() || path.len() + text.len() > WIDTH) {
+        Some(all) => all.iter().flat_map(|(path, text)| field_lines(path, text)).collect(),
+        None => vec![abbreviated(&format!("{}: {text}", or_state(path)))],
+    }
+}
+
+/// Lists the smallest parts in which two printed values differ, as `path: before → after`.
+pub(crate) fn changed_fields(path: &str, before: &str, after: &str) -> Vec<String> {
+    if before == after {
+        return Vec::new();
+    }
+    let is_alike = before.split(['{', '[']).next() == after.split(['{', '[']).next();
+    let (true, Some(old), Some(new)) = (is_alike, children(path, before), children(path, after))
+    else {
+        return vec![abbreviated(&format!("{}: {before} → {after}", or_state(path)))];
+    };
+    let changes = compare(old, new).into_iter().flat_map(|Field { name, before, after }| {
+        let [before, after] = [before, after].map(|it| it.unwrap_or("none".into()));
+        changed_fields(&name, &before, &after)
+    });
+    changes.collect()
+}
+
+fn or_state(path: &str) -> &str {
+    if path.is_empty() { "state" } else { path }
+}
+
+/// Parses a printed struct, map or list into its parts, each with its path.
+fn children(path: &str, text: &str) -> Option<Vec<(String, String)>> {
+    let text = unwrapped(text);
+    if let Some(list) = text.strip_prefix('[').and_then(|it| it.strip_suffix(']')) {
+        let item = |(n, item): (usize, &str)| (format!("{path}[{n}]"), item.to_string());
+        return (!list.is_empty())
+            .then(|| split(list, ", ").into_iter().enumerate().map(item).collect());
+    }
+    let child = |(name, value): (&str, &str)| match path {
+        _ if text.starts_with('{') => (format!("{path}[{name}]"), value.to_string()),
+        "" => (name.to_string(), value.to_string()),
+        _ => (format!("{path}.{name}"), value.to_string()),
+    };
+    Some(parts(text)?.into_iter().map(child).collect())
+}
+
+/// Shortens each number of 16 or more digits, such as a ring token, to its first five. The largest
+/// number stands for "no limit", and gets its name.
 fn abbreviated(text: &str) -> String {
-    let mut short = String::new();
+    let (text, mut short) = (text.replace(&u64::MAX.to_string(), "u64::MAX"), String::new());
     for word in text.split_inclusive(|letter: char| !letter.is_ascii_digit()) {
         let rest = word.trim_start_matches(|letter: char| letter.is_ascii_digit());
         match word.len() - rest.len() {
@@ -242,5 +290,20 @@ mod tests {
         assert_eq!(of("Some(7)").changes(&of("None")), "r0 state: None → Some(7)");
         let hash = of("(1313237544801244761, 7)").changes(&of("None"));
         assert_eq!(hash, "r0 state: None → (13132…, 7)");
+        assert_eq!(of(&u64::MAX.to_string()).changes(&of("0")), "r0 state: 0 → u64::MAX");
+    }
+
+    #[test]
+    fn a_change_deep_in_a_plain_state_has_its_path() {
+        let before =
+            "World { nodes: [Node { n: 1, rows: {1: A} }, Node { n: 2 }], at: Up { n: 1 } }";
+        let after = before.replace("1: A", "2: B").replace("Up", "Down");
+        let expected = [
+            "nodes[0].rows[2]: none → B",
+            "nodes[0].rows[1]: A → none",
+            "at: Up { n: 1 } → Down { n: 1 }",
+        ];
+        assert_eq!(changed_fields("", before, &after), expected);
+        assert_eq!(field_lines("", before)[1], "at: Up { n: 1 }");
     }
 }

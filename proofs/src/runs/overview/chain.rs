@@ -73,12 +73,23 @@ fn node(system: &System, newest: &View, disk: &Member, names: &[String]) -> Opti
 }
 
 fn role(view: &View, id: Id) -> &'static str {
-    match (view.head() == Some(id), view.tail() == Some(id)) {
+    let [is_head, is_tail, is_learner] =
+        [view.head(), view.tail(), view.learner()].map(|it| it == Some(id));
+    role_of(is_head, is_tail, view.chain.contains(&id), is_learner)
+}
+
+pub(super) fn role_of(
+    is_head: bool,
+    is_tail: bool,
+    is_member: bool,
+    is_learner: bool,
+) -> &'static str {
+    match (is_head, is_tail) {
         (true, true) => "head and tail",
         (true, false) => "head",
         (false, true) => "tail",
-        _ if view.chain.contains(&id) => "middle",
-        _ if view.learner() == Some(id) => "learner",
+        _ if is_member => "middle",
+        _ if is_learner => "learner",
         _ => "not a member",
     }
 }

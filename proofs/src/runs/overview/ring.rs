@@ -19,14 +19,23 @@ pub(crate) fn of_ring(system: &System, key: &str, names: &[String]) -> Option<Ov
     let others =
         pending(system).map(|(id, it)| (listed([id.gateway], names), phase(&it.phase, names)));
     Some(Overview {
-        view: match view.is_stable() {
-            true => format!("Epoch {}: {key} is on {new}", view.epoch),
-            false => format!("Epoch {}, a joint view: {key} moves from {old} to {new}", view.epoch),
-        },
+        view: view_in_words(view.epoch, key, view.is_stable(), [&old, &new]),
         nodes: nodes(system).iter().map(|disk| node(system, view, disk, key, names)).collect(),
         key: Some((key.to_string(), at)),
         others: others.collect(),
     })
+}
+
+pub(super) fn view_in_words(
+    epoch: u64,
+    key: &str,
+    is_stable: bool,
+    [old, new]: [&str; 2],
+) -> String {
+    match is_stable {
+        true => format!("Epoch {epoch}: {key} is on {new}"),
+        false => format!("Epoch {epoch}, a joint view: {key} moves from {old} to {new}"),
+    }
 }
 
 fn node(system: &System, newest: &View, disk: &StoredNode, key: &str, names: &[String]) -> Node {
@@ -69,11 +78,17 @@ fn node(system: &System, newest: &View, disk: &StoredNode, key: &str, names: &[S
 }
 
 fn role(view: &View, at: u64, id: Id) -> &'static str {
-    match [&view.old, &view.new].map(|ring| ring.replicas(at).contains(&id)) {
+    let is_replica = [&view.old, &view.new].map(|ring| ring.replicas(at).contains(&id));
+    role_of(is_replica, view.members().contains(&id))
+}
+
+/// Names a role, given whether the node is among the old and among the new replicas.
+pub(super) fn role_of(is_replica: [bool; 2], is_member: bool) -> &'static str {
+    match is_replica {
         [true, true] => "replica",
         [true, false] => "old replica",
         [false, true] => "new replica",
-        _ if view.members().contains(&id) => "no replica",
+        _ if is_member => "no replica",
         _ => "not a member",
     }
 }

@@ -33,7 +33,7 @@ struct Bar {
 pub fn mistake(picture: &Picture, property: &str, is_linearizable: bool) -> Option<String> {
     let svg = picture.to_svg(WIDTH);
     let (bars, claim) = (bars(&svg), Claim::named(property));
-    let is_write = |bar: &Bar| !bar.what.starts_with("get ") && bar.what != "list keys";
+    let is_write = |bar: &Bar| !bar.what.starts_with("GET ") && bar.what != "list keys";
     let why = if has_order(&bars) != is_linearizable {
         format!("the checker's history is linearizable: {is_linearizable}, unlike that of the bars")
     } else if OF_HISTORIES.contains(&property) {
@@ -83,7 +83,7 @@ fn has_order(bars: &[Bar]) -> bool {
     })
 }
 
-/// Returns whether the drawn operations are linearizable when all keys form one object. Each put
+/// Returns whether the drawn operations are linearizable when all keys form one object. Each `SET`
 /// counts as a batch.
 fn has_order_of_batches(bars: &[Bar]) -> bool {
     let runs = |text: &str| -> Option<Vec<Value>> {
@@ -103,7 +103,7 @@ fn has_order_of_batches(bars: &[Bar]) -> bool {
             let replies = runs(outcome).map(|runs| runs.into_iter().map(reply).collect());
             object.end(id, &replies.map_or(Outcome::Done, Outcome::of_runs));
         } else {
-            let put = || vec![what.replace("put", "set").replace(" =", "").as_str().into()];
+            let put = || vec![what.replace("SET", "set").as_str().into()];
             let mut batch = Batch::writing(runs(what).unwrap_or_else(put), Vec::new());
             batch.is_read = what.starts_with("read ");
             object.invoke(id, Op::of_batch(batch));
@@ -153,16 +153,15 @@ fn command(what: &str) -> Option<(String, Op, bool)> {
     let plain = what.strip_suffix(" and get");
     let (key, op) = match plain.unwrap_or(what).split(' ').collect::<Vec<_>>()[..] {
         ["list", "keys"] => return None,
-        ["get", key] => (key, Op::Get),
-        ["delete", key] => (key, Op::Delete),
-        ["put", key, "=", value] => (key, Op::Put(value.into())),
-        ["create", key, "=", value] => (key, Op::Create(value.into())),
-        ["update", key, "=", value] => (key, Op::Update(value.into())),
-        ["add", by, "to", key] => (key, Op::Increment(by.parse().expect("a number"))),
-        ["swap", key, old, "to", new] => (
-            key.trim_end_matches(':'),
-            Op::CompareAndSwap { expected: old.into(), new: new.into() },
-        ),
+        ["GET", key] => (key, Op::Get),
+        ["DEL", key] => (key, Op::Delete),
+        ["SET", key, value] => (key, Op::Put(value.into())),
+        ["SET", key, value, "NX"] => (key, Op::Create(value.into())),
+        ["SET", key, value, "XX"] => (key, Op::Update(value.into())),
+        ["INCRBY", key, by] => (key, Op::Increment(by.parse().expect("a number"))),
+        ["SET", key, new, "IFEQ", old] => {
+            (key, Op::CompareAndSwap { expected: old.into(), new: new.into() })
+        }
         _ => panic!("a bar says `{what}`"),
     };
     Some((key.to_string(), op, plain.is_some()))
@@ -174,9 +173,9 @@ fn a_read_is_stale_only_below_the_end_of_the_write() {
         let [what, outcome] = [what, outcome].map(String::from);
         Bar { is_dashed: outcome == "unknown", what, outcome, top, bottom }
     };
-    for (read, stale) in [("get x", "absent"), ("list keys", "no keys")] {
+    for (read, stale) in [("GET x", "absent"), ("list keys", "no keys")] {
         let history =
-            |outcome, top| [bar("put x = a", outcome, 0.0, 5.0), bar(read, stale, top, 9.0)];
+            |outcome, top| [bar("SET x a", outcome, 0.0, 5.0), bar(read, stale, top, 9.0)];
         assert!(!has_order(&history("done", 6.0)));
         assert!(has_order(&history("done", 4.0)) && has_order(&history("unknown", 6.0)));
     }
