@@ -17,8 +17,8 @@ mod reader;
 mod steps;
 
 use crate::checker::erased::{Searchable, search};
+use crate::checker::plain::PlainModel;
 use crate::checker::run::{Report, Trace};
-use crate::runs::plain::PlainModel;
 
 /// Returns all models. The first word of a model's name is its family.
 pub fn all() -> Vec<System> {

@@ -45,6 +45,8 @@ pub mod runs;
 pub mod simulate;
 pub mod simulations;
 mod sorted;
+#[doc(hidden)]
+pub mod source;
 pub mod threads;
 pub mod walk;
 
@@ -82,6 +84,8 @@ pub mod checker {
 
     pub use chainring_model::prune::Prune;
     pub use chainring_model::release::Release;
+    #[doc(hidden)]
+    pub use erased::plain;
 
     #[cfg(test)]
     pub(crate) use stateright::to_stateright;

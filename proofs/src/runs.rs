@@ -7,11 +7,7 @@ mod mutant;
 #[doc(hidden)]
 pub mod overview;
 #[doc(hidden)]
-pub mod plain;
-#[doc(hidden)]
 pub mod refinement;
-#[doc(hidden)]
-pub mod source;
 mod variant;
 
 pub use mutant::AnyMutant;

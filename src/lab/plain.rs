@@ -3,9 +3,9 @@
 use crate::cli::me;
 use crate::lab::spec;
 use chainring_proofs::catalogue;
+use chainring_proofs::checker::plain::{PlainModel, Run};
 use chainring_proofs::checker::run::Finding;
 use chainring_proofs::components::{self, System};
-use chainring_proofs::runs::plain::{PlainModel, Run};
 use chainring_spec::Specification;
 
 /// A model of a component, perhaps as a mutant, or the small system of a specification.

@@ -1,7 +1,7 @@
 //! Shows lines of a source file in a page.
 
 use crate::lab::page::escaped;
-use chainring_proofs::runs::source::{Handler, Source};
+use chainring_proofs::source::{Handler, Source};
 use chainring_spec::Specification;
 use std::fmt::Write as _;
 

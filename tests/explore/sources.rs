@@ -2,7 +2,7 @@
 
 use super::Explorer;
 use chainring_model::sources::FILES;
-use chainring_proofs::runs::source::{Handler, Source, methods_called};
+use chainring_proofs::source::{Handler, Source, methods_called};
 use chainring_spec::Specification;
 
 fn between<'a>(text: &'a str, from: &str, to: &str) -> &'a str {

@@ -4,7 +4,7 @@ use super::Explorer;
 use crate::harness::browser::Browser;
 use serde_json::json;
 
-/// Describes a page in one line for each node, operation, step of the specification and open source.
+/// Describes a page in one line for each node, operation, step and open source.
 const SHOWN: &str = "() => {
     const parts = [...document.querySelectorAll('.node, .others span, .story')];
     parts.push(...document.querySelectorAll('.taken > details > summary'));

@@ -1,8 +1,10 @@
 //! Gives plain models one type, so that stateright's generic checker is compiled only once.
 
+pub mod plain;
+
 use super::explore::Budget;
 use super::run::{Options, Report, Search, breadth_first};
-use crate::runs::plain::{Draw, Moment, Run};
+use plain::{Draw, Moment, Run};
 use stateright::{Expectation, Model, Path, Property};
 use std::any::Any;
 use std::fmt::{self, Debug, Formatter};
@@ -18,13 +20,13 @@ pub(crate) fn search(model: Box<dyn Searchable>, until: Option<&'static str>) ->
 }
 
 /// Serves stateright's Explorer until the process ends.
-pub(crate) fn serve(model: Box<dyn Searchable>, addr: SocketAddr, max_states: usize, draw: Draw) {
+fn serve(model: Box<dyn Searchable>, addr: SocketAddr, max_states: usize, draw: Draw) {
     let budget = Budget::new(max_states, model.starts().len());
     AnyModel { served: Some((budget, draw)), ..AnyModel::new(model, None) }.checker().serve(addr);
 }
 
 /// Follows a path of action indices, such as `0/3/1`. Returns `None` if there is no such path.
-pub(crate) fn follow(model: Box<dyn Searchable>, path: &str) -> Option<Run> {
+fn follow(model: Box<dyn Searchable>, path: &str) -> Option<Run> {
     let model = AnyModel::new(model, None);
     let mut places = path.split('/').map(|place| place.parse::<usize>().ok());
     let mut state = model.model.starts().into_iter().nth(places.next()??)?;
@@ -55,7 +57,7 @@ impl Value {
         Value { id: hasher.finish(), inner: Arc::new(state) }
     }
 
-    pub fn downcast<T: Any>(&self) -> Option<&T> {
+    fn downcast<T: Any>(&self) -> Option<&T> {
         (&*self.inner as &dyn Any).downcast_ref()
     }
 

@@ -13,7 +13,7 @@ use super::state::{CheckedState, Internable, System};
 use super::step_log::{StepEvent, with_log};
 use crate::history::Recorder;
 use crate::refinement::{self, Call, Event, Mapping, REFINES, Steps};
-use crate::runs::source::Handler;
+use crate::source::Handler;
 use chainring_model::Without;
 use chainring_model::prune::Prune;
 use stateright::actor::{ActorModelAction, Envelope, Id, Out};

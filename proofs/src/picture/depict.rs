@@ -4,7 +4,7 @@ use super::handlers;
 use crate::history::batches;
 use crate::machine::single;
 use crate::refinement;
-use crate::runs::source::Handler;
+use crate::source::Handler;
 use chainring_model::chain::encoding::{self, Message};
 use chainring_model::chain::msg::{Ack, Durable, Invoke, Reply, Request, Return, Update};
 use chainring_model::chain::{self, ChainActor, ChainState};

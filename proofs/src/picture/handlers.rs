@@ -1,7 +1,7 @@
 //! The handler that takes an event, for each kind of actor of a chain or a ring.
 
 use crate::refinement::{Call, Event};
-use crate::runs::source::{Handler, identifier};
+use crate::source::{Handler, identifier};
 use chainring_model::chain::encoding::{self, Message};
 use chainring_model::chain::{self, ChainActor, ChainState};
 use chainring_model::mechanism::Mechanisms;

@@ -3,9 +3,9 @@
 use crate::lab::page::{Page, escaped};
 use crate::lab::plain::Plain;
 use crate::lab::{overview, source};
+use chainring_proofs::checker::plain::Run;
 use chainring_proofs::picture::Picture;
 use chainring_proofs::runs::overview::of_specification;
-use chainring_proofs::runs::plain::Run;
 use chainring_spec::{Refutation, Snapshot, Specification};
 use std::fmt::Write as _;
 

@@ -1,8 +1,8 @@
 //! stateright's Explorer, forwarded from the [worker](super::workers) that serves it.
 //!
-//! Its routes answer as stateright wrote them, with three edits: the script asks for routes relative
-//! to the page, the page gets a banner that names the model and links back, and the next steps are
-//! [sorted](super::choices).
+//! Its routes answer as stateright wrote them, with three edits: the script asks for routes
+//! relative to the page, the page gets a banner that names the model and links back, and the next
+//! steps are [sorted](super::choices).
 
 use super::address::{self, Answer, INDEX, Model};
 use super::choices;

@@ -2,7 +2,7 @@
 //! stable API.
 
 use crate::refinement::Steps;
-use crate::runs::source::Handler;
+use crate::source::Handler;
 use stateright::actor::Id;
 
 /// A step of a specification.

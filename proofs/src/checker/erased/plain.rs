@@ -1,7 +1,7 @@
-//! Runs of the models that are no systems of actors: those of [components](crate::components) and
-//! of the specifications. Not a stable API.
+//! Runs of the models that are no systems of actors: those of components and of the
+//! specifications. Not a stable API.
 
-use crate::checker::erased::{self, Searchable, Value};
+use super::{Searchable, Value};
 use crate::checker::explore::{changed_fields, field_lines};
 use crate::checker::run::Report;
 use chainring_spec::{Snapshot, Specification};
@@ -25,7 +25,7 @@ pub struct Run {
 pub struct Moment {
     /// The step that has led to the state.
     pub step: Option<String>,
-    pub(crate) state: Value,
+    pub(super) state: Value,
 }
 
 impl PlainModel {
@@ -37,12 +37,12 @@ impl PlainModel {
     /// Searches breadth first, until the property `until` is violated or reached, or else until any
     /// is violated.
     pub fn search(self, until: Option<&'static str>) -> Report {
-        erased::search(self.0, until)
+        super::search(self.0, until)
     }
 
     /// Follows a path of action indices, such as `0/3/1`. Returns `None` if there is no such path.
     pub fn follow(self, path: &str) -> Option<Run> {
-        erased::follow(self.0, path)
+        super::follow(self.0, path)
     }
 
     /// Lists the names of the properties.
@@ -53,7 +53,7 @@ impl PlainModel {
     /// Serves stateright's Explorer until the process ends. Its search pauses after `max_states`
     /// states. Panics if the address is taken.
     pub fn serve(self, addr: SocketAddr, max_states: usize, draw: Draw) {
-        erased::serve(self.0, addr, max_states, draw);
+        super::serve(self.0, addr, max_states, draw);
     }
 }
 
