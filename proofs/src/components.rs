@@ -23,6 +23,7 @@ mod snapshot;
 mod steps;
 
 use crate::checker::erased::{Searchable, search};
+use crate::checker::plain::PlainModel;
 use crate::checker::run::Report;
 use crate::mutants::Catch;
 
@@ -92,6 +93,11 @@ impl System {
         self.name.split_once('-').map_or(self.name, |(family, _)| family)
     }
 
+    /// Builds the model.
+    pub fn model(&self) -> PlainModel {
+        PlainModel((self.build)())
+    }
+
     /// Explores every reachable state.
     pub fn search(&self) -> Report {
         self.named(search((self.build)(), None))
@@ -109,5 +115,12 @@ impl System {
 
     fn named(&self, report: Report) -> Report {
         Report { name: self.name.into(), configuration: self.configuration.into(), ..report }
+    }
+}
+
+impl Mutant {
+    /// Builds the model that lacks the rule.
+    pub fn model(&self) -> PlainModel {
+        PlainModel((self.build)())
     }
 }

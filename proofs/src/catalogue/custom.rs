@@ -191,8 +191,8 @@ fn operation(text: &str, keys: &[&str]) -> Option<(Key, Op)> {
     let key = words.get(1).filter(|key| keys.contains(key))?;
     let op = match (&*words[0].to_ascii_lowercase(), &words[2..]) {
         ("get", []) => Op::Get,
-        ("set", [value]) if is_value(value) => Op::Put((*value).into()),
-        ("incr", []) => Op::Increment(1),
+        ("set" | "put", [value]) if is_value(value) => Op::Put((*value).into()),
+        ("incr", []) | ("incrby", ["1"]) => Op::Increment(1),
         ("del", []) => Op::Delete,
         _ => return None,
     };
