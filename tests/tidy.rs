@@ -133,9 +133,16 @@ fn the_readme_links_to_every_page() {
 fn the_manual_has_the_numbers_of_models_and_mutants() {
     let models = catalogue::select(&[], Effort::Default).expect("the default set").len();
     let mutants = Mechanism::ALL.len() + rules::all().len();
+    let components = chainring_proofs::components::all();
+    let counts = [
+        (models, "default models of actors"),
+        (mutants, "mutants of actors"),
+        (components.len(), "models of components"),
+        (components.iter().map(|it| it.mutants.len()).sum(), "mutants of components"),
+    ];
     let mut found = Vec::new();
     for page in ["README.md", "docs/verification.md"].map(files::read) {
-        for (count, what) in [(models, "default models"), (mutants, "mutants")] {
+        for (count, what) in counts {
             if !page.text.split_whitespace().any(|word| word == count.to_string()) {
                 found.push(format!("{}: there are {count} {what}", page.path));
             }

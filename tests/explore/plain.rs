@@ -68,8 +68,11 @@ fn the_search_of_a_component_pauses_at_its_limit() {
 #[test]
 fn the_path_of_a_mutant_of_a_component_is_drawn_and_explored() {
     let systems = components::all();
-    let mutant = systems.iter().flat_map(|it| &it.mutants).find(|it| it.name == MUTANT);
-    let trace = mutant.and_then(|it| it.trace()).expect("it is caught");
+    let hunt =
+        |of: &components::System| Some(of.hunt(of.mutants.iter().find(|it| it.name == MUTANT)?));
+    let catch = systems.iter().find_map(hunt).expect("a mutant");
+    let verdict = catch.report.verdict(catch.property);
+    let trace = verdict.and_then(|it| it.trace.as_ref()).expect("it is caught");
     let (code, page) = written(&["draw", "--mutant", MUTANT, "--path", &trace.path]);
     assert_eq!(code, Some(0));
     for (number, step) in (1..).zip(&trace.steps) {
