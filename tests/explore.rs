@@ -95,7 +95,8 @@ fn an_address_that_is_taken_gets_a_sentence() {
 fn mutants_of_both_kinds_are_listed_and_run_by_name() {
     let list = run(&["check", "--mutants", "--list", "--json"]).stdout;
     let list: Vec<Value> = serde_json::from_slice(&list).expect("JSON");
-    assert_eq!(list.len(), Mechanism::ALL.len() + Rule::ALL.len());
+    let of_components = chainring_proofs::components::all().into_iter().flat_map(|it| it.mutants);
+    assert_eq!(list.len(), Mechanism::ALL.len() + Rule::ALL.len() + of_components.count());
     let text = String::from_utf8(run(&["check", "--mutants", "--list"]).stdout).expect("text");
     for name in [Mechanism::DirtyForwarded.mutant(), Rule::OlderHeadRefused.mutant()] {
         let listed = list.iter().find(|it| it["mutant"] == name).expect("it is listed");

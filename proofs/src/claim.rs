@@ -5,7 +5,6 @@
 //! source.
 
 use crate::refinement::REFINES;
-use crate::ring::invariants::{ANNOTATIONS_KEPT, LISTED_IS_CHOSEN, PURGED_IS_CHOSEN};
 use stateright::{Model, Property};
 use std::fmt::{self, Display, Formatter};
 
@@ -35,6 +34,11 @@ pub(crate) mod of_batches {
         (SMALL_CHANGES, "A learner is sent no more value bytes for a batch than the batch wrote."),
     ];
 }
+
+// Names of the ring's properties that are no `Claim` variants.
+pub(crate) const ANNOTATIONS_KEPT: &str = "annotations are kept";
+pub(crate) const LISTED_IS_CHOSEN: &str = "listed is chosen";
+pub(crate) const PURGED_IS_CHOSEN: &str = "purged is chosen";
 
 /// The names and descriptions of the protocols' other properties.
 const OTHERS: [(&str, &str); 5] = [

@@ -45,7 +45,7 @@ mod one_view;
 mod purged_is_chosen;
 mod refused_for_good;
 
-pub use annotations_kept::{ANNOTATIONS_KEPT, annotations_kept, are_annotations_kept};
+pub use annotations_kept::{annotations_kept, are_annotations_kept};
 pub use at_most_once::{at_most_once, is_at_most_once};
 pub use durable::{durable, is_durable};
 pub use epochs_advance::epochs_advance;
@@ -55,13 +55,13 @@ pub use held::{held, is_held};
 pub use incarnations_grow::incarnations_grow;
 pub use known::known;
 pub use linearizable::linearizable;
-pub use listed_is_chosen::{LISTED_IS_CHOSEN, is_listed_chosen, listed_is_chosen};
+pub use listed_is_chosen::{is_listed_chosen, listed_is_chosen};
 pub use listings_current::listings_current;
 pub use nothing_given_up::nothing_given_up;
 pub use one_lineage::{is_one_lineage, one_lineage};
 pub use one_value_per_ballot::{is_one_value_per_ballot, one_value_per_ballot};
 pub use one_view::{is_one_view, one_view};
-pub use purged_is_chosen::{PURGED_IS_CHOSEN, is_purged_chosen};
+pub use purged_is_chosen::is_purged_chosen;
 pub use refused_for_good::{is_refused_for_good, refused_for_good};
 
 use super::world::{DEFAULT_RECENT, StoredNode, SystemAccess};

@@ -1,9 +1,8 @@
 //! Generates ring configurations for random walks, with every production feature enabled.
 
 use super::invariants::{
-    ANNOTATIONS_KEPT, LISTED_IS_CHOSEN, PURGED_IS_CHOSEN, are_annotations_kept, is_at_most_once,
-    is_durable, is_gone_for_good, is_held, is_listed_chosen, is_one_lineage,
-    is_one_value_per_ballot, is_one_view, is_purged_chosen, is_refused_for_good,
+    are_annotations_kept, is_at_most_once, is_durable, is_gone_for_good, is_held, is_listed_chosen,
+    is_one_lineage, is_one_value_per_ballot, is_one_view, is_purged_chosen, is_refused_for_good,
 };
 use super::machine::ANNOTATED_KEY;
 use super::model::{note_listing, note_views};
@@ -12,7 +11,7 @@ use super::world::{DEFAULT_RECENT, ProofActor, ProofStore, RingModel, StoredNode
 use super::world::{EPOCH, decided};
 use crate::checker::intern::QuickMap;
 use crate::checker::walk::{Bounds, Invariant, Live, Walked};
-use crate::claim::Claim;
+use crate::claim::{ANNOTATIONS_KEPT, Claim, LISTED_IS_CHOSEN, PURGED_IS_CHOSEN};
 use crate::history::History;
 use crate::machine::{reading, writing};
 use crate::simulate::dice::SeededRng;

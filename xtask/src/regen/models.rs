@@ -2,7 +2,7 @@
 
 use crate::{program, root};
 use chainring_examples::Anything;
-use chainring_proofs::catalogue;
+use chainring_proofs::{catalogue, components};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::fs;
@@ -77,6 +77,9 @@ pub fn regenerate(arguments: &[String]) -> Anything<()> {
             }
         }
     }
+    // The models of components have their counts in their source.
+    let components = components::all();
+    reports.retain(|report| components.iter().all(|it| it.name != report.name));
     let order: Vec<_> = catalogue::all().iter().map(|entry| entry.name).chain(endings).collect();
     let path = root().join(FILE);
     fs::write(&path, with_rows(&fs::read_to_string(&path)?, &reports, &order)?)?;

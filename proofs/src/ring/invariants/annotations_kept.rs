@@ -2,13 +2,11 @@
 //! version that a gateway gives its state machine.
 
 use super::contents;
+use crate::claim::ANNOTATIONS_KEPT;
 use crate::ring::machine::{ANNOTATED_KEY, DEADLINE, stored};
 use crate::ring::world::{RingModel, State, SystemAccess};
 use chainring_model::ring::{Listed, Msg};
 use stateright::Property;
-
-/// The property's name.
-pub const ANNOTATIONS_KEPT: &str = "annotations are kept";
 
 /// Checks that each stored or proposed value has the annotations with which it was written, that
 /// its batch was executed on the preceding version, and that listings report its expiry time.

@@ -2,6 +2,7 @@
 //! the Paxos sense.
 
 use super::{contents, newest_view};
+use crate::claim::LISTED_IS_CHOSEN;
 use crate::ring::world::{ProofActor, RingModel, State, SystemAccess};
 use chainring_model::ring::msg::Scan;
 use chainring_model::ring::place::position;
@@ -9,9 +10,6 @@ use chainring_model::ring::{Listed, Msg, RingState};
 use stateright::Property;
 use stateright::actor::{Actor, Command, Id, Out};
 use std::borrow::Cow;
-
-/// The property's name.
-pub const LISTED_IS_CHOSEN: &str = "listed is chosen";
 
 /// Checks that if a quorum would report the same register in a key listing, the values of all
 /// higher ballots derive from that register. The check queries the nodes directly in every state,

@@ -2,11 +2,9 @@
 //! chosen, in the Paxos sense, before the purge.
 
 use super::contents;
+use crate::claim::PURGED_IS_CHOSEN;
 use crate::ring::world::{RingModel, State, SystemAccess};
 use stateright::Property;
-
-/// The property's name.
-pub const PURGED_IS_CHOSEN: &str = "purged is chosen";
 
 /// Checks that every ballot above a purged tombstone builds on the delete. Applies to one-key
 /// systems, since a node records only the highest ballot and version purged across all keys.
