@@ -9,9 +9,11 @@ mod busy;
 mod clocks;
 mod connection;
 mod fatal;
+mod fetch;
 mod gossip;
 mod import;
 mod leaving;
+mod listing;
 mod memory;
 mod pages;
 mod race;
@@ -30,7 +32,7 @@ use crate::mutants::Catch;
 /// Returns all models. The first word of a model's name is its family.
 pub fn all() -> Vec<System> {
     let mut all = connection::systems();
-    all.push(audit::system());
+    all.extend([audit::system(), fetch::system(), listing::system()]);
     all.extend(busy::systems());
     all.extend(clocks::systems());
     all.extend(fatal::systems());

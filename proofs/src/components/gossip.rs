@@ -40,8 +40,9 @@ pub(super) fn system() -> System {
     System::new(
         "gossip",
         "4 members with default timeouts; at one of 2 times one crashes, leaves or is briefly cut \
-         off, a link fails, the ring splits, or a fifth joins a table of 2 pages",
-        2_444,
+         off, a link fails, the ring splits, all are cut off and later one crashes, or a fifth \
+         joins a table of 2 pages",
+        2_756,
         |lacks| Gossip(Without(lacks)),
         &[
             ("a suspicion stands although its node lives", Mechanism::Refutation, SPARED),
@@ -64,6 +65,8 @@ enum Fault {
     Cut(usize, usize),
     /// The members below this one are cut off from the others.
     Split(usize),
+    /// All members are cut off from each other. Later one of them crashes.
+    Outage,
     Join,
 }
 
@@ -74,7 +77,7 @@ impl Fault {
             Fault::Crash(_) | Fault::Leave(_) => (7000, 2000),
             Fault::Blip(_) => (2 * PERIOD, 2000),
             Fault::Cut(..) => (7000, 0),
-            Fault::Split(_) => (9000, 20_000),
+            Fault::Split(_) | Fault::Outage => (9000, 20_000),
             Fault::Join => (0, 2000),
         }
     }
@@ -84,6 +87,7 @@ impl Fault {
             Fault::Crash(member) | Fault::Blip(member) => (one == member) != (other == member),
             Fault::Cut(a, b) => [(a, b), (b, a)].contains(&(one, other)),
             Fault::Split(first) => (one < first) != (other < first),
+            Fault::Outage => one != other,
             Fault::Leave(_) | Fault::Join => false,
         }
     }
@@ -93,7 +97,7 @@ impl Fault {
         match self {
             Fault::Crash(it) => (it == member).then_some(5000),
             Fault::Leave(it) => (it == member).then_some(PERIOD),
-            Fault::Split(_) => self.separates(observer, member).then_some(8500),
+            Fault::Split(_) | Fault::Outage => self.separates(observer, member).then_some(8500),
             Fault::Blip(_) | Fault::Cut(..) | Fault::Join => None,
         }
     }
@@ -221,6 +225,9 @@ impl Model for Gossip {
         if world.fault.map_or(world.now < FAULT_TIMES[1], |_| world.calm() < Some(20_000)) {
             actions.push(None);
         }
+        if matches!(world.fault, Some((Fault::Outage, _))) && world.calm() == Some(0) {
+            actions.push(Some(Fault::Crash(0)));
+        }
         if world.fault.is_some() || !FAULT_TIMES.contains(&world.now) {
             return;
         }
@@ -233,12 +240,12 @@ impl Model for Gossip {
             );
             actions.extend((0..member).map(|other| Some(Fault::Cut(other, member))));
         }
-        actions.extend([1, 2].map(Fault::Split).map(Some));
+        actions.extend([Fault::Split(1), Fault::Split(2), Fault::Outage].map(Some));
     }
 
     fn next_state(&self, before: &World, fault: Option<Fault>) -> Option<World> {
         let (mut world, end) = (before.clone(), before.now + PERIOD);
-        world.fault = world.fault.or(fault.map(|fault| (fault, world.now)));
+        world.fault = fault.map(|fault| (fault, world.now)).or(world.fault);
         match fault {
             Some(Fault::Join) => self.start(&mut world, FOUNDERS),
             Some(Fault::Leave(id)) => self.handle(&mut world, id, Event::Message(id, Msg::Leave)),
@@ -271,7 +278,7 @@ impl Model for Gossip {
             always(SPARED, |_, it| {
                 it.all_pairs(|observer, member, report| match it.fault {
                     // After a split, each half tells the other whom it holds to be dead.
-                    Some((Fault::Split(_), _)) if it.suffers().is_none() => true,
+                    Some((Fault::Split(_) | Fault::Outage, _)) if it.suffers().is_none() => true,
                     Some((Fault::Cut(..), _)) => {
                         let row =
                             it.states[observer].as_ref().and_then(|it| it.table.get(member.into()));

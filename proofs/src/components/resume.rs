@@ -225,6 +225,16 @@ impl Model for Resuming {
         Some(world)
     }
 
+    fn format_action(&self, action: &Action) -> String {
+        let name = |id: &usize| if *id == TAIL { "the tail" } else { "the learner" };
+        match action {
+            Action::Deliver(sent) => format!("{} gets {:?}", name(&sent.1), sent.2),
+            Action::Fire(id, timer) => format!("{}'s timer {timer:?} fires", name(id)),
+            Action::AppendLearner => "a view appends the learner".into(),
+            Action::RemoveHead => "a view removes the dead head".into(),
+        }
+    }
+
     fn properties(&self) -> Vec<Property<Self>> {
         let (always, sometimes) = (Property::<Self>::always, Property::<Self>::sometimes);
         vec![

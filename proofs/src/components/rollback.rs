@@ -6,7 +6,7 @@
 
 use super::System;
 use super::steps::{self, Event};
-use chainring_model::witness::{DiskHistory, Memory, Msg, RollbackDetector, STARTS, Start};
+use chainring_model::witness::{Ask, DiskHistory, Memory, Msg, RollbackDetector, STARTS, Start};
 use chainring_model::witness::{RollbackDetectorState, Timeouts, Timer, Verdict};
 use chainring_model::{Mechanism, Without};
 use stateright::actor::{Actor, Command, Id, Out};
@@ -24,9 +24,9 @@ const NODE: usize = 2;
 pub(super) fn system() -> System {
     System::new(
         "rollback",
-        "1 node with a short or a full history, and 2 peers; 2 records, 2 restarts, 1 copy of the \
-         disk; any requests lost",
-        4_871,
+        "1 node with a short or a full history, and 2 peers, of which 1 may have joined; 2 \
+         records, 2 restarts, 1 copy of the disk; any requests lost",
+        7_765,
         |lacks| Rollback(Without(lacks)),
         &[
             ("a node judges only its last start", Mechanism::StartsKept, VERDICT),
@@ -52,6 +52,8 @@ struct World {
     /// For each peer that has answered since the start: whether it had seen what the disk lacks.
     refusals: [Option<bool>; 2],
     is_impatient: bool,
+    /// Whether the second peer is missing from the node's list, and introduces itself instead.
+    has_joined: bool,
     writes: u8,
     restarts: u64,
 }
@@ -76,7 +78,11 @@ impl World {
     }
 
     fn serves(&self) -> bool {
-        !self.is_refused() && (self.is_impatient || !self.refusals.contains(&None))
+        !self.is_refused() && (self.is_impatient || !(0..NODE).any(|peer| self.awaits(peer)))
+    }
+
+    fn awaits(&self, peer: usize) -> bool {
+        self.refusals[peer].is_none() && !(self.has_joined && peer == 1)
     }
 
     /// Sets and cancels the node's timers, and returns what it sends.
@@ -100,8 +106,13 @@ impl Rollback {
         RollbackDetector::with(others, Timeouts::default(), self.0)
     }
 
+    fn node(&self, world: &World) -> Detector {
+        let others = (0..NODE - usize::from(world.has_joined)).map(Id::from);
+        RollbackDetector::with(others, Timeouts::default(), self.0)
+    }
+
     fn handle(&self, world: &mut World, event: Event<Detector>) -> Vec<(Id, Msg)> {
-        let out = steps::handle(&self.actor(NODE), &mut world.node, NODE, event);
+        let out = steps::handle(&self.node(world), &mut world.node, NODE, event);
         world.perform(out)
     }
 
@@ -112,9 +123,13 @@ impl Rollback {
     fn restart(&self, world: &mut World, mut memory: Memory) {
         memory.own.start(100 + world.restarts);
         let mut out = Out::new();
-        world.node = self.actor(NODE).on_start(NODE.into(), &Some(memory), &mut out);
+        world.node = self.node(world).on_start(NODE.into(), &Some(memory), &mut out);
         (world.timers, world.refusals, world.is_impatient) = Default::default();
         world.perform(out);
+        if world.has_joined {
+            let own = world.peers[1].0.memory.own.clone();
+            self.handle(world, Event::Message(1, Msg::Ask(Ask { own })));
+        }
     }
 
     fn write(&self, world: &mut World) {
@@ -147,7 +162,7 @@ impl Model for Rollback {
     type Action = Action;
 
     fn init_states(&self) -> Vec<World> {
-        let start = |count: u64| {
+        let start = |(count, has_joined): (u64, bool)| {
             // Each earlier start has written one record.
             let starts = (0..count).map(|number| Start { number, began: number }).collect();
             let own = DiskHistory { store: 1, starts, records: count };
@@ -165,13 +180,14 @@ impl Model for Rollback {
                 peers,
                 refusals,
                 is_impatient,
+                has_joined,
                 writes,
                 restarts,
             };
             self.restart(&mut world, Memory { own, seen: [].into() });
             world
         };
-        [1, STARTS as u64 - 1].map(start).into()
+        [(1, false), (1, true), (STARTS as u64 - 1, false)].map(start).into()
     }
 
     fn actions(&self, world: &World, actions: &mut Vec<Action>) {
@@ -222,7 +238,7 @@ impl Model for Rollback {
                 }
             }),
             always(IGNORES, |model, it| {
-                let ignored = (0..NODE).filter(|peer| !it.serves() || it.refusals[*peer].is_none());
+                let ignored = (0..NODE).filter(|peer| !it.serves() || it.awaits(*peer));
                 model.actor(NODE).ignored(&it.node).into_iter().eq(ignored.map(Id::from))
             }),
             always(ASKS, |model, it| {

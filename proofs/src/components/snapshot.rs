@@ -239,6 +239,19 @@ impl Model for Reading {
         Some(world)
     }
 
+    fn format_action(&self, action: &Action) -> String {
+        let name = |id: &usize| ["the head", "the tail", "the learner"][*id];
+        match action {
+            Action::Write => "the client writes".into(),
+            Action::Deliver(sent) => format!("{} gets {:?}", name(&sent.1), sent.2),
+            Action::CopyFirstPage => "the learner copies its first page".into(),
+            Action::EndLeaseAndRemove(id) => format!("{} loses its lease and is removed", name(id)),
+            Action::BeginBackup(id) => format!("a backup begins at {}", name(id)),
+            Action::BeginLargeRead => "a large read begins with its write".into(),
+            Action::ReadAt(id) => format!("the reader takes a snapshot at {}", name(id)),
+        }
+    }
+
     fn properties(&self) -> Vec<Property<Self>> {
         let (always, sometimes) = (Property::<Self>::always, Property::<Self>::sometimes);
         vec![

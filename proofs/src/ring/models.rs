@@ -1050,6 +1050,15 @@ fn moves_late() -> Vec<Named> {
                 .reached([Fetched, NewRingServes]),
         ),
         entry(
+            "ring-move-again",
+            "a newcomer fetches, misses the end of that move, and fetches for the same move again",
+            Setup::new([])
+                .planted([0, 1], value)
+                .plan(&[(old, &[1, 2, 3]), (old, old), (old, &[1, 2, 3])])
+                .attempts(1)
+                .reached([Fetched]),
+        ),
+        entry(
             "ring-parts",
             "a newcomer gets two keys, one at a time, while a client reads the second",
             Setup::new([Client::new(0, [Op::Get])])

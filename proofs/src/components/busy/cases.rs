@@ -124,6 +124,8 @@ fn coordinator(
         state.proposal = matches!(change, Change::Prepared | Change::Proposed).then_some(proposal);
         state.accepted = (change == Change::Voted).then_some((ballot, next));
         state.suspects.extend(suspects.iter().copied().map(Id::from));
+        // A node that waits to join has a report of its own.
+        state.reports.extend(report.iter().map(|_| (4.into(), Report::Join)));
         state.reports.extend(report.map(|report| (1.into(), report)));
     }
     Owner::Chain(Box::new(state), Timer::Views(timer))
