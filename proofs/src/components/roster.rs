@@ -20,11 +20,11 @@ pub(super) fn systems() -> Vec<System> {
     all
 }
 
-/// A set of up to four nodes, with one bit for each.
+/// A set of up to five nodes, with one bit for each.
 type Set = u8;
 
 fn each(set: Set) -> impl Iterator<Item = usize> {
-    (0..4).filter(move |node| set & 1 << node != 0)
+    (0..5).filter(move |node| set & 1 << node != 0)
 }
 
 fn ids<C: FromIterator<Id>>(set: Set) -> C {

@@ -23,8 +23,6 @@ const COORDINATOR: usize = 10;
 /// The nodes that may have the coordinators.
 const COORDINATORS: [Set; 3] = [0b0111, 0b1010, 0b1000];
 
-const ALL: Set = 0b1111;
-
 pub(super) fn systems() -> [System; 2] {
     [
         System::new(
@@ -37,9 +35,9 @@ pub(super) fn systems() -> [System; 2] {
         ),
         System::new(
             "roster-views-ring",
-            "4 nodes and 3 changes of a ring's view: joins, departures, forced removals, other \
+            "5 nodes and 3 changes of a ring's view: joins, departures, forced removals, other \
              coordinators; any nodes silent",
-            548,
+            1_500,
             |fault| Views::<ring::View> { changes: 3, fault, protocol: PhantomData },
             &[
                 ("a ring's newcomer counts as a copy", Fault::TrustsTarget, KEPT),
@@ -73,6 +71,9 @@ enum Cause {
 
 /// What a model knows of a protocol, besides its functions.
 trait Protocol: Replicated + 'static {
+    /// The nodes of the model.
+    const ALL: Set;
+
     fn first() -> Vec<Self>;
     fn reports(&self, cause: Cause) -> BTreeMap<Id, Self::Report>;
     /// Returns the writes that this view can acknowledge.
@@ -95,6 +96,8 @@ fn coordinators(nodes: Set) -> Vec<Id> {
 }
 
 impl Protocol for chain::View {
+    const ALL: Set = 0b1111;
+
     fn first() -> Vec<Self> {
         vec![chain::View::new(1, ids(0b0111))]
     }
@@ -102,9 +105,9 @@ impl Protocol for chain::View {
     fn reports(&self, cause: Cause) -> BTreeMap<Id, chain::Report> {
         let (epoch, tail) = (self.epoch, self.chain[self.chain.len() - 1]);
         BTreeMap::from_iter(match cause {
-            Cause::ForceRemove(lost) if set(&self.chain) == lost => {
-                each(ALL & !lost).next().map(|it| (it.into(), chain::Report::BeginAnew { epoch }))
-            }
+            Cause::ForceRemove(lost) if set(&self.chain) == lost => each(Self::ALL & !lost)
+                .next()
+                .map(|it| (it.into(), chain::Report::BeginAnew { epoch })),
             Cause::ForceRemove(lost) => {
                 Some((tail, chain::Report::Reform { epoch, lost: ids(lost) }))
             }
@@ -139,9 +142,12 @@ impl Protocol for chain::View {
 }
 
 impl Protocol for ring::View {
+    const ALL: Set = 0b1_1111;
+
     fn first() -> Vec<Self> {
         let ring = |(members, copies)| ring::Ring::with(ids::<Vec<_>>(members), 1, copies);
-        [(0b0111, 3), (ALL, 3), (0b0011, 2)].map(|it| ring::View::stable(1, ring(it))).into()
+        let rings = [(0b0111, 3), (0b1111, 3), (0b0011, 2), (Self::ALL, 5)];
+        rings.map(|it| ring::View::stable(1, ring(it))).into()
     }
 
     fn reports(&self, cause: Cause) -> BTreeMap<Id, ring::Report> {
@@ -154,21 +160,21 @@ impl Protocol for ring::View {
             }
             Cause::Join(node) => [(node.into(), ring::Report::Join)].into(),
             Cause::Leave(node) => [(node.into(), ring::Report::Leave)].into(),
-            Cause::Copied => {
-                each(ALL).map(|node| (node.into(), ring::Report::Stabilized { epoch })).collect()
-            }
+            Cause::Copied => each(Self::ALL)
+                .map(|node| (node.into(), ring::Report::Stabilized { epoch }))
+                .collect(),
             Cause::Coordinators(_) => BTreeMap::new(),
         }
     }
 
     fn writes(&self) -> Vec<Write> {
         let mut writes = Vec::new();
-        for position in ring::Ring::with(ids::<Vec<_>>(ALL), 1, 1).tokens.keys().copied() {
+        for position in ring::Ring::with(ids::<Vec<_>>(Self::ALL), 1, 1).tokens.keys().copied() {
             let replicas = set(&self.replicas(position));
             let is_quorum = |nodes: &Set| {
                 nodes & !replicas == 0 && self.is_quorum(position, |id| set([&id]) & nodes != 0)
             };
-            writes.extend((1..=ALL).filter(is_quorum).map(|nodes| (position, nodes)));
+            writes.extend((1..=Self::ALL).filter(is_quorum).map(|nodes| (position, nodes)));
         }
         writes
     }
@@ -179,7 +185,8 @@ impl Protocol for ring::View {
             return (holders & set(&next.old_replicas(position)) != 0).then_some(holders);
         }
         let has_fetched = |node: &usize| self.must_fetch(position, (*node).into());
-        let holders = each(ALL).filter(has_fetched).fold(holders, |set, node| set | 1 << node);
+        let holders =
+            each(Self::ALL).filter(has_fetched).fold(holders, |set, node| set | 1 << node);
         Some(holders & set(&next.replicas(position)))
     }
 
@@ -222,12 +229,12 @@ impl<V: Protocol> Views<V> {
         let seen =
             if self.fault == Some(Fault::TrustsTarget) { view.target() } else { view.clone() };
         let mut wrong = BTreeMap::new();
-        for nodes in 0..=ALL {
+        for nodes in 0..=V::ALL {
             let (answering, can_decide) = (answering(nodes), can_decide(&view, nodes));
             if may_recover(view.coordinators(), &answering) == can_decide {
                 wrong.insert(MAJORITY, (None, nodes));
             }
-            for named in each(ALL & !nodes) {
+            for named in each(V::ALL & !nodes) {
                 let objections = against_removal(&seen, named.into(), &answering);
                 let is_removed = objections.is_empty() && self.fault != Some(Fault::NeedsAll);
                 let is_lost = |&(position, holders): &Write| {
@@ -273,11 +280,12 @@ impl<V: Protocol> Model for Views<V> {
             return;
         }
         let members = set(&view.members());
-        for nodes in (1..=ALL).filter(|it| it & !members == 0 && it.count_ones() <= 2) {
+        for nodes in (1..=V::ALL).filter(|it| it & !members == 0 && it.count_ones() <= 2) {
             actions.extend([Cause::Fail(nodes), Cause::ForceRemove(nodes)]);
         }
-        actions
-            .extend(each(members).map(Cause::Leave).chain(each(ALL & !members).map(Cause::Join)));
+        actions.extend(
+            each(members).map(Cause::Leave).chain(each(V::ALL & !members).map(Cause::Join)),
+        );
         actions.push(Cause::Copied);
         if view.is_settled() && set(view.coordinators()) == COORDINATORS[0] {
             actions.extend(COORDINATORS[1..].iter().copied().map(Cause::Coordinators));
