@@ -61,7 +61,8 @@ fn a_walk_keeps_to_the_system_that_the_flags_describe() {
     // The first mutant needs a view change to do harm, and the second a crash.
     for (mutant, flag) in [("no-lease-wait", "--views"), ("log-forgotten-in-a-crash", "--crashes")]
     {
-        let line = |n| format!("check chain --walk --runs 300 --mutant {mutant} {flag} {n}");
+        let line =
+            |n| format!("check chain --replicas 2 --walk --runs 300 --mutant {mutant} {flag} {n}");
         said(&words(&line(0)), 0);
         let text = said(&words(&line(1)), 1);
         let (_, draw) = text.split_once(" draw ").expect(&text);
@@ -76,10 +77,17 @@ fn a_walk_keeps_to_the_system_that_the_flags_describe() {
 
 #[test]
 fn crashes_without_a_view_change_say_what_is_left_out() {
-    let line = "check chain --replicas 2 --crashes 1 --ops get_x";
-    for (flags, is_said) in [("", true), (" --walk --runs 1", true), (" --views 1", false)] {
-        let text = said(&words(&format!("{line}{flags}")), 0);
-        assert_eq!(text.replace('\n', " ").contains("is never removed"), is_said);
+    for (flags, is_said) in [
+        ("chain --replicas 2 --crashes 1", true),
+        ("chain --replicas 2 --crashes 1 --walk --runs 1", true),
+        ("chain --replicas 2 --crashes 1 --views 1", false),
+        ("chain --replicas 2 --views 1 --all-features", true),
+        ("ring --crashes 1 --views 2", true),
+        ("ring --replicas 4 --crashes 1 --views 1 --walk --runs 1", true),
+        ("ring --replicas 4 --views 2 --walk --runs 1", false),
+    ] {
+        let text = said(&words(&format!("check {flags} --ops get_x")), 0);
+        assert_eq!(text.replace('\n', " ").contains("is never removed"), is_said, "{text}");
     }
 }
 
@@ -93,7 +101,7 @@ fn the_first_systems_of_the_readme_catch_its_stale_read() {
         let list = list.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(list.contains("1 crash") && list.contains("1 view change"), "{list}");
         let text = said(&words(&format!("check {system} --mutant no-lease-wait")), 0);
-        assert!(text.contains("caught: "), "{text}");
+        assert!(text.contains("caught: `linearizable` is violated"), "{text}");
     }
 }
 
@@ -104,6 +112,8 @@ fn a_check_says_in_words_what_holds() {
     let text = said(&words("check chain-one snapshot -v"), 0);
     assert!(text.contains("linearizable (in 1 of them)"), "{text}");
     assert!(text.contains("\n    persist, then send: A message waits"), "{text}");
+    let text = said(&words("check chain-anew"), 0).replace('\n', " ");
+    assert!(text.contains("The writes that an operator gives up"), "{text}");
     let text = said(&words("check snapshot"), 0);
     assert!(text.contains("\nA backup or a large read misses no earlier write."), "{text}");
 }

@@ -91,7 +91,8 @@ pub struct CheckArgs {
         conflicts_with_all = ["list", "mutants", "liveness", "simulate"]
     )]
     certificate: Option<PathBuf>,
-    /// Which checker searches the models. [default: chainring]
+    /// Which checker searches the models of actors; those of components always get stateright's.
+    /// [default: chainring]
     #[arg(long, value_enum, conflicts_with_all = ["list", "bounds", "mutants", "mutant"])]
     #[arg(conflicts_with_all = ["liveness", "certificate", "simulate", "files"])]
     engine: Option<Engine>,
@@ -121,6 +122,17 @@ enum Engine {
 
 /// Checks the models. Succeeds only if each was fully explored and all properties hold.
 pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
+    if let Some((name, model)) = args.mutant.as_deref().and_then(components::with_mutant) {
+        let has_mode = args.simulate.simulate.is_some() || args.walk.walk.is_some();
+        let has_file = !args.from.files.is_empty() || args.script.is_some();
+        let Selection { components, others } = components::select(args)?;
+        let has_others = others.is_some_and(|others| !others.is_empty());
+        let system = components.iter().find(|system| system.name == model);
+        let Some(system) = system.filter(|_| !has_mode && !has_file && !has_others) else {
+            return Err(format!("`{name}` runs only in `{model}`: leave out the other arguments"));
+        };
+        return Ok(mutants::check_component(name, system, args.json));
+    }
     if args.walk.walk.is_some() {
         return walk::walk(args);
     }
@@ -131,15 +143,6 @@ pub fn check(args: &CheckArgs) -> Result<ExitCode, String> {
         return Err(
             "a custom system takes none of --liveness, --mutants, --deep and --certificate".into(),
         );
-    }
-    if let Some(name) = args.mutant.as_deref().filter(|name| components::has_mutant(name)) {
-        let has_mode = args.simulate.simulate.is_some() || !args.from.files.is_empty();
-        if has_mode || args.script.is_some() {
-            return Err(format!(
-                "`{name}` runs only in its own model: leave out the other options"
-            ));
-        }
-        return mutants::check_component(name, &components::select(args)?.components, args.json);
     }
     let mutant = args.mutant.as_deref().map(variant::mutant).transpose()?;
     let lacks = || args.mutant.as_deref().map(mechanism).transpose();

@@ -11,6 +11,9 @@ use chainring_model::kv::{Key, Op};
 /// Maximum number of nodes. The ring's symmetry reduction tries every order of them.
 const MAX_NODES: usize = 7;
 
+/// The number of nodes on which a ring keeps a key.
+const RING_REPLICAS: usize = 3;
+
 /// Maximum number of clients.
 const MAX_CLIENTS: usize = 6;
 
@@ -57,26 +60,36 @@ fn subject(name: &str) -> Result<Subject, String> {
 
 /// Builds the system that a name describes for random walks, which have all features on.
 pub(crate) fn walked(name: &str) -> Result<Subject, String> {
-    match subject(&format!("{name},all-features"))? {
+    match subject(name)? {
         Subject::Ring(setup) if setup.coordinators == ring::WITH_STANDBY => Err(format!(
             "a walk of a ring cannot have {} coordinators: choose one more or fewer",
             ring::WITH_STANDBY
         )),
-        subject => Ok(subject),
+        Subject::Ring(_) => subject(&format!("{name},all-features")),
+        // A chain's walk switches the features on itself, and must keep the number of copies.
+        chain => Ok(chain),
     }
 }
 
-/// Says what a system leaves out that its flags seem to promise.
+/// Says why a system with crashes or view changes has no failover, if it has none.
 pub fn caveat(entry: &Entry) -> Option<&'static str> {
-    let (crashes, views) = match &entry.subject {
-        Subject::Chain(setup) => (setup.crashes, setup.views),
-        Subject::Ring(setup) => (setup.crashes, setup.views),
-        _ => return None,
-    };
-    (crashes > 0 && views == 0).then_some(
-        "This system has no view change, so a crashed node always restarts and is never removed. \
-         Add --views 1 to check a failover.",
-    )
+    match &entry.subject {
+        Subject::Chain(it) if it.crashes == 0 && (it.views == 0 || it.joiners > 0) => None,
+        Subject::Chain(it) if it.replicas + it.joiners <= it.copies => Some(
+            "This chain needs all its members for `min-copies`, so a failed node is never removed. \
+             Raise --replicas, and give --views 1, to check a failover.",
+        ),
+        Subject::Chain(it) if it.views == 0 => Some(
+            "This system has no view change, so a crashed node always restarts and is never \
+             removed. Add --views 1 to check a failover.",
+        ),
+        Subject::Ring(it) if it.crashes == 0 && (it.views == 0 || it.nodes > it.ring.len()) => None,
+        Subject::Ring(it) if it.nodes <= RING_REPLICAS || it.views < 2 => Some(
+            "In this system a failed node is never removed: a ring needs a fourth node and two \
+             view changes for that. Give --replicas 4 --views 2 to check a removal.",
+        ),
+        _ => None,
+    }
 }
 
 impl System {

@@ -9,7 +9,7 @@ use crate::checker::explore::{
 };
 use crate::checker::liveness;
 use crate::checker::reduce::Pruning;
-use crate::checker::run::{Finding, Options, Search, Verdict, Watcher};
+use crate::checker::run::{Finding, Options, Report, Search, Verdict, Watcher};
 use crate::checker::schedule::Followed;
 use crate::mutants::Catch;
 use crate::picture::{Ending, Picture};
@@ -149,7 +149,10 @@ impl Variant {
         let mutant = self.mutant.as_ref()?;
         let options = Options { progress, ..Options::default() };
         let report = self.entry.run_lacking(self.lack(), &options);
-        let violated = report.properties.iter().find(|verdict| verdict.finding == Finding::Falls);
+        let report = self.until_harm(&report, mutant.violates()).unwrap_or(report);
+        let falls = |verdict: &&Verdict| verdict.finding == Finding::Falls;
+        let own = report.verdict(mutant.violates()).filter(falls);
+        let violated = own.or_else(|| report.properties.iter().find(falls));
         let steps = |verdict: &Verdict| Some(verdict.trace.as_ref()?.steps.len());
         Some(Catch {
             mutant: mutant.name(),
@@ -161,6 +164,21 @@ impl Variant {
             states: report.unique_states,
             report,
         })
+    }
+
+    /// Searches on for a violation of a mutant's own property, if `first` has stopped at an earlier
+    /// symptom. A broken protocol may have endless states, so this search is bounded.
+    fn until_harm(&self, first: &Report, property: &'static str) -> Option<Report> {
+        const MAX_STATES: usize = 1_000_000;
+        let is_open = first.verdict(property)?.finding == Finding::NotJudged;
+        let has_symptom = first.properties.iter().any(|it| it.finding == Finding::Falls);
+        if !is_open || !has_symptom || self.entry.steps != Steps::Whole {
+            return None;
+        }
+        let progress = Some(Watcher::stopping(|it| it.unique_states > MAX_STATES));
+        let options = Options { until: Some(property), progress, ..Options::default() };
+        let report = self.entry.run_lacking(self.lack(), &options);
+        (report.verdict(property)?.finding == Finding::Falls).then_some(report)
     }
 
     /// Checks the liveness properties of the model.

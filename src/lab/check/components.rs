@@ -51,8 +51,9 @@ fn names(model: &str, system: &System) -> bool {
         || model.strip_suffix('*').is_some_and(|prefix| system.name.starts_with(prefix))
 }
 
-/// Returns whether a component has the mutant of this name.
-pub(super) fn has_mutant(name: &str) -> bool {
-    let has = |system: &System| system.mutants.iter().any(|it| is_spelled(it.name, name));
-    components::all().iter().any(has)
+/// Returns the names of a component's mutant and of its model, if one is spelled so.
+pub(super) fn with_mutant(typed: &str) -> Option<(&'static str, &'static str)> {
+    components::all().iter().find_map(|system| {
+        Some((system.mutants.iter().find(|it| is_spelled(it.name, typed))?.name, system.name))
+    })
 }

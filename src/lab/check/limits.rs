@@ -21,7 +21,7 @@ const GROWTH_BYTES: u64 = 24;
 #[derive(Args, Debug)]
 pub struct LimitArgs {
     /// Stop after this time, such as `90` or `5min`. If no violation was found by then, the exit
-    /// code is 2. [default: 10min for your own system, otherwise none]
+    /// code is 2, or 0 for --walk. [default: 10min for your own system, otherwise none]
     #[arg(long, value_name = "TIME", value_parser = seconds)]
     max_time: Option<u32>,
     /// Stop likewise when the search is about to need this much memory, such as `500MiB`.

@@ -1,6 +1,7 @@
 //! Says in plain words what a successful check has shown.
 
 use super::list::wrapped;
+use chainring_proofs::catalogue::{Entry, Subject};
 use chainring_proofs::checker::run::{Expectation, Report};
 use chainring_proofs::claim::{self, Claim};
 
@@ -32,6 +33,14 @@ pub fn summary(reports: &[Report]) -> String {
     };
     let first = if promises.is_empty() { String::new() } else { promises.join(", ") + ", and " };
     wrapped(&format!("What holds: {first}{last}. -v explains every property."), "")
+}
+
+/// Says that "no write is lost" has an exception, if one of these models re-bootstraps its chain.
+pub fn exception(entries: &[Entry]) -> Option<String> {
+    let is_lossy = |entry: &&Entry| matches!(&entry.subject, Subject::Chain(setup) if setup.anew);
+    let names = Vec::from_iter(entries.iter().filter(is_lossy).map(|entry| entry.name));
+    let sentence = "The writes that an operator gives up by a re-bootstrap do not count, in";
+    (!names.is_empty()).then(|| wrapped(&format!("{sentence} {}.", names.join(", ")), ""))
 }
 
 /// Explains each property that must always hold in a model.

@@ -6,7 +6,7 @@ use crate::cli::common::output::print_json;
 use crate::cli::me;
 use crate::lab::draw;
 use crate::lab::table::count;
-use crate::lab::variant::{is_spelled, say_how_to_open, say_how_to_open_run};
+use crate::lab::variant::{say_how_to_open, say_how_to_open_run};
 use chainring_proofs::catalogue::{Entry, Steps};
 use chainring_proofs::checker::run::{Trace, Watcher, grouped};
 use chainring_proofs::claim::{self, Claim};
@@ -134,18 +134,13 @@ pub fn check_one(
 }
 
 /// Runs a component's mutant, and prints its counterexample. Succeeds only if it is caught.
-pub fn check_component(name: &str, components: &[System], json: bool) -> Result<ExitCode, String> {
-    let hunt = |system: &System| {
-        Some(system.hunt(system.mutants.iter().find(|it| is_spelled(it.name, name))?))
-    };
-    let catches = Vec::from_iter(components.iter().filter_map(hunt));
-    if catches.is_empty() {
-        return Err(format!("`{name}` runs only in its own model: leave out the other options"));
-    }
+pub fn check_component(name: &str, system: &System, json: bool) -> ExitCode {
+    let named = system.mutants.iter().filter(|mutant| mutant.name == name);
+    let catches = Vec::from_iter(named.map(|mutant| system.hunt(mutant)));
     for catch in catches.iter().filter(|_| !json) {
         say_verdict(catch).inspect(|it| say_component_run(catch.model, Some(catch.mutant), it));
     }
-    Ok(finish(&catches, json))
+    finish(&catches, json)
 }
 
 /// Prints a run of a component's model, and the commands that show it.

@@ -65,7 +65,7 @@ pub fn check_models(
         }
         refinement::say_total();
         if is_whole || failed > 0 {
-            summarize(&reports, failed);
+            summarize(&reports, entries, failed);
         } else {
             summarize_partial(&reports, of);
         }
@@ -111,7 +111,7 @@ fn print(entry: Option<&Entry>, report: &Report, verbose: bool, width: usize, co
     say!();
 }
 
-fn summarize(reports: &[Report], failed: usize) {
+fn summarize(reports: &[Report], entries: &[Entry], failed: usize) {
     if failed > 0 {
         let names = reports.iter().filter(|report| has_failed(report));
         let names: Vec<_> = names.map(|report| report.name.as_str()).collect();
@@ -126,6 +126,7 @@ fn summarize(reports: &[Report], failed: usize) {
     };
     say!("{models}, exhaustively: {} unique states in {seconds:.1} s", grouped(states));
     say!("{}", meaning::summary(reports));
+    meaning::exception(entries).inspect(|exception| say!("{exception}"));
     // Estimate the chance of a fingerprint collision by the birthday bound, for each model.
     let pairs = reports.iter().map(|report| (report.unique_states as f64).powi(2) / 2.0);
     let missed = pairs.sum::<f64>() / 2_f64.powi(64);
