@@ -14,6 +14,9 @@ use chainring_proofs::refinement::{Call, Event};
 use stateright::actor::{Actor, Command, Id, Out};
 use std::borrow::Cow;
 
+/// The rows that one entry has written.
+type Change = Vec<(Key, Row)>;
+
 const TAIL: usize = 0;
 const LEARNER: usize = 1;
 const SINCE: u64 = 7;
@@ -131,7 +134,7 @@ fn a_page_has_each_row_of_its_range() {
 
 #[test]
 fn a_change_has_the_rows_of_its_entry() {
-    let changes = |change: &dyn Fn(&mut Vec<Vec<(Key, Row)>>)| {
+    let changes = |change: &dyn Fn(&mut Vec<Change>)| {
         tail(Msg::Caught(Caught { since: SINCE, upto: LAST - 2, done: false }), |msg| {
             let Msg::Changes(it) = msg else { unreachable!() };
             change(&mut it.changes);
