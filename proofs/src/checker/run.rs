@@ -312,12 +312,24 @@ where
     W::State: Clone + Debug + Hash + PartialEq + Send + Sync + 'static,
     W::Action: Clone + Debug + PartialEq + Send + Sync,
 {
+    breadth_first_within(model, options, usize::MAX)
+}
+
+/// Searches like [`breadth_first`], until it has generated about `max_states` states. A search that
+/// ends there has shown only its discoveries, whatever else its report says.
+pub(crate) fn breadth_first_within<W>(model: W, options: &Options, max_states: usize) -> Report
+where
+    W: Model + Send + Sync + 'static,
+    W::State: Clone + Debug + Hash + PartialEq + Send + Sync + 'static,
+    W::Action: Clone + Debug + PartialEq + Send + Sync,
+{
     let start = Instant::now();
     let finish = match options.until {
         Some(property) => HasDiscoveries::AnyOf(BTreeSet::from([property])),
         None => HasDiscoveries::AnyFailures,
     };
-    let mut builder = model.checker().threads(options.threads).finish_when(finish);
+    let builder = model.checker().threads(options.threads).finish_when(finish);
+    let mut builder = builder.target_state_count(max_states);
     if let Some(most) = options.most {
         builder = builder.timeout(most);
     }

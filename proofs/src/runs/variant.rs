@@ -9,7 +9,9 @@ use crate::checker::explore::{
 };
 use crate::checker::liveness;
 use crate::checker::reduce::Pruning;
-use crate::checker::run::{Finding, Options, Report, Search, Verdict, Watcher};
+use crate::checker::run::{
+    Finding, Options, Report, Search, Verdict, Watcher, breadth_first_within,
+};
 use crate::checker::schedule::Followed;
 use crate::mutants::Catch;
 use crate::picture::{Ending, Picture};
@@ -169,15 +171,18 @@ impl Variant {
     /// Searches on for a violation of a mutant's own property, if `first` has stopped at an earlier
     /// symptom. A broken protocol may have endless states, so this search is bounded.
     fn until_harm(&self, first: &Report, property: &'static str) -> Option<Report> {
-        const MAX_STATES: usize = 1_000_000;
+        const MAX_STATES: usize = 500_000;
         let is_open = first.verdict(property)?.finding == Finding::NotJudged;
         let has_symptom = first.properties.iter().any(|it| it.finding == Finding::Falls);
         if !is_open || !has_symptom || self.entry.steps != Steps::Whole {
             return None;
         }
-        let progress = Some(Watcher::stopping(|it| it.unique_states > MAX_STATES));
-        let options = Options { until: Some(property), progress, ..Options::default() };
-        let report = self.entry.run_lacking(self.lack(), &options);
+        let (search, until) = (Search::Breadth, Some(property));
+        let options = Options { search, until, threads: 1, ..Options::default() };
+        let model = self.entry.erased(self.lack(), self.entry.reductions());
+        let (name, configuration) = (first.name.clone(), first.configuration.clone());
+        let found = breadth_first_within(model, &options, MAX_STATES);
+        let report = Report { name, configuration, ..found };
         (report.verdict(property)?.finding == Finding::Falls).then_some(report)
     }
 
