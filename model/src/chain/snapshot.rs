@@ -48,6 +48,17 @@ impl BeforeWrite {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::chain::encoding::DIVERGED;
+    use crate::chain::replica::tests::{replica, started, view};
+
+    #[test]
+    fn only_a_member_with_sound_rows_is_read() {
+        let diverged = || Some((Key::Transfer, Row::Transfer(DIVERGED)));
+        for (own, row, expected) in [(0, None, true), (0, diverged(), false), (2, None, false)] {
+            let node = started(replica(), own, view(5, &[0, 1], Some((2, 5))), row);
+            assert_eq!(is_readable(own.into(), node.knows()), expected);
+        }
+    }
 
     #[test]
     fn a_backup_waits_for_what_was_received_unless_it_is_dropped() {

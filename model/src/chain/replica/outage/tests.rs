@@ -185,3 +185,14 @@ fn a_learner_needs_the_log_in_doubt_also_if_the_chain_has_a_member_to_spare() {
     let mut tail = started(retaining(8).copies(1), TAIL, two(), rows);
     assert_eq!([1, 2, 3, 4].map(|upto| is_ready(&mut tail, upto)), [false, false, true, true]);
 }
+
+#[test]
+fn a_tail_that_is_not_in_doubt_lets_a_learner_resume_before_a_single_operation() {
+    let mut tail = tail(2, two(), 0);
+    tail.hears(0, ack(3));
+    tail.hears(0, update(Term { last: 3, ..TERM }, 4));
+    assert_eq!(tail.knows().window.len(), 1);
+    let resume = Msg::Resume(Resume { since: 5, upto: 3, last: op_id(3) });
+    let resumed = Msg::Resumed(Resumed { since: 5, goes_on: true });
+    assert_eq!(tail.hears(LEARNER, resume), [(LEARNER, resumed)]);
+}
